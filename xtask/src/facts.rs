@@ -47,8 +47,8 @@ pub fn markdown(root: &Path) -> Result<String, String> {
             let _ = writeln!(text, "| `{fact}` | {shape} | {what} | {source} |");
         }
     }
-    text.push_str("\n## `objects`, `manifests` and `since`\n\n| fact | where it is read |\n|---|---|\n");
-    for fact in ["objects", "manifests", "since"] {
+    text.push_str("\n## Other variables\n\n| fact | where it is read |\n|---|---|\n");
+    for fact in ["objects", "manifests", "since", "rehearsed", "drilled"] {
         let _ = writeln!(text, "| `{fact}` | {} |", table_cell(source_of(fact)?));
     }
     text.push_str("\n## Shapes\n");
@@ -157,7 +157,8 @@ mod tests {
     fn every_fact_has_a_source_and_every_source_a_fact() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let structs = structs(&root.join(CRATE)).unwrap();
-        let mut facts: BTreeSet<String> = ["objects", "manifests", "since"].map(str::to_owned).into();
+        let mut facts: BTreeSet<String> =
+            ["objects", "manifests", "since", "rehearsed", "drilled"].map(str::to_owned).into();
         for (prefix, name) in SECTIONS {
             facts.extend(public_fields(&structs[name]).into_iter().map(|(field, ..)| format!("{prefix}.{field}")));
         }

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 19] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 20] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -22,6 +22,8 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 19] = [
     ("belay-checks", &["belay-facts"]),
     ("belay-plan", &["belay-facts", "belay-checks", "belay-steps"]),
     ("belay-engine", &["belay-facts", "belay-checks", "belay-plan", "belay-steps", "belay-vitals"]),
+    // Compares what a clone serves, and reads the result of a rehearsal from its journal.
+    ("belay-rehearsal", &["belay-facts", "belay-engine", "belay-plan", "belay-vitals"]),
     ("belay-wire", &[]),
     ("belay-journal", &[]),
     ("belay-cluster", &[]),

@@ -279,6 +279,7 @@ impl RunState {
                 let why = match plan.goal {
                     Goal::Upgrade | Goal::Restore => "every gate said yes through the soak",
                     Goal::Backup => "the backup was proven",
+                    Goal::Rehearse | Goal::Drill => return self.turn_as_planned(plan),
                 };
                 Command::End { state: EndState::Committed, why: why.to_owned() }
             }

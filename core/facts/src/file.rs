@@ -1,9 +1,15 @@
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterFacts, Digest, K3sVersion, ManifestFolder, NodeFacts, NodeRole, ObjectFacts, Since, Unread};
+use crate::{
+    ClusterFacts, Digest, K3sVersion, ManifestFolder, NodeFacts, NodeRole, ObjectFacts, Rehearsal, RehearsalOutcome,
+    Since, Unread,
+};
 
 /// The format of facts files that this build writes and reads. It is the value of `belay`, their first field.
 pub const FORMAT: &str = "facts/v1";
+
+/// For how many days a rehearsal counts. After that the objects of the cluster may be too different.
+const REHEARSAL_DAYS: i64 = 7;
 
 /// Everything from which findings and a plan are made. Saved as a file, it gives the same findings again on any
 /// machine.
@@ -24,6 +30,9 @@ pub struct Facts {
     /// `None` if the user did not ask for a comparison (`--since`). Rules about it are then skipped, else all others are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Since>,
+    /// Rehearsals and drills of this cluster that this machine remembers, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rehearsals: Vec<Rehearsal>,
     /// Facts of a node or of the cluster that could not be read, and why. Rules do not see the placeholder values of
     /// these facts, so no placeholder can decide anything.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -83,6 +92,35 @@ impl Facts {
             others.filter(|node| node.roles.iter().any(|role| role == "control-plane") && !is_here(&node.name));
         let oldest = known.chain(others.filter_map(|node| node.kubelet.parse().ok())).min();
         oldest.or_else(|| self.nodes.iter().find_map(version))
+    }
+
+    /// One digest of what decides how the first node starts: its binary, its unit and its configuration.
+    #[must_use]
+    pub fn setup(&self) -> Option<Digest> {
+        let node = self.nodes.first()?;
+        Digest::of_json(&(
+            node.binary.as_ref()?.digest,
+            node.unit.as_ref()?.digest,
+            node.config.digest,
+            &node.config.keys,
+        ))
+    }
+
+    /// The last rehearsal that says what an upgrade to this version would do now: it has a result, it is recent, and the
+    /// server has the same binary and configuration as then.
+    #[must_use]
+    pub fn rehearsal_of(&self, to: &K3sVersion) -> Option<&Rehearsal> {
+        self.rehearsals.iter().rfind(|past| {
+            let has_result = matches!(past.outcome, RehearsalOutcome::Held | RehearsalOutcome::Failed);
+            let is_recent = past.days_before(self.taken_at) < REHEARSAL_DAYS;
+            !past.drill && past.to == *to && has_result && is_recent && past.setup == self.setup()
+        })
+    }
+
+    /// The last drill of the live server. One of a copy says nothing about it, because the copy may be old.
+    #[must_use]
+    pub fn last_drill(&self) -> Option<&Rehearsal> {
+        self.rehearsals.iter().rfind(|past| past.drill && past.setup.is_some())
     }
 
     /// The digest by which a plan names the facts that it was made from.

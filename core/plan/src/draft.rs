@@ -5,8 +5,8 @@ use belay_checks::Acceptance;
 use belay_facts::{Destination, Digest, Facts, K3sVersion, NodeFacts};
 
 use crate::{
-    Artifact, ClusterRef, Expect, FORMAT, Goal, Material, NodeMaterial, OwnCheck, Plan, Refusal, RestoreSource, Step,
-    Wave, WayBack,
+    Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, Material, NodeMaterial, OwnCheck, Plan, Refusal,
+    RestoreSource, Step, Wave, WayBack,
 };
 
 /// What differs between the plans of an upgrade, a backup and a restore.
@@ -47,6 +47,8 @@ impl Draft {
             expect: self.expect,
             backup_to: self.backup_to,
             boot_backup: self.boot_backup,
+            clone_from: None,
+            last_drill: facts.last_drill().filter(|_| self.goal == Goal::Upgrade).map(LastDrill::of),
             accepted: self.accepted,
             checks: self.own_checks.0,
             skipped_checks: self.own_checks.1,

@@ -19,6 +19,8 @@ pub enum GateName {
     Peers,
     /// Can an object be written and read back?
     Datastore,
+    /// Is every object served that the old version served? Only asked on a clone, because it reads all of them.
+    Objects,
     /// Does the cluster's DNS answer on the node?
     Dns,
     /// Does the node still reach pods on every node, the cluster's services, and external databases?
@@ -39,13 +41,14 @@ pub enum GateName {
 }
 
 impl GateName {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Identity,
         Self::Invocation,
         Self::Readyz,
         Self::Kubelet,
         Self::Peers,
         Self::Datastore,
+        Self::Objects,
         Self::Dns,
         Self::Network,
         Self::Workloads,
@@ -65,6 +68,7 @@ impl GateName {
             Self::Kubelet => "kubelet",
             Self::Peers => "peers",
             Self::Datastore => "datastore",
+            Self::Objects => "objects",
             Self::CanaryPod => "canary-pod",
             Self::Dns => "dns",
             Self::Network => "network",

@@ -14,12 +14,22 @@ pub enum Goal {
     Backup,
     /// Brings back an earlier state of the server: its data and its version. Also used for a rollback after the commit.
     Restore,
+    /// Tries an upgrade and its way back on a clone.
+    Rehearse,
+    /// Tries only the way back on a clone.
+    Drill,
 }
 
 impl Goal {
     #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
     pub(crate) fn is_upgrade(&self) -> bool {
         *self == Self::Upgrade
+    }
+
+    /// Whether the run acts on a clone. It then always goes back, and never touches the live K3s.
+    #[must_use]
+    pub const fn is_on_clone(self) -> bool {
+        matches!(self, Self::Rehearse | Self::Drill)
     }
 
     /// The kinds of all steps on a node in a plan with this goal and this way back, in order. Of the optional steps, only
@@ -34,6 +44,8 @@ impl Goal {
             Self::Restore if way_back == WayClass::Aside => belay_steps::RESTORE_OVER_UNREAD,
             Self::Restore => belay_steps::RESTORE,
             Self::Backup => belay_steps::BACKUP,
+            Self::Rehearse => belay_steps::REHEARSAL,
+            Self::Drill => belay_steps::DRILL,
         };
         let mut kinds: Vec<StepKind> =
             all.iter().copied().filter(|kind| !OPTIONAL.contains(kind) || wanted.contains(kind)).collect();
@@ -43,7 +55,7 @@ impl Goal {
 }
 
 /// The steps that a plan has only if the user wants them.
-const OPTIONAL: [StepKind; 2] = [StepKind::BootBackup, StepKind::CopyBackup];
+const OPTIONAL: [StepKind; 3] = [StepKind::BootBackup, StepKind::CopyBackup, StepKind::Stay];
 
 /// Swaps two steps in test builds in which such a bug is switched on.
 fn apply_mutants(kinds: &mut [StepKind]) {

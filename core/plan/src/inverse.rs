@@ -54,7 +54,10 @@ impl Plan {
                 let like = match kind {
                     // Without data of its own, a node has no step `keep`.
                     SwapBack | PutBack => forward(StepKind::Keep).or_else(|| forward(StepKind::Swap)),
-                    Release => forward(StepKind::Commit),
+                    // A run on a clone has no `commit`, and a drill has neither `start` nor `gate`.
+                    Release => forward(StepKind::Commit).or_else(|| forward(StepKind::Fence)),
+                    Start => forward(Start).or_else(|| forward(StepKind::Crash)),
+                    Gate => forward(Gate).or_else(|| forward(StepKind::Baseline)),
                     other => forward(other),
                 };
                 let Some(like) = like else { continue };

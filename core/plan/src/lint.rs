@@ -79,7 +79,8 @@ impl Plan {
     /// The optional steps that this plan must have.
     fn wanted_steps(&self) -> Vec<StepKind> {
         let copies = self.backup_to.as_ref().map(|_| StepKind::CopyBackup);
-        copies.into_iter().chain(self.boot_backup.then_some(StepKind::BootBackup)).collect()
+        let stays = self.steps().map(|step| step.kind).find(|kind| *kind == StepKind::Stay);
+        copies.into_iter().chain(self.boot_backup.then_some(StepKind::BootBackup)).chain(stays).collect()
     }
 
     /// All rules that this plan breaks.
@@ -98,6 +99,7 @@ impl Plan {
         }
         let same_minor = self.from.minor_name() == self.to.minor_name();
         let fits = match self.way_back.class {
+            class if self.goal.is_on_clone() => class == WayClass::Keep,
             WayClass::Keep | WayClass::Swap | WayClass::Member | WayClass::LastMember => self.goal != Goal::Backup,
             WayClass::Binary => self.goal == Goal::Upgrade && same_minor,
             WayClass::Untouched => self.goal == Goal::Backup,

@@ -11,6 +11,17 @@ pub struct OwnCheck {
     pub ask: Question,
     /// How long it may keep saying no. A command or job may also take this long.
     pub within: Span,
+    /// Whether a rehearsal may run this command, with `KUBECONFIG` naming the clone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub clone: bool,
+}
+
+impl OwnCheck {
+    /// Whether the check can be asked on a clone, which has an API and no pods.
+    #[must_use]
+    pub const fn works_on_clone(&self) -> bool {
+        self.clone || matches!(self.ask, Question::Object { .. })
+    }
 }
 
 /// What a check asks.
@@ -84,7 +95,7 @@ mod tests {
             Question::Job("kind: Job\nspec: {}\n".into()),
             object,
         ] {
-            let check = OwnCheck { name: "shop".into(), ask, within: Span::seconds(60) };
+            let check = OwnCheck { name: "shop".into(), ask, within: Span::seconds(60), clone: false };
             let yaml = serde_saphyr::to_string(&check).unwrap();
             assert_eq!(serde_saphyr::from_str::<OwnCheck>(&yaml).unwrap(), check, "{yaml}");
         }

@@ -47,6 +47,8 @@ struct Entry {
     expr: Option<Spanned<String>>,
     #[serde(default)]
     within: Option<Spanned<String>>,
+    #[serde(default)]
+    clone: Option<Spanned<bool>>,
 }
 
 #[derive(Deserialize)]
@@ -136,7 +138,12 @@ impl Entry {
                 Err(why) => return fail(text.referenced.line(), why),
             },
         };
-        Ok(OwnCheck { name, ask, within })
+        if let Some(clone) = self.clone.as_ref().filter(|_| !matches!(ask, Question::Command(_))) {
+            let why =
+                "only a `command` takes `clone`: a rehearsal asks every `object`, and has no pods for `http` or `job`";
+            return fail(clone.referenced.line(), why.to_owned());
+        }
+        Ok(OwnCheck { name, ask, within, clone: self.clone.is_some_and(|clone| clone.value) })
     }
 }
 
@@ -190,6 +197,11 @@ mod tests {
         let read = read_own_checks(GOOD).unwrap();
         let names: Vec<(&str, u64)> = read.iter().map(|written| (written.check.name.as_str(), written.line)).collect();
         assert_eq!(names, [("shop", 2), ("stock", 3), ("order", 4), ("certificate", 5), ("typed", 8)]);
+        for yes in ["true", "True", "yes"] {
+            let read = read_own_checks(&GOOD.replace("within: 60s", &format!("clone: {yes}"))).unwrap();
+            let on_clone: Vec<bool> = read.iter().map(|written| written.check.works_on_clone()).collect();
+            assert_eq!(on_clone, [false, true, false, true, false]);
+        }
         assert_eq!(read[0].check.within, Span::seconds(30));
         assert_eq!(read[2].check.within, Span::seconds(300));
         let words = ["/srv/shop/smoke-test", "--shop", "a b"].map(str::to_owned);
@@ -211,6 +223,7 @@ mod tests {
             ("within: 60s", "within: 60", 3, "duration"),
             ("within: 60s", "within: 0s", 3, "between"),
             ("c.status == 'True')", "c.status == 'True'", 7, "CEL"),
+            ("within: 5m", "clone: true", 4, "only a `command` takes `clone`"),
             ("name: typed", "name: shop", 8, "also called"),
             ("    expr: ", "    when: ", 7, "when"),
             ("[/srv/shop/smoke-test]", "[]", 3, "empty command"),

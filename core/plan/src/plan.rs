@@ -8,7 +8,9 @@ use belay_facts::{Destination, Digest, Facts, K3sVersion};
 use serde::{Deserialize, Serialize};
 
 use crate::outline::{collect_unknown_fields, digest_of};
-use crate::{Changed, ClusterLint, Expect, Goal, Lint, Material, Outline, OwnCheck, RestoreSource, Step, WayBack};
+use crate::{
+    Changed, ClusterLint, Expect, Goal, LastDrill, Lint, Material, Outline, OwnCheck, RestoreSource, Step, WayBack,
+};
 
 /// The value of `belay` in the first line of a plan file.
 pub const FORMAT: &str = "plan/v1";
@@ -42,6 +44,12 @@ pub struct Plan {
     /// Whether the run starts the K3s in the backup as an isolated clone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub boot_backup: bool,
+    /// The copy of a backup on the coordinator from which the clone is made. `None`: from a new backup of the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clone_from: Option<String>,
+    /// How the last drill of the way back went. Only the plan of an upgrade says it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_drill: Option<LastDrill>,
     pub accepted: Vec<Acceptance>,
     /// The checks of the user's applications.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -207,6 +207,7 @@ pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
         GateName::Peers => has_peers,
         // The planner adds this gate if the user has checks.
         GateName::Checks => false,
+        GateName::Objects => false,
         _ => true,
     });
     gates.partition(|gate| match gate {
@@ -253,7 +254,7 @@ impl Measures {
     }
 
     /// How long a step may take on this node.
-    fn deadline(&self, kind: StepKind) -> Span {
+    pub(crate) fn deadline(&self, kind: StepKind) -> Span {
         (kind.declaration().lasts)(&self.0)
     }
 

@@ -2,7 +2,7 @@
 
 use belay_facts::{CopyKind, Digest, Span};
 
-use crate::{ArtifactSpec, Together};
+use crate::{ArtifactSpec, MakeClone, Together};
 
 /// What the coordinator knows when it asks for a step. Each step's request takes what it needs.
 #[derive(Clone, Debug)]
@@ -22,4 +22,6 @@ pub struct Given {
     pub earlier: Option<(CopyKind, String)>,
     /// The servers that are restored at the same time, if there are several.
     pub together: Option<Together>,
+    /// What to make a clone of, if the run acts on one.
+    pub clone: Option<MakeClone>,
 }

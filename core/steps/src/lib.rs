@@ -40,6 +40,9 @@ steps! {
     SwapBack "swap-back" swap_back => SwappedBack(SwapProof) "swapped-back",
     PutBack "put-back" put_back => PutBack(PutBackSummary) "put-back",
     Release "release" release => Released(ReleaseProof) "released",
+    MakeClone "clone" make_clone => Cloned(CloneProof) "cloned",
+    Crash "crash" crash => Crashed(CrashProof) "crashed",
+    Stay "stay" stay,
 }
 
 /// The steps of an upgrade on one node, in order. None may be omitted, because each protects the way back.
@@ -85,4 +88,17 @@ pub const RESTORE_OVER_UNREAD: &[StepKind] = {
 pub const BACKUP: &[StepKind] = {
     use StepKind::{Backup, BootBackup, Commit, CopyBackup, Fence, ProveBackup};
     &[Fence, Backup, ProveBackup, BootBackup, CopyBackup, Commit]
+};
+
+/// The steps of a rehearsal. They act on a clone, which needs neither backup nor guard. The run never commits: after the
+/// last step it goes back.
+pub const REHEARSAL: &[StepKind] = {
+    use StepKind::{Baseline, Fence, Gate, Keep, MakeClone, Soak, Stage, Start, Stay, Stop, Swap};
+    &[MakeClone, Fence, Stage, Baseline, Stop, Keep, Swap, Start, Gate, Soak, Stay]
+};
+
+/// The steps of a drill. They only bring a clone to the point from which it must go back.
+pub const DRILL: &[StepKind] = {
+    use StepKind::{Baseline, Crash, Fence, Keep, MakeClone, Stop};
+    &[MakeClone, Fence, Baseline, Stop, Keep, Crash]
 };

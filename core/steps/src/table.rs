@@ -12,9 +12,8 @@ macro_rules! steps {
 
         /// The kinds of steps, on the way forward and on the way back.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-        #[serde(rename_all = "kebab-case")]
         pub enum StepKind {
-            $($kind,)*
+            $(#[serde(rename = $name)] $kind,)*
         }
 
         impl StepKind {
@@ -51,6 +50,7 @@ macro_rules! steps {
         pub enum Op {
             $($(
                 #[doc = concat!("Its proof is `", stringify!($proof), "`.")]
+                #[serde(rename = $name)]
                 $kind($file::$kind),
             )?)*
             /// Remember that the gates said yes, so that the node does not go back at its next boot.

@@ -14,6 +14,6 @@ mod workloads;
 pub use changes::{Changes, Comparison, Figure, NewError, new_errors};
 pub use counted::{Counted, Latency};
 pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
-pub use log_line::{error_kind, logged_at};
+pub use log_line::{error_kind, logged_at, refusal, warning_kind};
 pub use pod_life::{PodLife, restarts_since};
 pub use workloads::{find_gone, find_worse, full_name};

@@ -12,8 +12,35 @@ const MAX_NAME: usize = 160;
 /// ```
 #[must_use]
 pub fn error_kind(line: &str) -> Option<String> {
+    kind_of(line, &['E', 'F'], &["level=error", "level=fatal", "level=panic"])
+}
+
+/// The same for a line that reports a warning.
+#[must_use]
+pub fn warning_kind(line: &str) -> Option<String> {
+    kind_of(line, &['W'], &["level=warning"])
+}
+
+/// The message of a line in which K3s or one of its components refuses a flag or a feature gate.
+#[must_use]
+pub fn refusal(line: &str) -> Option<&str> {
+    let words = [
+        "unknown flag: ",
+        "flag provided but not defined",
+        "unrecognized feature gate",
+        "cannot set feature gate",
+        "invalid argument \"",
+    ];
+    let at = words.iter().filter_map(|words| line.find(words)).min()?;
+    Some(line.get(at..)?.trim_end_matches('"'))
+}
+
+/// `letters` are the levels in the form of Kubernetes, and `levels` those in the form of K3s.
+fn kind_of(line: &str, letters: &[char], levels: &[&str]) -> Option<String> {
     let message = without_prefix(line);
-    klog_error(message).or_else(|| logrus_error(message)).map(|kind| kind.chars().take(MAX_NAME).collect())
+    klog_error(message, letters)
+        .or_else(|| logrus_error(message, levels))
+        .map(|kind| kind.chars().take(MAX_NAME).collect())
 }
 
 /// Removes what journalctl writes before the message: `2026-12-22T09:15:17+00:00 n1 k3s[1412]: `.
@@ -24,8 +51,8 @@ fn without_prefix(line: &str) -> &str {
 }
 
 /// An error of a Kubernetes component: `E1222 09:17:18.709702   47 reflector.go:227] message`.
-fn klog_error(line: &str) -> Option<String> {
-    let rest = line.strip_prefix(['E', 'F'])?;
+fn klog_error(line: &str, letters: &[char]) -> Option<String> {
+    let rest = line.strip_prefix(letters)?;
     let is_date = rest.get(..4).is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()));
     let (head, message) = rest.split_once("] ").filter(|_| is_date)?;
     let (file, _) = head.rsplit(' ').next()?.split_once(':')?;
@@ -38,8 +65,7 @@ fn klog_error(line: &str) -> Option<String> {
 }
 
 /// An error of K3s itself or of containerd: `time="…" level=error msg="message"`.
-fn logrus_error(line: &str) -> Option<String> {
-    let levels = ["level=error", "level=fatal", "level=panic"];
+fn logrus_error(line: &str, levels: &[&str]) -> Option<String> {
     let at = levels.iter().find_map(|level| line.find(level))?;
     let after = line.get(at..)?.split_once("msg=")?.1;
     let message = match after.strip_prefix('"') {

@@ -14,6 +14,7 @@ mod api;
 mod canary;
 mod canary_image;
 mod canary_pod;
+mod census;
 mod chart_jobs;
 mod cleanup;
 mod deprecated;
@@ -41,6 +42,7 @@ mod served;
 mod shot;
 mod tls;
 mod upgrade_tools;
+mod webhooks;
 mod workloads;
 mod write_read;
 

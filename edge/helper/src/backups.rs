@@ -6,3 +6,5 @@ pub(crate) mod receipt;
 pub(crate) mod restorable;
 pub(crate) mod stored_cluster;
 pub(crate) mod stored_files;
+pub(crate) mod stored_installation;
+pub(crate) mod take;

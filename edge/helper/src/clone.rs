@@ -1,85 +1,92 @@
 //! A clone of this node's K3s: the binary and the data of a backup, which start beside the live K3s and reach nothing.
 //!
 //! `room.rs` refuses where a clone cannot run, `files.rs` makes its files, `launch.rs` says how K3s starts there, and
-//! `unit.rs` has systemd isolate it. `inside.rs` runs in that isolation, checks it, and then becomes K3s.
+//! `unit.rs` has systemd isolate it. `inside.rs` runs in that isolation, checks it, and then becomes K3s. `held.rs` says
+//! how long a clone lives. For a rehearsal, `paths.rs` makes a node of it, and `relay.rs` leads to its API.
 
 mod files;
+mod held;
 pub(crate) mod inside;
 mod launch;
 mod loopback;
+mod mount_points;
+mod original;
+mod paths;
+pub(crate) mod relay;
 mod room;
 mod unit;
 
-use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use belay_facts::Span;
-use belay_journal::{crash_point, durable};
+use belay_journal::crash_point;
 use belay_steps::BootProof;
 use belay_wire::{BackupReceipt, CLONE_UNIT, Fault, FaultKind};
 
 use crate::backups::stored_cluster::StoredCluster;
-use crate::facts::discovery::Installation;
 use crate::facts::log::{NOTHING_SAID, last_words_since};
 use crate::facts::unit::{Unit, command, daemon_reload, queue, reset_failed};
 use crate::files::fault::{Attempt as _, failed, fault};
 use crate::files::places::Places;
-use crate::files::tree::remove_tree;
-use crate::node::lock::node_lock;
 use crate::node::step::Step;
 
 pub(crate) use files::CloneFiles;
-pub(crate) use room::ensure_room;
+pub(crate) use held::{HeldClone, remove_leftovers};
+pub(crate) use original::Original;
+pub(crate) use room::{Needs, ensure_disk, ensure_room};
+
+/// Stands for the run in the name of the backup that a rehearsal takes, so that the next helper finds what is left of it.
+pub(crate) const SOURCE: &str = "clone";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A K3s without pods stops within seconds. After this time systemd kills it.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Places {
-    /// The directory with all files of a clone.
-    pub(crate) fn clone_dir(&self) -> PathBuf {
-        self.state.join("clone")
-    }
-
-    /// In memory, so that no boot finds it.
-    fn clone_unit(&self) -> PathBuf {
-        self.run.join("systemd/system").join(CLONE_UNIT)
-    }
-}
-
 /// Starts the K3s in the backup of this run, and proves that it came up with the data of the backup. Removes the clone,
 /// whether it came up or not.
 pub(crate) fn boot(step: &mut Step<'_>, receipt: &BackupReceipt) -> Result<BootProof, Fault> {
-    remove(step.places)?;
-    let booted = try_boot(step, receipt);
-    let removed = remove(step.places);
-    let booted = booted?;
-    removed?;
-    Ok(booted)
-}
-
-fn try_boot(step: &mut Step<'_>, receipt: &BackupReceipt) -> Result<BootProof, Fault> {
-    let found = Installation::of_unit(step.places, &step.target().unit)?;
-    let files = CloneFiles::make(step, &found, receipt)?;
-    let (stored, cluster) = (files.datastore()?, files.cluster()?);
-    let before = stored.revision().attempt(unread)?;
-    drop(stored);
-    launch::write(step, &found, &files, &cluster)?;
-    unit::write(step, &found, &files)?;
-    daemon_reload(step.places)?;
-    crash_point(format_args!("made the clone"));
-    let took = start(step)?;
-    crash_point(format_args!("started the clone"));
+    let held = HeldClone::take(step.places)?;
+    let original = Original::live(step)?;
+    let Started { files, cluster, took } = make_and_start(step, &original, receipt, step.mutation.deadline)?;
     stop(step.places)?;
     let after = files.datastore()?;
     let revision = after.revision().attempt(unread)?;
     // K3s makes a new cluster if it does not find the data, and that starts well too.
-    if revision <= before || StoredCluster::read(&after).attempt(unread)?.id != cluster.id {
+    if revision <= receipt.revision || StoredCluster::read(&after).attempt(unread)?.id != cluster.id {
         return Err(failed("K3s started, but not with the data of the backup"));
     }
     let keys = after.keys().attempt(unread)?;
+    drop(after);
+    held.remove()?;
     Ok(BootProof { version: step.target().old_version.to_string(), took, revision, keys })
+}
+
+/// A clone whose API is ready.
+pub(crate) struct Started {
+    files: CloneFiles,
+    cluster: StoredCluster,
+    pub took: Span,
+}
+
+/// Makes a clone of a proven backup and starts it. `step` has the paths of the machine and of the original K3s.
+pub(crate) fn make_and_start(
+    step: &mut Step<'_>,
+    original: &Original,
+    receipt: &BackupReceipt,
+    lifetime: Span,
+) -> Result<Started, Fault> {
+    let cluster = Original::cluster_in(step, receipt)?;
+    let own = original.node_in(step.places, &cluster);
+    let files = CloneFiles::make(step, original, &own.name, receipt)?;
+    mount_points::remember_missing(step.places, files.mounts.iter().chain(&files.named).map(|(_, at)| at.as_path()))?;
+    launch::write(step, original, &files, &own)?;
+    unit::write(step, &files, lifetime)?;
+    daemon_reload(step.places)?;
+    crash_point(format_args!("made the clone"));
+    let took = start(step)?;
+    crash_point(format_args!("started the clone"));
+    Ok(Started { files, cluster, took })
 }
 
 fn unread() -> &'static str {
@@ -140,29 +147,13 @@ fn stop(places: &Places) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Removes the clone: its processes, its unit and its files. Does nothing if there is none.
-fn remove(places: &Places) -> Result<(), Fault> {
-    let (unit, dir) = (places.clone_unit(), places.clone_dir());
-    if unit.exists() {
-        // Nothing of it is needed, and the coordinator waits.
-        command(places, &["kill", "--signal=KILL", "--", CLONE_UNIT], || format!("{CLONE_UNIT} could not be killed"))
-            .or_else(|fault| if Unit::show(places, CLONE_UNIT)?.is_down() { Ok(()) } else { Err(fault) })?;
+/// Kills every process of the clone, and waits until they have ended.
+pub(crate) fn kill(places: &Places) -> Result<(), Fault> {
+    // systemd reports an error if a process ends by itself meanwhile. The stop proves that all have ended.
+    let _ = command(places, &["kill", "--signal=KILL", "--", CLONE_UNIT], String::new);
+    if Unit::show(places, CLONE_UNIT)?.load_state != "not-found" {
         stop(places)?;
-        reset_failed(places, CLONE_UNIT);
-        durable::remove(&unit).attempt(|| format!("{} could not be removed", unit.display()))?;
-        daemon_reload(places)?;
     }
-    if dir.exists() { remove_tree(&dir) } else { Ok(()) }
-}
-
-/// Removes what a killed helper or a power cut has left of a clone. A clone that another helper is using stays.
-pub(crate) fn remove_leftovers(places: &Places) {
-    if !places.clone_unit().exists() && !places.clone_dir().exists() {
-        return;
-    }
-    if let Ok(_lock) = node_lock(places, Duration::ZERO) {
-        // A request that only reads must not fail because of this. The next helper tries again, and systemd ends the
-        // clone when its time is over.
-        let _ = remove(places);
-    }
+    reset_failed(places, CLONE_UNIT);
+    Ok(())
 }

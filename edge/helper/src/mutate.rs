@@ -6,7 +6,7 @@ use std::time::Instant;
 use belay_facts::Coordinator;
 use belay_journal::Lock;
 use belay_steps::Stage;
-use belay_wire::{Fault, FaultKind, Mutation, Op, Reply, StepProbe, Way};
+use belay_wire::{CLONE_UNIT, Fault, FaultKind, Mutation, Op, Reply, StepProbe, Way};
 
 use crate::exchange::marker::drop_marker;
 use crate::exchange::whole::unfinished_exchange;
@@ -73,6 +73,9 @@ fn admit_request<'a>(
     by: Option<Coordinator>,
 ) -> Result<Admitted<'a>, Fault> {
     check_names(mutation)?;
+    if (mutation.target.unit == CLONE_UNIT) != places.is_clone() {
+        return Err(refused("the steps of a rehearsal are only for a clone, and no others are"));
+    }
     let lock = node_lock(places, LOCK_WAIT)?;
     admit(places, mutation, by)?;
     Ok(Admitted { places, mutation, digests, begun, _lock: lock })

@@ -10,6 +10,7 @@ pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod load_watch;
 pub(crate) mod observe;
+pub(crate) mod on_clone;
 pub(crate) mod port_watch;
 pub(crate) mod prune;
 pub(crate) mod read_backup;

@@ -33,6 +33,7 @@ use crate::node::metrics;
 use crate::node::run::NodeRun;
 use crate::node::runs::open_runs;
 use crate::requests::load_watch::LoadWatch;
+use crate::requests::on_clone::ChannelClone;
 use crate::requests::port_watch::PortWatch;
 use crate::requests::{abandon, earlier, error_log, imported, prune, read_backup};
 
@@ -118,11 +119,12 @@ impl<W: Write> Link<W> {
     }
 }
 
-/// What the helper watches between two requests.
+/// What the helper watches or holds between two requests.
 #[derive(Default)]
 struct Watches {
     port: Option<PortWatch>,
     load: Option<LoadWatch>,
+    clone: Option<ChannelClone>,
 }
 
 /// Answers requests until the coordinator closes the channel.
@@ -247,6 +249,16 @@ fn answer_request<W: Write>(
             lease::renew(places, renewal, (run, *generation), link.by.as_ref())?;
             Ok(Reply::Noted)
         }
+        Request::OnClone(inner) => {
+            let mut clone = watches.clone.take().map_or_else(|| ChannelClone::take(places), Ok)?;
+            // The lease of the machine is that of a live run, so this request must not renew it.
+            let reply = clone.answer(places, inner.as_ref().clone(), &mut |places, request| {
+                answer_request(places, request, link, digests, (watches, &mut Renewal::default()))
+            });
+            watches.clone = Some(clone);
+            reply
+        }
+        Request::Usage | Request::RemoveClone => Err(refused("only a clone answers this request")),
         Request::Mutate(mutation) => {
             let reply = mutate::mutate(places, mutation, link, digests);
             let over = matches!(mutation.op, Op::Release(_) | Op::StandDown { .. }) && mutation.way == Way::Do;

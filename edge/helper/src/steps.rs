@@ -3,8 +3,10 @@
 mod arm_guard;
 mod backup;
 mod boot_backup;
+mod crash;
 mod fence;
 mod keep;
+mod make_clone;
 mod prove_backup;
 mod put_back;
 mod rebuild;
@@ -40,6 +42,8 @@ pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: Way) -> Result<Rep
         Op::SwapBack(asked) => run_or_probe_effect(asked, step, way),
         Op::PutBack(asked) => run_or_probe_effect(asked, step, way),
         Op::Release(asked) => run_or_probe_effect(asked, step, way),
+        Op::MakeClone(asked) => run_or_probe_effect(asked, step, way),
+        Op::Crash(asked) => run_or_probe_effect(asked, step, way),
         Op::Vouch | Op::Turn { .. } | Op::StandDown { .. } => {
             Err(refused("this request records a decision; it is not a step"))
         }

@@ -5,6 +5,7 @@
 //! runner sends.
 
 mod certificates;
+mod clone;
 mod error;
 mod fetch;
 mod held;
@@ -21,7 +22,7 @@ mod way;
 mod without_root;
 
 pub use belay_wire::{
-    Abandonment, Difference, Earlier, EarlierNode, Held, Leftover, LeftoverKind, LostObject, Restorable,
+    Abandonment, Difference, Earlier, EarlierNode, Held, Leftover, LeftoverKind, LostObject, NODE_STATE, Restorable,
 };
 pub use certificates::read_presented_certificate;
 pub use error::{Away, LinkError};

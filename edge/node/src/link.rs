@@ -31,6 +31,8 @@ pub struct Link {
     /// A request ended without its answer, which may still arrive. The link therefore takes no more requests.
     broken: bool,
     peer: Peer,
+    /// Whether every request is for the clone on that machine.
+    on_clone: bool,
 }
 
 /// The process at the other end of the channel.
@@ -105,7 +107,7 @@ impl Link {
         peer: Peer,
     ) -> Result<Self, LinkError> {
         let identity = HelperIdentity { version: String::new(), boot_id: String::new(), uid: 0 };
-        let mut link = Self { node: node.to_owned(), identity, input, output, broken: false, peer };
+        let mut link = Self { node: node.to_owned(), identity, input, output, broken: false, peer, on_clone: false };
         let hello = Request::Hello { version: HELLO_VERSION, by: Some(belay_journal::this_process()) };
         match link.call(&hello, "do the handshake", HANDSHAKE, |_| {}).await? {
             Reply::Hello { version, helper, boot_id, uid } if version == HELLO_VERSION => {
@@ -136,6 +138,11 @@ impl Link {
                 Ok(Way { server: server.to_owned(), forward: Some(ssh.forward(server).await?) })
             }
         }
+    }
+
+    /// Sends every later request to the clone.
+    pub(crate) const fn address_clone(&mut self) {
+        self.on_clone = true;
     }
 
     /// Whether the helper runs on this machine. It then has the same user as this process.
@@ -222,7 +229,8 @@ impl Link {
         // arrived.
         self.broken = true;
         let exchange = async {
-            self.send(what, &Frame::Json(json(request))).await?;
+            let for_clone = self.on_clone.then(|| Request::OnClone(Box::new(request.clone())));
+            self.send(what, &Frame::Json(json(for_clone.as_ref().unwrap_or(request)))).await?;
             if let Some(path) = files.send {
                 self.send_file(what, path).await?;
             }

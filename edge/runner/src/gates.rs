@@ -28,6 +28,7 @@ mod identity;
 mod invocation;
 mod kubelet;
 mod network;
+mod objects;
 mod peers;
 mod probe;
 mod readyz;
@@ -119,6 +120,7 @@ fn ask_once<'a>(gate: GateName, session: &'a mut Session, expected: &'a Expectat
         GateName::Peers => Box::pin(peers::ask(session)),
         GateName::Datastore => Box::pin(datastore::ask(session)),
         GateName::CanaryPod => Box::pin(canary_pod::ask(session, expected)),
+        GateName::Objects => Box::pin(objects::ask(session)),
         GateName::Dns => Box::pin(dns::ask(session)),
         GateName::Network => Box::pin(network::ask(session, expected)),
         GateName::Workloads => Box::pin(workloads::ask(session, expected)),

@@ -3,6 +3,7 @@
 //! `question` asks once, and `repeated` asks again and again while a gate waits. The plan has the checks, and the gate
 //! `checks` decides what follows from the answers.
 
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use belay_cluster::Api;
@@ -33,21 +34,32 @@ pub async fn ask_own_checks(node: Option<&Destination>, checks: &[OwnCheck]) -> 
         let endpoint = endpoint_of_route(opened.api_route(&credentials.address).await?);
         api = Some(connect_as_admin(&endpoint, &credentials).await?);
     }
-    let mut asked = tokio::task::JoinSet::new();
-    for (index, check) in checks.iter().cloned().enumerate() {
-        let api = api.clone();
-        asked.spawn(async move { (index, ask_until_yes(&check, api.as_ref()).await) });
-    }
-    let mut answers = asked.join_all().await;
+    let answers = ask_each_until_yes(checks, api, None).await;
     drop(link);
-    answers.sort_by_key(|(index, _)| *index);
-    Ok(answers.into_iter().map(|(_, answer)| answer).collect())
+    Ok(answers)
 }
 
-async fn ask_until_yes(check: &OwnCheck, api: Option<&Api>) -> OwnAnswer {
+/// The same with an API that is open already. Commands get `kubeconfig` in their environment, if there is one.
+pub(crate) async fn ask_each_until_yes(
+    checks: &[OwnCheck],
+    api: Option<Api>,
+    kubeconfig: Option<PathBuf>,
+) -> Vec<OwnAnswer> {
+    let mut asked = tokio::task::JoinSet::new();
+    for (index, check) in checks.iter().cloned().enumerate() {
+        let (api, kubeconfig) = (api.clone(), kubeconfig.clone());
+        asked.spawn(async move { (index, ask_until_yes(&check, api.as_ref(), kubeconfig.as_deref()).await) });
+    }
+    let mut answers = asked.join_all().await;
+
+    answers.sort_by_key(|(index, _)| *index);
+    answers.into_iter().map(|(_, answer)| answer).collect()
+}
+
+async fn ask_until_yes(check: &OwnCheck, api: Option<&Api>, kubeconfig: Option<&Path>) -> OwnAnswer {
     let began = Instant::now();
     loop {
-        let answer = question::ask(check, api).await;
+        let answer = question::ask(check, api, kubeconfig).await;
         let pause = repeated::pause_after(check, false);
         if answer.is_ok() || began.elapsed() + pause >= check.within.duration() {
             return answer;

@@ -1,5 +1,6 @@
 //! Runs a program of the user: a check of an application, or one that passes a message on.
 
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -29,9 +30,20 @@ impl Drop for ProcessGroup {
 
 /// Runs a program with this input. Exit code 0 is a success. Returns the last line that it printed, also in an error.
 pub async fn run(words: &[String], input: &str, within: Duration) -> Result<String, String> {
+    run_with(words, None, input, within).await
+}
+
+/// The same, with `KUBECONFIG` naming this file.
+pub async fn run_with(
+    words: &[String],
+    kubeconfig: Option<&Path>,
+    input: &str,
+    within: Duration,
+) -> Result<String, String> {
     let Some((program, arguments)) = words.split_first() else { return Err("there is no command".to_owned()) };
     let mut command = Command::new(program);
     command.args(arguments).current_dir("/").process_group(0).kill_on_drop(true);
+    command.envs(kubeconfig.map(|path| ("KUBECONFIG", path)));
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
     command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(|error| format!("{program} cannot be started: {error}"))?;

@@ -10,6 +10,7 @@ pub(crate) mod holding;
 pub(crate) mod interrupt;
 pub(crate) mod measured;
 pub(crate) mod node_account;
+mod rehearsals;
 pub(crate) mod run_dir;
 pub(crate) mod run_journal;
 pub(crate) mod sink;

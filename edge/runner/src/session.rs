@@ -14,6 +14,7 @@ use belay_facts::{Destination, Digest, Facts, NodeRole, Span};
 use belay_node::{Link, LinkError};
 use belay_plan::{Artifact, Plan, RestoreSource};
 use belay_vitals::LoadMeter;
+use belay_wire::FrameError;
 
 use crate::facts::gather::endpoint_of_route;
 use crate::own_checks::repeated::RepeatedChecks;
@@ -27,6 +28,7 @@ mod canary;
 mod canary_ahead;
 mod changes;
 pub mod charts;
+pub mod clone;
 mod cluster;
 mod helper;
 mod lease;
@@ -61,6 +63,7 @@ pub struct Session {
     pub own_checks: Option<RepeatedChecks>,
     /// Where the coordinator keeps its copy of the backup, if the node is another machine.
     pub backup_copy: Option<PathBuf>,
+    pub rehearsing: clone::Rehearsing,
 }
 
 /// How long the API may take to tell its last revision before a way back. The API may be ill, and the way back must not
@@ -83,7 +86,10 @@ impl Session {
         let (target, artifact) = node_target(plan, &before)?;
         let mut link = Link::open(plan.node(), destination.as_ref()).await?;
         let is_agent = before.nodes.iter().any(|node| node.name == plan.node() && node.role == NodeRole::Agent);
-        let (cluster, watch, peers) = if is_agent {
+        let (cluster, watch, peers) = if plan.goal.is_on_clone() {
+            link = link.into_clone().await?;
+            (ClusterAccess::of_clone(before), None, Vec::new())
+        } else if is_agent {
             if servers.is_empty() {
                 let why = "it upgrades an agent, and nothing says how to reach its server".to_owned();
                 return Err(RunError::Plan { run: plan.id.clone(), why });
@@ -118,6 +124,7 @@ impl Session {
             restore: plan.restore.clone(),
             own_checks: None,
             backup_copy: None,
+            rehearsing: clone::Rehearsing::of(plan),
         })
     }
 
@@ -135,6 +142,14 @@ impl Session {
     /// Opens a new link after the old one broke. For a server, this also opens a new route to the API. An agent needs no
     /// API to be started or to go back, so the link to its server is opened here only if it alone is broken.
     pub async fn reconnect(&mut self) -> Result<(), LinkError> {
+        // A clone has gone with its link, and a new link would lead to the live K3s.
+        if self.is_on_clone() {
+            return Err(LinkError::Channel {
+                node: self.node().to_owned(),
+                what: "go on".to_owned(),
+                source: FrameError::Closed,
+            });
+        }
         if self.cluster.lost_server().is_some() && !self.helper.link.is_broken() {
             // The server may boot for minutes. Meanwhile the agent's guard must not take this coordinator for dead.
             let _ = self.renew_lease_once().await;

@@ -5,6 +5,7 @@ pub(crate) mod bring_backup;
 pub(crate) mod copy_backup;
 pub(crate) mod disturbed;
 pub(crate) mod gate;
+pub(crate) mod on_clone;
 pub(crate) mod quorum;
 pub(crate) mod take;
 pub(crate) mod vitals;

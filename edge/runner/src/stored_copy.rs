@@ -52,7 +52,7 @@ impl StoredCopy {
     }
 
     /// The copy in this directory, if it is a complete one.
-    fn read(path: &Path) -> Option<Self> {
+    pub(crate) fn read(path: &Path) -> Option<Self> {
         let run = path.file_name()?.to_str()?.to_owned();
         let receipt: Receipt = serde_json::from_slice(&std::fs::read(path.join(RECEIPT)).ok()?).ok()?;
         let is_complete = path.join(MANIFEST).is_file() && !run.ends_with(".partial");
@@ -84,6 +84,12 @@ impl StoredCopy {
         }
         progress(total, total);
         Ok(())
+    }
+
+    /// The bytes in all its files that can be read.
+    #[must_use]
+    pub fn size(&self) -> u64 {
+        files(&self.path).into_iter().flatten().map(|(_, size)| size).sum()
     }
 
     /// Sends the copy to the node, which then checks the backup. `progress` gets the number of sent bytes and of all

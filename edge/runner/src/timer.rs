@@ -14,7 +14,7 @@ const TIMER: &str = "belay.timer";
 /// This directory exists if systemd is process 1.
 const SYSTEMD: &str = "/run/systemd/system";
 /// How often `belay tend` is called.
-const PERIOD: Span = Span::seconds(15 * 60);
+pub const PERIOD: Span = Span::seconds(15 * 60);
 
 /// Switches the timer on, as far as that was not done yet. `first` is how soon the first call may be needed. Returns false if
 /// this machine has no systemd, or the user is not root.

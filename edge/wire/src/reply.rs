@@ -88,6 +88,12 @@ pub enum Reply {
     Abandonment(Abandonment),
     Objects(Box<Inventory>),
     Userland(UserlandFacts),
+    /// In bytes.
+    Usage {
+        memory: u64,
+        datastore: u64,
+        disk: u64,
+    },
     Noted,
     /// The step was done, or its effect was already there.
     Done {
@@ -129,7 +135,7 @@ pub struct PemFile {
 }
 
 /// How to reach the API of this node as its administrator. Both sides keep this in memory only.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Credentials {
     /// For example `127.0.0.1:6443`, or what `bind-address` and `https-listen-port` say.

@@ -101,6 +101,13 @@ pub enum Request {
     /// Does or probes a step, or makes the node remember something. Answer: `Reply::Done`, `Reply::Noted`, or for
     /// `Way::Probe` `Reply::Probe`.
     Mutate(Mutation),
+    /// The same request for this channel's clone instead of the live K3s. The first one takes the place for a clone, of which
+    /// a machine has one. The helper removes the clone when the channel closes.
+    OnClone(Box<Request>),
+    /// Asks how much memory and disk the clone uses. Only in `OnClone`. Answer: `Reply::Usage`.
+    Usage,
+    /// Removes the clone now. Only in `OnClone`. Answer: `Reply::Noted`.
+    RemoveClone,
 }
 
 /// A request that changes the node. The helper refuses it if `generation` is lower than the one in its fence.

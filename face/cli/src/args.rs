@@ -19,6 +19,8 @@ mod logs;
 mod nodes;
 mod output;
 mod own_checks;
+mod past_runs;
+mod rehearse;
 mod versions;
 
 pub use check::{CheckArgs, FailOn, Objects};
@@ -30,6 +32,8 @@ pub use logs::LogsArgs;
 pub use nodes::NodesArgs;
 pub use output::{Output, OutputFormat};
 pub use own_checks::OwnCheckArgs;
+pub use past_runs::{JournalArgs, JournalCommand, JournalSource, ReportArgs, ReportFormat};
+pub use rehearse::{CloneArgs, DrillArgs, RehearseArgs};
 pub use versions::VersionsArgs;
 
 /// Upgrades a K3s server and never leaves it worse than it found it.
@@ -76,6 +80,16 @@ impl Args {
 pub enum Command {
     /// List the risks of an upgrade; changes nothing
     Check(CheckArgs),
+    /// Try an upgrade and its way back on an isolated clone of this server; K3s keeps running
+    ///
+    /// The clone has the data and the configuration of the server, but no network and no pods. It needs as much free memory
+    /// as K3s uses. If the upgrade fails there, `belay upgrade` refuses it for 7 days. Exit codes: 0 the upgrade would hold
+    /// · 1 it would not, or Belay could not try it.
+    Rehearse(RehearseArgs),
+    /// Try only the way back on such a clone: kill K3s while it starts, and put the stopped copy back
+    ///
+    /// Exit codes: 0 the way back holds · 1 it does not, or Belay could not try it.
+    Drill(DrillArgs),
     /// Write the plan of an upgrade for review; does not change K3s
     ///
     /// The plan names each step, the expected outage, and the way back. With -o, Belay writes the plan to a file and
@@ -123,7 +137,7 @@ pub enum Command {
     Knowledge(KnowledgeArgs),
     /// Send a test message to everybody whom Belay tells how runs end
     Notify,
-    /// Look after the last run once: make the follow-up that is due. `belay.timer` calls this every 15 minutes
+    /// Make the follow-up or the weekly drill that is due. `belay.timer` calls this every 15 minutes
     Tend,
     /// Remove files that old runs left: binaries, copies, older backups, downloaded releases. Lists them and asks first
     Prune(PruneArgs),
@@ -356,59 +370,6 @@ pub struct RestoreArgs {
     pub backup: BackupTo,
     #[command(flatten)]
     pub nodes: NodesArgs,
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct ReportArgs {
-    /// The run, such as 2026-11-23-3fa9 [default: the last one]
-    pub run: Option<String>,
-    /// List all runs instead, oldest first, with their time, their task and their result
-    #[arg(long, conflicts_with_all = ["run", "format", "html"])]
-    pub list: bool,
-    /// The format: markdown for a ticket, junit for a CI, html for one self-contained page [default: as --output]
-    #[arg(long, value_enum)]
-    pub format: Option<ReportFormat>,
-    /// Also write the report to this file, as one self-contained HTML page
-    #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ReportFormat {
-    Text,
-    Json,
-    Markdown,
-    Junit,
-    Html,
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct JournalArgs {
-    #[command(subcommand)]
-    pub verb: JournalCommand,
-}
-
-#[derive(Clone, Debug, Subcommand)]
-pub enum JournalCommand {
-    /// Print every record with its time
-    Show(JournalSource),
-    /// Check that the records are complete and unaltered, and name the first that is not
-    ///
-    /// Belay checks the form, the checksum and the number of each record, the chain of hashes, and whether each record
-    /// can follow the one before. For a run, Belay also checks the node's own journal and compares the two. Exit code 1
-    /// if a record is damaged or the journals contradict each other.
-    Verify(JournalSource),
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct JournalSource {
-    /// The run, such as 2026-11-23-3fa9, or a journal file of Belay or of its helper on the node [default: the last
-    /// run]
-    #[arg(value_name = "RUN|FILE")]
-    pub run: Option<String>,
-    /// Read only the journal that the node keeps of the run
-    #[arg(long)]
-    pub node_side: bool,
 }
 
 #[derive(Clone, Debug, clap::Args)]

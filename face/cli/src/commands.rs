@@ -9,6 +9,7 @@ mod backup;
 mod check;
 mod completion;
 mod config;
+mod drill;
 mod explain;
 mod halt;
 mod journal;
@@ -18,6 +19,7 @@ mod man;
 mod notify;
 mod plan;
 mod prune;
+mod rehearse;
 mod report;
 mod restore;
 mod resume;
@@ -32,6 +34,7 @@ use std::path::PathBuf;
 use crate::args::{Args, Command, OutputFormat};
 use crate::context::Context;
 use crate::error::CommandError;
+use crate::running::on_clone::remove_left_clone;
 use belay_facts::Destination;
 use belay_runner::StateDir;
 
@@ -50,8 +53,11 @@ pub async fn run(args: Args) -> Result<u8, CommandError> {
         }
     };
     let context = Context::new(state, format, node_with_ssh_config(args.node, args.ssh_config)?);
+    remove_left_clone().await;
     match args.command {
         Command::Check(args) => check::check(&context, &args, output).await,
+        Command::Rehearse(args) => rehearse::rehearse(&context, &args).await,
+        Command::Drill(args) => drill::drill(&context, &args).await,
         Command::Plan(args) => plan::plan(&context, args).await,
         Command::Apply(args) => apply::apply(&context, &args).await,
         Command::Upgrade(args) => upgrade::upgrade(&context, &args).await,

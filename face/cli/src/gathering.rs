@@ -2,3 +2,4 @@
 
 pub mod facts;
 pub mod report;
+pub mod stored_copy;

@@ -14,6 +14,7 @@ mod gates;
 mod journal;
 mod nodes;
 mod preview;
+mod rehearsal;
 mod risks;
 mod sites;
 mod steps;
@@ -45,6 +46,7 @@ pub fn html(report: &Report) -> String {
                 main {
                     (head(report))
                     (nodes::nodes(report))
+                    (rehearsal::rehearsal(report))
                     (timeline::timeline(report))
                     (gates::turn(report))
                     (steps::steps(report))
@@ -89,7 +91,9 @@ fn head(report: &Report) -> Markup {
             dl.figures {
                 @let (gaps, remark) = report.api.parts();
                 @let alone = report.way_back.class.is_of_member();
-                (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(report.expect.api_gap))))
+                @if !report.goal.is_on_clone() {
+                    (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(report.expect.api_gap))))
+                }
                 @if let Some(took) = report.took {
                     (figure("Took", &duration(took), &format!("expected about {}", planned_duration(report.expect.duration))))
                 }

@@ -151,7 +151,10 @@ fn gates(report: &Report) -> Vec<Case> {
 /// The case for the end of the run. A run that went back by itself has failed, even if every step of the way back
 /// succeeded.
 fn end_case(report: &Report) -> Case {
-    let asked = report.turn.as_ref().is_some_and(|turn| turn.asked);
+    let asked = match report.rehearsal {
+        Some(_) => report.exit_code == Some(0),
+        None => report.turn.as_ref().is_some_and(|turn| turn.asked),
+    };
     let result = match report.state() {
         Some(EndState::Committed) => CaseResult::Passed,
         Some(EndState::Restored | EndState::Unchanged) if asked => CaseResult::Passed,

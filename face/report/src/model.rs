@@ -3,11 +3,12 @@
 
 use belay_checks::{Acceptance, Finding};
 use belay_engine::{ClusterEnd, EndState, Event, FollowUp, Record, RunState, WatchedSite};
-use belay_facts::{Digest, Facts, K3sVersion, Span};
+use belay_facts::{Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
 use belay_plan::{Artifact, Expect, Goal, Plan, Preview, RestoreSource, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
 use serde::Serialize;
 
+use crate::rehearsal_text::verdict_and_next;
 use crate::{quantity, verdict};
 
 mod api;
@@ -97,6 +98,12 @@ pub struct Report {
     /// How busy the node was, for each process that has worked on the run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub loads: Vec<Load>,
+    /// The result, if this run is a rehearsal or a drill that has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Rehearsal>,
+    /// How long the new version took to get ready when this upgrade was rehearsed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsed_start: Option<Span>,
     pub facts: Option<FactsReport>,
     pub resumes: Vec<ResumeReport>,
     /// What Belay found when it looked at the cluster again later.
@@ -133,6 +140,7 @@ impl Report {
         let went_back_by = turn::class(plan.way_back.class, &steps);
         let end = journal::end(records);
         let is_requested = records.iter().any(|record| matches!(record.event, Event::Resumed { back: true, .. }));
+        let rehearsed = before.filter(|_| plan.goal == Goal::Upgrade).and_then(|facts| facts.rehearsal_of(&plan.to));
         let mut report = Self {
             belay: FORMAT,
             run: plan.id.clone(),
@@ -166,6 +174,8 @@ impl Report {
             changes: sites::changes(records),
             loads: load::loads(records),
             facts: facts::compare(before, after),
+            rehearsal: belay_rehearsal::result(plan, records, before),
+            rehearsed_start: rehearsed.and_then(|past| Some(Span::millis(past.new.as_ref()?.ready_ms))),
             resumes: journal::resumes(records),
             follow_ups: Vec::new(),
             notes: journal::notes(records),
@@ -179,8 +189,14 @@ impl Report {
             fall,
             went_back_by,
         };
-        report.verdict = verdict::verdict(&report);
-        report.next = verdict::next(&report);
+        if plan.goal.is_on_clone() {
+            report.exit_code =
+                report.rehearsal.as_ref().map(|result| u8::from(result.outcome != RehearsalOutcome::Held));
+            (report.verdict, report.next) = verdict_and_next(report.rehearsal.as_ref());
+        } else {
+            report.verdict = verdict::verdict(&report);
+            report.next = verdict::next(&report);
+        }
         report
     }
 

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use belay_plan::{GateName, Goal, Plan, StepKind, WayClass};
 
 use crate::quantity::{planned_duration, short_digest};
+use crate::rehearsal_text::last_drill;
 use crate::{Style, size, title};
 
 /// Shows what a plan does, how it goes back, and what it needs.
@@ -17,6 +18,9 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
     sheet.row("steps", &steps(plan));
     sheet.row("way back", &way_back(plan));
     sheet.row("loses", &plan.way_back.loses);
+    if plan.goal == Goal::Upgrade {
+        sheet.row("last drill", &last_drill(plan.last_drill.as_ref()));
+    }
     if let Some(restore) = &plan.restore {
         let what =
             format!("{} of run {} · revision {} · {}", restore.what, restore.run, restore.revision, restore.path);
@@ -42,7 +46,7 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
     if !not_asked.is_empty() {
         let why = match plan.goal {
             Goal::Restore => "there is no earlier result to compare with",
-            Goal::Upgrade | Goal::Backup => "gave no answer when the plan was made",
+            Goal::Upgrade | Goal::Backup | Goal::Rehearse | Goal::Drill => "gave no answer when the plan was made",
         };
         sheet.row("not asked", &format!("{}: {why}", not_asked.join(", ")));
     }
@@ -136,6 +140,9 @@ fn way_back(plan: &Plan) -> String {
 
 /// When the run goes back by itself, and until when it can.
 fn conditions_for_going_back(plan: &Plan) -> String {
+    if plan.goal.is_on_clone() {
+        return "always: after the last step, or as soon as a gate says no".to_owned();
+    }
     let limit = match &plan.way_back.point_of_no_return {
         Some(step) => format!("not possible after {step}, when only a restore of data leads back"),
         None => "possible until the commit".to_owned(),

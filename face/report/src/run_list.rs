@@ -43,6 +43,9 @@ pub enum RunResult {
     /// It has not ended, but no coordinator is known to run it.
     Left,
     Unreadable,
+    /// The results of rehearsals and drills.
+    Held,
+    DidNotHold,
 }
 
 impl From<EndState> for RunResult {
@@ -65,6 +68,8 @@ impl RunResult {
             Self::Unchanged => (Mark::Back, "unchanged"),
             Self::NeedsHuman => (Mark::No, "needs a human"),
             Self::Abandoned => (Mark::Back, "abandoned"),
+            Self::Held => (Mark::Yes, "held"),
+            Self::DidNotHold => (Mark::No, "did not hold"),
             Self::GoesOn => (Mark::Plain, "running"),
             Self::Left => (Mark::Unsure, "interrupted"),
             Self::Unreadable => (Mark::No, "cannot be read"),

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::changes_text::changes_text;
 use crate::model::{Disturbed, GateReport, PortReport, Report, StepOutcome, StepReport, TurnReport};
 use crate::quantity::planned_duration;
+use crate::rehearsal_text::{both_starts, rehearsal_text};
 use crate::since_text::follow_ups_text;
 use crate::{Mark, Style, count, date_and_time, duration, verdict};
 
@@ -15,6 +16,9 @@ use crate::{Mark, Style, count, date_and_time, duration, verdict};
 #[must_use]
 pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     let mut out = head(report, style);
+    if report.goal.is_on_clone() {
+        return out + &rehearsal_text(report, style, place) + &next_steps(report, style);
+    }
     out.push_str(&nodes(report, style));
     out.push_str(&finished_steps(report, style));
     if let Some(turn) = &report.turn {
@@ -23,6 +27,7 @@ pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     } else if let Some(failed) = report.steps.iter().rfind(|step| step.state == StepOutcome::Failed) {
         out.push_str(&failure(failed, style));
     }
+    out.extend(both_starts(report).map(|says| style.paragraph(Mark::Known, &says)));
     out.push_str(&sites(report, style));
     out.push_str(&report.changes.as_ref().map(|changes| changes_text(changes, style)).unwrap_or_default());
     out.push_str(&shortages(report, style));
@@ -326,6 +331,11 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
     if let Some(unsound) = &report.journal.unsound {
         out.push_str(&style.paragraph(Mark::No, &format!("the journal is not valid: {unsound}")));
     }
+    out + &next_steps(report, style)
+}
+
+fn next_steps(report: &Report, style: Style) -> String {
+    let mut out = String::new();
     let mut first = true;
     for step in &report.next {
         let label = if first { "Next: " } else { "      " };

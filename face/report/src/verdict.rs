@@ -169,6 +169,7 @@ fn how_to_repeat(report: &Report) -> String {
         Goal::Upgrade => format!(
             "you can run `belay upgrade --to {to}` again with the same options. A plan can be applied only once, so `belay apply` needs a new one."
         ),
+        Goal::Rehearse | Goal::Drill => "you can run the same command again.".to_owned(),
         Goal::Backup => "you can run `belay backup` again.".to_owned(),
         Goal::Restore => "you can run the same command again; `belay restore` lists what can be restored.".to_owned(),
     }

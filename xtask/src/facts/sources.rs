@@ -144,6 +144,14 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
         "objects",
         "the newest backup of the last day, else a copy that is made for the check: kine's table or etcd's keys in it, decoded without the API",
     ),
+    (
+        "rehearsed",
+        "a list with the Rehearsal that counts for the target, or an empty one: `rehearsals/` in the state directory",
+    ),
+    (
+        "drilled",
+        "a list with the last drill, a Rehearsal that also has its age in `days`, or an empty one: the same place",
+    ),
     ("manifests", "folders that `--manifests` names"),
     ("since", "the journal of the run that `--since` names, and what its steps `baseline` and `soak` read, once more"),
 ];

@@ -41,6 +41,9 @@ use crate::knowledge::known::Knowledge;
 ///   those folders, Helm `releases`, and `managers` of fields.
 /// - `since`: how the cluster has fared since a run.
 ///
+/// They can also use two lists of at most one [`belay_facts::Rehearsal`]: `rehearsed` has the one that counts for the target,
+/// and `drilled` the last drill, with its age in `days`.
+///
 /// Rules about nodes can use `node`, the facts of one node. Some of them are replaced by derived ones: `config`,
 /// `config_keys`, `args`, `kubelet_args`, `arguments` (component, name, value, place), `gates`, `kernel_number` (5015 for
 /// 5.15), `start_seconds` (how long the last start took), `open_runs` and `needs`. `daily_growth` (bytes), `sync_99_ms`
@@ -66,10 +69,20 @@ pub(crate) fn with_objects(shared: &Json, facts: &Facts, edge: &Edge, knowledge:
         members.insert("objects".into(), inventory);
         members.insert("manifests".into(), json!(facts.manifests));
         members.insert("since".into(), json!(facts.since));
+        let rehearsed = edge.to.as_ref().and_then(|to| facts.rehearsal_of(to));
+        members.insert("rehearsed".into(), json!(rehearsed.as_slice()));
+        members.insert("drilled".into(), json!(drill_variable(facts).as_slice()));
         let users = edge.to.as_ref().map_or_else(|| json!({}), |to| users_variable(facts, to, knowledge));
         members.insert("users".into(), users);
     }
     all
+}
+
+fn drill_variable(facts: &Facts) -> Option<Json> {
+    let drill = facts.last_drill()?;
+    let mut variable = json!(drill);
+    variable.as_object_mut()?.insert("days".into(), json!(drill.days_before(facts.taken_at)));
+    Some(variable)
 }
 
 /// Groups the users of ending APIs by source. A source that could not be read is missing.

@@ -222,7 +222,7 @@ impl Rule {
         for variable in self.expressions().flat_map(Predicate::variables) {
             let exists = match variable.as_str() {
                 "node" => self.scope == Scope::Node,
-                "objects" | "manifests" | "users" | "since" => self.scope != Scope::Node,
+                "objects" | "manifests" | "users" | "since" | "rehearsed" | "drilled" => self.scope != Scope::Node,
                 "nodes" | "cluster" | "edge" | "now" => true,
                 _ => false,
             };
@@ -230,11 +230,11 @@ impl Rule {
                 return Err(KnowledgeError::rule(file, format!("its scope has no variable `{variable}`")));
             }
         }
-        // `edge.from` needs no target, but the rest of `edge` does. So does `users`, which depends on the APIs of the target.
+        // `edge.from` needs no target, but the rest of `edge` does. So do `users` and `rehearsed`, which depend on it.
         let uses_target =
             self.expressions().flat_map(Predicate::paths).any(|path| match path.first().map(String::as_str) {
                 Some("edge") => path.get(1).is_none_or(|p| p != "from"),
-                first => first == Some("users"),
+                first => matches!(first, Some("users" | "rehearsed")),
             });
         if uses_target != self.needs_target {
             let why =

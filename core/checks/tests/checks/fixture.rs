@@ -1,7 +1,8 @@
 //! Builds facts for tests: `base.json`, which is a healthy server and an upgrade, with a small JSON merge patch (RFC 7386).
 //!
 //! The members of a patch change the first node (`node`), the cluster (`cluster`), the inventory (`objects`), the folder of
-//! manifests (`manifests`), the comparison with the time before a run (`since`), or the upgrade (`edge`). `second` adds a copy of the first node and changes that copy.
+//! manifests (`manifests`), the comparison with the time before a run (`since`), a rehearsal of this server (`rehearsal`), or the
+//! upgrade (`edge`). `second` adds a copy of the first node and changes that copy.
 
 use std::fs;
 use std::path::Path;
@@ -48,6 +49,11 @@ impl Fixture {
                 "since" => {
                     base["facts"]["since"] = base["since"].clone();
                     &mut base["facts"]["since"]
+                }
+                "rehearsal" => {
+                    base["rehearsal"]["setup"] = json!(Self::base().facts().setup());
+                    base["facts"]["rehearsals"] = json!([base["rehearsal"]]);
+                    &mut base["facts"]["rehearsals"][0]
                 }
                 "edge" => &mut base["edge"],
                 other => panic!("a patch has no part `{other}`"),

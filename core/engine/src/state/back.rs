@@ -7,6 +7,12 @@ use super::{RunState, StepState};
 use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, TurnCause};
 
 impl RunState {
+    /// Turns a run on a clone back after its last step.
+    pub(super) fn turn_as_planned(&self, plan: &Plan) -> Command {
+        let cause = TurnCause { step: None, asked: true, why: "the way back is tried too".to_owned(), fault: None };
+        Command::Turn { reached: self.reached(plan), cause }
+    }
+
     /// Goes back to earlier steps after a fault of the kind `Stale`. K3s ran when it should not have, because of a boot
     /// or an administrator, so what these steps saw is no longer true.
     pub(super) fn rewind(&mut self, plan: &Plan, step: &str, fault: &Fault) {

@@ -33,7 +33,7 @@ impl RunState {
             plan.steps().any(|step| step.kind == kind && counts(step))
         };
         // `restore` exchanges the data, so from its beginning on only the stopped copy leads back.
-        if begun(StepKind::Start) || begun(StepKind::Restore) {
+        if begun(StepKind::Start) || begun(StepKind::Restore) || begun(StepKind::Crash) {
             Reached::Started
         } else if begun(StepKind::Stop) {
             Reached::Stopped

@@ -12,11 +12,10 @@ use belay_steps::Together;
 use belay_wire::{BackupReceipt, Fault};
 
 use crate::backups::restorable::{path_in_backup, server_dir_in_backup};
-use crate::backups::stored_cluster::StoredCluster;
+use crate::clone::Original;
 use crate::datastore::etcd::{Founders, peer_addresses};
 use crate::datastore::home::{Home, SQLITE, names_in};
 use crate::datastore::{Datastore, make, stored_name};
-use crate::facts::discovery::Installation;
 use crate::files::fault::Attempt as _;
 use crate::files::tree::{TreeCopy, copy_file};
 use crate::node::step::Step;
@@ -26,8 +25,8 @@ pub(crate) struct CloneFiles {
     data: PathBuf,
     /// Each directory of the clone, with the live directory over which it is mounted.
     pub mounts: Vec<(PathBuf, PathBuf)>,
-    /// The K3s binary. K3s' upgrade image searches for a process `k3s … server` and kills it, so this one has another
-    /// name.
+    /// Each file that the clone gets to read, with the path at which it is mounted.
+    pub named: Vec<(PathBuf, PathBuf)>,
     pub binary: PathBuf,
     pub kind: DatastoreKind,
     /// The address of this server's member of etcd. K3s does not start with another one.
@@ -39,24 +38,30 @@ pub(crate) struct CloneFiles {
 impl CloneFiles {
     /// Copies everything that K3s reads from the backup, and nothing else: what the backup lacks would also be missing on
     /// the day when somebody restores it.
-    pub(crate) fn make(step: &mut Step<'_>, found: &Installation, receipt: &BackupReceipt) -> Result<Self, Fault> {
+    pub(crate) fn make(
+        step: &mut Step<'_>,
+        original: &Original,
+        name: &str,
+        receipt: &BackupReceipt,
+    ) -> Result<Self, Fault> {
         step.channel.progress("making a clone of the backup", 0, 0);
         let (root, backup) = (step.places.clone_dir(), Path::new(&receipt.path));
         let what = || format!("the clone could not be made in {}", root.display());
-        let data = root.join("data");
+        let (live, own) = (step.target(), step.places.clone_target(step.target()));
         let etc = step.places.etc.join("rancher");
-        let mut mounts = vec![(data.clone(), step.data_dir()), (root.join("etc"), etc.clone())];
-        mounts.extend(found.program_dir(step.places).map(|live| (root.join("programs"), live)));
+        let mut mounts = vec![(PathBuf::from(&own.data_dir), step.data_dir()), (root.join("etc"), etc.clone())];
+        mounts.extend(own.program_dir.as_ref().map(|dir| (PathBuf::from(dir), step.program_dir())));
         // `datastore-endpoint` can name a file of SQLite.
-        let database = step.target().database.as_ref().filter(|_| receipt.kind == DatastoreKind::Sqlite);
-        let file = database.map(Path::new).and_then(|file| Some((file.parent()?, file.file_name()?)));
-        mounts.extend(file.map(|(dir, _)| (root.join("database"), dir.to_owned())));
+        let folder = |file: &Option<String>| Some(Path::new(file.as_ref()?).parent()?.to_owned());
+        mounts.extend(folder(&own.database).zip(folder(&live.database)));
+        let mounted: Vec<&Path> = mounts.iter().map(|(_, at)| at.as_path()).collect();
         let files = Self {
-            data,
-            binary: root.join("k3s-clone"),
+            data: own.data_dir.into(),
+            binary: own.binary.into(),
             kind: receipt.kind,
             member_address: None,
-            file: file.map(|(_, name)| root.join("database").join(name).to_string_lossy().into_owned()),
+            file: own.database,
+            named: original.named_files(step, receipt, &mounted),
             mounts,
         };
         for dir in std::iter::once(&root).chain(files.mounts.iter().map(|(dir, _)| dir)) {
@@ -67,17 +72,23 @@ impl CloneFiles {
         for name in names_in(&stored_etc) {
             copy(&stored_etc.join(&name), &root.join("etc").join(&name))?;
         }
-        let files = files.with_datastore(step, found, backup)?;
+        let files = files.with_datastore(step, original, name, backup)?;
         copy_file(&path_in_backup(backup, &step.binary()), &files.binary).attempt(what)?;
         fs::set_permissions(&files.binary, fs::Permissions::from_mode(0o700)).attempt(what)?;
         Ok(files)
     }
 
-    fn with_datastore(mut self, step: &Step<'_>, found: &Installation, backup: &Path) -> Result<Self, Fault> {
+    fn with_datastore(
+        mut self,
+        step: &Step<'_>,
+        original: &Original,
+        name: &str,
+        backup: &Path,
+    ) -> Result<Self, Fault> {
         let what = || "the datastore of the clone could not be made";
         let (server, stored) = (self.data.join("server"), backup.join(stored_name(self.kind)));
         durable::create_dir(&server.join("db"), 0o700).attempt(what)?;
-        let own = found.node_name(step.places);
+        let own = name.to_owned();
         let members = if self.kind == DatastoreKind::Etcd { peer_addresses(&stored) } else { Vec::new() };
         let member = members.iter().find(|(name, _)| *name == own).or(members.first());
         self.member_address = member.map(|(_, address)| address.clone());
@@ -89,7 +100,8 @@ impl CloneFiles {
             revision: 0,
         });
         let founders = together.as_ref().map(|together| Founders { together, run: &step.mutation.run });
-        make(&stored, &step.server(), &server, self.kind, founders).attempt(what)?;
+        let live = if original.is_live { step.server() } else { server.clone() };
+        make(&stored, &live, &server, self.kind, founders).attempt(what)?;
         if let Some(file) = &self.file {
             durable::rename(&server.join(SQLITE), Path::new(file)).attempt(what)?;
         }
@@ -100,10 +112,6 @@ impl CloneFiles {
     pub(crate) fn datastore(&self) -> Result<Datastore, Fault> {
         let home = Home::live(self.data.join("server"), self.file.as_deref());
         Datastore::of_home(&home, self.kind).attempt(super::unread)
-    }
-
-    pub(crate) fn cluster(&self) -> Result<StoredCluster, Fault> {
-        StoredCluster::read(&self.datastore()?).attempt(super::unread)
     }
 }
 

@@ -34,9 +34,7 @@ pub fn become_clone(places: &Places) -> Fault {
 }
 
 fn prepare(places: &Places) -> Result<Launch, Fault> {
-    let path = Launch::path(places);
-    let what = || format!("{} could not be read", path.display());
-    let launch: Launch = serde_json::from_slice(&fs::read(&path).attempt(what)?).attempt(what)?;
+    let launch = Launch::read(places)?;
     ensure_mounted(&launch.mounts)?;
     ensure_isolated(places, &launch.host_network)?;
     add_addresses(&launch.addresses)?;

@@ -8,9 +8,10 @@ use belay_journal::durable;
 use belay_wire::Fault;
 use serde::{Deserialize, Serialize};
 
-use crate::backups::stored_cluster::{StoredCluster, StoredNode};
+use crate::backups::stored_cluster::StoredNode;
+use crate::clone::Original;
 use crate::clone::files::CloneFiles;
-use crate::facts::discovery::Installation;
+use crate::facts::credentials::address;
 use crate::facts::launch::variables;
 use crate::files::fault::Attempt as _;
 use crate::files::places::Places;
@@ -30,21 +31,24 @@ pub(super) struct Launch {
     pub mounts: Vec<(PathBuf, PathBuf)>,
     /// The network of this machine, as `/proc/1/ns/net` names it. The clone must be in another one.
     pub host_network: String,
+    /// Where the API listens in the network of the clone.
+    pub api: String,
 }
 
 impl Launch {
-    pub(super) fn path(places: &Places) -> PathBuf {
+    pub(super) fn read(places: &Places) -> Result<Self, Fault> {
+        let path = Self::path(places);
+        let what = || format!("{} could not be read", path.display());
+        serde_json::from_slice(&std::fs::read(&path).attempt(what)?).attempt(what)
+    }
+
+    fn path(places: &Places) -> PathBuf {
         places.clone_dir().join("launch.json")
     }
 }
 
-pub(super) fn write(
-    step: &Step<'_>,
-    found: &Installation,
-    files: &CloneFiles,
-    cluster: &StoredCluster,
-) -> Result<(), Fault> {
-    let own = cluster.node(&found.node_name(step.places)).cloned().unwrap_or_default();
+pub(super) fn write(step: &Step<'_>, original: &Original, files: &CloneFiles, own: &StoredNode) -> Result<(), Fault> {
+    let found = &original.found;
     let named = ADDRESS_FLAGS.iter().filter_map(|flag| found.config.last(flag)).flat_map(|value| value.split(','));
     let mut addresses: Vec<String> = named.map(|address| address.trim().to_owned()).collect();
     addresses.extend(own.addresses.iter().chain(&files.member_address).cloned());
@@ -53,7 +57,8 @@ pub(super) fn write(
     let network = step.places.proc.join("1/ns/net");
     let host_network = std::fs::read_link(&network).attempt(|| format!("{} could not be read", network.display()))?;
     let launch = Launch {
-        words: words(found, files, &step.data_dir(), &own),
+        words: words(original, files, &step.data_dir(), own),
+        api: address(found),
         environment: variables(&found.unit, &mut Vec::new()),
         addresses,
         mounts: files.mounts.clone(),
@@ -65,7 +70,8 @@ pub(super) fn write(
 }
 
 /// The words of the live unit, and after them what makes K3s work without a network. Later flags win.
-fn words(found: &Installation, files: &CloneFiles, data_dir: &Path, own: &StoredNode) -> Vec<String> {
+fn words(original: &Original, files: &CloneFiles, data_dir: &Path, own: &StoredNode) -> Vec<String> {
+    let found = &original.found;
     let exec = &found.unit.exec;
     // K3s reads no flag after a stray word, so it would not read those that follow here.
     let read = exec.len().saturating_sub(CommandLine::read(exec).unread.len());
@@ -81,6 +87,11 @@ fn words(found: &Installation, files: &CloneFiles, data_dir: &Path, own: &Stored
         // No kubelet renews its lease in the clone, and the pods of lost nodes are evicted.
         "--kube-controller-manager-arg=node-monitor-grace-period=24h".to_owned(),
     ]);
+    words.extend(without_webhooks(&found.config.facts().effective("kube-apiserver-arg")));
+    // K3s would take the name of this machine.
+    if !original.is_live && !is_set("node-name") && !own.name.is_empty() {
+        words.push(format!("--node-name={}", own.name));
+    }
     // With a log file, K3s reports READY before it has started.
     if is_set("log") {
         words.push("--log=".to_owned());
@@ -101,4 +112,37 @@ fn words(found: &Installation, files: &CloneFiles, data_dir: &Path, own: &Stored
         words.push(format!("--node-ip={taken}"));
     }
     words
+}
+
+/// The flag that keeps the API server from asking webhooks, given the user's own arguments for it. No webhook can answer
+/// in a clone, and K3s ends if one keeps it from updating its custom resource definitions (`pkg/server` of K3s).
+fn without_webhooks(arguments: &[&str]) -> Option<String> {
+    let plugins = |flag: &str| -> Vec<&str> {
+        let pairs = arguments.iter().filter_map(|argument| argument.split_once('='));
+        pairs.filter(|(name, _)| name.trim_matches(['-', '+']) == flag).flat_map(|(_, list)| list.split(',')).collect()
+    };
+    let (enabled, mut disabled) = (plugins("enable-admission-plugins"), plugins("disable-admission-plugins"));
+    // The API server refuses a plugin that is in both lists. Its webhooks then stay until the gates delete them.
+    disabled.extend(
+        ["MutatingAdmissionWebhook", "ValidatingAdmissionWebhook"]
+            .into_iter()
+            .filter(|plugin| !enabled.contains(plugin)),
+    );
+    disabled.retain(|plugin| !plugin.is_empty());
+    (!disabled.is_empty()).then(|| format!("--kube-apiserver-arg=disable-admission-plugins={}", disabled.join(",")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_webhooks;
+
+    #[test]
+    fn the_admission_plugins_of_the_user_stay_as_they_are() {
+        let disabled = |arguments: &[&str]| Some(without_webhooks(arguments)?.rsplit('=').next()?.to_owned());
+        assert_eq!(disabled(&[]).unwrap(), "MutatingAdmissionWebhook,ValidatingAdmissionWebhook");
+        let own =
+            ["--disable-admission-plugins=Priority", "enable-admission-plugins+=PodSecurity,MutatingAdmissionWebhook"];
+        assert_eq!(disabled(&own).unwrap(), "Priority,ValidatingAdmissionWebhook");
+        assert_eq!(disabled(&["enable-admission-plugins=ValidatingAdmissionWebhook,MutatingAdmissionWebhook"]), None);
+    }
 }

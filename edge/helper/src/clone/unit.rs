@@ -2,49 +2,43 @@
 
 use std::path::{Path, PathBuf};
 
+use belay_facts::Span;
 use belay_journal::durable;
 use belay_wire::Fault;
 
 use crate::clone::files::CloneFiles;
-use crate::facts::discovery::Installation;
 use crate::facts::memory::memory;
-use crate::facts::named_files::named_files;
 use crate::files::fault::Attempt as _;
 use crate::node::interlock::quoted;
 use crate::node::step::Step;
 
-pub(super) fn write(step: &Step<'_>, found: &Installation, files: &CloneFiles) -> Result<(), Fault> {
+pub(super) fn write(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> Result<(), Fault> {
     let path = step.places.clone_unit();
     let what = || format!("{} could not be written", path.display());
     if let Some(dir) = path.parent() {
         durable::create_dir(dir, 0o755).attempt(what)?;
     }
-    durable::replace(&path, text(step, found, files).as_bytes(), 0o644).attempt(what)
+    durable::replace(&path, text(step, files, lifetime).as_bytes(), 0o644).attempt(what)
 }
 
-fn text(step: &Step<'_>, found: &Installation, files: &CloneFiles) -> String {
+fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
     let places = step.places;
-    let mount = |(from, to): &(PathBuf, PathBuf)| {
-        format!("BindPaths={}\n", quoted(&format!("{}:{}", escaped(from), escaped(to))))
-    };
-    let mounts: String = files.mounts.iter().map(mount).collect();
+    let pair = |(from, to): &(PathBuf, PathBuf)| format!("{}:{}", quoted(&escaped(from)), quoted(&escaped(to)));
+    let mounts: String = files.mounts.iter().map(|mount| format!("BindPaths={}\n", pair(mount))).collect();
+    let named: String = files.named.iter().map(|mount| format!("BindReadOnlyPaths=-{}\n", pair(mount))).collect();
     // A live datastore that lies elsewhere, and the kubelet's directory with its sockets and the secrets of pods. systemd drops
     // every mount below a hidden path.
     let hidden = step.apart().into_iter().chain([places.kubelet.clone()]);
     let hidden = hidden.filter(|path| !files.mounts.iter().any(|(_, live)| live.starts_with(path)));
     let hidden: String =
         hidden.map(|path| format!("InaccessiblePaths=-{}\n", quoted(&path.to_string_lossy()))).collect();
-    // The clone has directories of its own there, and K3s needs the files that its configuration names.
-    let private = [places.run.clone(), places.root.join("tmp"), places.root.join("var/tmp")];
-    let named = named_files(&found.config).into_iter().filter(|path| private.iter().any(|dir| path.starts_with(dir)));
-    let named: String = named.map(|path| format!("BindReadOnlyPaths=-{}\n", quoted(&escaped(&path)))).collect();
     let helper = quoted(&places.helper.to_string_lossy());
-    let seconds = step.mutation.deadline.duration().as_secs().max(1);
+    let seconds = lifetime.as_seconds().max(1);
     let memory = memory(places).map_or_else(|| "infinity".to_owned(), |memory| (memory.available / 10 * 9).to_string());
     format!(
-        "# Written by Belay for run {run}; removed when the backup was tried.\n\
+        "# Written by Belay for run {run}; removed with the clone.\n\
          [Unit]\nDescription=Belay: a backup that starts as an isolated clone\n\n\
-         [Service]\nType=notify\nExecStart={helper} clone\n\
+         [Service]\nType=notify\nKillMode=mixed\nExecStart={helper} clone\n\
          # No network, no device, no socket in /run, and no file outside of the clone that it could change.\n\
          PrivateNetwork=yes\nPrivateTmp=yes\nPrivateDevices=yes\nProtectSystem=strict\nProtectHome=read-only\nProtectProc=invisible\n\
          ProtectKernelTunables=yes\nProtectControlGroups=yes\n\

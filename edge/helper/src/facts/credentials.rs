@@ -1,6 +1,7 @@
 //! The address and the credentials with which the coordinator reaches the API of this node as administrator.
 
 use std::fs;
+use std::path::Path;
 
 use belay_facts::{NodeRole, Secret};
 use belay_wire::{Credentials, Fault};
@@ -18,13 +19,18 @@ use crate::files::places::Places;
 pub fn credentials(places: &Places) -> Result<Credentials, Fault> {
     let found = Installation::find(places)?.filter(|found| found.role == NodeRole::Server);
     let found = found.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
-    let tls = found.data_dir.join("server/tls");
+    credentials_of(&found.data_dir.join("server"), address(&found))
+}
+
+/// The credentials in a `server` directory, for the API at `address`.
+pub(crate) fn credentials_of(server: &Path, address: String) -> Result<Credentials, Fault> {
+    let tls = server.join("tls");
     let read = |name: &str| {
         let path = tls.join(name);
         fs::read_to_string(&path).attempt(|| format!("{} could not be read", path.display()))
     };
     Ok(Credentials {
-        address: address(&found),
+        address,
         server_ca: read("server-ca.crt")?,
         client_certificate: read("client-admin.crt")?,
         client_key: Secret::new(read("client-admin.key")?),

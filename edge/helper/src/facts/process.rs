@@ -81,8 +81,8 @@ impl Process {
     }
 }
 
-/// All visible processes, except those of a clone. A clone runs the same files under the same paths as the live K3s, and
-/// whoever searches for K3s means the live one.
+/// All visible processes of this node. A clone runs the same files under the same paths as the live K3s, so neither may
+/// see the processes of the other.
 ///
 /// # Errors
 /// When `/proc` cannot be listed.
@@ -90,7 +90,10 @@ pub fn processes(places: &Places) -> Result<Vec<Process>, Fault> {
     let entries = fs::read_dir(&places.proc).attempt(|| "the processes of this node could not be listed")?;
     let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let is_of_clone = |process: &Process| process.cgroup.lines().any(|line| line.ends_with(CLONE_UNIT));
-    Ok(pids.filter_map(|pid| Process::read(places, pid)).filter(|process| !is_of_clone(process)).collect())
+    Ok(pids
+        .filter_map(|pid| Process::read(places, pid))
+        .filter(|process| is_of_clone(process) == places.is_clone())
+        .collect())
 }
 
 /// The processes of the K3s in `data_dir`, each with its role.

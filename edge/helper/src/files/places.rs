@@ -39,6 +39,8 @@ pub struct Places {
     pub systemctl: PathBuf,
     pub journalctl: PathBuf,
     pub timedatectl: PathBuf,
+    /// If this node is a clone: the paths of the machine on which it runs.
+    pub machine: Option<Box<Self>>,
 }
 
 impl Places {
@@ -80,7 +82,13 @@ impl Places {
             programs: ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"].map(at).into(),
             dpkg_status: at("/var/lib/dpkg/status"),
             modules: at("/lib/modules"),
+            machine: None,
         }
+    }
+
+    #[must_use]
+    pub const fn is_clone(&self) -> bool {
+        self.machine.is_some()
     }
 
     #[must_use]

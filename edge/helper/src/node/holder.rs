@@ -107,7 +107,8 @@ pub(crate) fn admit(places: &Places, mutation: &Mutation, by: Option<Coordinator
         return Err(fault(kind, message));
     }
     let holder = Holder::read(places)?;
-    let taking = matches!(mutation.op, Op::Fence(_));
+    // A clone must exist before it can be fenced.
+    let taking = matches!(mutation.op, Op::Fence(_) | Op::MakeClone(_));
     if let Some(holder) = holder.as_ref().filter(|holder| holder.run == mutation.run) {
         refuse_another(places, holder, mutation.generation, by.as_ref())?;
     }

@@ -7,7 +7,7 @@ use std::fs;
 
 use belay_facts::{CopyKind, DataLink, K3sVersion, Span, Undo, WayClass};
 use belay_journal::JournalError;
-use belay_steps::{ArmGuard, Keep, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together};
+use belay_steps::{ArmGuard, CloneProof, CrashProof, Keep, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together};
 use belay_steps::{BackedUp, BootProof};
 use belay_wire::{
     ArmProof, BackupReceipt, FenceProof, GuardReport, KeepProof, LaterVersion, NodeTarget, Op, RebuildProof,
@@ -34,6 +34,8 @@ pub struct NodeRun {
     pub backed_up: Option<BackedUp>,
     pub proven: Option<BackupReceipt>,
     pub booted: Option<BootProof>,
+    pub cloned: Option<CloneProof>,
+    pub crashed: Option<CrashProof>,
     /// How long the coordinator may be silent. Set from the intent of `arm-guard` on.
     pub lease: Option<Span>,
     pub arm_proof: Option<ArmProof>,
@@ -200,6 +202,7 @@ impl NodeRun {
             }
             Op::Stop(Stop) => self.stop_intended = true,
             Op::Keep(Keep) => self.kept = None,
+            Op::Crash(_) => self.stopped = None,
             Op::Swap(Swap) => {
                 self.swap_intended = true;
                 self.exposed = true;
@@ -246,6 +249,8 @@ impl NodeRun {
             Proof::BackedUp(proof) => self.backed_up = Some(proof.clone()),
             Proof::Proven(receipt) => self.proven = Some(receipt.clone()),
             Proof::Booted(proof) => self.booted = Some(proof.clone()),
+            Proof::Cloned(proof) => self.cloned = Some(proof.clone()),
+            Proof::Crashed(proof) => self.crashed = Some(proof.clone()),
             Proof::Armed(proof) => self.arm_proof = Some(proof.clone()),
             Proof::Stopped(proof) => self.stopped = Some(proof.clone()),
             Proof::Kept(proof) => self.kept = Some(proof.clone()),

@@ -62,6 +62,22 @@ pub(crate) struct Step<'a> {
 }
 
 impl Step<'_> {
+    /// The same request with the paths of another node. It can write no journal there.
+    pub(crate) fn on_other_node<'a>(&'a mut self, places: &'a Places, mutation: &'a Mutation) -> Step<'a> {
+        Step {
+            places,
+            mutation,
+            channel: self.channel,
+            journal: None,
+            remembered: NodeRun::default(),
+            begun: self.begun,
+            digests: self.digests.clone(),
+            journal_fault: None,
+            at_boot: false,
+            seen: None,
+        }
+    }
+
     pub(crate) fn run(&self) -> &NodeRun {
         self.journal.as_ref().map_or(&self.remembered, |journal| &journal.run)
     }

@@ -68,6 +68,10 @@ pub(crate) fn arm(step: &Step<'_>) -> Result<(), Fault> {
 
 /// Stops the timer and removes it together with the lease. The caller makes systemd read its units again.
 pub(crate) fn remove(places: &Places) -> Result<(), Fault> {
+    // A clone has no guard. The timer would be that of a live run on the same machine.
+    if places.is_clone() {
+        return Ok(());
+    }
     // This fails if the timer is not loaded, and then there is nothing to stop. A timer that keeps running is
     // harmless: it only looks at a run that has ended.
     let _ = command(places, &["stop", "--", GUARD_TIMER], || format!("{GUARD_TIMER} could not be stopped"));

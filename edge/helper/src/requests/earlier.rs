@@ -1,21 +1,20 @@
 //! What an earlier state of the server says about its cluster and its node. All of it comes from the copy, because the
 //! present state may be gone.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use belay_facts::{CopyKind, DatastoreKind, Secret};
+use belay_facts::{CopyKind, DatastoreKind};
 use belay_wire::{Credentials, Earlier, EarlierNode, Fault};
 
 use crate::backups::restorable::{find_restorable, server_dir_in_backup};
 use crate::backups::stored_cluster::{StoredCluster, StoredNode};
+use crate::backups::stored_installation::installation_in_backup;
 use crate::datastore::home::Home;
 use crate::datastore::{Datastore, etcd, stored_name};
-use crate::facts::credentials::address;
+use crate::facts::credentials::{address, credentials_of};
 use crate::facts::discovery::Installation;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
-use crate::requests::imported::installation_in_backup;
 
 /// Flags that name addresses of this machine. K3s does not start if the machine lacks one of them.
 const ADDRESS_FLAGS: [&str; 3] = ["node-ip", "bind-address", "advertise-address"];
@@ -80,14 +79,5 @@ fn is_own_address(value: &str) -> bool {
 
 /// The administrator's certificate of that time. It is valid again once this state is live.
 fn credentials_in(server: &Path, found: Option<&Installation>) -> Result<Credentials, Fault> {
-    let read = |name: &str| {
-        let path: PathBuf = server.join("tls").join(name);
-        fs::read_to_string(&path).attempt(|| format!("{} could not be read", path.display()))
-    };
-    Ok(Credentials {
-        address: found.map_or_else(|| "127.0.0.1:6443".to_owned(), address),
-        server_ca: read("server-ca.crt")?,
-        client_certificate: read("client-admin.crt")?,
-        client_key: Secret::new(read("client-admin.key")?),
-    })
+    credentials_of(server, found.map_or_else(|| "127.0.0.1:6443".to_owned(), address))
 }

@@ -3,13 +3,13 @@
 //! here, so the backup itself must show which K3s it belongs to.
 
 use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use belay_facts::{Digest, Span, WayClass};
+use belay_facts::{Architecture, Digest, Span, WayClass};
 use belay_journal::durable;
 use belay_steps::BackedUp;
 use belay_wire::{BackupReceipt, Fault, NodeTarget, Restorable};
@@ -18,7 +18,8 @@ use crate::backups::known_runs::{IMPORTED_FILE, Imported, known_runs};
 use crate::backups::manifest::MANIFEST;
 use crate::backups::receipt::{RECEIPT, prove};
 use crate::backups::restorable;
-use crate::facts::discovery::{Installation, of_file, runs_k3s};
+use crate::backups::stored_installation::installation_in_backup;
+use crate::facts::discovery::Installation;
 use crate::facts::version::stated_version;
 use crate::files::command::run_well;
 use crate::files::digests::digest_file;
@@ -108,7 +109,8 @@ fn target_of_backup(places: &Places, backup: &Path, proven: &BackupReceipt) -> R
     let stored = files.join(binary.strip_prefix("/").unwrap_or(&binary));
     let what = || format!("the binary in {} could not be asked for its version", backup.display());
     fs::set_permissions(&stored, fs::Permissions::from_mode(0o700)).attempt(what)?;
-    let output = run_well(Command::new(&stored).arg("--version").env_clear(), Duration::from_secs(30)).attempt(what)?;
+    let output = run_well(Command::new(&stored).arg("--version").env_clear(), Duration::from_secs(30)).attempt(what);
+    let output = output.map_err(|fault| other_architecture(&stored, &places.own_exe).unwrap_or(fault))?;
     let version = stated_version(&output.stdout).ok_or_else(|| failed(what()))?;
     let digest: Digest = digest_file(&stored).attempt(what)?.0;
     let data_dir = restorable::server_dir_in_backup(backup, &found.data_dir)?;
@@ -130,18 +132,19 @@ fn target_of_backup(places: &Places, backup: &Path, proven: &BackupReceipt) -> R
     })
 }
 
-/// The unit and the configuration in a backup, read as if they were this machine's.
-pub(crate) fn installation_in_backup(places: &Places, backup: &Path) -> Option<Installation> {
-    let files = backup.join("files");
-    let below = |path: &Path| files.join(path.strip_prefix("/").unwrap_or(path));
-    let dirs = std::iter::once(&places.units).chain(&places.vendor_units);
-    let entries = dirs.flat_map(|dir| fs::read_dir(below(dir)).into_iter().flatten().flatten());
-    let texts = entries.filter_map(|entry| Some((entry.path(), fs::read_to_string(entry.path()).ok()?)));
-    let mut units: Vec<_> = texts.filter(|(_, text)| runs_k3s(text)).collect();
-    units.sort_unstable();
-    let (path, text) = units.into_iter().next()?;
-    let places_in_backup = Places { etc: below(&places.etc), ..places.clone() };
-    Some(Installation::from_unit_file(&places_in_backup, of_file(&path, &text, &below)))
+/// Says so if a binary does not run because it is for another kind of processor than this helper.
+fn other_architecture(binary: &Path, helper: &Path) -> Option<Fault> {
+    let of = |path: &Path| {
+        let mut header = [0; 20];
+        fs::File::open(path).ok()?.read_exact(&mut header).ok()?;
+        Architecture::of_program(&header).map(Architecture::name)
+    };
+    let (theirs, ours) = (of(binary)?, of(helper)?);
+    let hint = Some(format!("use a machine with the architecture {theirs}"));
+    (theirs != ours).then(|| Fault {
+        hint,
+        ..refused(format!("the K3s in the backup is for {theirs}, and this machine is {ours}"))
+    })
 }
 
 /// The path that the binary had on its node. If the unit named a link, the backup has the binary at its real path,

@@ -1,27 +1,14 @@
 //! `backup`: copies the datastore while K3s runs, and all files that K3s needs with it.
 
-use std::collections::BTreeMap;
-use std::ffi::OsString;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use belay_facts::Digest;
-use belay_journal::{crash_point, durable};
 use belay_steps::BackedUp;
 use belay_steps::Backup;
 use belay_wire::Fault;
-use sha2::{Digest as _, Sha256};
 
-use crate::backups::manifest::{MANIFEST, Manifest};
-use crate::backups::stored_files::StoredFiles;
-use crate::datastore::home::names_in;
-use crate::datastore::{save_online, stored_name};
-use crate::facts::discovery::Installation;
-use crate::facts::named_files::named_files;
-use crate::files::digests::{digest_file, digests_below};
-use crate::files::fault::{Attempt as _, failed, refused};
-use crate::files::tree;
-use crate::files::tree::{partial_path, size_of};
+use crate::backups::manifest::MANIFEST;
+use crate::backups::take::{back_up, refuse_rotation};
+use crate::files::tree::partial_path;
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
@@ -44,138 +31,10 @@ impl Effect for Backup {
 
     fn act(&self, step: &mut Step<'_>) -> Result<BackedUp, Fault> {
         let path = step.places.backup_dir(&step.mutation.run);
-        let partial = partial_path(&path);
-        tree::remove_tree(&partial)?;
-        // Only an earlier attempt of this run can have left a backup here: its outcome was never journalled.
-        tree::remove_tree(&path)?;
-        durable::create_dir(&partial, 0o700).attempt(|| format!("{} could not be created", partial.display()))?;
-        let taken = take_backup(step, &partial).and_then(|()| {
-            durable::rename(&partial, &path).attempt(|| format!("{} could not be completed", path.display()))
-        });
-        if taken.is_err() {
-            let _ = tree::remove_tree(&partial);
-        }
-        taken?;
-        let manifest = digest_file(&path.join(MANIFEST)).attempt(|| "the backup's manifest could not be read")?.0;
-        let bytes = size_of(&path);
-        Ok(BackedUp { path: path.to_string_lossy().into_owned(), bytes, manifest })
+        back_up(step, &path)
     }
 
     fn remembered(run: &NodeRun, proof: &BackedUp) -> bool {
         run.backed_up.as_ref() == Some(proof)
     }
-}
-
-/// Refuses a backup during a rotation of the secrets-encryption keys. The keys on disk can then differ from the keys
-/// that the datastore was written with, and the copy might not decrypt. K3s' source names these stages in
-/// pkg/secretsencrypt/config.go.
-fn refuse_rotation(server: &Path) -> Result<(), Fault> {
-    let Ok(state) = fs::read_to_string(server.join("cred/encryption-state.json")) else { return Ok(()) };
-    let rotating = ["reencrypt_request", "reencrypt_active", "prepare", "rotate"];
-    match rotating.into_iter().find(|stage| state.contains(stage)) {
-        Some(stage) => Err(refused(format!(
-            "a rotation of the secrets-encryption keys is at stage `{stage}`; finish it with `k3s secrets-encrypt`"
-        ))),
-        None => Ok(()),
-    }
-}
-
-fn take_backup(step: &mut Step<'_>, to: &Path) -> Result<(), Fault> {
-    let server = step.server();
-    let secrets = [server.join("tls"), server.join("cred"), server.join("token")];
-    let datastore = to.join(stored_name(step.target().datastore));
-    let files = to.join("files");
-    let mut stored = StoredFiles::new(to);
-    for attempt in 1.. {
-        let before = fingerprint(&secrets)?;
-        step.channel.progress("copying the datastore online", attempt, 0);
-        for old in [datastore.parent().unwrap_or(to), &files] {
-            tree::remove_tree(old)?;
-            durable::create_dir(old, 0o700).attempt(|| format!("{} could not be created", old.display()))?;
-        }
-        let within = step.mutation.deadline.duration().saturating_sub(step.begun.elapsed());
-        save_online(step.places, step.target(), &step.mutation.run, &datastore, within)?;
-        crash_point(format_args!("copied the datastore online"));
-        stored.links.clear();
-        for name in files_of_server(&server) {
-            stored.add(&server.join(name))?;
-        }
-        // If a certificate was renewed or a key rotated meanwhile, the copied files do not belong together. Then the
-        // copy begins again.
-        if fingerprint(&secrets)? == before {
-            break;
-        }
-        if attempt >= 5 || step.is_late() {
-            return Err(failed("certificates or keys kept changing while the backup was taken"));
-        }
-    }
-    let found = Installation::of_unit(step.places, &step.target().unit)?;
-    for path in files_outside_server(step, &found) {
-        stored.add(&path)?;
-    }
-    // The binary is stored at its real path. The unit may name a link to it.
-    found.unit.program().into_iter().for_each(|program| stored.record_link(Path::new(program)));
-    write_manifest(step, to, stored.links)
-}
-
-/// What K3s makes again, and what only grows.
-const LEFT_OUT: [&str; 4] = ["db", "static", "logs", "kine.sock"];
-/// Beside K3s' own files, administrators keep small ones there, such as an audit policy. K3s does not start without them.
-const LARGEST: u64 = 16 * 1024 * 1024;
-
-/// The names in `server` that a backup needs. The datastore is copied by itself.
-fn files_of_server(server: &Path) -> Vec<OsString> {
-    let always = ["tls", "cred", "token", "node-token", "agent-token", "manifests"];
-    let is_other = |name: &OsString| !LEFT_OUT.iter().chain(&always).any(|known| name == *known);
-    let is_small = |name: &OsString| {
-        let real = fs::canonicalize(server.join(name)).unwrap_or_default();
-        (real.is_file() || real.is_dir()) && size_of(&real) <= LARGEST
-    };
-    let others = names_in(server).into_iter().filter(|name| is_other(name) && is_small(name));
-    always.iter().map(OsString::from).chain(others).collect()
-}
-
-/// Everything outside `server` that this K3s depends on: its configuration, its unit files and its binary.
-fn files_outside_server(step: &Step<'_>, found: &Installation) -> Vec<PathBuf> {
-    let etc = &step.places.etc;
-    let mut paths: Vec<PathBuf> = vec![etc.join("rancher/k3s"), etc.join("rancher/node"), step.binary()];
-    paths.push(PathBuf::from(&found.unit.fragment));
-    let own = step.places.interlock(&step.target().unit);
-    paths.extend(found.unit.drop_ins.iter().map(PathBuf::from).filter(|path| *path != own));
-    paths.extend(found.unit.environment_files.iter().map(PathBuf::from));
-    paths.extend(
-        found.config.files().iter().map(PathBuf::from).filter(|path| !path.starts_with(etc.join("rancher/k3s"))),
-    );
-    let agent = step.data_dir().join("agent/etc");
-    let templates = ["config.toml.tmpl", "config-v3.toml.tmpl", "config.toml.d", "config-v3.toml.d", "certs.d"];
-    paths.extend(templates.map(|name| agent.join("containerd").join(name)));
-    paths.push(agent.join("kubelet.conf.d"));
-    let data_dir = step.data_dir();
-    paths.extend(named_files(&found.config).into_iter().filter(|path| !path.starts_with(&data_dir)));
-    paths.retain(|path| !path.as_os_str().is_empty());
-    paths
-}
-
-/// One digest over the names and contents of all files.
-fn fingerprint(paths: &[PathBuf]) -> Result<Digest, Fault> {
-    let mut hasher = Sha256::new();
-    for root in paths {
-        // A path may be a link to a directory in which the administrator keeps secrets.
-        for (name, digest) in digests_below(&fs::canonicalize(root).unwrap_or_else(|_| root.clone()))? {
-            hasher.update(format!("{name}\0{digest}\n"));
-        }
-    }
-    Ok(Digest::from_bytes(hasher.finalize().into()))
-}
-
-fn write_manifest(step: &Step<'_>, to: &Path, links: BTreeMap<String, String>) -> Result<(), Fault> {
-    let mut files = digests_below(to)?;
-    let datastore = files
-        .remove(stored_name(step.target().datastore))
-        .ok_or_else(|| failed("the copy of the datastore is missing"))?;
-    let kind = step.target().datastore;
-    let manifest = Manifest { taken_at_unix: step.now().wall / 1000, kind, datastore, files, links };
-    let what = || "the backup's manifest could not be written";
-    let json = serde_json::to_vec(&manifest).attempt(what)?;
-    durable::replace(&to.join(MANIFEST), &json, 0o600).attempt(what)
 }

@@ -8,7 +8,7 @@ use belay_steps::{BackedUp, BootBackup, BootProof};
 use belay_wire::{BackupReceipt, Fault};
 
 use crate::backups::receipt::{RECEIPT, prove};
-use crate::clone::{boot, ensure_room};
+use crate::clone::{Needs, Original, boot, ensure_room};
 use crate::files::fault::{Attempt as _, refused};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
@@ -25,7 +25,8 @@ impl Effect for BootBackup {
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
-        ensure_room(step, Path::new(&proven_backup(step)?.0.path))?;
+        let needs = Needs::of_backup(step, Path::new(&proven_backup(step)?.0.path));
+        ensure_room(step, &Original::live(step)?, &needs)?;
         Ok(Before::default())
     }
 

@@ -108,6 +108,9 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     step.channel.progress("extracting the new version ahead of time", 0, 0);
     run_staged(&slot, &scratch, &["kubectl", "version", "--client"], Duration::from_secs(120))?;
     crash_point(format_args!("extracted"));
+    if step.places.is_clone() {
+        copy_live_programs(step, &slot, &scratch)?;
+    }
     let (data_hash, inner, extracted_before) = move_extracted(step, &slot, &scratch)?;
     Ok(StageProof { slot: slot.to_string_lossy().into_owned(), digest, version, data_hash, inner, extracted_before })
 }
@@ -185,6 +188,18 @@ fn run_staged(slot: &Path, scratch: &Path, arguments: &[&str], within: Duration)
         .current_dir(scratch);
     let output = run_well(&mut command, within);
     Ok(output.attempt(|| format!("the artifact did not answer `{}`", arguments.join(" ")))?.stdout)
+}
+
+/// K3s extracts nothing if the live data directory has its programs, as after an upgrade that went back. A clone does
+/// not see that directory, so it needs a copy.
+fn copy_live_programs(step: &Step<'_>, slot: &Path, scratch: &Path) -> Result<(), Fault> {
+    let (live, own) = (step.places.default_data_dir.join("data"), scratch.join("data"));
+    if !extracted::hashes(&own).is_empty() {
+        return Ok(());
+    }
+    let Some(hash) = extracted::hash_named_in(slot, &live)? else { return Ok(()) };
+    durable::create_dir(&own, 0o755).attempt(|| format!("{} could not be created", own.display()))?;
+    tree::TreeCopy::new(&|_| false, &mut |_, _| {}).copy(&live.join(&hash), &own.join(&hash))
 }
 
 /// Verifies the extracted files and moves them into the live `data/`, where it changes nothing else. Returns the hash

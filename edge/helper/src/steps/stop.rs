@@ -42,8 +42,8 @@ impl Effect for Stop {
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let run = step.run();
         // A way back can stop K3s at any time. On the way forward, everything that the upgrade and its way back need
-        // must be ready before K3s stops.
-        if run.seen_at_turn.is_none() {
+        // must be ready before K3s stops. A clone has nothing to lose.
+        if run.seen_at_turn.is_none() && !step.places.is_clone() {
             if run.staged.is_none() {
                 return Err(refused("nothing is staged on this node"));
             }

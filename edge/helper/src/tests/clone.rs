@@ -2,17 +2,21 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use belay_steps::{Backup, BootBackup, BootProof, ProveBackup};
-use belay_wire::{CLONE_UNIT, Fault, FaultKind, Op, Way};
+use belay_steps::{Backup, BootBackup, BootProof, Crash, ProveBackup, Stop};
+use belay_wire::{CLONE_UNIT, Fault, FaultKind, Mutation, Op, Reply, Request, Way};
 use rusqlite::Connection;
 
 use super::node::{Node, OLD, proven};
 use crate::clone::remove_leftovers;
+use crate::files::places::Places;
 use crate::mutate::mutate;
 use crate::node::channel::Channel;
-use crate::node::lock::node_lock;
+use crate::node::lock::lock;
+use crate::node::timer;
+use crate::requests::on_clone::ChannelClone;
 
 /// A K3s that begins to start, writes to its database while Belay waits, and is ready then.
 struct Starts<'a>(&'a Node);
@@ -116,10 +120,66 @@ fn the_next_helper_removes_a_clone_that_nobody_uses() {
     fs::create_dir_all(unit.parent().unwrap()).unwrap();
     fs::write(&unit, "[Service]\n").unwrap();
     fs::create_dir_all(node.places.clone_dir().join("data")).unwrap();
-    let used = node_lock(&node.places, Duration::ZERO).unwrap();
+    fs::create_dir_all(node.places.of_clone_source().backup_dir("clone.partial")).unwrap();
+    fs::create_dir_all(node.path("k3s/server/db/snapshots")).unwrap();
+    let snapshots =
+        ["belay-clone-n1-17", "etcd-snapshot-n1-17"].map(|name| node.path("k3s/server/db/snapshots").join(name));
+    snapshots.iter().for_each(|path| fs::write(path, "etcd").unwrap());
+    let used = lock(&node.places, "lock-of-clone", Duration::ZERO, "").unwrap();
     remove_leftovers(&node.places);
     assert!(unit.exists() && node.places.clone_dir().exists(), "another helper is using it");
     drop(used);
     remove_leftovers(&node.places);
+    assert_eq!(snapshots.map(|path| path.exists()), [false, true]);
     expect_nothing_left(&node);
+}
+
+#[test]
+fn a_backup_with_the_token_of_another_cluster_is_refused_by_name() {
+    let node = Node::new();
+    let row = "INSERT INTO kine(name, created, deleted, value) VALUES('/bootstrap/0123456789ab', 1, 0, x'00')";
+    Connection::open(node.path("k3s/server/db/state.db")).unwrap().execute(row, ()).unwrap();
+    for op in [node.fence(), Op::Backup(Backup), Op::ProveBackup(ProveBackup)] {
+        node.act(op);
+    }
+    let said = node.fault(Op::BootBackup(BootBackup), FaultKind::Failed);
+    assert!(said.contains("its token is that of another cluster"), "{said}");
+    expect_nothing_left(&node);
+}
+
+#[test]
+fn no_step_of_a_rehearsal_acts_on_the_live_k3s() {
+    let node = with_proven_backup();
+    let mut stop = node.mutation(Op::Stop(Stop), Way::Do);
+    let ask = |places: &Places, mutation: &Mutation| {
+        mutate(places, mutation, &mut Starts(&node), &node.digests).unwrap_err().message
+    };
+    assert!(ask(&node.places.of_clone(), &stop).contains("only for a clone"), "the live unit, asked of a clone");
+    stop.target.unit = CLONE_UNIT.to_owned();
+    assert!(ask(&node.places, &stop).contains("only for a clone"), "a step of a rehearsal over an ordinary link");
+    assert!(node.fault(Op::Crash(Crash), FaultKind::Refused).contains("only a clone"));
+
+    (stop.target.database, stop.target.program_dir) = (Some("/ssd/k3s.db".into()), Some("/opt/k3s".into()));
+    let mut paths = Vec::new();
+    let mut note_paths = |places: &Places, request: &Request| {
+        let Request::Mutate(Mutation { target, .. }) = request.clone() else { panic!("{request:?}") };
+        paths.extend(
+            [target.binary, target.data_dir, target.database.unwrap(), target.program_dir.unwrap()].map(PathBuf::from),
+        );
+        paths.extend([places.state.clone(), places.units.clone(), places.lease()]);
+        Ok(Reply::Noted)
+    };
+    let mut clone = ChannelClone::take(&node.places).unwrap();
+    clone.answer(&node.places, Request::Mutate(stop), &mut note_paths).unwrap();
+    assert!(clone.answer(&node.places, Request::Prune { paths: Vec::new() }, &mut note_paths).is_err());
+    assert_eq!(paths.iter().filter(|path| path.starts_with(node.places.clone_dir())).count(), 7, "{paths:?}");
+}
+
+/// An upgrade may begin while a rehearsal runs, and systemd has one timer for both.
+#[test]
+fn the_end_of_a_rehearsal_leaves_the_guard_of_a_live_run_armed() {
+    let node = Node::new();
+    fs::write(node.path("unit/timer"), "active").unwrap();
+    timer::disarm(&node.places.of_clone()).unwrap();
+    assert_eq!(fs::read_to_string(node.path("unit/timer")).unwrap(), "active");
 }

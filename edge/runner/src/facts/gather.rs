@@ -75,7 +75,17 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
         }
     };
     let (objects, manifests, nodes) = (None, None, vec![inspected.node]);
-    let facts = Facts { belay: FORMAT.to_owned(), taken_at, cluster, nodes, objects, manifests, since: None, unread };
+    let facts = Facts {
+        belay: FORMAT.to_owned(),
+        taken_at,
+        cluster,
+        nodes,
+        objects,
+        manifests,
+        since: None,
+        rehearsals: Vec::new(),
+        unread,
+    };
     Ok(Gathered { facts, notes, holding, starting: None, is_waiting_useless })
 }
 

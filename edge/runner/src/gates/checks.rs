@@ -9,7 +9,11 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     let checks = match &session.own_checks {
         Some(checks) => checks,
         None => match session.cluster.api().await {
-            Ok(api) => session.own_checks.insert(RepeatedChecks::begin(expected.own_checks.clone(), &api)),
+            Ok(api) => session.own_checks.insert(RepeatedChecks::begin(
+                expected.own_checks.clone(),
+                &api,
+                session.rehearsing.kubeconfig(),
+            )),
             Err(error) => return Answer::not_yet(error),
         },
     };

@@ -16,6 +16,9 @@ pub async fn ask(session: &mut Session) -> Answer {
         },
         DatastoreKind::Sqlite | DatastoreKind::External => None,
     };
+    if let Err(error) = session.delete_webhooks_of_clone().await {
+        return Answer::not_yet(error);
+    }
     let run = session.name_in_cluster();
     let api = match session.cluster.api().await {
         Ok(api) => api,

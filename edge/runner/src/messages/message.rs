@@ -4,7 +4,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Message {
-    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before` or `test`.
+    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before`, `drilled` or `test`.
     pub event: &'static str,
     pub run: String,
     /// How the run has ended, such as `committed`; empty while it has not.
@@ -36,6 +36,7 @@ impl Message {
             ("left", _) => "needs you",
             ("alone", _) => "the node acted alone",
             ("worse", _) => "worse since the upgrade",
+            ("drilled", "did-not-hold") => "the weekly drill did not hold",
             (event, _) => event,
         };
         format!("Belay: {what}")

@@ -1,3 +1,4 @@
+use std::path::Path;
 use std::time::Duration;
 
 use belay_checks::ObjectCondition;
@@ -12,12 +13,12 @@ use crate::web::{error_with_causes, trusting_tls};
 /// How long a web server may take for one answer.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Asks a check once.
-pub async fn ask(check: &OwnCheck, api: Option<&Api>) -> OwnAnswer {
+/// Asks a check once. A command gets `kubeconfig` in its environment, if there is one.
+pub async fn ask(check: &OwnCheck, api: Option<&Api>, kubeconfig: Option<&Path>) -> OwnAnswer {
     let without_api = || "the API of the cluster cannot be reached".to_owned();
     match &check.ask {
         Question::Http { url, status } => ask_web(url, *status, HTTP_TIMEOUT.min(check.within.duration())).await,
-        Question::Command(words) => program::run(words, "", check.within.duration()).await,
+        Question::Command(words) => program::run_with(words, kubeconfig, "", check.within.duration()).await,
         Question::Job(manifest) => {
             let api = api.ok_or_else(without_api)?;
             api.run_job(&check.name, manifest, check.within).await

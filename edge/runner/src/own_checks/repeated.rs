@@ -1,3 +1,4 @@
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -35,15 +36,15 @@ pub enum Together {
 
 impl RepeatedChecks {
     /// Begins at once. Must be called inside a tokio runtime.
-    pub fn begin(checks: Vec<OwnCheck>, api: &Api) -> Self {
+    pub fn begin(checks: Vec<OwnCheck>, api: &Api, kubeconfig: Option<PathBuf>) -> Self {
         let seen = Arc::new(Mutex::new(vec![Seen::default(); checks.len()]));
         let mut tasks = JoinSet::new();
         for (index, check) in checks.iter().cloned().enumerate() {
-            let (seen, api) = (Arc::clone(&seen), api.clone());
+            let (seen, api, kubeconfig) = (Arc::clone(&seen), api.clone(), kubeconfig.clone());
             tasks.spawn(async move {
                 loop {
                     let began = Instant::now();
-                    let answer = question::ask(&check, Some(&api)).await;
+                    let answer = question::ask(&check, Some(&api), kubeconfig.as_deref()).await;
                     let pause = pause_after(&check, answer.is_ok());
                     lock(&seen).get_mut(index).into_iter().for_each(|seen| seen.add(began, answer.clone()));
                     tokio::time::sleep(pause).await;
@@ -112,6 +113,7 @@ mod tests {
     #[test]
     fn a_check_may_say_no_until_its_time_is_up() {
         let check = |name: &str| OwnCheck {
+            clone: false,
             name: name.to_owned(),
             ask: Question::Command(vec!["true".into()]),
             within: Span::seconds(30),

@@ -43,6 +43,8 @@ pub enum RunError {
     Plan { run: String, why: String },
     #[error("node {node} went away {times} times in a row while run {run} was under way; the last time: {last}")]
     Lost { run: String, node: String, times: u32, last: String },
+    #[error("the clone is lost: {why}")]
+    CloneLost { why: String },
     #[error("{node} waited for another node of run {run}, which was left open")]
     Waited { run: String, node: String },
     #[error("K3s on {node} is still starting, {since} after it began: its API does not answer yet")]

@@ -373,7 +373,7 @@ pub fn folder_of_copies(plan: &Plan) -> PathBuf {
     if plan.way_back.class.is_of_member() { cluster.join(plan.node()) } else { cluster }
 }
 
-fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError + use<> {
+pub(super) fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError + use<> {
     let path = path.display().to_string();
     move |source| RunError::File { what, path, source }
 }

@@ -19,6 +19,7 @@ use crate::records::holding::Holding;
 use crate::records::run_dir::RunDir;
 use crate::run::runner::Host;
 use crate::session::{Session, link_fault};
+use crate::steps::on_clone::take_on_clone;
 use crate::steps::take::{probe_step, take_on_node, take_step};
 
 /// How long a node that must wait for others sleeps before it asks again.
@@ -120,7 +121,12 @@ impl NodeRunner {
         };
         loop {
             if let Act::Finished { .. } = act {
-                self.tell_node_of_gap().await;
+                if self.session.is_on_clone() {
+                    // After an error, the helper tries again when the link closes.
+                    let _ = self.session.helper.link.remove_clone().await;
+                } else {
+                    self.tell_node_of_gap().await;
+                }
                 return Ok(self.book.state().asked());
             }
             let answer = self.perform(act).await?;
@@ -164,7 +170,11 @@ impl NodeRunner {
             Act::Take(step) => {
                 self.book.begin_step(&step);
                 let began = Instant::now();
-                let result = take_step(&mut self.session, &step, &mut self.book, &self.artifact).await?;
+                let result = if self.session.is_on_clone() {
+                    take_on_clone(&mut self.session, &step, &mut self.book, &self.artifact).await?
+                } else {
+                    take_step(&mut self.session, &step, &mut self.book, &self.artifact).await?
+                };
                 self.book.end_step();
                 Answer::Taken { result: self.blame_node_shutdown(result).await, took: began.elapsed().into() }
             }
@@ -190,6 +200,9 @@ impl NodeRunner {
                 Answer::Notes(self.session.clean_cluster(restored.as_deref()).await)
             }
             Act::Measure => Answer::Measured(self.measure().await),
+            Act::Reopen { fault, .. } if self.session.is_on_clone() => {
+                return Err(RunError::CloneLost { why: fault.message });
+            }
             Act::Reopen { times, fault } => {
                 self.reopen_link(times, &fault).await?;
                 Answer::Done

@@ -54,6 +54,16 @@ impl ClusterAccess {
         Ok(Self { server: Some(server), ..Self::new(before, credentials, endpoint) })
     }
 
+    /// The cluster of a clone that does not exist yet. It has no address until the credentials are renewed.
+    pub(super) fn of_clone(before: Facts) -> Self {
+        Self::new(before, Credentials::default(), Endpoint::from(""))
+    }
+
+    /// Where this machine reaches the API.
+    pub(super) fn address_from_here(&self) -> String {
+        self.endpoint.forward.map_or_else(|| self.endpoint.server.clone(), |port| format!("127.0.0.1:{port}"))
+    }
+
     fn new(before: Facts, credentials: Credentials, endpoint: Endpoint) -> Self {
         Self {
             before,

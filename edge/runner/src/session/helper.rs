@@ -4,7 +4,7 @@ use belay_facts::{Destination, Facts};
 use belay_node::Link;
 use belay_plan::{Artifact, Goal, Plan};
 use belay_vitals::LoadMeter;
-use belay_wire::NodeTarget;
+use belay_wire::{CLONE_UNIT, NodeTarget};
 
 use super::node_watch::NodeWatch;
 use crate::records::error::RunError;
@@ -46,11 +46,12 @@ pub(super) fn node_target(plan: &Plan, before: &Facts) -> Result<(NodeTarget, Op
     let node_facts = before.nodes.iter().find(|facts| facts.name == node.name);
     let arch = node_facts.map(|facts| facts.arch.as_str());
     let artifact = arch.and_then(|arch| plan.artifact(arch));
-    if artifact.is_none() && plan.goal != Goal::Backup {
+    if artifact.is_none() && !matches!(plan.goal, Goal::Backup | Goal::Drill) {
         return Err(plan_error("it has no artifact for the node"));
     }
     let target = NodeTarget {
-        unit: node.unit.clone(),
+        // The helper refuses this unit for the live K3s, and replaces the paths for a clone.
+        unit: if plan.goal.is_on_clone() { CLONE_UNIT.to_owned() } else { node.unit.clone() },
         binary: node.binary.clone(),
         data_dir: node.data_dir.clone(),
         datastore: node.datastore,

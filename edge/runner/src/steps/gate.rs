@@ -93,12 +93,17 @@ pub(crate) fn expectation(session: &Session, step: &Step, book: &Book) -> Expect
         workloads,
         sites: evidence_of(&baseline, GateName::Routes, "sites"),
         reached: evidence_of(&baseline, GateName::Network, "reached"),
-        own_checks: plan.checks.clone(),
+        own_checks: plan
+            .checks
+            .iter()
+            .filter(|check| !session.rehearsing.failing_checks.contains(&check.name))
+            .cloned()
+            .collect(),
     }
 }
 
 /// The record that announced a step for the first time.
-fn first_intent<'a>(records: &'a [Record], id: &str) -> Option<&'a Record> {
+pub(crate) fn first_intent<'a>(records: &'a [Record], id: &str) -> Option<&'a Record> {
     records.iter().find(|record| matches!(&record.event, Event::Intent { step, .. } if step == id))
 }
 

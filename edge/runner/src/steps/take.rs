@@ -150,6 +150,7 @@ fn node_request(session: &Session, step: &Step, seen: u64) -> Option<Op> {
         artifact: artifact.map(|artifact| ArtifactSpec { tag, digest: artifact.sha256, size: artifact.size }),
         artifact_on_node: restore.map(|restore| restore.binary.clone()),
         lease: step.lease,
+        clone: session.rehearsing.request.clone(),
         seen,
         earlier: restore.map(|restore| (restore.what, restore.run.clone())),
         together: restore.and_then(|restore| restore.together.clone()),

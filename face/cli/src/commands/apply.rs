@@ -11,7 +11,7 @@ use belay_runner::vault::{GITHUB, Origin, fetch};
 use crate::args::ApplyArgs;
 use crate::context::{Context, today};
 use crate::error::CommandError;
-use crate::gathering::facts::gather_facts_with;
+use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::given_file::read_given;
 use crate::output;
 use crate::planning::judge::judge;
@@ -31,6 +31,10 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<u8, CommandErr
     };
     ensure_root(node.as_ref())?;
     let plan = plan?;
+    if plan.nodes.iter().any(|node| node.goal.is_on_clone()) {
+        return Err(CommandError::refused("this plan is for a clone, and cannot be applied")
+            .with_hint("type: belay rehearse --to TAG, or: belay drill"));
+    }
     // A wrong file must be found before anything slow begins.
     recipients()?;
     if !args.dry_run {
@@ -38,6 +42,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<u8, CommandErr
     }
     // Read as much as `belay plan` did, so that the same rules can be applied again.
     let mut facts = gather_facts_with(node.as_ref(), None, true).await?.ensure_up()?.facts;
+    add_rehearsals(&context.state, &mut facts);
     let options = NodeOptions::of_plan(&plan);
     add_other_nodes(&options, &mut facts, node.as_ref()).await?;
     let first = plan.nodes.first().ok_or_else(|| CommandError::refused("the plan has no node"))?;

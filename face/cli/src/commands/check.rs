@@ -18,7 +18,7 @@ use serde::Serialize;
 use crate::args::{CheckArgs, FailOn, Output};
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::gathering::facts::{gather_facts_as, read_saved_facts};
+use crate::gathering::facts::{add_rehearsals, gather_facts_as, read_saved_facts};
 use crate::given_file::read_given;
 use crate::output;
 use crate::planning::accepted::accepted_risks;
@@ -78,6 +78,9 @@ pub async fn check(context: &Context, args: &CheckArgs, output: Output) -> Resul
     }
     if !folders.is_empty() {
         facts.manifests = Some(folders);
+    }
+    if args.facts.is_none() {
+        add_rehearsals(&context.state, &mut facts);
     }
     if let Some(file) = &args.save_facts {
         write_json(file, "the facts", &facts)?;
@@ -238,6 +241,10 @@ impl CheckOutput<'_> {
                 for Reached { node, at, .. } in self.reached {
                     output::print(&output::style().paragraph(Mark::Yes, &format!("{node} answers at {at}")));
                 }
+                // Other users cannot read the records of root, so they cannot know that there was no drill.
+                let knows_drills =
+                    self.facts.cluster.is_some() && self.facts.nodes.iter().any(|node| node.helper.uid == 0);
+                output::print(&belay_report::past_rehearsals_text(self.facts, self.to, knows_drills, output::style()));
                 output::print(&belay_report::known_text(self.known, output::style()));
                 if let Some(objects) = &self.facts.objects {
                     output::print(&belay_report::objects_text(objects, self.facts.taken_at, output::style()));
@@ -322,7 +329,17 @@ fn may_exist(to: &K3sVersion, knowledge: &Knowledge) -> bool {
 fn facts_without_node() -> Gathered {
     let taken_at = Clock::of_this_machine().wall();
     let (cluster, nodes, objects, manifests, unread) = (None, Vec::new(), None, None, Vec::new());
-    let facts = Facts { belay: FORMAT.to_owned(), taken_at, cluster, nodes, objects, manifests, since: None, unread };
+    let facts = Facts {
+        belay: FORMAT.to_owned(),
+        taken_at,
+        cluster,
+        nodes,
+        objects,
+        manifests,
+        since: None,
+        rehearsals: Vec::new(),
+        unread,
+    };
     let notes = vec!["a cluster: this machine has no K3s, so only the folders were judged".to_owned()];
     Gathered { facts, notes, holding: None, starting: None, is_waiting_useless: false }
 }

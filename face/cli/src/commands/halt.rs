@@ -73,11 +73,12 @@ fn end_to_tell(whole: Option<ClusterEnd>, records: Vec<NodeRecord>) -> Option<(E
     })
 }
 
-/// The run that the user named, else the newest run with an active process, else the newest run.
+/// The run that the user named, else the newest run with an active process, else the newest run. A rehearsal counts only
+/// while it is active, and after every run on the live K3s.
 fn find_active_run(context: &Context, run: Option<&str>) -> Result<RunDir, RunError> {
     let active = match run {
-        None => context.state.runs()?.into_iter().rev().find(RunDir::is_held),
-        Some(_) => None,
+        None => context.state.rehearsals().runs()?.into_iter().chain(context.state.runs()?).rfind(RunDir::is_held),
+        Some(_) => context.state.rehearsals().find(run).ok().filter(RunDir::is_held),
     };
     active.map_or_else(|| context.state.find(run), Ok)
 }

@@ -50,7 +50,7 @@ async fn read_journal(context: &Context, args: &JournalSource) -> Result<Journal
         };
         return read_node_journal(context, known.as_ref(), &run).await;
     }
-    let dir = context.state.find(args.run.as_deref())?;
+    let dir = context.state.find_to_show(args.run.as_deref())?;
     let path = dir.journal_path();
     Ok(JournalBytes { bytes: read_file(&path)?, name: path, dir: Some(dir) })
 }

@@ -18,7 +18,7 @@ pub async fn logs(context: &Context, args: &LogsArgs) -> Result<u8, CommandError
     if args.follow {
         return follow::follow(context, args).await;
     }
-    let run = context.state.find(args.run.as_deref())?;
+    let run = context.state.find_to_show(args.run.as_deref())?;
     let logs = run.logs()?;
     if logs.is_empty() {
         return Err(CommandError::refused(format!("run {} has kept no log", run.id()))

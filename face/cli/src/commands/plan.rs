@@ -30,7 +30,7 @@ fn show_plan(context: &Context, name: &str) -> Result<u8, CommandError> {
         return Err(CommandError::refused(format!("there is no plan file {name}"))
             .with_hint("write one with: belay plan --to TAG -o plan.yaml"));
     } else {
-        let found = context.state.find(Some(name)).map_err(|error| {
+        let found = context.state.find_to_show(Some(name)).map_err(|error| {
             CommandError::from(error).with_hint("name the run of the plan, or the file that `belay plan -o` wrote")
         })?;
         found.cluster_plan()?

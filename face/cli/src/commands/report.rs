@@ -1,6 +1,6 @@
 //! `belay report`: prints the report of a run from its journal, or lists all runs. Also works while a run is active.
 
-use belay_facts::Life;
+use belay_facts::{Life, RehearsalOutcome};
 use belay_report::{Mark, RunAbout, RunLine, RunResult};
 use belay_runner::{RunDir, RunError};
 
@@ -14,7 +14,7 @@ pub fn report(context: &Context, args: &ReportArgs) -> Result<u8, CommandError> 
     if args.list {
         return list_runs(context);
     }
-    let dir = context.state.find(args.run.as_deref())?;
+    let dir = context.state.find_to_show(args.run.as_deref())?;
     let report = read_report(&dir)?;
     if let Some(file) = &args.html {
         std::fs::write(file, belay_report::html(&report))
@@ -41,7 +41,11 @@ pub fn report(context: &Context, args: &ReportArgs) -> Result<u8, CommandError> 
 
 /// Prints every run in the state directory, oldest first. A run that cannot be read gets a line that says so.
 fn list_runs(context: &Context) -> Result<u8, CommandError> {
-    let runs: Vec<RunLine> = context.state.runs()?.iter().map(run_line).collect();
+    let mut runs: Vec<RunLine> = context.state.runs()?.iter().map(run_line).collect();
+    for rehearsal in context.state.rehearsals().runs()?.iter().map(run_line) {
+        let place = runs.iter().position(|run| run.started > rehearsal.started).unwrap_or(runs.len());
+        runs.insert(place, rehearsal);
+    }
     match context.format {
         OutputFormat::Json => output::json(&runs)?,
         OutputFormat::Text => {
@@ -75,7 +79,11 @@ fn fill_run_line(line: &mut RunLine, dir: &RunDir) -> Result<(), RunError> {
     line.why = story.later.map(|later| later.to_string());
     let state = story.state.map_err(|source| RunError::Story { run: dir.id(), source })?;
     line.result = match state.end() {
-        Some(end) => end.into(),
+        Some(end) => match dir.rehearsal() {
+            Some(result) if result.outcome == RehearsalOutcome::Held => RunResult::Held,
+            Some(_) => RunResult::DidNotHold,
+            None => end.into(),
+        },
         None if dir.holding().life == Life::Lives => RunResult::GoesOn,
         None => RunResult::Left,
     };

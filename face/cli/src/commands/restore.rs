@@ -5,11 +5,11 @@ use std::path::Path;
 use belay_facts::CopyKind;
 use belay_node::Restorable;
 use belay_report::{date_and_time, size};
-use belay_runner::StoredCopy;
 
 use crate::args::{OutputFormat, RestoreArgs};
 use crate::context::Context;
 use crate::error::CommandError;
+use crate::gathering::stored_copy::find_copy;
 use crate::output;
 use crate::planning::backup_place::backup_directory;
 use crate::reaching::link::open_link;
@@ -38,24 +38,7 @@ pub async fn restore(context: &Context, args: &RestoreArgs) -> Result<u8, Comman
 
 /// Copies a backup that `--backup-to` made to the node, and returns the name of its run.
 async fn upload_copy(context: &Context, dir: &Path, run: Option<&str>) -> Result<String, CommandError> {
-    let shown = dir.display();
-    let copies = StoredCopy::find_in(dir).map_err(|error| {
-        CommandError::refused(format!("{shown} could not be read: {error}"))
-            .with_hint("mount the disk or share, and name the same directory as with --backup-to")
-    })?;
-    let chosen = match run {
-        Some(run) => copies.iter().find(|copy| copy.run == run),
-        None => copies.last(),
-    };
-    let Some(copy) = chosen else {
-        let there: Vec<&str> = copies.iter().map(|copy| copy.run.as_str()).collect();
-        return Err(match (run, there.as_slice()) {
-            (Some(run), [_, ..]) => CommandError::refused(format!("there is no backup of run {run} in {shown}"))
-                .with_hint(format!("the directory has backups of these runs: {}", there.join(", "))),
-            _ => CommandError::refused(format!("there is no complete backup in {shown}"))
-                .with_hint("name the same directory as with --backup-to; each backup there has a receipt.json"),
-        });
-    };
+    let copy = find_copy(dir, run)?;
     let at = jiff::Timestamp::from_second(i64::try_from(copy.taken_at_unix).unwrap_or(0)).unwrap_or_default();
     let text = context.format == OutputFormat::Text;
     if text {

@@ -1,4 +1,4 @@
-//! `belay tend`: makes the follow-up that is due, and tells people if nobody works on a run any more. `belay.timer` calls it,
+//! `belay tend`: makes the follow-up or the drill that is due, and tells people if nobody works on a run any more. `belay.timer` calls it,
 //! and so does a node that has acted alone.
 
 use belay_checks::{Policy, Verdict};
@@ -15,6 +15,7 @@ use crate::root::ensure_root;
 use crate::running::since::{judge_since, nodes_of};
 use crate::running::telling::recipients;
 use crate::running::tending::{Followed, followed_run, open_run, rest_if_done};
+use crate::running::weekly::make_due_drill;
 
 pub async fn tend(context: &Context) -> Result<u8, CommandError> {
     ensure_root(context.node())?;
@@ -32,13 +33,18 @@ pub async fn tend(context: &Context) -> Result<u8, CommandError> {
     }
     let Some(Followed { run, ended, mut follow_ups }) = followed_run(context)? else {
         rest_if_done(context);
-        return say(context, None, "there is nothing to look after");
+        let idle = if context.state.weekly_drills().is_empty() {
+            "there is nothing to look after"
+        } else {
+            "no weekly drill is due yet"
+        };
+        return drill_or_say(context, &recipients, idle).await;
     };
     let now = Clock::of_this_machine().wall();
     let nodes = nodes_of(context, &run.cluster_plan()?);
     let Some(after) = follow_ups.due(ended, now) else {
         publish_worse(&run.id(), &nodes, None).await;
-        return say(context, None, &format!("no follow-up of run {} is due yet", run.id()));
+        return drill_or_say(context, &recipients, &format!("no follow-up of run {} is due yet", run.id())).await;
     };
     let done = FollowUp { after, at: now, worse: find_worse(context, &run).await };
     follow_ups.done.push(done.clone());
@@ -52,6 +58,13 @@ pub async fn tend(context: &Context) -> Result<u8, CommandError> {
     deliver(&recipients, &message_about(&run.id(), &done, &text)).await;
     rest_if_done(context);
     say(context, Some(&done), &text)
+}
+
+/// Makes the weekly drill if one is due, and otherwise says `idle`.
+async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<u8, CommandError> {
+    let Some(message) = make_due_drill(context).await? else { return say(context, None, idle) };
+    show_failures(&deliver(recipients, &message).await);
+    say(context, None, &message.text)
 }
 
 fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {

@@ -12,7 +12,7 @@ use crate::output;
 use crate::running::follow::follow;
 
 pub async fn watch(context: &Context, args: &RunArgs) -> Result<u8, CommandError> {
-    let dir = context.state.find(args.run.as_deref())?;
+    let dir = context.state.find_to_show(args.run.as_deref())?;
     let plan = dir.shown_plan()?;
     {
         let screen = context.format == OutputFormat::Text;

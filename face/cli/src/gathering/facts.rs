@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use belay_facts::{Destination, Facts};
-use belay_runner::{Clock, Gathered, Kubeconfig, gather_objects, gather_userland, gather_when_up};
+use belay_runner::{Clock, Gathered, Kubeconfig, StateDir, gather_objects, gather_userland, gather_when_up};
 
 use crate::args::Objects;
 use crate::error::CommandError;
@@ -61,4 +61,9 @@ const WRITE_FACTS: &str = "write them with: belay check --save-facts FILE";
 pub fn read_saved_facts(file: &Path) -> Result<Facts, CommandError> {
     let text = read_given(file, "the facts", WRITE_FACTS)?;
     Facts::from_json(&text).map_err(|error| CommandError::refused(error).with_file(file).with_hint(WRITE_FACTS))
+}
+
+/// Adds what rehearsals and drills of this cluster have shown.
+pub fn add_rehearsals(state: &StateDir, facts: &mut Facts) {
+    facts.rehearsals = facts.cluster.as_ref().map(|cluster| state.rehearsals_of(&cluster.id)).unwrap_or_default();
 }

@@ -12,7 +12,7 @@ use belay_runner::{Gathered, measured_start};
 use crate::args::{AcceptArgs, OutputFormat, PlanArgs};
 use crate::context::{Context, today};
 use crate::error::CommandError;
-use crate::gathering::facts::gather_facts_with;
+use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::output;
 use crate::planning::accepted::accepted_risks;
 use crate::planning::backup_place::backup_directory;
@@ -86,6 +86,7 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     let options = NodeOptions::read(&args.nodes)?;
     let Start { to, gathered } = start;
     let mut facts = gathered.facts;
+    add_rehearsals(&context.state, &mut facts);
     let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;
     let cluster = facts.cluster.as_ref().map(|cluster| cluster.id.clone()).unwrap_or_default();
     if let Some(unit) = facts.nodes.first_mut().and_then(|node| node.unit.as_mut()) {
@@ -108,6 +109,10 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     // YAML.
     if context.format == OutputFormat::Text && belay_checks::worst(&findings).is_some() {
         output::print_note(&belay_report::findings_text(&findings, false, output::style()));
+    }
+    let rehearsed = belay_report::past_rehearsals_text(&facts, Some(&to), false, output::style());
+    if context.format == OutputFormat::Text && !rehearsed.is_empty() {
+        output::print_note(&rehearsed);
     }
     let own_checks = read_wanted_checks(&args.own_checks)?;
     ensure_checks_say_yes(context, &own_checks.0).await?;
@@ -182,7 +187,8 @@ fn hint_for_blocked(blocking: &[Finding], knowledge: &Knowledge) -> &'static str
     }
 }
 
-fn artifact(release: &Release) -> Artifact {
+/// A release in the form of a plan.
+pub fn artifact(release: &Release) -> Artifact {
     Artifact {
         name: "k3s".to_owned(),
         arch: release.arch.clone(),

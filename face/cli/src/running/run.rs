@@ -209,13 +209,13 @@ async fn write_and_print_report(context: &Context, dir: &RunDir, recipients: &[R
 }
 
 /// Writes all files, also if one fails. Returns the first error.
-fn write_all(dir: &RunDir, files: &[(&str, Vec<u8>)]) -> Result<(), RunError> {
+pub fn write_all(dir: &RunDir, files: &[(&str, Vec<u8>)]) -> Result<(), RunError> {
     let errors: Vec<RunError> = files.iter().filter_map(|(name, bytes)| dir.write(name, bytes).err()).collect();
     errors.into_iter().next().map_or(Ok(()), Err)
 }
 
 /// serde_json fails only on maps whose keys are not text, and no model of Belay has one.
-fn to_json<T: Serialize>(model: &T) -> Vec<u8> {
+pub fn to_json<T: Serialize>(model: &T) -> Vec<u8> {
     serde_json::to_vec_pretty(model).unwrap_or_default()
 }
 

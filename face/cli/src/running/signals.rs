@@ -15,6 +15,16 @@ const JOURNAL_GRACE: std::time::Duration = std::time::Duration::from_secs(3);
 ///   nobody asked to go back, and the shutdown must not wait.
 /// - SIGHUP (the terminal was closed): ignored, since the user may only have lost the connection.
 pub fn listen_for_signals() -> Interrupt {
+    listen("\nLeft the run in the middle. Continue with: belay resume    Go back with: belay rollback")
+}
+
+/// The same for a run on a clone, which nobody has to continue.
+pub fn listen_for_signals_on_clone() -> Interrupt {
+    listen("\nLeft the run. The node removes the clone by itself.")
+}
+
+/// `left` is the message after the second Ctrl-C.
+fn listen(left: &'static str) -> Interrupt {
     use tokio::signal::unix::{SignalKind, signal};
     let interrupt = Interrupt::default();
     let sender = interrupt.clone();
@@ -51,9 +61,7 @@ pub fn listen_for_signals() -> Interrupt {
                     "\nStopping: Belay finishes the current step, then goes back. Press Ctrl-C again to leave the run as it is.",
                 );
             } else {
-                output::print_note(
-                    "\nLeft the run in the middle. Continue with: belay resume    Go back with: belay rollback",
-                );
+                output::print_note(left);
                 std::process::exit(130);
             }
         }

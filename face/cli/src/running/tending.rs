@@ -31,7 +31,13 @@ pub fn open_run(context: &Context) -> Result<Option<RunDir>, CommandError> {
 
 /// Switches `belay.timer` off if nothing is left to look after.
 pub fn rest_if_done(context: &Context) {
-    let is_done = || Ok::<_, CommandError>(open_run(context)?.is_none() && followed_run(context)?.is_none());
+    let is_done = || {
+        Ok::<_, CommandError>(
+            open_run(context)?.is_none()
+                && followed_run(context)?.is_none()
+                && context.state.weekly_drills().is_empty(),
+        )
+    };
     if is_done().unwrap_or(false)
         && let Err(why) = timer::switch_off()
     {

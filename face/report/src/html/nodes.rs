@@ -1,4 +1,5 @@
 use belay_engine::EndState;
+use belay_facts::RehearsalOutcome;
 use maud::{Markup, html};
 
 use super::{class_and_name, section, value};
@@ -32,6 +33,13 @@ fn row(node: &NodeReport) -> Markup {
 
 /// The CSS class and the name of the state of all nodes together.
 pub(super) fn class_and_name_of_all(report: &Report) -> (&'static str, &'static str) {
+    if let Some(result) = &report.rehearsal {
+        return match result.outcome {
+            RehearsalOutcome::Held => ("good", "held"),
+            RehearsalOutcome::Failed => ("bad", "failed"),
+            RehearsalOutcome::NotTried | RehearsalOutcome::Halted => ("calm", "no result"),
+        };
+    }
     let mut ends = report.per_node.iter().map(|node| node.result);
     let Some(first) = ends.next() else { return class_and_name(report.state()) };
     let other = |end: &Option<EndState>| *end != first;

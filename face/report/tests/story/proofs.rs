@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 pub fn answer(gate: GateName) -> (&'static str, Value) {
     match gate {
+        GateName::Objects => ("244 objects of 57 kinds are served", json!({"objects": 244, "kinds": 57})),
         GateName::Identity => {
             ("It is the same cluster, CA and nodes.", json!({"cluster": "ab434ebf", "nodes": ["n1"]}))
         }

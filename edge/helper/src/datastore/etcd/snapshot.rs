@@ -103,6 +103,13 @@ pub(crate) fn save_stopped(server: &Path, to: &Path) -> Option<Result<(), Fault>
     Some(copy())
 }
 
+/// Removes the snapshots that an interrupted [`save`] has left. One that stays goes with the next of the same name.
+pub(crate) fn remove_left_snapshots(data_dir: &Path, run: &str) {
+    for path in named(&data_dir.join("server/db/snapshots"), &format!("belay-{run}")) {
+        let _ = fs::remove_file(path);
+    }
+}
+
 fn named(dir: &Path, name: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let ours = |path: &PathBuf| {

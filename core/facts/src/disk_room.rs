@@ -1,0 +1,15 @@
+use crate::DiskFacts;
+
+/// K3s' kubelet evicts pods if less than this part of the disk is free (`pkg/daemons/agent` of K3s).
+const EVICTS_BELOW: u64 = 20;
+
+/// Why so many bytes must not be written to a disk beside a running K3s; `None` if they may.
+#[must_use]
+pub fn why_no_room(disk: &DiskFacts, needed: u64) -> Option<String> {
+    let (free, reserve) = (disk.free, disk.total / EVICTS_BELOW);
+    let would_evict = free >= reserve && free.saturating_sub(needed) < reserve;
+    (free < needed || would_evict).then(|| {
+        let (free, needed) = (free / 1_000_000, needed / 1_000_000);
+        format!("{free} MB are free, it needs {needed} MB, and K3s evicts pods if less than 5 % stay free")
+    })
+}

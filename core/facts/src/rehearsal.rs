@@ -1,0 +1,107 @@
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{Digest, K3sVersion, Span};
+
+/// What a rehearsal or a drill has shown on a clone of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rehearsal {
+    pub run: String,
+    /// When it ended.
+    pub at: Timestamp,
+    /// The UID of the namespace kube-system.
+    pub cluster: String,
+    pub from: K3sVersion,
+    pub to: K3sVersion,
+    /// Whether it tried only the way back.
+    pub drill: bool,
+    /// One digest of the server's binary, unit and configuration. `None` if the clone was made from a copy of a backup.
+    pub setup: Option<Digest>,
+    /// `held`, `failed`, `not-tried` or `halted`.
+    pub outcome: RehearsalOutcome,
+    /// Why it did not hold; empty if it did.
+    pub why: String,
+    /// How long the way back took, with its gates. `None` if it was not finished.
+    pub way_back: Option<Span>,
+    /// The installed version on the data of the backup. `None` if it did not get ready.
+    pub old: Option<RehearsedStart>,
+    /// The target on the same data.
+    pub new: Option<RehearsedStart>,
+    /// The installed version after the way back.
+    pub back: Option<RehearsedStart>,
+    pub objects: ComparedObjects,
+    /// Lines in which the target refuses a flag or a feature gate.
+    pub refused: Vec<String>,
+    /// Kinds of warnings and errors that only the target logged.
+    pub warnings: Vec<String>,
+    /// What failed under the installed version already, so that it says nothing about the target.
+    pub notes: Vec<String>,
+}
+
+/// How a rehearsal or a drill ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RehearsalOutcome {
+    Held,
+    /// The target or the way back failed.
+    Failed,
+    /// Something failed before the target was started.
+    NotTried,
+    /// A user ended it before it had a result.
+    Halted,
+}
+
+/// One start of K3s on a clone. A figure that could not be read is 0.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RehearsedStart {
+    /// From the start until READY.
+    pub ready_ms: u64,
+    /// How long it took to list all objects.
+    pub read_ms: u64,
+    /// Bytes of memory that K3s used.
+    pub memory: u64,
+    /// Bytes in the datastore.
+    pub datastore: u64,
+    /// Bytes in the data directory, with the unpacked programs.
+    pub disk: u64,
+}
+
+/// What the target of a rehearsal does with the objects that the installed version served.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ComparedObjects {
+    /// How many of them are still stored.
+    pub stored: u64,
+    /// How many of these the target serves.
+    pub served: u64,
+    /// The kinds with objects that it does not serve, each with the reason.
+    pub unserved: Vec<String>,
+    /// Objects without an owner that it has deleted.
+    pub deleted: Vec<String>,
+    /// The versions of resources that it no longer serves.
+    pub gone: Vec<GoneApi>,
+    /// What it created or changed while it started. The list ends after 200 objects.
+    pub written: Vec<String>,
+    /// The roles named `system:…` to which it gave new rights, each with these rights.
+    pub rights: Vec<String>,
+    /// The webhooks that fail closed and match what it wrote, each with an example.
+    pub webhooks: Vec<String>,
+}
+
+/// A version of a resource that the installed version serves and the target does not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GoneApi {
+    /// Such as `flowschemas.flowcontrol.apiserver.k8s.io v1beta3`.
+    pub api: String,
+    /// The programs that have written objects in this version, by the names of their field managers.
+    pub users: Vec<String>,
+}
+
+impl Rehearsal {
+    /// How many whole days before `now` it ended.
+    #[must_use]
+    pub fn days_before(&self, now: Timestamp) -> i64 {
+        now.duration_since(self.at).as_hours() / 24
+    }
+}

@@ -1,0 +1,24 @@
+use belay_facts::{Rehearsal, RehearsalOutcome, Span};
+use serde::{Deserialize, Serialize};
+
+/// The last drill of the way back, for whoever reviews a plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastDrill {
+    pub run: String,
+    pub at: jiff::Timestamp,
+    pub held: bool,
+    /// How long the way back took. `None` if it was not finished.
+    pub took: Option<Span>,
+}
+
+impl LastDrill {
+    #[must_use]
+    pub fn of(drill: &Rehearsal) -> Self {
+        Self {
+            run: drill.run.clone(),
+            at: drill.at,
+            held: drill.outcome == RehearsalOutcome::Held,
+            took: drill.way_back,
+        }
+    }
+}

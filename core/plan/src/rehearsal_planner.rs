@@ -1,0 +1,123 @@
+//! Makes the plans of rehearsals and drills. Their one node is a clone of a server.
+
+use belay_facts::{Destination, Facts, K3sVersion, Span};
+
+use crate::draft::{Draft, only_node};
+use crate::planner::{Measures, whole_seconds};
+use crate::{
+    Artifact, Expect, GateName, Goal, Material, Mebibytes, NodeMaterial, OwnCheck, Plan, Refusal, Step, StepKind,
+    WayBack, WayClass,
+};
+
+/// The name of the node in such a plan, so that nobody reads its `stop` as that of a live server.
+pub const CLONE: &str = "clone";
+
+/// The gates that need no kubelet.
+const GATES: [GateName; 5] =
+    [GateName::Identity, GateName::Invocation, GateName::Readyz, GateName::Datastore, GateName::Objects];
+
+/// What the user wants to try on a clone.
+#[derive(Clone, Debug)]
+pub struct RehearsalRequest {
+    /// The release to try. `None` for a drill.
+    pub target: Option<(K3sVersion, Artifact)>,
+    /// The path of a copy of a backup, and the K3s in it. `None`: the clone is one of the node in the facts.
+    pub copy: Option<(String, NodeMaterial)>,
+    /// How Belay reaches the machine for the clone; `None` for this one.
+    pub ssh: Option<Destination>,
+    pub soak: Span,
+    /// Whether the new version stays up until the user ends it.
+    pub stays: bool,
+    /// The checks of the user's applications, and the names of those that the user left out.
+    pub own_checks: (Vec<OwnCheck>, Vec<String>),
+    /// The date for the id of the plan.
+    pub date: jiff::civil::Date,
+}
+
+/// Makes the plan, and the facts of the clone with which its gates compare. No finding blocks it: a rehearsal is how one
+/// finds out whether a risk is real.
+///
+/// # Errors
+/// The refusal says what prevents the plan.
+pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(Plan, Facts), Refusal> {
+    let RehearsalRequest { target, copy, ssh, soak, stays, own_checks: (mut checks, skipped), date } = request;
+    let facts = facts_of_clone(facts);
+    let (clone_from, in_copy) = copy.unzip();
+    let material = material_of_clone(&facts, in_copy).ok_or(Refusal::Facts)?;
+    let (node, touched) = only_node(&facts, &material)?;
+    let (to, artifact) = target.unzip();
+    if to.as_ref() == Some(&touched.version) {
+        return Err(Refusal::NothingToDo { node: "the server".to_owned(), tag: touched.version.clone() });
+    }
+    let goal = if to.is_some() { Goal::Rehearse } else { Goal::Drill };
+    let binary = artifact.as_ref().map(|artifact| artifact.size).or(node.binary.as_ref().map(|binary| binary.size));
+    let measures = Measures::of(node, binary.unwrap_or(0), soak);
+    checks.retain(OwnCheck::works_on_clone);
+    let step = |kind| Step {
+        gates: gates_of(kind, !checks.is_empty()),
+        length: (kind == StepKind::Soak).then_some(soak),
+        ..Step::new(CLONE, "", kind, measures.deadline(kind))
+    };
+    let steps = goal.steps(WayClass::Keep, if stays { &[StepKind::Stay] } else { &[] }).into_iter().map(step).collect();
+    let (upgrade, restart) = (measures.expect(), whole_seconds(measures.api_gap()));
+    let draft = Draft {
+        goal,
+        ssh,
+        to: to.unwrap_or_else(|| touched.version.clone()),
+        artifacts: artifact.into_iter().collect(),
+        restore: None,
+        way_back: WayBack {
+            class: WayClass::Keep,
+            estimate: restart,
+            point_of_no_return: None,
+            why: "the clone is one server, however many the cluster has".to_owned(),
+            loses: "nothing: the live K3s goes on as it is".to_owned(),
+        },
+        expect: Expect {
+            api_gap: Span::ZERO,
+            duration: restart + upgrade.duration + restart,
+            disk: Mebibytes(upgrade.disk.0.saturating_mul(2)),
+        },
+        backup_to: None,
+        boot_backup: false,
+        accepted: Vec::new(),
+        own_checks: (checks, skipped),
+        wave: CLONE,
+        steps,
+    };
+    let mut plan = Plan { clone_from, ..draft.into_plan(&facts, material, date)? };
+    plan.sign(date);
+    Ok((plan, facts))
+}
+
+fn gates_of(kind: StepKind, has_checks: bool) -> Vec<GateName> {
+    let checks = has_checks.then_some(GateName::Checks);
+    match kind {
+        // A check that fails under the old version does not end a rehearsal, so it is no gate here.
+        StepKind::Baseline => GATES.to_vec(),
+        StepKind::Gate => GATES.into_iter().chain(checks).collect(),
+        StepKind::Soak => {
+            [GateName::Identity, GateName::Invocation, GateName::Readyz].into_iter().chain(checks).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The facts of the server without what a clone does not share with it: its process, and the id of its etcd.
+fn facts_of_clone(facts: &Facts) -> Facts {
+    let mut facts = facts.clone();
+    for node in &mut facts.nodes {
+        CLONE.clone_into(&mut node.name);
+        node.process = None;
+        if let Some(etcd) = node.datastore.as_mut().and_then(|datastore| datastore.etcd.as_mut()) {
+            etcd.cluster = None;
+        }
+    }
+    facts
+}
+
+fn material_of_clone(facts: &Facts, in_copy: Option<NodeMaterial>) -> Option<Material> {
+    let Some(node) = in_copy else { return Material::of(facts) };
+    let cluster = Material::of(&Facts { nodes: Vec::new(), ..facts.clone() })?;
+    Some(Material { touched: vec![NodeMaterial { name: CLONE.to_owned(), ..node }], ..cluster })
+}

@@ -1,0 +1,91 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// Everything that an API server serves at one time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Census {
+    pub kinds: BTreeMap<Resource, Kind>,
+    /// The rights of each role named `system:…`, such as `get pods`.
+    pub rights: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// A kind of objects, as URLs and rules name it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Resource {
+    /// Empty for the core group.
+    pub group: String,
+    pub plural: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Kind {
+    /// The versions in which it is served.
+    pub versions: BTreeSet<String>,
+    /// Its objects by `namespace/name` or `name`, or why they could not be listed.
+    pub objects: Result<BTreeMap<String, Listed>, String>,
+}
+
+/// What the metadata of an object say.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Listed {
+    /// The revision of the datastore at which it was written last.
+    pub revision: u64,
+    /// Whether a controller may delete it at any time: it has an owner, or it is being deleted.
+    pub may_go: bool,
+    pub labels: BTreeMap<String, String>,
+    /// Who has written it, and in which version of its API.
+    pub managers: Vec<(String, String)>,
+}
+
+/// A running cluster writes and deletes these by itself, whatever its version is.
+const TRANSIENT: [(&str, &str); 12] = [
+    ("", "events"),
+    ("", "endpoints"),
+    ("", "pods"),
+    ("batch", "jobs"),
+    ("certificates.k8s.io", "certificatesigningrequests"),
+    ("coordination.k8s.io", "leases"),
+    ("coordination.k8s.io", "leasecandidates"),
+    ("discovery.k8s.io", "endpointslices"),
+    ("events.k8s.io", "events"),
+    // K3s deletes them on a clone, which has no files of snapshots.
+    ("k3s.cattle.io", "etcdsnapshotfiles"),
+    // Belay deletes them on a clone, and K3s applies those in its manifests again.
+    ("admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
+    ("admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+];
+
+impl Resource {
+    #[must_use]
+    pub fn new(group: &str, plural: &str) -> Self {
+        Self { group: group.to_owned(), plural: plural.to_owned() }
+    }
+
+    pub(crate) fn is_transient(&self) -> bool {
+        TRANSIENT.contains(&(self.group.as_str(), self.plural.as_str()))
+    }
+}
+
+impl fmt::Display for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.group.is_empty() { f.write_str(&self.plural) } else { write!(f, "{}.{}", self.plural, self.group) }
+    }
+}
+
+impl Census {
+    /// Every object with its kind and its name.
+    pub fn objects(&self) -> impl Iterator<Item = (&Resource, &str, &Listed)> {
+        self.kinds.iter().flat_map(|(resource, kind)| {
+            kind.objects.iter().flatten().map(move |(name, object)| (resource, name.as_str(), object))
+        })
+    }
+
+    pub(crate) fn object(&self, resource: &Resource, name: &str) -> Option<&Listed> {
+        self.kinds.get(resource)?.objects.as_ref().ok()?.get(name)
+    }
+
+    /// The kinds that could not be listed, each with the reason.
+    pub fn unlisted(&self) -> impl Iterator<Item = (&Resource, &String)> {
+        self.kinds.iter().filter_map(|(resource, kind)| Some((resource, kind.objects.as_ref().err()?)))
+    }
+}

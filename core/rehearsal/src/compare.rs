@@ -1,0 +1,123 @@
+//! Compares what two starts of K3s serve on the same clone.
+
+use std::collections::BTreeSet;
+
+use belay_facts::{ComparedObjects, GoneApi};
+
+use crate::webhook::Write;
+use crate::{Census, Resource, Webhook};
+
+/// How many objects a list names. It must fit into a record of the journal.
+const NAMED: usize = 200;
+
+/// Revisions of the clone's datastore. They tell which start of K3s has written an object.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Revisions {
+    /// The last one in the backup.
+    pub backup: u64,
+    /// The last one in the stopped copy.
+    pub kept: u64,
+    /// The one above which the old version goes on after the way back.
+    pub put_back: u64,
+}
+
+/// What the new version does with the objects that the old one served.
+#[must_use]
+pub fn compare(old: &Census, new: &Census, revisions: Revisions, webhooks: &[Webhook]) -> ComparedObjects {
+    let served = old.objects().filter(|(resource, name, _)| new.object(resource, name).is_some()).count();
+    let (counts, unserved): (Vec<usize>, Vec<String>) = unserved(old, new).unzip();
+    let writes = writes(old, new, revisions);
+    let asked = |webhook: &Webhook| {
+        let write = writes.iter().find(|write| webhook.can_refuse(write, new))?;
+        Some(format!("{}: {write}", webhook.name))
+    };
+    ComparedObjects {
+        stored: (served + counts.iter().sum::<usize>()) as u64,
+        served: served as u64,
+        unserved,
+        deleted: deleted(old, new).take(NAMED).collect(),
+        gone: gone_apis(old, new),
+        written: writes.iter().take(NAMED).map(ToString::to_string).collect(),
+        rights: new_rights(old, new),
+        webhooks: webhooks.iter().filter_map(asked).collect(),
+    }
+}
+
+/// Everything that the way back has not brought back as it was.
+#[must_use]
+pub fn not_restored(old: &Census, back: &Census, revisions: Revisions) -> Vec<String> {
+    let wrong = back.objects().filter_map(|(resource, name, object)| {
+        if object.revision > revisions.kept && object.revision < revisions.put_back {
+            return Some(format!("{resource} {name} is as the abandoned version wrote it"));
+        }
+        (object.revision < old.object(resource, name)?.revision).then(|| format!("{resource} {name} has lost a write"))
+    });
+    let missing = deleted(old, back).map(|object| format!("{object} is missing"));
+    unserved(old, back).map(|(_, says)| says).chain(missing).chain(wrong).take(NAMED).collect()
+}
+
+/// The kinds whose objects are stored and no longer served, each with the number of its objects. An API server does not
+/// skip an object that it cannot decode: the whole list fails.
+fn unserved<'a>(old: &'a Census, now: &'a Census) -> impl Iterator<Item = (usize, String)> + 'a {
+    old.kinds.iter().filter_map(|(resource, kind)| {
+        let count = kind.objects.as_ref().ok()?.len();
+        let why = match now.kinds.get(resource) {
+            Some(kind) => kind.objects.as_ref().err()?.as_str(),
+            None if resource.is_transient() => return None,
+            None => "this kind is not served any more",
+        };
+        (count > 0).then(|| (count, format!("{resource} ({count} stored): {why}")))
+    })
+}
+
+/// The objects that are gone, although no controller had a reason to delete them.
+fn deleted<'a>(old: &'a Census, now: &'a Census) -> impl Iterator<Item = String> + 'a {
+    let is_listed = |resource: &Resource| now.kinds.get(resource).is_some_and(|kind| kind.objects.is_ok());
+    let is_in_ending_namespace = |name: &str| {
+        let namespace =
+            name.split_once('/').and_then(|(namespace, _)| old.object(&Resource::new("", "namespaces"), namespace));
+        namespace.is_some_and(|namespace| namespace.may_go)
+    };
+    // Kubernetes deletes such a secret when its token expires.
+    let expires = |name: &str| name.starts_with("kube-system/bootstrap-token-");
+    old.objects()
+        .filter(move |(resource, name, object)| !resource.is_transient() && !object.may_go && !expires(name))
+        .filter(move |(_, name, _)| !is_in_ending_namespace(name))
+        .filter(move |(resource, name, _)| is_listed(resource) && now.object(resource, name).is_none())
+        .map(|(resource, name, _)| format!("{resource} {name}"))
+}
+
+/// What the new version has written, except what the old one also wrote when it started.
+fn writes<'a>(old: &Census, new: &'a Census, revisions: Revisions) -> Vec<Write<'a>> {
+    let written =
+        new.objects().filter(|(resource, _, object)| object.revision > revisions.kept && !resource.is_transient());
+    written
+        .filter_map(|(resource, name, object)| {
+            let before = old.object(resource, name);
+            let is_new = before.is_none_or(|before| before.revision <= revisions.backup);
+            is_new.then_some(Write { resource, name, object, creates: before.is_none() })
+        })
+        .collect()
+}
+
+fn gone_apis(old: &Census, new: &Census) -> Vec<GoneApi> {
+    let mut gone = Vec::new();
+    for (resource, kind) in &old.kinds {
+        let is_gone = |version: &&String| new.kinds.get(resource).is_none_or(|now| !now.versions.contains(*version));
+        for version in kind.versions.iter().filter(is_gone) {
+            let managers = kind.objects.iter().flatten().flat_map(|(_, object)| &object.managers);
+            let users: BTreeSet<&String> = managers.filter(|(_, used)| used == version).map(|(name, _)| name).collect();
+            gone.push(GoneApi { api: format!("{resource} {version}"), users: users.into_iter().cloned().collect() });
+        }
+    }
+    gone
+}
+
+fn new_rights(old: &Census, new: &Census) -> Vec<String> {
+    let none = BTreeSet::new();
+    let gained = new.rights.iter().filter_map(|(role, rights)| {
+        let more: Vec<&str> = rights.difference(old.rights.get(role).unwrap_or(&none)).map(String::as_str).collect();
+        (!more.is_empty()).then(|| format!("{role}: {}", more.join(", ")))
+    });
+    gained.collect()
+}

@@ -1,0 +1,18 @@
+//! What a rehearsal finds out: how two versions of K3s treat the same objects on a clone, and whether the way back held.
+//!
+//! `belay-cluster` takes a [`Census`] under each version, and the runner journals how they compare. [`result`] turns that
+//! journal into facts, which rules judge.
+
+mod census;
+mod compare;
+mod logs;
+mod result;
+mod webhook;
+mod weekly;
+
+pub use census::{Census, Kind, Listed, Resource};
+pub use compare::{Revisions, compare, not_restored};
+pub use logs::{new_warnings, refusals};
+pub use result::{Seen, result};
+pub use webhook::Webhook;
+pub use weekly::WeeklyDrill;

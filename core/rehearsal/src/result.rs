@@ -1,0 +1,100 @@
+//! Reads the result of a rehearsal or a drill from its journal.
+
+use belay_engine::{EndState, Event, Fault, FaultKind, Record, RunState, StepState};
+use belay_facts::{ComparedObjects, Facts, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
+use belay_plan::{CLONE, Goal, Plan, Reached, Step, StepKind};
+use serde::{Deserialize, Serialize};
+
+/// What the runner has seen on a clone so far. It adds this to the proofs of steps, and the last one counts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Seen {
+    pub old: Option<RehearsedStart>,
+    pub new: Option<RehearsedStart>,
+    pub back: Option<RehearsedStart>,
+    pub objects: ComparedObjects,
+    pub refused: Vec<String>,
+    pub warnings: Vec<String>,
+    pub notes: Vec<String>,
+}
+
+impl Seen {
+    /// Its name in a proof.
+    pub const FIELD: &str = "seen";
+
+    fn last_in(records: &[Record]) -> Self {
+        let last = records.iter().rev().find_map(|record| match &record.event {
+            Event::Outcome { proof, .. } => Self::deserialize(proof.get(Self::FIELD)?).ok(),
+            _ => None,
+        });
+        last.unwrap_or_default()
+    }
+}
+
+/// The result of a run on a clone. `None` if it is another kind of run, or has not ended. `before` are its facts.
+#[must_use]
+pub fn result(plan: &Plan, records: &[Record], before: Option<&Facts>) -> Option<Rehearsal> {
+    let last = records.last().filter(|_| plan.goal.is_on_clone())?;
+    let Event::End { state: end, why } = &last.event else { return None };
+    let state = RunState::replay(plan, records).ok()?;
+    let (outcome, why) = outcome(plan, &state, *end, why);
+    let turned = records.iter().find(|record| matches!(record.event, Event::Turn { .. }));
+    let way_back =
+        turned.filter(|_| *end == EndState::Restored).map(|turn| Span::millis(last.up.saturating_sub(turn.up)));
+    let Seen { old, new, back, objects, refused, warnings, notes } = Seen::last_in(records);
+    Some(Rehearsal {
+        run: plan.id.clone(),
+        at: last.at,
+        cluster: plan.cluster.id.clone(),
+        from: plan.from.clone(),
+        to: plan.to.clone(),
+        drill: plan.goal == Goal::Drill,
+        setup: before.and_then(Facts::setup),
+        outcome,
+        why,
+        way_back,
+        old,
+        new,
+        back,
+        objects,
+        refused,
+        warnings,
+        notes,
+    })
+}
+
+/// Only a failure of the new version or of the way back counts against an upgrade. A clone that cannot be made, a full
+/// disk and a Ctrl-C say nothing about it.
+fn outcome(plan: &Plan, state: &RunState, end: EndState, why: &str) -> (RehearsalOutcome, String) {
+    let cause = state.turn().map(|(_, cause)| cause);
+    let failed = cause.and_then(|cause| Some((plan.any_step(cause.step.as_ref()?)?.kind, cause.fault.as_ref()?)));
+    if let Some((kind, fault)) = failed {
+        let is_of_target = matches!(kind, StepKind::Start | StepKind::Gate | StepKind::Soak)
+            && fault.kind != FaultKind::Refused
+            && !is_of_machine(fault);
+        let outcome = if is_of_target { RehearsalOutcome::Failed } else { RehearsalOutcome::NotTried };
+        return (outcome, fault.message.clone());
+    }
+    let went_all_the_way = plan.steps().all(|step| step.kind == StepKind::Stay || state.proof(&step.id).is_some());
+    match (went_all_the_way, end) {
+        (true, EndState::Restored) => (RehearsalOutcome::Held, String::new()),
+        (true, _) => {
+            let why = why.trim_start_matches(&format!("{CLONE}.back."));
+            let is_starved =
+                |step: &Step| matches!(state.step(&step.id), StepState::Failed { fault } if is_of_machine(fault));
+            let starved = plan.inverse(Reached::Started).iter().any(is_starved);
+            (
+                if starved { RehearsalOutcome::NotTried } else { RehearsalOutcome::Failed },
+                format!("the way back failed at {why}"),
+            )
+        }
+        (false, _) => (RehearsalOutcome::Halted, why.to_owned()),
+    }
+}
+
+/// A clone is the first to lack processor, memory and disk, so these faults may not happen to the live K3s. `oom-kill` is
+/// systemd's result for a unit that ran out of memory.
+fn is_of_machine(fault: &Fault) -> bool {
+    matches!(fault.kind, FaultKind::Space | FaultKind::Io | FaultKind::Inconclusive)
+        || fault.message.contains("oom-kill")
+}

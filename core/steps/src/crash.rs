@@ -1,0 +1,38 @@
+//! `crash`
+
+use belay_facts::Span;
+use serde::{Deserialize, Serialize};
+
+use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+
+/// Leaves the data of a clone as a version leaves them that dies while it starts.
+pub(crate) const DECLARATION: Declaration = Declaration {
+    kind: StepKind::Crash,
+    precondition: "the node is a clone, and this run has made its stopped copy",
+    effect: "starts K3s, and kills it as soon as it has written to its datastore",
+    proof: "the datastore differs from the stopped copy, and K3s is down",
+    undo: "`put-back`",
+    idempotence: Idempotence::ProbeThenDo,
+    deadline: "as `start`",
+    lasts: |sizes| (StepKind::Start.declaration().lasts)(sizes),
+    request: |_| Some(Op::Crash(Crash)),
+    shows: &[Shown::span("after", "killed {} after its start")],
+};
+
+/// Asks a clone to kill its K3s in the middle of a start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Crash;
+
+impl NodeStep for Crash {
+    const KIND: StepKind = StepKind::Crash;
+    type Proof = CrashProof;
+
+    fn journalled(proof: &CrashProof) -> Proof {
+        Proof::Crashed(proof.clone())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashProof {
+    pub after: Span,
+}

@@ -1,0 +1,53 @@
+//! `clone`
+
+use belay_facts::Span;
+use serde::{Deserialize, Serialize};
+
+use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+
+/// Begins a rehearsal or a drill. All later steps of the run act on the clone.
+pub(crate) const DECLARATION: Declaration = Declaration {
+    kind: StepKind::MakeClone,
+    precondition: "no run is open on the machine, and it has memory and disk for a second K3s",
+    effect: "takes a backup or receives a copy of one, proves it, and starts its K3s as `boot-backup` does",
+    proof: "the API server of the clone was ready",
+    undo: "none needed: the helper removes the clone when its coordinator has gone",
+    idempotence: Idempotence::ProbeThenDo,
+    deadline: "as `backup` and `boot-backup` together",
+    lasts: |sizes| (StepKind::Backup.declaration().lasts)(sizes) + (StepKind::BootBackup.declaration().lasts)(sizes),
+    request: |given| given.clone.clone().map(Op::MakeClone),
+    shows: &[Shown::number("keys", "{} keys"), Shown::span("took", "its API was ready after {}")],
+};
+
+/// Asks for a clone that keeps running.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct MakeClone {
+    /// The unit of the K3s to make a clone of.
+    pub unit: String,
+    /// The run whose backup the coordinator has sent. `None`: the node takes a backup now.
+    pub copy: Option<String>,
+    /// After this time systemd ends the clone, even if Belay is gone.
+    pub lifetime: Span,
+    /// Whether the clone needs room for a second version.
+    pub upgrades: bool,
+}
+
+impl NodeStep for MakeClone {
+    const KIND: StepKind = StepKind::MakeClone;
+    type Proof = CloneProof;
+
+    fn journalled(proof: &CloneProof) -> Proof {
+        Proof::Cloned(proof.clone())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct CloneProof {
+    /// From the start of the clone until its API server was ready.
+    pub took: Span,
+    /// The revision of the backup.
+    pub revision: u64,
+    pub keys: u64,
+}

@@ -1,0 +1,90 @@
+//! Requests for the clone of a rehearsal. The helper answers them as for any node, but replaces their paths first, so that
+//! none of them can change the live K3s.
+
+use std::net::SocketAddr;
+
+use belay_facts::DatastoreKind;
+use belay_wire::{CLONE_UNIT, Fault, Op, Reply, Request};
+
+use crate::clone::HeldClone;
+use crate::clone::relay::{in_network_of, listen};
+use crate::datastore::etcd;
+use crate::datastore::home::Home;
+use crate::datastore::hot_file;
+use crate::facts::credentials::credentials_of;
+use crate::facts::process::{process_facts, processes};
+use crate::files::fault::refused;
+use crate::files::places::Places;
+use crate::files::tree::size_of;
+use crate::node::runs::all_runs;
+
+/// The clone of one channel. Dropping it removes the clone.
+pub(crate) struct ChannelClone {
+    held: HeldClone,
+    relay: Option<SocketAddr>,
+}
+
+impl ChannelClone {
+    pub(crate) fn take(machine: &Places) -> Result<Self, Fault> {
+        Ok(Self { held: HeldClone::take(machine)?, relay: None })
+    }
+
+    /// Answers a request for the clone. `as_usual` answers a request on a node with the given paths.
+    pub(crate) fn answer(
+        &mut self,
+        machine: &Places,
+        mut request: Request,
+        as_usual: &mut dyn FnMut(&Places, &Request) -> Result<Reply, Fault>,
+    ) -> Result<Reply, Fault> {
+        let (clone, server) = (machine.of_clone(), machine.clone_data().join("server"));
+        match &mut request {
+            Request::RemoveClone => return self.held.remove().map(|()| Reply::Noted),
+            Request::Usage => return usage(machine),
+            Request::Credentials => {
+                let relay = self.relay.map_or_else(|| listen(machine), Ok)?;
+                self.relay = Some(relay);
+                return Ok(Reply::Credentials(Box::new(credentials_of(&server, relay.to_string())?)));
+            }
+            Request::WriteBackup { .. } | Request::AdoptBackup { .. } | Request::Earlier { .. } => {
+                return as_usual(&machine.of_clone_source(), &request);
+            }
+            Request::Mutate(mutation) => match mutation.op {
+                // This step reads the original.
+                Op::MakeClone(_) => {}
+                // systemd has one timer for the guard, and that belongs to the live K3s.
+                Op::ArmGuard(_) => return Err(refused("a clone has no guard")),
+                _ => mutation.target = machine.clone_target(&mutation.target),
+            },
+            Request::Observe { unit, data_dir, .. }
+            | Request::StartupWork { unit, data_dir }
+            | Request::Log { unit, data_dir, .. }
+            | Request::RecentLog { unit, data_dir, .. } => {
+                CLONE_UNIT.clone_into(unit);
+                *data_dir = machine.clone_data().to_string_lossy().into_owned();
+            }
+            Request::Held | Request::Load | Request::Renew { .. } => {}
+            _ => return Err(refused("a clone does not answer this request")),
+        }
+        let mut reply = as_usual(&clone, &request)?;
+        // In the network of the machine, the live etcd has told its health.
+        if let Reply::Observation(seen) = &mut reply
+            && seen.etcd.is_some()
+        {
+            seen.etcd = in_network_of(&clone, || etcd::observed(&server).ok()).flatten();
+        }
+        Ok(reply)
+    }
+}
+
+fn usage(machine: &Places) -> Result<Reply, Fault> {
+    let clone = machine.of_clone();
+    let target = all_runs(&clone).pop().and_then(|run| run.target).ok_or_else(|| refused("there is no clone yet"))?;
+    let home = Home::live(machine.clone_data().join("server"), machine.clone_target(&target).database.as_deref());
+    let log = if target.datastore == DatastoreKind::Sqlite { size_of(&home.at("db/state.db-wal")) } else { 0 };
+    let running = processes(&clone)?.into_iter().filter_map(|process| process_facts(&clone, process.pid));
+    Ok(Reply::Usage {
+        memory: running.map(|process| process.resident).sum(),
+        datastore: size_of(&home.at(hot_file(target.datastore))) + log,
+        disk: size_of(&machine.clone_data()),
+    })
+}

@@ -1,0 +1,57 @@
+//! `crash`: starts the K3s of a clone, and kills it while it writes.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use belay_steps::{Crash, CrashProof};
+use belay_wire::{CLONE_UNIT, Fault};
+
+use crate::clone::kill;
+use crate::datastore::Datastore;
+use crate::facts::log::last_words;
+use crate::facts::unit::{Unit, queue};
+use crate::files::fault::{failed, refused};
+use crate::node::effect::{Effect, Found};
+use crate::node::record::Before;
+use crate::node::run::NodeRun;
+use crate::node::step::Step;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+impl Effect for Crash {
+    fn probe(&self, step: &mut Step<'_>) -> Result<Found<CrashProof>, Fault> {
+        Ok(step.run().crashed.clone().map_or(Found::NotDone, Found::Done))
+    }
+
+    fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
+        kept_revision(step).map(|_| Before::default())
+    }
+
+    fn act(&self, step: &mut Step<'_>) -> Result<CrashProof, Fault> {
+        let (kept, begun) = (kept_revision(step)?, Instant::now());
+        queue(step.places, "start", CLONE_UNIT)?;
+        // A read may fail while K3s writes. The next one tries again.
+        let revision = |step: &Step<'_>| Datastore::of_home(&step.home(), step.target().datastore)?.revision();
+        while !revision(step).is_ok_and(|revision| revision > kept) {
+            let unit = Unit::show(step.places, CLONE_UNIT)?;
+            if unit.is_down() && unit.job == 0 || step.is_late() || step.channel.orphaned() {
+                let said = last_words(step.places, CLONE_UNIT, &step.data_dir());
+                return Err(failed(format!("K3s wrote nothing at its second start; its last words: {said}")));
+            }
+            step.channel.progress("waiting for the first write of K3s", 0, 0);
+            thread::sleep(POLL_INTERVAL);
+        }
+        let after = begun.elapsed().into();
+        kill(step.places)?;
+        Ok(CrashProof { after })
+    }
+
+    fn remembered(run: &NodeRun, proof: &CrashProof) -> bool {
+        run.crashed.as_ref() == Some(proof)
+    }
+}
+
+fn kept_revision(step: &Step<'_>) -> Result<u64, Fault> {
+    let kept = step.run().kept.as_ref().filter(|_| step.places.is_clone());
+    kept.map(|kept| kept.revision).ok_or_else(|| refused("only a clone with a stopped copy may be killed"))
+}

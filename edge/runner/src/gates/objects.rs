@@ -1,0 +1,49 @@
+use std::time::{Duration, Instant};
+
+use belay_facts::Span;
+use belay_rehearsal::{compare, not_restored};
+use serde_json::json;
+
+use crate::gates::Answer;
+use crate::session::Session;
+use crate::session::clone::Phase;
+
+/// For how long a kind may fail to be listed. The API server prepares a custom kind only when somebody asks for it.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// How many problems the answer names. Its evidence has all.
+const NAMED: usize = 3;
+
+/// Does the clone serve every object that its old version served? After the way back: is each of them as before?
+pub async fn ask(session: &mut Session) -> Answer {
+    let begun = Instant::now();
+    let census = match async { session.cluster.api().await?.census().await }.await {
+        Ok(census) => census,
+        Err(error) => return Answer::not_yet(error),
+    };
+    let clone = &mut session.rehearsing;
+    clone.start().read_ms = Span::from(begun.elapsed()).as_millis();
+    let problems = match clone.phase {
+        Phase::Old => census.unlisted().map(|(kind, why)| format!("{kind} cannot be compared: {why}")).collect(),
+        Phase::New => {
+            clone.seen.objects = compare(&clone.old, &census, clone.revisions, &clone.webhooks);
+            clone.seen.objects.unserved.clone()
+        }
+        Phase::Back => not_restored(&clone.old, &census, clone.revisions),
+    };
+    let says = problems.iter().take(NAMED).cloned().collect::<Vec<_>>().join("; ");
+    if !problems.is_empty() && clone.missing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
+        return Answer::Working { says, late: false };
+    }
+    clone.missing_since = None;
+    let (objects, kinds) = (census.objects().count(), census.kinds.len());
+    if clone.phase == Phase::Old {
+        (clone.seen.objects.stored, clone.old) = (objects as u64, census);
+        clone.seen.notes.extend(problems);
+    } else if !problems.is_empty() {
+        return Answer::No { says, evidence: json!({ "problems": problems }) };
+    }
+    Answer::Yes {
+        says: format!("{objects} objects of {kinds} kinds are served"),
+        evidence: json!({ "objects": objects, "kinds": kinds }),
+    }
+}

@@ -1,0 +1,117 @@
+//! What a run knows about its node if that is a clone. A clone ends with its link and no run on it is resumed, so this
+//! needs no journal.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::AsRawFd as _;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use belay_cluster::ClusterError;
+use belay_facts::RehearsedStart;
+use belay_plan::{Goal, Plan};
+use belay_rehearsal::{Census, Revisions, Seen, Webhook};
+use belay_wire::{Credentials, MakeClone};
+use rustix::fs::{MemfdFlags, memfd_create};
+
+use crate::session::Session;
+
+/// Which start of K3s the clone is at.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Phase {
+    #[default]
+    Old,
+    New,
+    Back,
+}
+
+/// The state of a run on a clone. It stays empty in every other run.
+#[derive(Default)]
+pub struct Rehearsing {
+    /// What the step `clone` asks for.
+    pub request: Option<MakeClone>,
+    pub phase: Phase,
+    pub seen: Seen,
+    /// As much of it as the journal has.
+    pub journalled: Seen,
+    /// What the old version served and logged.
+    pub old: Census,
+    pub old_log: String,
+    pub revisions: Revisions,
+    pub webhooks: Vec<Webhook>,
+    /// Since when the gate `objects` misses something.
+    pub missing_since: Option<Instant>,
+    /// The names of the user's checks that fail under the old version already.
+    pub failing_checks: Vec<String>,
+    kubeconfig: Option<File>,
+}
+
+impl Rehearsing {
+    pub(super) fn of(plan: &Plan) -> Self {
+        let original = plan.material.touched.first().filter(|_| plan.goal.is_on_clone());
+        let request = original.map(|original| MakeClone {
+            unit: original.unit.clone(),
+            copy: plan.clone_from.as_ref().and_then(|path| Some(Path::new(path).file_name()?.to_str()?.to_owned())),
+            lifetime: plan.steps().map(|step| step.deadline).chain(plan.checks.iter().map(|check| check.within)).sum(),
+            upgrades: plan.goal == Goal::Rehearse,
+        });
+        Self { request, ..Self::default() }
+    }
+
+    /// The figures of the present start.
+    pub fn start(&mut self) -> &mut RehearsedStart {
+        let start = match self.phase {
+            Phase::Old => &mut self.seen.old,
+            Phase::New => &mut self.seen.new,
+            Phase::Back => &mut self.seen.back,
+        };
+        start.get_or_insert_default()
+    }
+
+    /// The path of a kubeconfig for the clone, once it has an API.
+    pub fn kubeconfig(&self) -> Option<PathBuf> {
+        Some(format!("/proc/{}/fd/{}", std::process::id(), self.kubeconfig.as_ref()?.as_raw_fd()).into())
+    }
+}
+
+impl Session {
+    /// Whether the node is a clone.
+    #[must_use]
+    pub const fn is_on_clone(&self) -> bool {
+        self.rehearsing.request.is_some()
+    }
+
+    /// Deletes the webhooks of a clone, because none of them can answer there. Does nothing on any other node.
+    pub async fn delete_webhooks_of_clone(&mut self) -> Result<(), ClusterError> {
+        if !self.is_on_clone() {
+            return Ok(());
+        }
+        self.cluster.api().await?.delete_webhooks_of_clone(&mut self.rehearsing.webhooks).await
+    }
+
+    /// Writes the kubeconfig of the clone. Its key also opens the live cluster, so the file is in memory and goes with this
+    /// process, however that ends.
+    pub fn write_kubeconfig_of_clone(&mut self) -> std::io::Result<()> {
+        let Credentials { server_ca, client_certificate, client_key, .. } = &self.cluster.credentials;
+        let text = serde_json::json!({
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": "clone",
+            "contexts": [{ "name": "clone", "context": { "cluster": "clone", "user": "clone" } }],
+            "clusters": [{ "name": "clone", "cluster": {
+                "server": format!("https://{}", self.cluster.address_from_here()),
+                "certificate-authority-data": STANDARD.encode(server_ca),
+            } }],
+            "users": [{ "name": "clone", "user": {
+                "client-certificate-data": STANDARD.encode(client_certificate),
+                "client-key-data": STANDARD.encode(client_key.expose()),
+            } }],
+        });
+        let mut file = File::from(memfd_create("kubeconfig", MemfdFlags::CLOEXEC)?);
+        file.write_all(text.to_string().as_bytes())?;
+        self.rehearsing.kubeconfig = Some(file);
+        Ok(())
+    }
+}

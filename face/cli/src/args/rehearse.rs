@@ -1,0 +1,47 @@
+use std::path::PathBuf;
+
+use belay_facts::Span;
+
+use crate::args::{OwnCheckArgs, SourceArgs};
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct RehearseArgs {
+    /// The release to try: a tag, or a channel such as stable
+    #[arg(long, value_name = "TAG|CHANNEL")]
+    pub to: String,
+    /// How long the new version must stay healthy on the clone
+    #[arg(long, value_name = "TIME", default_value = "20s")]
+    pub soak: Span,
+    /// Keep the new version up until Ctrl-C, at most 8 hours, and print a KUBECONFIG for it
+    #[arg(long)]
+    pub stay: bool,
+    #[command(flatten)]
+    pub clone: CloneArgs,
+    #[command(flatten)]
+    pub own_checks: OwnCheckArgs,
+    #[command(flatten)]
+    pub source: SourceArgs,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct DrillArgs {
+    /// Drill now, and from now on every week
+    #[arg(long, conflicts_with_all = ["backup", "dry_run"])]
+    pub weekly: bool,
+    /// End the weekly drills, and do not drill now
+    #[arg(long, conflicts_with_all = ["weekly", "backup", "dry_run"])]
+    pub no_weekly: bool,
+    #[command(flatten)]
+    pub clone: CloneArgs,
+}
+
+/// Options of every run on a clone.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct CloneArgs {
+    /// Make the clone from the newest copy that `--backup-to` made in this directory. The machine needs no K3s
+    #[arg(long, value_name = "DIR")]
+    pub backup: Option<PathBuf>,
+    /// Only make the plan and show it; start no clone
+    #[arg(long)]
+    pub dry_run: bool,
+}

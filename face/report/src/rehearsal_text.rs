@@ -1,0 +1,161 @@
+//! What a rehearsal or a drill has found, in words.
+
+use belay_checks::Severity;
+use belay_facts::{Facts, K3sVersion, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
+use belay_plan::{LastDrill, StepKind};
+
+use crate::{Mark, Report, Style, date_and_time, duration, size};
+
+/// How many entries of a list the screen shows. The page and the JSON have all.
+const SHOWN: usize = 3;
+const LABEL_WIDTH: usize = 9;
+
+/// The result in one or two sentences, and what to do next.
+pub(crate) fn verdict_and_next(result: Option<&Rehearsal>) -> (String, Vec<String>) {
+    use RehearsalOutcome::{Failed, Halted, Held, NotTried};
+    let Some(result) = result else {
+        let verdict = "This run was interrupted, and has no result. It has not touched the live K3s.";
+        return (verdict.to_owned(), vec!["type the same command again.".to_owned()]);
+    };
+    let Rehearsal { run, to, .. } = result;
+    let why = result.refused.first().filter(|_| result.new.is_none()).unwrap_or(&result.why).trim_end_matches('.');
+    let again = "mend the cause, then type the same command again.".to_owned();
+    let (verdict, next) = match (result.outcome, result.drill) {
+        (Held, false) => {
+            ("The upgrade would hold. Not tried: kubelet, pods, DNS.".to_owned(), format!("`belay upgrade --to {to}`"))
+        }
+        (Held, true) => (
+            format!("The way back holds. It took {}.", duration(result.way_back.unwrap_or_default())),
+            "nothing.".to_owned(),
+        ),
+        (Failed, false) => (
+            format!("The upgrade would not hold: {why}."),
+            format!("`belay logs {run}` shows what {to} has logged. Mend the cause, then rehearse again."),
+        ),
+        (Failed, true) => (format!("The drill did not hold: {why}."), again),
+        (NotTried, false) => (format!("The upgrade could not be rehearsed: {why}."), again),
+        (NotTried, true) => (format!("The way back could not be drilled: {why}."), again),
+        (Halted, _) => ("The run was halted before it had a result.".to_owned(), "nothing.".to_owned()),
+    };
+    (verdict, vec![next])
+}
+
+/// The report of a run on a clone, between its title and what to do next.
+pub(crate) fn rehearsal_text(report: &Report, style: Style, place: Option<&str>) -> String {
+    let width = style.width.saturating_sub(LABEL_WIDTH + 2);
+    let mut rows = report.rehearsal.as_ref().map(|result| rows(result, SHOWN)).unwrap_or_default();
+    for finding in report.findings.iter().filter(|finding| finding.severity == Severity::Warn) {
+        rows.push(("warn", format!("{} ({})", finding.title, finding.rule)));
+        add_list(&mut rows, "", &finding.evidence, SHOWN);
+    }
+    let mut out = String::new();
+    for (label, text) in rows {
+        for (index, line) in style.wrap(&style.cut(&text, 2 * width), width).iter().enumerate() {
+            let label = format!("{:LABEL_WIDTH$}", if index == 0 { label } else { "" });
+            out.push_str(&format!("  {}{line}\n", style.dim(&label)));
+        }
+    }
+    out.push_str(&style.paragraph(if report.exit_code == Some(0) { Mark::Yes } else { Mark::No }, &report.verdict));
+    out.extend(place.map(|place| style.paragraph(Mark::Plain, &format!("Report: {place}"))));
+    out
+}
+
+/// Each row has a label, or continues the one before. A list ends after `shown` entries.
+pub(crate) fn rows(result: &Rehearsal, shown: usize) -> Vec<(&'static str, String)> {
+    let Rehearsal { from, to, objects, .. } = result;
+    let time = |millis| duration(Span::millis(millis));
+    let ready = |version, start: &RehearsedStart| format!("{version} ready after {}", time(start.ready_ms));
+    let mut rows = Vec::new();
+    rows.extend(result.old.as_ref().map(|old| ("old", format!("{}: the backup boots", ready(from, old)))));
+    if let (Some(old), Some(new)) = (&result.old, &result.new) {
+        let sizes = [
+            ("datastore", old.datastore, new.datastore),
+            ("memory", old.memory, new.memory),
+            ("disk", old.disk, new.disk),
+        ];
+        let known = sizes.iter().filter(|(_, old, new)| *old > 0 && *new > 0);
+        let sizes: Vec<String> =
+            known.map(|(what, old, new)| format!("{what} {} → {}", size(*old), size(*new))).collect();
+        rows.extend([("new", ready(to, new)), ("", sizes.join(", "))]);
+        if new.read_ms > 0 {
+            let read = format!("read in {} → {}", time(old.read_ms), time(new.read_ms));
+            rows.push(("objects", format!("{} of {} are served, {read}", objects.served, objects.stored)));
+        }
+    }
+    let gone: Vec<String> = objects.gone.iter().map(|gone| gone.api.clone()).collect();
+    for (label, list) in [
+        ("unserved", &objects.unserved),
+        ("refuses", &result.refused),
+        ("gone", &gone),
+        ("writes", &objects.written),
+        ("rights", &objects.rights),
+        ("logs", &result.warnings),
+        ("note", &result.notes),
+    ] {
+        add_list(&mut rows, label, list, shown);
+    }
+    let restored = if result.way_back.is_some() { ", all objects as before" } else { "" };
+    rows.extend(result.back.as_ref().map(|back| ("back", format!("{}{restored}", ready(from, back)))));
+    rows
+}
+
+fn add_list(rows: &mut Vec<(&'static str, String)>, label: &'static str, list: &[String], shown: usize) {
+    let labels = std::iter::once(label).chain(std::iter::repeat(""));
+    rows.extend(labels.zip(list.iter().take(shown).cloned()));
+    if list.len() > shown {
+        rows.push(("", format!("and {} more", list.len() - shown)));
+    }
+}
+
+/// How long the new version took to start in an upgrade, and in its rehearsal.
+pub(crate) fn both_starts(report: &Report) -> Option<String> {
+    let start = report.steps.iter().find(|step| step.kind == Some(StepKind::Start) && !step.back)?;
+    let real: Span = start.proof()?.get("took")?.as_str()?.parse().ok()?;
+    Some(format!(
+        "{} was ready after {}, and after {} in the rehearsal.",
+        report.to,
+        duration(real),
+        duration(report.rehearsed_start?)
+    ))
+}
+
+/// When the way back was drilled last, and how that went.
+pub(crate) fn last_drill(drill: Option<&LastDrill>) -> String {
+    let Some(LastDrill { run, at, held, took }) = drill else {
+        return "never; `belay drill` tries the way back on a clone".to_owned();
+    };
+    let result = if *held {
+        format!("the way back held, and took {}", duration(took.unwrap_or_default()))
+    } else {
+        "it did not hold".to_owned()
+    };
+    format!("{}: {result} (run {run})", date_and_time(*at))
+}
+
+/// Mentions the last rehearsal, and with `drill` also the last drill.
+#[must_use]
+pub fn past_rehearsals_text(facts: &Facts, to: Option<&K3sVersion>, drill: bool, style: Style) -> String {
+    let counts = to.and_then(|to| facts.rehearsal_of(to));
+    let rehearsal = counts.or_else(|| facts.rehearsals.iter().rfind(|past| !past.drill)).map(|past| {
+        let result = match past.outcome {
+            RehearsalOutcome::Held => "held",
+            RehearsalOutcome::Failed => "failed",
+            RehearsalOutcome::NotTried | RehearsalOutcome::Halted => "has no result",
+        };
+        let other = match (to, counts) {
+            (Some(_), None) => {
+                ". It does not count here: that needs the same target, binary and configuration within 7 days"
+            }
+            _ => "",
+        };
+        format!(
+            "last rehearsal: {}: {} → {} {result} (run {}){other}",
+            date_and_time(past.at),
+            past.from,
+            past.to,
+            past.run
+        )
+    });
+    let drill = drill.then(|| format!("last drill: {}", last_drill(facts.last_drill().map(LastDrill::of).as_ref())));
+    rehearsal.iter().chain(&drill).map(|says| style.paragraph(Mark::Known, says)).collect()
+}
