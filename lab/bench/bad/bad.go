@@ -48,6 +48,15 @@ const (
 	// Spec.Newer has served, as etcd does after its minor went up. It is an
 	// old release: what a way back finds that leaves the data in place.
 	RefusesNewer Kind = "refuses-newer"
+	// RefusesFlag has an API server that does not know the flag Spec.Key.
+	RefusesFlag Kind = "refuses-flag"
+	// CannotDecode gets ready, but cannot read the stored objects of the
+	// resource Spec.Key.
+	CannotDecode Kind = "cannot-decode"
+	// ReachesOut works, but first tries each of the comma-separated places in
+	// Spec.Key: tcp=ADDRESS, unix=PATH or file=PATH. Its command `reach` does
+	// only that.
+	ReachesOut Kind = "reaches-out"
 	// Works is a good release, for Spec.Newer.
 	Works Kind = "works"
 	// WrongVersion is a good k3s of another tag with matching sums.
@@ -55,7 +64,7 @@ const (
 )
 
 // Kinds are all of them.
-var Kinds = []Kind{NeverReady, DiesAfter, KubeletNever, Noisy, NoStart, EmptyDatastore, RefusesKey, RefusesNewer, Works, WrongVersion}
+var Kinds = []Kind{NeverReady, DiesAfter, KubeletNever, Noisy, NoStart, EmptyDatastore, RefusesKey, RefusesNewer, RefusesFlag, CannotDecode, ReachesOut, Works, WrongVersion}
 
 // Spec says which bad release to make under which tag.
 type Spec struct {
@@ -63,7 +72,7 @@ type Spec struct {
 	Tag  string
 	// After is DiesAfter's time from ready to death.
 	After time.Duration
-	// Key is RefusesKey's.
+	// Key is what the kind refuses, cannot decode, or tries to reach.
 	Key string
 	// Newer: from its first start on, RefusesNewer refuses the datastore. The
 	// mark lies in server/db, so a kept copy of before does not have it.
@@ -91,8 +100,8 @@ func Make(ctx context.Context, spec Spec, goodK3s string, out release.Dir) error
 	if spec.Tag == "" {
 		return errors.New("a bad release needs a tag")
 	}
-	if spec.Kind == RefusesKey && spec.Key == "" {
-		return errors.New("a release that refuses a key needs the key")
+	if slices.Contains([]Kind{RefusesKey, RefusesFlag, CannotDecode, ReachesOut}, spec.Kind) && spec.Key == "" {
+		return fmt.Errorf("a release of the kind %s needs the key", spec.Kind)
 	}
 	if spec.Only != "" && spec.Only != Server && spec.Only != Agent {
 		return fmt.Errorf("a bad release spoils `server` or `agent`, not %q", spec.Only)

@@ -39,6 +39,24 @@ type Report struct {
 	Sites      []SiteReport   `json:"sites"`
 	Changes    *Changes       `json:"changes"`
 	About      *JournalReport `json:"journal"`
+	Rehearsal  *Rehearsal     `json:"rehearsal"`
+	// RehearsedStart is how long the start took when this upgrade was rehearsed.
+	RehearsedStart string `json:"rehearsed-start"`
+	Findings       []struct {
+		Rule, Severity string
+		Evidence       []string
+	} `json:"findings"`
+}
+
+// Rehearsal is the result of a rehearsal or a drill.
+type Rehearsal struct {
+	Outcome string
+	At      string
+	Notes   []string
+	Objects struct {
+		Stored, Served           int
+		Deleted, Written, Rights []string
+	}
 }
 
 // State is the end state, or empty while the run is open.

@@ -12,6 +12,10 @@ import (
 
 const cloneUnit = "belay-clone.service"
 
+// cloneDisk is the disk of a node with a clone, in MB. Belay refuses a clone that
+// would leave less than 5 % free, and that must not depend on how full the host is.
+const cloneDisk = 4096
+
 // reach tries what a clone must not reach: the live kubelet,
 // systemd, and the live datastore.
 const reach = `#!/bin/bash
@@ -26,7 +30,7 @@ try disk 'touch /root/written'
 // from it. Nothing is left of it, whoever is killed.
 func TestBootsABackup(t *testing.T) {
 	t.Parallel()
-	x := newBox(t, lab.Options{})
+	x := newBox(t, lab.Options{DiskMB: cloneDisk})
 	x.bootsItsBackup()
 
 	dropIn := "/etc/systemd/system/" + cloneUnit + ".d"
@@ -44,6 +48,7 @@ func TestBootsABackup(t *testing.T) {
 	}
 	put(dropIn+"/own.conf", "[Service]\nExecStartPost=/usr/local/bin/reach\n")
 	x.run(0, "backup", "--boot")
+	labtest.Must(t, x.n, "journalctl", "--sync")
 	tried := labtest.Must(t, x.n, "journalctl", "-u", cloneUnit, "-o", "cat", "-t", "reach")
 	if strings.Count(tried, "no ") != 4 || strings.Contains(tried, "reached") {
 		t.Errorf("out of the clone:\n%s", tried)
@@ -78,7 +83,7 @@ func TestBootsABackup(t *testing.T) {
 func TestBootsABackupOfEtcd(t *testing.T) {
 	t.Parallel()
 	long(t)
-	x := newBoxOver(t, lab.Options{Datastore: "etcd"}, overSSH)
+	x := newBoxOver(t, lab.Options{Datastore: "etcd", DiskMB: cloneDisk}, overSSH)
 	x.bootsItsBackup()
 	x.hasCopy(x.journal()[0].Run)
 }

@@ -270,7 +270,12 @@ func (x *box) check(r belay.Result, code int, args ...string) {
 	what := "belay " + strings.Join(args, " ")
 	x.t.Logf("%s: exit %d after %s", what, r.Code, r.Took.Round(100*time.Millisecond))
 	if r.Code != code {
-		x.t.Fatalf("%s: exit %d, wanted %d\n%s\n%s", what, r.Code, code, clip(r.String(), 6000), x.story0())
+		why := r.Refusal
+		if r.Report != nil && r.Report.End != nil {
+			why = r.Report.End.Why
+		}
+		// The reason comes last, because a CI may show only the end.
+		x.t.Fatalf("%s\n%s\n%s: exit %d, wanted %d: %s", clip(r.String(), 6000), x.story0(), what, r.Code, code, why)
 	}
 }
 

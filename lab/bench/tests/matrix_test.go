@@ -64,6 +64,8 @@ func TestTheMatrixIsWhole(t *testing.T) {
 		bad.Works:        true, // a good one
 		bad.Noisy:        true, // a good one that complains; noisy_test.go shows it
 		bad.WrongVersion: true, // a mirror's lie: another release with matching sums
+		// rehearse_test.go shows these on a clone.
+		bad.RefusesFlag: true, bad.CannotDecode: true, bad.ReachesOut: true,
 	}
 	badAt, goodAt := map[any]bool{}, map[any]bool{}
 	for _, row := range badReleases {

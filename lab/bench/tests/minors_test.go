@@ -67,10 +67,11 @@ func alongTheMinors(t *testing.T, datastore k3s.Datastore) {
 	}
 }
 
-// goesTo upgrades to the next release.
+// goesTo rehearses the upgrade to the next release, and then makes it.
 func (x *box) goesTo(tag, etcdBefore, etcd string) {
 	t := x.t
 	x.before = nil // what the last upgrade brought belongs to the cluster now
+	x.rehearsalHolds("rehearse", "--to", tag, "--soak", "1s")
 	plan := x.run(0, "plan", "--to", tag)
 	if says := strings.Contains(plan.Stdout, "etcd goes from "+etcdBefore+" to "+etcd); says != (x.datastore == k3s.Etcd && etcdBefore != etcd) {
 		t.Errorf("the plan says that etcd's minor changes: %v\n%s", says, clip(plan.Stdout, 3000))

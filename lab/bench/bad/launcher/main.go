@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -38,6 +39,10 @@ func launch() error {
 		return err
 	}
 	argv, env := os.Args, os.Environ()
+	if fault.Kind == "reaches-out" && len(argv) == 2 && argv[1] == "reach" {
+		reachOut(fault.Key)
+		return nil
+	}
 	role := roleOf(argv)
 	switch strikes(fault, role) {
 	case "no-start":
@@ -57,6 +62,16 @@ func launch() error {
 		if err := refuseKey(fault.Key); err != nil {
 			return err
 		}
+	case "refuses-flag":
+		argv = append(argv, "--kube-apiserver-arg="+fault.Key+"=true")
+	case "cannot-decode":
+		flag, err := expectEncrypted(fault.Key)
+		if err != nil {
+			return err
+		}
+		argv = append(argv, flag)
+	case "reaches-out":
+		reachOut(fault.Key)
 	case "refuses-newer":
 		if _, err := os.Stat(newerMark(argv)); err == nil {
 			return fmt.Errorf("level=fatal msg=\"lab: invalid downgrade; server version is lower than determined cluster version\"")
@@ -93,7 +108,7 @@ func roleOf(argv []string) string {
 
 // strikes is the fault that a command meets: an agent has no datastore to lose.
 func strikes(fault payload.Fault, role string) string {
-	ofServers := fault.Kind == "empty-datastore" || fault.Kind == "refuses-newer"
+	ofServers := slices.Contains([]string{"empty-datastore", "refuses-newer", "refuses-flag", "cannot-decode"}, fault.Kind)
 	if role == "" || fault.Only != "" && fault.Only != role || ofServers && role != "server" {
 		return ""
 	}

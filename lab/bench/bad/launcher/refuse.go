@@ -48,3 +48,12 @@ func markNewer(path string) error {
 	}
 	return os.WriteFile(path, nil, 0o600)
 }
+
+// expectEncrypted returns a flag with which the API server reads a resource only
+// if it is encrypted. The stored objects are not.
+func expectEncrypted(resource string) (string, error) {
+	const path = "/run/lab-encryption.yaml"
+	config := `{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: [{resources: [` + resource +
+		`], providers: [{aescbc: {keys: [{name: lab, secret: MDEyMzQ1Njc4OWFiY2RlZg==}]}}]}]}`
+	return "--kube-apiserver-arg=encryption-provider-config=" + path, os.WriteFile(path, []byte("---\n"+config), 0o600)
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -83,7 +84,7 @@ func (v victim) lives(d time.Duration) bool {
 // time, then kills the server as the kernel does when memory runs out.
 func (v victim) killWhenReady(after time.Duration) {
 	unit := ownUnit()
-	for unit != "" && exec.Command("systemctl", "is-active", "--quiet", unit).Run() != nil {
+	for unit != "" && !isReady(unit) {
 		if !v.lives(200 * time.Millisecond) {
 			return
 		}
@@ -93,6 +94,16 @@ func (v victim) killWhenReady(after time.Duration) {
 	}
 	fmt.Fprintf(os.Stderr, "lab-fault: K3s dies now, %s after ready\n", after)
 	_ = unix.PidfdSendSignal(v.fd, unix.SIGKILL, nil, 0)
+}
+
+// isReady asks systemd. A clone cannot, so there it looks for the controller
+// manager, which K3s starts when its API server is ready.
+func isReady(unit string) bool {
+	if _, err := os.Stat("/run/systemd/private"); err == nil {
+		return exec.Command("systemctl", "is-active", "--quiet", unit).Run() == nil
+	}
+	conn, err := net.DialTimeout("tcp", "127.0.0.1:10257", time.Second)
+	return err == nil && conn.Close() == nil
 }
 
 // ownUnit is the systemd service whose control group we are in.

@@ -33,7 +33,8 @@ const usage = `usage: ./dev lab COMMAND
   bad KIND GOOD-TAG TAG DIR [SECONDS]    make a bad release in DIR/TAG
                                kinds: never-ready dies-after kubelet-never no-start
                                       empty-datastore refuses-newer wrong-version
-                                      refuses-key (of $BELAY_LAB_BAD_KEY)
+                                      refuses-key refuses-flag cannot-decode reaches-out
+                                      (each of $BELAY_LAB_BAD_KEY)
                                BELAY_LAB_BAD_ONLY=agent makes one that is good on servers
 
 NAME is a node of lab "dev", or LAB/NODE. Releases are in $BELAY_LAB_RELEASES,
