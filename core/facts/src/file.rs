@@ -49,6 +49,22 @@ pub enum FactsError {
 }
 
 impl Facts {
+    /// Facts about nothing yet.
+    #[must_use]
+    pub fn empty(taken_at: jiff::Timestamp) -> Self {
+        Self {
+            belay: FORMAT.to_owned(),
+            taken_at,
+            cluster: None,
+            nodes: Vec::new(),
+            objects: None,
+            manifests: None,
+            since: None,
+            rehearsals: Vec::new(),
+            unread: Vec::new(),
+        }
+    }
+
     /// Whether these are only facts of manifest folders. No node was read then, so nothing can be said about any.
     #[must_use]
     pub fn has_only_manifests(&self) -> bool {

@@ -4,7 +4,7 @@
 //! not wait for a K3s that is starting (`coming_up.rs`), and judges nothing (`core/checks`).
 
 use belay_cluster::{Api, ClusterError, Endpoint, Kubeconfig, Login};
-use belay_facts::{ClusterFacts, FORMAT, Facts, NodeFacts, NodeRole, ObjectFacts, Span, Unread};
+use belay_facts::{ClusterFacts, Facts, NodeFacts, NodeRole, ObjectFacts, Span, Unread};
 use belay_node::{Inspected, Link, LinkError, Way, read_presented_certificate};
 use belay_wire::Credentials;
 use jiff::Timestamp;
@@ -74,18 +74,7 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
             None
         }
     };
-    let (objects, manifests, nodes) = (None, None, vec![inspected.node]);
-    let facts = Facts {
-        belay: FORMAT.to_owned(),
-        taken_at,
-        cluster,
-        nodes,
-        objects,
-        manifests,
-        since: None,
-        rehearsals: Vec::new(),
-        unread,
-    };
+    let facts = Facts { cluster, nodes: vec![inspected.node], unread, ..Facts::empty(taken_at) };
     Ok(Gathered { facts, notes, holding, starting: None, is_waiting_useless })
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use belay_checks::{
     ApiUser, Baseline, BundleMark, Finding, Knowledge, Severity, api_users, blocks, reaches_limit, table,
 };
-use belay_facts::{FORMAT, Facts, K3sVersion, KubeNode, ManifestFolder, NodeRole};
+use belay_facts::{Facts, K3sVersion, KubeNode, ManifestFolder, NodeRole};
 use belay_plan::Preview;
 use belay_report::{CheckReport, Mark, check_junit, check_markdown, check_sarif, count};
 use belay_runner::knowledge::Known;
@@ -327,19 +327,7 @@ fn may_exist(to: &K3sVersion, knowledge: &Knowledge) -> bool {
 
 /// Empty facts, for a check of folders on a machine without K3s.
 fn facts_without_node() -> Gathered {
-    let taken_at = Clock::of_this_machine().wall();
-    let (cluster, nodes, objects, manifests, unread) = (None, Vec::new(), None, None, Vec::new());
-    let facts = Facts {
-        belay: FORMAT.to_owned(),
-        taken_at,
-        cluster,
-        nodes,
-        objects,
-        manifests,
-        since: None,
-        rehearsals: Vec::new(),
-        unread,
-    };
+    let facts = Facts::empty(Clock::of_this_machine().wall());
     let notes = vec!["a cluster: this machine has no K3s, so only the folders were judged".to_owned()];
     Gathered { facts, notes, holding: None, starting: None, is_waiting_useless: false }
 }
