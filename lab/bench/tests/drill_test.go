@@ -30,6 +30,9 @@ func TestDrill(t *testing.T) {
 	if lost := r.Lost; lost.AbandonedRevision == nil || *lost.AbandonedRevision <= lost.KeptRevision {
 		t.Errorf("K3s was killed before it had written anything: %+v", lost)
 	}
+	if page := labtest.Must(t, x.n, "cat", belay.State+"/rehearsals/runs/"+r.Run+"/report.html"); strings.Contains(page, "by a user") {
+		t.Error("the page says that a user turned the drill back")
+	}
 	if plan := x.run(0, "plan", "--to", labtest.To); !plan.Says(r.Rehearsal.At) || !plan.Says(`"held": true`) {
 		t.Errorf("the plan does not name the drill of %s: %s", r.Rehearsal.At, clip(plan.Stdout, 3000))
 	}

@@ -115,6 +115,7 @@ impl RecordLines {
             }
             Event::Gate { step, answer } => (verdict(answer.verdict).0, format!("{step} {}", gate_text(answer))),
             Event::Turn { reached, cause } => (Mark::Back, self.going_back(*reached, &cause.why)),
+            Event::Measured { shots: 0, .. } => (Mark::Plain, "API gap not measured".to_owned()),
             Event::Measured { outages, shots, .. } => {
                 let gaps: Vec<String> = outages.iter().map(|outage| duration(outage.gap)).collect();
                 let gaps = if gaps.is_empty() { "none".to_owned() } else { gaps.join(" + ") };

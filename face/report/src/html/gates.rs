@@ -1,5 +1,5 @@
 use belay_engine::Verdict;
-use belay_facts::Span;
+use belay_facts::{RehearsalOutcome, Span};
 use belay_plan::Reached;
 use maud::{Markup, html};
 
@@ -9,7 +9,11 @@ use crate::{clock, date_and_time, duration};
 
 /// Why the run went back.
 pub(super) fn turn(report: &Report) -> Markup {
-    let content = report.turn.as_ref().map(|turn| {
+    // A rehearsal goes back by plan after its last step, so nobody decided that.
+    let is_planned = |turn: &TurnReport| {
+        turn.asked && report.rehearsal.as_ref().is_some_and(|result| result.outcome != RehearsalOutcome::Halted)
+    };
+    let content = report.turn.as_ref().filter(|turn| !is_planned(turn)).map(|turn| {
         html! {
             (decision(turn))
             @if let Some(fall) = &report.fall { h3 { "Why the stopped copy was put back" } (decision(fall)) }

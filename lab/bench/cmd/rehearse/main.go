@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/signal"
 	"slices"
@@ -100,7 +101,7 @@ func show(when string, shots []gap.Shot) float64 {
 	}
 	if len(millis) == 0 {
 		fmt.Printf("%s: no request was answered\n", when)
-		return 0
+		return math.NaN()
 	}
 	slices.Sort(millis)
 	median := gap.Median(millis)
