@@ -66,19 +66,21 @@ const HOUSES: [House; 4] = [
     },
     House {
         at: "core/checks",
-        floors: &["check", "config", "apis", "knowledge", "releases", "tables", "rules", "findings"],
+        floors: &["schedule", "check", "config", "apis", "knowledge", "releases", "tables", "rules", "findings"],
         strangers: &[],
     },
     House {
         at: "face/cli",
         floors: &[
             "commands",
+            "unattended",
             "running",
             "planning",
             "gathering",
             "reaching",
             "display",
             "context",
+            "defaults",
             "root",
             "given_file",
             "output",

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 20] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 21] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -24,6 +24,8 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 20] = [
     ("belay-engine", &["belay-facts", "belay-checks", "belay-plan", "belay-steps", "belay-vitals"]),
     // Compares what a clone serves, and reads the result of a rehearsal from its journal.
     ("belay-rehearsal", &["belay-facts", "belay-engine", "belay-plan", "belay-vitals"]),
+    // Reads the policy for upgrades that nobody types, and what earlier runs mean for the next one.
+    ("belay-policy", &["belay-facts", "belay-checks", "belay-engine", "belay-plan"]),
     ("belay-wire", &[]),
     ("belay-journal", &[]),
     ("belay-cluster", &[]),

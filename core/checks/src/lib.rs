@@ -4,7 +4,7 @@
 //! crates in `edge/` read the facts, and `core/plan` decides what follows from a finding. The crate is pure: callers
 //! pass the current date.
 //!
-//! Its folders are layers, and each uses only those after it: `check`, `config`, `apis`, `knowledge`, `releases`,
+//! Its folders are layers, and each uses only those after it: `schedule`, `check`, `config`, `apis`, `knowledge`, `releases`,
 //! `tables`, `rules`, `findings`. `cargo xtask layers` checks this.
 
 mod apis;
@@ -14,6 +14,7 @@ mod findings;
 mod knowledge;
 mod releases;
 mod rules;
+mod schedule;
 mod tables;
 
 pub use apis::api_user::{ApiFate, ApiSource, ApiUser};
@@ -42,6 +43,7 @@ pub use releases::survey::{Channel, MinorLine, Support, Survey};
 pub use releases::wanted::Wanted;
 pub use rules::object_condition::ObjectCondition;
 pub use rules::rule::{Rule, Scope};
+pub use schedule::{Candidate, Decision, Freeze, Obstacle, PASS_PERIOD, Schedule, Window};
 pub use tables::changed::ChangedFlags;
 pub use tables::flags::K3sFlags;
 pub use tables::removed::{EndingApi, Gone, GoneIn, Removed};

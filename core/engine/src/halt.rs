@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// A user's request to halt a run. The cause of everything that follows from it ends with the text of this request, so
+/// A request to halt a run. The cause of everything that follows from it ends with the text of this request, so
 /// that a report can tell that nothing had failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Halt {
@@ -8,9 +8,12 @@ pub enum Halt {
     CtrlC,
     /// The command `belay halt`, with the user who typed it.
     Command { by: String },
+    /// The policy that began the run does not let it stop K3s any more.
+    OutsideWindow,
 }
 
 const CTRL_C: &str = "interrupted by Ctrl-C";
+const OUTSIDE_WINDOW: &str = "halted because the policy does not let it stop K3s any more";
 const HALTED_BY: &str = "halted by ";
 const WITH_COMMAND: &str = " with `belay halt`";
 
@@ -21,6 +24,9 @@ impl Halt {
         if why.ends_with(CTRL_C) {
             return Some(Self::CtrlC);
         }
+        if why.ends_with(OUTSIDE_WINDOW) {
+            return Some(Self::OutsideWindow);
+        }
         let (_, by) = why.strip_suffix(WITH_COMMAND)?.rsplit_once(HALTED_BY)?;
         Some(Self::Command { by: by.to_owned() })
     }
@@ -30,6 +36,7 @@ impl fmt::Display for Halt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::CtrlC => f.write_str(CTRL_C),
+            Self::OutsideWindow => f.write_str(OUTSIDE_WINDOW),
             Self::Command { by } => write!(f, "{HALTED_BY}{by}{WITH_COMMAND}"),
         }
     }
@@ -41,7 +48,9 @@ mod tests {
 
     #[test]
     fn a_request_to_halt_is_recognised_at_the_end_of_a_cause() {
-        for halt in [Halt::CtrlC, Halt::Command { by: "root for anna on n1 (process 4711)".to_owned() }] {
+        for halt in
+            [Halt::CtrlC, Halt::OutsideWindow, Halt::Command { by: "root for anna on n1 (process 4711)".to_owned() }]
+        {
             assert_eq!(Halt::from_cause(&halt.to_string()), Some(halt.clone()));
             let gate = format!("n1.gate: gate readyz was not waited for: {halt}");
             assert_eq!(Halt::from_cause(&gate), Some(halt.clone()));

@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use belay_facts::{UpgradeTool, Workload};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -9,6 +7,8 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind, Selector, Selecto
 use crate::{Api, ClusterError, Read};
 
 const PLANS: &str = "plans.upgrade.cattle.io";
+/// The controller leaves a node alone whose label for the Plan has this value.
+pub(crate) const DISABLED: &str = "disabled";
 
 impl Api {
     /// The Plans of the system-upgrade-controller; none if it is not installed.
@@ -41,18 +41,27 @@ fn rancher(workload: &Workload) -> Option<UpgradeTool> {
     })
 }
 
-/// Reports a Plan that selects a node. Without a selector a Plan selects nothing. If the selector cannot be read, the
-/// Plan counts as selecting all nodes, because an overlooked Plan could restart K3s during an upgrade.
-fn upgrade_controller(plan: &DynamicObject, nodes: &[Node]) -> Option<UpgradeTool> {
-    let selector = plan.data.get("spec")?.get("nodeSelector").filter(|selector| !selector.is_null())?;
+pub(crate) fn label_of_plan(name: &str) -> String {
+    format!("plan.upgrade.cattle.io/{name}")
+}
+
+/// Without a selector a Plan selects nothing. If the selector cannot be read, the Plan counts as selecting all nodes,
+/// because an overlooked Plan could restart K3s during an upgrade.
+pub(crate) fn selected_nodes<'a>(plan: &DynamicObject, nodes: &'a [Node]) -> Vec<&'a Node> {
+    let Some(selector) = plan.data.pointer("/spec/nodeSelector").filter(|selector| !selector.is_null()) else {
+        return Vec::new();
+    };
     let selector: Option<Selector> =
         serde_json::from_value::<LabelSelector>(selector.clone()).ok().and_then(|selector| selector.try_into().ok());
-    let none = BTreeMap::new();
-    let selected: Vec<String> = nodes
-        .iter()
-        .filter(|node| selector.as_ref().is_none_or(|s| s.matches(node.metadata.labels.as_ref().unwrap_or(&none))))
-        .map(kube::ResourceExt::name_any)
-        .collect();
+    nodes.iter().filter(|node| selector.as_ref().is_none_or(|selector| selector.matches(node.labels()))).collect()
+}
+
+/// Reports a Plan that selects a node on which it is not disabled.
+fn upgrade_controller(plan: &DynamicObject, nodes: &[Node]) -> Option<UpgradeTool> {
+    let label = label_of_plan(&plan.name_any());
+    let is_enabled = |node: &&Node| node.labels().get(&label).is_none_or(|value| value != DISABLED);
+    let selected: Vec<String> =
+        selected_nodes(plan, nodes).into_iter().filter(is_enabled).map(Node::name_any).collect();
     (!selected.is_empty()).then(|| UpgradeTool {
         name: "system-upgrade-controller".to_owned(),
         evidence: format!(
@@ -81,7 +90,7 @@ fn intended_upgrade(plan: &DynamicObject) -> String {
 }
 
 /// Removes the user, the password and the query from an address, because they may be secret.
-fn without_credentials(address: &str) -> String {
+pub(crate) fn without_credentials(address: &str) -> String {
     let path = address.split(['?', '#']).next().unwrap_or_default();
     match path.split_once("://") {
         Some((scheme, rest)) => format!("{scheme}://{}", rest.rsplit_once('@').map_or(rest, |(_, host)| host)),
@@ -149,6 +158,18 @@ mod tests {
     fn a_selector_that_cannot_be_read_counts_as_selecting_all_nodes() {
         let odd = json!({ "nodeSelector": { "matchExpressions": [{ "key": "a", "operator": "Near" }] } });
         assert_eq!(evidence(odd).as_deref(), Some("Plan system-upgrade/server-plan selects n1, w1"));
+    }
+
+    #[test]
+    fn only_the_value_disabled_for_this_plan_takes_a_node_out() {
+        let plan = json!({ "metadata": { "namespace": "up", "name": "k3s" }, "spec": { "nodeSelector": {} } });
+        let nodes =
+            [("n1", "k3s", "disabled"), ("n2", "k3s", "4f1e"), ("n3", "os", "disabled")].map(|(name, plan, value)| {
+                let labels = json!({ format!("plan.upgrade.cattle.io/{plan}"): value });
+                serde_json::from_value(json!({ "metadata": { "name": name, "labels": labels } })).unwrap()
+            });
+        let found = upgrade_controller(&serde_json::from_value(plan).unwrap(), &nodes).unwrap();
+        assert_eq!(found.evidence, "Plan up/k3s selects n2, n3");
     }
 
     #[test]

@@ -26,13 +26,15 @@ pub mod timer;
 pub mod vault;
 mod web;
 
-pub use belay_cluster::{Kubeconfig, KubeconfigError, ensure_job};
+pub use belay_cluster::{Api, ClusterError, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition};
+pub use facts::admin_api::open_api;
 pub use facts::coming_up::gather_when_up;
 pub use facts::gather::{Gathered, gather, gather_objects, gather_userland};
 pub use facts::traces::trace_of_k3s;
 pub use left_run::LeftRun;
 pub use manifest_folder::manifest_folder;
 pub use own_checks::{OwnAnswer, ask_own_checks};
+pub use records::auto_dir::AutoDir;
 pub use records::clock::Clock;
 pub use records::error::RunError;
 pub use records::halt::HaltRequest;

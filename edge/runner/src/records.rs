@@ -1,5 +1,6 @@
 //! The directory and journal of a run, and the sinks that hear what happens in it.
 
+pub(crate) mod auto_dir;
 pub(crate) mod book;
 pub(crate) mod clock;
 pub(crate) mod error;

@@ -9,12 +9,16 @@ use belay_facts::Span;
 use belay_journal::durable;
 use belay_wire::TEND_UNIT;
 
+use crate::records::run_dir::StateDir;
+
 const UNITS: &str = "/etc/systemd/system";
 const TIMER: &str = "belay.timer";
 /// This directory exists if systemd is process 1.
 const SYSTEMD: &str = "/run/systemd/system";
 /// How often `belay tend` is called.
-pub const PERIOD: Span = Span::seconds(15 * 60);
+pub const PERIOD: Span = belay_checks::PASS_PERIOD;
+const HEAD: &str = "# Written by Belay; removed when there is nothing more to look after.\n\
+                    [Unit]\nDescription=Belay looks after the upgrades of K3s\n";
 
 /// Switches the timer on, as far as that was not done yet. `first` is how soon the first call may be needed. Returns false if
 /// this machine has no systemd, or the user is not root.
@@ -25,28 +29,33 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
     if !is_possible() {
         return Ok(false);
     }
+    let wants_passes = StateDir::new(state).auto().wants_passes();
+    if !wants_passes && serves_policy_elsewhere(state) {
+        return Err("belay.timer serves a policy with another --state".to_owned());
+    }
     let program = std::env::current_exe().map_err(|error| format!("the path of `belay` is not known: {error}"))?;
     let helper =
         std::env::var("BELAY_HELPER").map(|path| format!("Environment={}\n", quoted(&format!("BELAY_HELPER={path}"))));
     let service = format!(
-        "# Written by Belay; removed when there is nothing more to look after.\n\
-         [Unit]\nDescription=Belay looks after the last upgrade of K3s\nWants=network-online.target\n\
-         After=network-online.target\n\
-         StartLimitIntervalSec=1d\nStartLimitBurst=100\n\n\
-         # It fails if nobody could be told, for example because the router is still starting.\n\
-         [Service]\nType=oneshot\nRestart=on-failure\nRestartSec=60\n{}ExecStart={} --state {} tend\n",
+        "{HEAD}Wants=network-online.target\nAfter=network-online.target time-sync.target\n\
+         # A limit would count the calls of the timer too.\nStartLimitIntervalSec=0\n\n\
+         [Service]\nType=oneshot\nUser=root\n\
+         # Exit code 1: nobody could be told, for example because the router is still starting.\n\
+         Restart=on-failure\nRestartSec=60\nRestartPreventExitStatus=2 3 4\n\
+         # A run that is stopped needs its helper and some time to go back.\nKillMode=mixed\nTimeoutStopSec=30min\n\
+         {}ExecStart={} --state {} tend\n",
         helper.unwrap_or_default(),
         // The kernel adds this if a package has replaced the program meanwhile.
         quoted(program.to_string_lossy().trim_end_matches(" (deleted)")),
-        quoted(&state.to_string_lossy()),
+        quoted_state(state),
     );
-    let timer = format!(
-        "# Written by Belay; removed when there is nothing more to look after.\n\
-         [Unit]\nDescription=Belay looks after the last upgrade of K3s\n\n\
-         [Timer]\nOnActiveSec={first}\nOnUnitInactiveSec={}\nAccuracySec=1s\n\n\
-         [Install]\nWantedBy=timers.target\n",
-        PERIOD.min(first)
-    );
+    let calls = if wants_passes {
+        // Soon after a boot, to end an interrupted run, and then at the times at which windows open.
+        format!("OnActiveSec=60s\nOnCalendar=*:0/{}", PERIOD.as_seconds() / 60)
+    } else {
+        format!("OnActiveSec={first}\nOnUnitInactiveSec={}", PERIOD.min(first))
+    };
+    let timer = format!("{HEAD}\n[Timer]\n{calls}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
     let mut changed = false;
     for (name, text) in [(TEND_UNIT, service), (TIMER, timer)] {
         let path = path(name);
@@ -68,8 +77,8 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
 ///
 /// # Errors
 /// With a sentence, if a file cannot be removed.
-pub fn switch_off() -> Result<(), String> {
-    if !is_possible() || !path(TIMER).exists() && !path(TEND_UNIT).exists() {
+pub fn switch_off(state: &Path) -> Result<(), String> {
+    if !is_possible() || !path(TIMER).exists() && !path(TEND_UNIT).exists() || serves_policy_elsewhere(state) {
         return Ok(());
     }
     // A timer that is not loaded cannot be stopped, and need not be.
@@ -79,6 +88,22 @@ pub fn switch_off() -> Result<(), String> {
         durable::remove(&path).map_err(|error| format!("{} could not be removed: {error}", path.display()))?;
     }
     systemctl(&["daemon-reload"])
+}
+
+/// Whether systemd calls `belay tend`.
+#[must_use]
+pub fn is_on() -> bool {
+    systemctl(&["is-active", "--quiet", TIMER]).is_ok()
+}
+
+/// A machine has one timer. A run with another `--state` must not take it away from a policy.
+fn serves_policy_elsewhere(state: &Path) -> bool {
+    let has = |name, words: &str| std::fs::read_to_string(path(name)).is_ok_and(|text| text.contains(words));
+    has(TIMER, "OnCalendar=") && !has(TEND_UNIT, &quoted_state(state))
+}
+
+fn quoted_state(state: &Path) -> String {
+    quoted(&std::path::absolute(state).as_deref().unwrap_or(state).to_string_lossy())
 }
 
 fn is_possible() -> bool {

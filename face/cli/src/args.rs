@@ -10,6 +10,7 @@ use belay_runner::vault::{CHANNELS, GITHUB, Origin};
 use clap::{Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
+mod auto;
 mod check;
 mod config;
 mod explain;
@@ -23,6 +24,7 @@ mod past_runs;
 mod rehearse;
 mod versions;
 
+pub use auto::{ApproveArgs, AutoArgs, AutoCommand, ImportArgs, TendArgs};
 pub use check::{CheckArgs, FailOn, Objects};
 pub use config::{ConfigArgs, ConfigCommand, ConfigDiffArgs, ConfigFixArgs};
 pub use explain::ExplainArgs;
@@ -100,6 +102,13 @@ pub enum Command {
     Apply(ApplyArgs),
     /// Check, plan and upgrade, with one question before the first change
     Upgrade(UpgradeArgs),
+    /// Let a policy upgrade this cluster when nobody is there. Without a command, show the status
+    ///
+    /// The policy is /etc/belay/policy.yaml, or else the object UpgradePolicy/default. It names a channel or a version, how
+    /// old a release must be, and when K3s may be stopped. docs/auto/README.md has all its keys.
+    Auto(AutoArgs),
+    /// Approve the plan that a policy with `approval: true` has written; it runs when the policy allows it
+    Approve(ApproveArgs),
     /// Back up this node and prove that the backup can be read; K3s keeps running
     Backup(BackupArgs),
     /// Go back to the version before a run. If the run has committed, first lists the writes that you would lose
@@ -137,8 +146,8 @@ pub enum Command {
     Knowledge(KnowledgeArgs),
     /// Send a test message to everybody whom Belay tells how runs end
     Notify,
-    /// Make the follow-up or the weekly drill that is due. `belay.timer` calls this every 15 minutes
-    Tend,
+    /// Make the upgrade, the follow-up or the weekly drill that is due. `belay.timer` calls this every 15 minutes
+    Tend(TendArgs),
     /// Remove files that old runs left: binaries, copies, older backups, downloaded releases. Lists them and asks first
     Prune(PruneArgs),
     /// Print the completion script for a shell
@@ -163,7 +172,7 @@ pub struct SourceArgs {
     #[arg(long, value_name = "HEX")]
     pub sha256: Option<Digest>,
     /// Accept checksums over plain http from another machine, although anyone on the way can change them
-    #[arg(long)]
+    #[arg(long, env = "BELAY_ALLOW_PLAIN_HTTP", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_plain_http: bool,
     /// The server that Belay asks which release a channel such as stable means
     #[arg(long, value_name = "URL", default_value = CHANNELS, env = "BELAY_CHANNELS")]

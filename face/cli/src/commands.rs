@@ -5,6 +5,8 @@
 
 mod abandon;
 mod apply;
+mod approve;
+mod auto;
 mod backup;
 mod check;
 mod completion;
@@ -61,6 +63,8 @@ pub async fn run(args: Args) -> Result<u8, CommandError> {
         Command::Plan(args) => plan::plan(&context, args).await,
         Command::Apply(args) => apply::apply(&context, &args).await,
         Command::Upgrade(args) => upgrade::upgrade(&context, &args).await,
+        Command::Auto(args) => auto::auto(&context, &args).await,
+        Command::Approve(args) => approve::approve(&context, &args),
         Command::Backup(args) => backup::backup(&context, &args).await,
         Command::Rollback(args) => rollback::rollback(&context, &args).await,
         Command::Restore(args) => restore::restore(&context, &args).await,
@@ -72,7 +76,7 @@ pub async fn run(args: Args) -> Result<u8, CommandError> {
         Command::Logs(args) => logs::logs(&context, &args).await,
         Command::Journal(args) => journal::journal(&context, &args.verb).await,
         Command::Notify => notify::notify(&context).await,
-        Command::Tend => tend::tend(&context).await,
+        Command::Tend(args) => tend::tend(&context, &args).await,
         Command::Prune(args) => prune::prune(&context, &args).await,
         Command::Versions(args) => versions::versions(&context, &args).await,
         Command::Explain(args) => explain::explain(&context, &args),

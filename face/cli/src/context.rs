@@ -15,6 +15,8 @@ use crate::output;
 pub struct Context {
     pub state: StateDir,
     pub format: OutputFormat,
+    /// Whether runs leave their JSON output and the message about an error to a pass of the policy.
+    pub is_in_pass: bool,
     /// The node from `--node`. If `None`, a command acts on the node in its plan, or on this machine.
     node: Option<Destination>,
     /// Loaded at the first use.
@@ -23,7 +25,12 @@ pub struct Context {
 
 impl Context {
     pub const fn new(state: StateDir, format: OutputFormat, node: Option<Destination>) -> Self {
-        Self { state, format, node, known: OnceLock::new() }
+        Self { state, format, is_in_pass: false, node, known: OnceLock::new() }
+    }
+
+    /// The context of a pass of the policy, which is always about the cluster of this machine.
+    pub fn for_pass(&self) -> Self {
+        Self { is_in_pass: true, ..Self::new(self.state.clone(), self.format, None) }
     }
 
     /// The node from `--node`, for commands that have no plan yet.

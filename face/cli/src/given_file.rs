@@ -2,7 +2,10 @@
 
 use std::fs::File;
 use std::io::Read as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
+
+use belay_plan::ClusterPlan;
 
 use crate::error::CommandError;
 
@@ -23,6 +26,28 @@ pub fn read_given(file: &Path, what: &str, hint: &str) -> Result<String, Command
         return Err(fail(&format!("it is larger than {} MiB", MAX_SIZE / 1024 / 1024)));
     }
     belay_config::decoded(&bytes).ok_or_else(|| fail(&"it is neither UTF-8 nor UTF-16"))
+}
+
+/// Refuses a file that another user can change. `what` says what they would decide.
+pub fn ensure_only_owner_writes(file: &Path, what: &str) -> Result<(), CommandError> {
+    let Ok(metadata) = std::fs::metadata(file) else { return Ok(()) };
+    // /proc/self belongs to the effective user.
+    let mine = std::fs::metadata("/proc/self").map_or(0, |own| own.uid());
+    let cure = if metadata.uid() != 0 && metadata.uid() != mine {
+        format!("chown {mine} {}", file.display())
+    } else if metadata.permissions().mode() & 0o022 != 0 {
+        format!("chmod go-w {}", file.display())
+    } else {
+        return Ok(());
+    };
+    let message = format!("{}: other users can change {what}", file.display());
+    Err(CommandError::usage(message).with_hint(cure))
+}
+
+/// Reads a plan, and refuses one that was edited.
+pub fn read_plan(path: &Path) -> Result<ClusterPlan, CommandError> {
+    let text = read_given(path, "the plan", "write one with: belay plan --to TAG -o plan.yaml")?;
+    ClusterPlan::from_yaml(&text).map_err(|error| CommandError::from(error).with_file(path))
 }
 
 #[cfg(test)]

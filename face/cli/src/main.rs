@@ -1,11 +1,12 @@
 //! `belay`: the command line program that upgrades K3s.
 //!
-//! Each folder may use only the folders after it in this list: `commands`, `running`, `planning`, `gathering`,
+//! Each folder may use only the folders after it in this list: `commands`, `unattended`, `running`, `planning`, `gathering`,
 //! `reaching`, `display`, `args`. `cargo xtask layers` checks that.
 
 mod args;
 mod commands;
 mod context;
+mod defaults;
 mod display;
 mod error;
 mod gathering;
@@ -15,6 +16,7 @@ mod planning;
 mod reaching;
 mod root;
 mod running;
+mod unattended;
 
 // The sample runs of the report's tests, so that the live display and the report are tested with the same records.
 #[cfg(test)]
@@ -38,6 +40,10 @@ fn main() -> ExitCode {
     // rustls panics at the first connection if it finds two TLS providers and none is installed as the default.
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
         return output::print_error(&error::CommandError::internal("a TLS provider was installed before main"), false);
+    }
+    // K3s may be down, so a wrong file must not keep `belay resume` from its work.
+    if let Err(error) = defaults::load_defaults() {
+        output::print_note(&format!("warning: {}", error.message));
     }
     let args = Args::parse();
     let json = args.wants_json();

@@ -20,3 +20,14 @@ pub fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt;
     std::fs::metadata("/proc/self").is_ok_and(|meta| meta.uid() == 0)
 }
+
+/// Fails unless root types the command on the server itself, where the timer and the memory of a policy are.
+pub fn ensure_root_on_server(node: Option<&Destination>) -> Result<(), CommandError> {
+    match node {
+        Some(node) => Err(CommandError::usage("a policy runs on a server itself, not over --node")
+            .with_hint(format!("install Belay on {node}, and type the command there"))),
+        None if is_root() => Ok(()),
+        None => Err(CommandError::refused("only root can read and change the policy of this server")
+            .with_hint("type the same command with sudo in front")),
+    }
+}

@@ -5,6 +5,12 @@ use belay_plan::{Plan, Step, StepKind};
 use super::{RunState, StepState};
 
 impl RunState {
+    /// Whether the way forward has yet to stop K3s, for the first time or again after a boot.
+    #[must_use]
+    pub fn has_stop_ahead(&self, plan: &Plan) -> bool {
+        self.turn.is_none() && plan.steps().any(|step| step.kind == StepKind::Stop && self.proof(&step.id).is_none())
+    }
+
     /// Whether K3s may be down because of this run: from the beginning of a `stop` until the proof of a `start`. In
     /// this time Belay does not halt, not even if it cannot write its journal.
     #[must_use]

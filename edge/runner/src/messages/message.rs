@@ -4,7 +4,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Message {
-    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before`, `drilled` or `test`.
+    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before`, `drilled`, `policy` or `test`.
     pub event: &'static str,
     pub run: String,
     /// How the run has ended, such as `committed`; empty while it has not.
@@ -32,7 +32,7 @@ impl Message {
     /// A short title.
     pub(super) fn title(&self) -> String {
         let what = match (self.event, self.state.as_str()) {
-            ("ended", state) => state,
+            ("ended" | "policy", state) => state,
             ("left", _) => "needs you",
             ("alone", _) => "the node acted alone",
             ("worse", _) => "worse since the upgrade",

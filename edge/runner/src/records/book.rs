@@ -174,7 +174,7 @@ impl Book {
         self.interrupt.clone()
     }
 
-    /// Why the run must halt, if a user asked for it: with Ctrl-C here, or with `belay halt` elsewhere on this machine.
+    /// Why the run must halt: a user asked for it, its window has closed, or another node went back.
     #[must_use]
     pub fn halt_reason(&self) -> Option<String> {
         if self.interrupt.is_halt_requested() {
@@ -182,6 +182,9 @@ impl Book {
         }
         if let Some(wish) = self.dir.halt_request_for(&self.this_process) {
             return Some(Halt::Command { by: wish.by.to_string() }.to_string());
+        }
+        if self.state.has_stop_ahead(&self.plan) && (self.interrupt.are_stops_forbidden() || !self.is_in_allowance()) {
+            return Some(Halt::OutsideWindow.to_string());
         }
         match self.fleet.permit(self.plan.node()) {
             Permit::GoBack { why } => Some(why),
@@ -191,6 +194,13 @@ impl Book {
             }
             Permit::Go | Permit::Wait => None,
         }
+    }
+
+    /// A run that a user began needs no allowance. One that cannot be read allows nothing.
+    fn is_in_allowance(&self) -> bool {
+        self.dir
+            .allowance()
+            .is_ok_and(|allowance| allowance.is_none_or(|it| it.may_stop_k3s(self.clock.wall(), self.clock.boot_id())))
     }
 
     /// Whether K3s of this node must not be touched yet, because other nodes come first.

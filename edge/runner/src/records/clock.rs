@@ -28,6 +28,17 @@ impl Clock {
         Span::millis(u64::try_from(millis).unwrap_or(0))
     }
 
+    /// Whether the calendar may still be that of the last power cut. A machine that reaches no time server within an
+    /// hour of its boot has to do with its own clock.
+    #[must_use]
+    pub fn awaits_time_server(&self) -> bool {
+        let ask =
+            || std::process::Command::new("timedatectl").args(["show", "-p", "NTP", "-p", "NTPSynchronized"]).output();
+        let is_unset = |text: &str| text.contains("NTP=yes") && text.contains("NTPSynchronized=no");
+        self.since_boot() < Span::seconds(60 * 60)
+            && ask().is_ok_and(|said| is_unset(&String::from_utf8_lossy(&said.stdout)))
+    }
+
     /// How long ago this process started.
     #[must_use]
     pub fn process_age(&self) -> Span {

@@ -10,6 +10,7 @@ pub struct Interrupt(Arc<Requests>);
 #[derive(Debug, Default)]
 struct Requests {
     halt: AtomicBool,
+    no_stop: AtomicBool,
     leave: Notify,
 }
 
@@ -23,6 +24,15 @@ impl Interrupt {
     #[must_use]
     pub fn is_halt_requested(&self) -> bool {
         self.0.halt.load(Ordering::Acquire)
+    }
+
+    /// Halts the run on every node whose K3s it has yet to stop. The other nodes go on to their end.
+    pub fn forbid_stops(&self) {
+        self.0.no_stop.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn are_stops_forbidden(&self) -> bool {
+        self.0.no_stop.load(Ordering::Acquire)
     }
 
     /// Leaves the run at once and as it is, because this machine shuts down.

@@ -104,6 +104,8 @@ const RESERVE: u64 = 4 * 1024 * 1024;
 
 /// The file with the times at which Belay looks at the cluster again, and what it found.
 const FOLLOW_UPS: &str = "follow-ups.json";
+/// The file that says until when a run of a policy may stop K3s.
+pub(super) const ALLOWANCE: &str = "allowance.json";
 
 /// The directory of one run, with `plan.yaml`, `facts.json`, `facts-after.json`, `journal` and `report.*`. Its mode is
 /// 0700, and that of its files is 0600.
@@ -194,7 +196,7 @@ impl RunDir {
         Ok(journal)
     }
 
-    fn make_directory(&self) -> Result<(), RunError> {
+    pub(super) fn make_directory(&self) -> Result<(), RunError> {
         let dirs = [self.0.parent().and_then(Path::parent), self.0.parent(), Some(self.0.as_path())];
         for dir in dirs.into_iter().flatten() {
             durable::create_dir(dir, 0o700).map_err(file_error("could not create", dir))?;
@@ -348,8 +350,9 @@ impl RunDir {
         self.write(FOLLOW_UPS, &serde_json::to_vec_pretty(follow_ups).unwrap_or_default()).map(|_| ())
     }
 
-    /// Removes the follow-ups of a run that could not begin.
-    pub fn drop_follow_ups(&self) {
+    /// Removes what was written ahead for a run that did not begin.
+    pub fn drop_preparations(&self) {
+        let _ = durable::remove(&self.0.join(ALLOWANCE));
         let _ = durable::remove(&self.0.join(FOLLOW_UPS)).and_then(|()| durable::remove_if_empty(&self.0));
     }
 

@@ -2,17 +2,15 @@
 //!
 //! Reads the facts again first, and refuses a plan that no longer fits them.
 
-use std::path::Path;
-
 use belay_checks::Policy;
-use belay_plan::{ClusterPlan, Plan, PlanError};
+use belay_plan::{Plan, PlanError};
 use belay_runner::vault::{GITHUB, Origin, fetch};
 
 use crate::args::ApplyArgs;
 use crate::context::{Context, today};
 use crate::error::CommandError;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
-use crate::given_file::read_given;
+use crate::given_file::read_plan;
 use crate::output;
 use crate::planning::judge::judge;
 use crate::planning::preview::{make_preview, show_preview};
@@ -66,7 +64,8 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<u8, CommandErr
         );
         return Ok(0);
     }
-    run_plan(context, Prepared { plan, facts, findings, preview, follow_ups: args.follow_ups.times() }).await
+    run_plan(context, Prepared { plan, facts, findings, preview, follow_ups: args.follow_ups.times(), allowance: None })
+        .await
 }
 
 /// Brings the release of a plan into the cache. Wherever it comes from, it must have the digest in the reviewed plan.
@@ -80,11 +79,6 @@ async fn fetch_again(context: &Context, args: &ApplyArgs, plan: &Plan) -> Result
     let digest = Some(artifact.sha256);
     fetch(&plan.to, &artifact.arch, &origin, digest, &context.state.releases(), |_, _| {}).await?;
     Ok(())
-}
-
-fn read_plan(path: &Path) -> Result<ClusterPlan, CommandError> {
-    let text = read_given(path, "the plan", "write one with: belay plan --to TAG -o plan.yaml")?;
-    ClusterPlan::from_yaml(&text).map_err(|error| CommandError::from(error).with_file(path))
 }
 
 /// The mirror from which the plan took the release: the part of the address before `/<tag>/k3s`.

@@ -19,5 +19,9 @@ pub async fn backup(context: &Context, args: &BackupArgs) -> Result<u8, CommandE
     let request = BackupRequest { ssh: context.node().cloned(), backup_to: to, boots: args.boot, date: today() };
     let plan = backup_plan(&facts, request)?;
     let plan = ClusterPlan::of_one(plan);
-    run_plan(context, Prepared { plan, facts, findings: Vec::new(), preview: None, follow_ups: Vec::new() }).await
+    run_plan(
+        context,
+        Prepared { plan, facts, findings: Vec::new(), preview: None, follow_ups: Vec::new(), allowance: None },
+    )
+    .await
 }

@@ -1,24 +1,73 @@
-//! `belay tend`: makes the follow-up or the drill that is due, and tells people if nobody works on a run any more. `belay.timer` calls it,
-//! and so does a node that has acted alone.
+//! `belay tend`: makes the upgrade, the follow-up or the drill that is due, and tells people if nobody works on a run any
+//! more. `belay.timer` calls it, and so does a node that has acted alone.
 
 use belay_checks::{Policy, Verdict};
 use belay_engine::FollowUp;
+use belay_policy::State;
 use belay_report::{Mark, count, date_and_time, planned_duration};
-use belay_runner::messages::{Delivery, Message, Mood, Recipient, Told, deliver};
+use belay_runner::messages::{Message, Mood, Recipient, Told, deliver};
 use belay_runner::{Clock, LeftRun, RunDir, publish_worse};
 
-use crate::args::OutputFormat;
+use crate::args::{OutputFormat, TendArgs};
 use crate::context::{Context, today};
 use crate::error::CommandError;
 use crate::output;
 use crate::root::ensure_root;
 use crate::running::since::{judge_since, nodes_of};
-use crate::running::telling::recipients;
+use crate::running::telling::{recipients, show_failures};
 use crate::running::tending::{Followed, followed_run, open_run, rest_if_done};
 use crate::running::weekly::make_due_drill;
+use crate::unattended::outlook_text;
+use crate::unattended::pass::{foresee_pass, make_pass};
 
-pub async fn tend(context: &Context) -> Result<u8, CommandError> {
+/// What `belay tend` did besides the pass of the policy.
+struct Tended {
+    says: String,
+    follow_up: Option<FollowUp>,
+    code: u8,
+}
+
+impl Tended {
+    fn saying(says: impl Into<String>) -> Self {
+        Self { says: says.into(), follow_up: None, code: 0 }
+    }
+}
+
+pub async fn tend(context: &Context, args: &TendArgs) -> Result<u8, CommandError> {
     ensure_root(context.node())?;
+    let is_on = context.state.auto().wants_passes();
+    let (outlook, code) = match (args.dry_run, is_on) {
+        (true, _) => Some(foresee_pass(context, true).await),
+        (false, true) => Some(make_pass(context).await?),
+        (false, false) => None,
+    }
+    .unzip();
+    if let (Some(outlook), OutputFormat::Text) = (&outlook, context.format) {
+        output::print(&outlook_text(outlook));
+    }
+    let tended = match (args.dry_run, is_on) {
+        (true, true) => Tended::saying("Nothing was changed (--dry-run)."),
+        (true, false) => Tended::saying("Nothing was changed (--dry-run). The policy is off until: belay auto enable"),
+        // The pass has told people of the run that is in the way.
+        (false, _) if outlook.as_ref().is_some_and(|it| it.state == State::NeedsHuman) => {
+            Tended::saying("everything else waits")
+        }
+        (false, _) => look_after(context).await?,
+    };
+    let Tended { says, follow_up, .. } = &tended;
+    match context.format {
+        OutputFormat::Json => {
+            output::json(&serde_json::json!({ "says": says, "follow-up": follow_up, "policy": outlook }))?
+        }
+        OutputFormat::Text => {
+            let is_worse = follow_up.as_ref().is_some_and(|done| !done.worse.is_empty());
+            output::print(&output::style().paragraph(if is_worse { Mark::No } else { Mark::Plain }, says));
+        }
+    }
+    Ok(tended.code.max(code.unwrap_or(0)))
+}
+
+async fn look_after(context: &Context) -> Result<Tended, CommandError> {
     let recipients = recipients()?;
     let open = open_run(context)?;
     let left = match LeftRun::on_this_node().await {
@@ -29,11 +78,13 @@ pub async fn tend(context: &Context) -> Result<u8, CommandError> {
         return tell_of_left_run(context, &recipients, left).await;
     }
     if let Some(run) = open {
-        return say(context, None, &format!("run {} has not ended, so Belay looks again later", run.id()));
+        return Ok(Tended::saying(format!("run {} has not ended, so Belay looks again later", run.id())));
     }
     let Some(Followed { run, ended, mut follow_ups }) = followed_run(context)? else {
         rest_if_done(context);
-        let idle = if context.state.weekly_drills().is_empty() {
+        let idle = if context.state.auto().wants_passes() {
+            "nothing else is due"
+        } else if context.state.weekly_drills().is_empty() {
             "there is nothing to look after"
         } else {
             "no weekly drill is due yet"
@@ -57,14 +108,14 @@ pub async fn tend(context: &Context) -> Result<u8, CommandError> {
     };
     deliver(&recipients, &message_about(&run.id(), &done, &text)).await;
     rest_if_done(context);
-    say(context, Some(&done), &text)
+    Ok(Tended { follow_up: Some(done), ..Tended::saying(text) })
 }
 
 /// Makes the weekly drill if one is due, and otherwise says `idle`.
-async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<u8, CommandError> {
-    let Some(message) = make_due_drill(context).await? else { return say(context, None, idle) };
+async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, CommandError> {
+    let Some(message) = make_due_drill(context).await? else { return Ok(Tended::saying(idle)) };
     show_failures(&deliver(recipients, &message).await);
-    say(context, None, &message.text)
+    Ok(Tended::saying(message.text))
 }
 
 fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
@@ -81,7 +132,7 @@ fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
 }
 
 /// Tells people once about a run that nobody works on. The exit code is 1 if nobody could be told, so that systemd calls again.
-async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: LeftRun) -> Result<u8, CommandError> {
+async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: LeftRun) -> Result<Tended, CommandError> {
     let mut told = Told::read(&context.state);
     let mut code = 0;
     if !recipients.is_empty() && !told.has(&left.says) {
@@ -101,16 +152,7 @@ async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: Lef
         }
         show_failures(&deliveries);
     }
-    say(context, None, &left.says)?;
-    Ok(code)
-}
-
-fn show_failures(deliveries: &[Delivery]) {
-    for Delivery { to, error } in deliveries {
-        if let Some(error) = error {
-            output::print_note(&format!("{to} did not get the message: {error}"));
-        }
-    }
+    Ok(Tended { code, ..Tended::saying(left.says) })
 }
 
 /// What is worse than before the run, one text for each finding. If Belay cannot find out, that is worse, too.
@@ -126,15 +168,4 @@ async fn find_worse(context: &Context, run: &RunDir) -> Vec<String> {
         .into_iter()
         .chain(sure.map(|finding| format!("{} ({})", finding.title, finding.evidence.join(", "))))
         .collect()
-}
-
-fn say(context: &Context, done: Option<&FollowUp>, text: &str) -> Result<u8, CommandError> {
-    match context.format {
-        OutputFormat::Json => output::json(&serde_json::json!({ "says": text, "follow-up": done }))?,
-        OutputFormat::Text => {
-            let mark = if done.is_some_and(|done| !done.worse.is_empty()) { Mark::No } else { Mark::Plain };
-            output::print(&output::style().paragraph(mark, text));
-        }
-    }
-    Ok(0)
 }

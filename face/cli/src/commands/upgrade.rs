@@ -52,7 +52,8 @@ pub async fn upgrade(context: &Context, args: &UpgradeArgs) -> Result<u8, Comman
         };
         confirm(&format!("Upgrade to {}? {outage}.", plan.to))?;
     }
-    run_plan(context, Prepared { plan, facts, findings, preview, follow_ups: args.follow_ups.times() }).await
+    run_plan(context, Prepared { plan, facts, findings, preview, follow_ups: args.follow_ups.times(), allowance: None })
+        .await
 }
 
 /// If the user names no release on a terminal, Belay proposes K3s' channel `stable`. A script has to name a release.

@@ -51,6 +51,11 @@ pub fn keep_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
     notes
 }
 
+/// Whether the run has ended, and no note says that somebody did not get the message about that.
+pub fn is_end_told(dir: &RunDir) -> bool {
+    matches!(dir.end(), Ok(Some(_))) && !dir.path().join(NOTES).exists()
+}
+
 /// Adds the other nodes to the report, if the run has several.
 fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, CommandError> {
     // The plan of a later version may have something that this version does not know.

@@ -11,6 +11,7 @@ use belay_runner::{Gathered, measured_start};
 
 use crate::args::{AcceptArgs, OutputFormat, PlanArgs};
 use crate::context::{Context, today};
+use crate::defaults::read_defaults;
 use crate::error::CommandError;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::output;
@@ -42,6 +43,7 @@ pub struct Start {
 /// Finds the release that the user wants, and reads the facts of the server. Refuses wrong options before that.
 pub async fn read_start(context: &Context, args: &PlanArgs) -> Result<Start, CommandError> {
     let knowledge = &context.known()?.knowledge;
+    read_defaults()?;
     accepted_risks(&args.accept.accept, knowledge)?;
     let to = args.to.as_deref().ok_or_else(|| CommandError::usage("name the release to upgrade to: --to TAG"))?;
     let to = target_release(to, &args.source.channels, knowledge).await?;

@@ -1,6 +1,6 @@
 //! The checks that users write for their own applications: reads their file, and asks them before an upgrade.
 
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use belay_plan::{LineError, OwnCheck, Question, read_own_checks};
@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::args::{Output, OwnCheckArgs};
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::given_file::read_given;
+use crate::given_file::{ensure_only_owner_writes, read_given};
 use crate::output;
 
 /// The file that Belay reads without being asked to.
@@ -52,7 +52,7 @@ pub fn read_check_file(file: &Path) -> Result<Vec<OwnCheck>, CommandError> {
     let place = |error: LineError| CommandError::usage(format!("{}: {error}", file.display()));
     let written = read_own_checks(&text).map_err(place)?;
     if written.iter().any(|written| matches!(written.check.ask, Question::Command(_))) {
-        ensure_only_owner_writes(file)?;
+        ensure_only_owner_writes(file, "its commands, which Belay would run as you")?;
     }
     let folder = file.parent().unwrap_or(Path::new("."));
     written
@@ -62,22 +62,6 @@ pub fn read_check_file(file: &Path) -> Result<Vec<OwnCheck>, CommandError> {
             Ok(OwnCheck { ask, ..written.check })
         })
         .collect()
-}
-
-/// Refuses a file with commands that another user can change, because Belay runs them with the rights of this user.
-fn ensure_only_owner_writes(file: &Path) -> Result<(), CommandError> {
-    let Ok(metadata) = std::fs::metadata(file) else { return Ok(()) };
-    // /proc/self belongs to the effective user.
-    let mine = std::fs::metadata("/proc/self").map_or(0, |own| own.uid());
-    let cure = if metadata.uid() != 0 && metadata.uid() != mine {
-        format!("chown {mine} {}", file.display())
-    } else if metadata.permissions().mode() & 0o022 != 0 {
-        format!("chmod go-w {}", file.display())
-    } else {
-        return Ok(());
-    };
-    let message = format!("{}: other users can change its commands, which Belay would run as you", file.display());
-    Err(CommandError::usage(message).with_hint(cure))
 }
 
 /// Finds the program of a command, and reads the manifest of a job, so that the plan has both whole.

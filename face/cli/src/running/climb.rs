@@ -67,7 +67,8 @@ pub async fn climb(
                 make_plan(context, &step).await.map_err(|error| stopped_before(error, &upgrades, done))?
             }
         };
-        let prepared = Prepared { plan, facts, findings, preview, follow_ups: args.follow_ups.times() };
+        let prepared =
+            Prepared { plan, facts, findings, preview, follow_ups: args.follow_ups.times(), allowance: None };
         let code = run_one_of_several(context, prepared, done + 1 < count).await?;
         if code != 0 {
             return Ok(code);

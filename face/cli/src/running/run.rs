@@ -10,9 +10,10 @@ use belay_checks::Finding;
 use belay_engine::FollowUps;
 use belay_facts::{Destination, Facts, Span};
 use belay_plan::{ClusterPlan, Plan, Preview, Server};
+use belay_policy::Allowance;
 use belay_runner::messages::Recipient;
 use belay_runner::vault::cached_path;
-use belay_runner::{Host, Hosts, RunDir, RunError, Runner, ServerNode, Sink, timer};
+use belay_runner::{Host, Hosts, Interrupt, RunDir, RunError, Runner, ServerNode, Sink, timer};
 use serde::Serialize;
 
 use crate::args::OutputFormat;
@@ -37,6 +38,8 @@ pub struct Prepared {
     pub preview: Option<Preview>,
     /// How long after the run Belay looks at the cluster again.
     pub follow_ups: Vec<Span>,
+    /// Until when the run may stop K3s, if a policy begins it.
+    pub allowance: Option<Allowance>,
 }
 
 /// Finds a run by its name, or the last one, and returns it with the plan of its first node and how to reach that.
@@ -61,7 +64,7 @@ pub async fn run_plan(context: &Context, prepared: Prepared) -> Result<u8, Comma
 /// The same for one of several upgrades in a row. `more_follow`: another one follows if this one commits. JSON output has
 /// only the report of the last, so that it is one document.
 pub async fn run_one_of_several(context: &Context, prepared: Prepared, more_follow: bool) -> Result<u8, CommandError> {
-    let Prepared { plan, facts, findings, preview, follow_ups } = prepared;
+    let Prepared { plan, facts, findings, preview, follow_ups, allowance } = prepared;
     let recipients = recipients()?;
     let dir = context.state.run(&plan.id);
     plan.nodes.iter().try_for_each(|node| ensure_no_open_run_here(context, node))?;
@@ -76,6 +79,10 @@ pub async fn run_one_of_several(context: &Context, prepared: Prepared, more_foll
     let sinks = display_sinks(context, &plan);
     let hosts = hosts(context, &plan);
     // They are there before the run is, so that whoever resumes it finds them.
+    match &allowance {
+        Some(allowance) => dir.keep_allowance(allowance)?,
+        None => dir.drop_preparations(),
+    }
     let first = follow_ups.iter().min().copied();
     let kept = match first {
         Some(_) => dir.keep_follow_ups(&FollowUps { after: follow_ups, done: Vec::new() }),
@@ -85,7 +92,7 @@ pub async fn run_one_of_several(context: &Context, prepared: Prepared, more_foll
         Ok(runner) => runner,
         Err(error) => {
             if !dir.plan_path().exists() {
-                dir.drop_follow_ups();
+                dir.drop_preparations();
             }
             return Err(error.into());
         }
@@ -114,7 +121,10 @@ async fn finish(
     let code = match run(dir, runner).await {
         Ok(code) => code,
         Err(error) => {
-            tell_of_error(recipients, &dir.id(), &error).await;
+            // A pass may meet the same error every 15 minutes, and tells of it once.
+            if !context.is_in_pass {
+                tell_of_error(recipients, &dir.id(), &error).await;
+            }
             return Err(error);
         }
     };
@@ -138,6 +148,14 @@ fn warn_of_no_follow_ups(why: &str) {
     output::print_note(&format!(
         "warning: Belay will not look at the cluster again by itself: {why}\n  next: {by_hand}"
     ));
+}
+
+/// Continues an interrupted run from the last record of its journal.
+pub async fn resume_run(context: &Context, dir: &RunDir, interrupt: Interrupt) -> Result<u8, CommandError> {
+    let plan = dir.cluster_plan()?;
+    let hosts = hosts(context, &plan);
+    let runner = Runner::resume(dir, &hosts, display_sinks(context, &plan), interrupt, false).await?;
+    run_to_end(context, dir, runner).await
 }
 
 /// Runs a resumed run to its end and prints the report.
@@ -176,7 +194,7 @@ async fn write_and_print_report(context: &Context, dir: &RunDir, recipients: &[R
     };
     let report = match report_with(dir, after.as_ref()) {
         Ok(report) => {
-            let untold = tell_of_end(recipients, &report).await;
+            let untold = tell_of_end(recipients, &report, dir.end().ok().flatten()).await;
             report.with_notes(keep_notes(dir, untold))
         }
         Err(error) => {
@@ -191,7 +209,7 @@ async fn write_and_print_report(context: &Context, dir: &RunDir, recipients: &[R
     files.extend(after.map(|after| ("facts-after.json", to_json(&after))));
     let written = write_all(dir, &files);
     match context.format {
-        OutputFormat::Json if !is_last => {}
+        OutputFormat::Json if !is_last || context.is_in_pass => {}
         OutputFormat::Json => output::print(&format!("{}\n", String::from_utf8_lossy(&to_json(&report)))),
         OutputFormat::Text => {
             let html = dir.report_path("html");

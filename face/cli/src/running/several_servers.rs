@@ -128,7 +128,7 @@ impl Whole {
         let run = plan.id.clone();
         let code = run_one_of_several(
             context,
-            Prepared { plan, facts, findings: Vec::new(), preview: None, follow_ups: Vec::new() },
+            Prepared { plan, facts, findings: Vec::new(), preview: None, follow_ups: Vec::new(), allowance: None },
             true,
         )
         .await?;

@@ -168,7 +168,7 @@ async fn carry_out(context: &Context, args: &DiscardArgs, plan: ClusterPlan, fac
     if !args.dry_run {
         return run_plan(
             context,
-            Prepared { plan, facts, findings: Vec::new(), preview: None, follow_ups: Vec::new() },
+            Prepared { plan, facts, findings: Vec::new(), preview: None, follow_ups: Vec::new(), allowance: None },
         )
         .await;
     }

@@ -3,13 +3,14 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use belay_engine::EndState;
+use belay_engine::{ClusterEnd, EndState};
 use belay_plan::Goal;
 use belay_report::Report;
 use belay_runner::messages::{Delivery, Message, Mood, Recipient, deliver, read_recipients};
 
 use crate::error::{CommandError, Kind};
 use crate::given_file::read_given;
+use crate::output;
 use crate::root::is_root;
 
 /// The file for root.
@@ -73,9 +74,8 @@ pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
 }
 
 /// Tells how a run has ended. Returns a sentence for each recipient that did not get the message.
-pub async fn tell_of_end(recipients: &[Recipient], report: &Report) -> Vec<String> {
-    let state = report.state();
-    let mood = match state {
+pub async fn tell_of_end(recipients: &[Recipient], report: &Report, end: Option<ClusterEnd>) -> Vec<String> {
+    let mood = match report.state() {
         // People make backups every night.
         Some(EndState::Committed) if report.goal == Goal::Backup => Mood::Routine,
         _ if report.exit_code == Some(0) => Mood::Good,
@@ -84,7 +84,7 @@ pub async fn tell_of_end(recipients: &[Recipient], report: &Report) -> Vec<Strin
     let message = Message {
         event: "ended",
         run: report.run.clone(),
-        state: state.map_or_else(String::new, |state| state.to_string()),
+        state: end.map_or("", ClusterEnd::name).to_owned(),
         text: report.verdict.clone(),
         next: report.next.clone(),
         mood,
@@ -108,6 +108,14 @@ pub async fn tell_of_error(recipients: &[Recipient], run: &str, error: &CommandE
 fn complaints(deliveries: &[Delivery]) -> Vec<String> {
     let failed = deliveries.iter().filter_map(|delivery| Some((&delivery.to, delivery.error.as_ref()?)));
     failed.map(|(to, why)| format!("{to} did not get the message about this run: {why}")).collect()
+}
+
+pub fn show_failures(deliveries: &[Delivery]) {
+    for Delivery { to, error } in deliveries {
+        if let Some(error) = error {
+            output::print_note(&format!("{to} did not get the message: {error}"));
+        }
+    }
 }
 
 #[cfg(test)]

@@ -35,11 +35,12 @@ pub fn rest_if_done(context: &Context) {
         Ok::<_, CommandError>(
             open_run(context)?.is_none()
                 && followed_run(context)?.is_none()
-                && context.state.weekly_drills().is_empty(),
+                && context.state.weekly_drills().is_empty()
+                && !context.state.auto().wants_passes(),
         )
     };
     if is_done().unwrap_or(false)
-        && let Err(why) = timer::switch_off()
+        && let Err(why) = timer::switch_off(context.state.path())
     {
         output::print_note(&format!("warning: belay.timer stays on this machine: {why}"));
     }

@@ -42,7 +42,7 @@ fn decision(turn: &TurnReport) -> Markup {
             p.quiet {
                 "Decided at " (date_and_time(turn.at))
                 @if let Some(step) = &turn.step { ", at " code { (step) } }
-                @if turn.asked || turn.halted.is_some() { ", by a user" } @else { ", by Belay itself" }
+                @if turn.is_by_user() { ", by a user" } @else { ", by Belay itself" }
                 ". " (reached(turn.reached))
                 @if let Some(after) = turn.back_after { " The gates of the old version had answered after " (duration(after)) "." }
             }

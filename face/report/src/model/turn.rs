@@ -15,7 +15,7 @@ pub struct TurnReport {
     pub reached: Reached,
     /// A user asked for it.
     pub asked: bool,
-    /// How a user halted the run, if that was the reason. The run did not reach its goal then, but nothing was at
+    /// How a user or a policy halted the run, if that was the reason. The run did not reach its goal then, but nothing was at
     /// fault.
     pub halted: Option<String>,
     pub step: Option<String>,
@@ -28,6 +28,10 @@ pub struct TurnReport {
 }
 
 impl TurnReport {
+    pub(crate) fn is_by_user(&self) -> bool {
+        self.asked || Halt::from_cause(&self.why).is_some_and(|halt| halt != Halt::OutsideWindow)
+    }
+
     /// Whether the release was not at fault: a user halted the run, or no step caused the turn, but the guard of the
     /// node or a missing journal.
     #[must_use]

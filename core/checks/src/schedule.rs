@@ -1,0 +1,138 @@
+//! Decides whether an upgrade that nobody typed may start now, and otherwise when.
+
+mod obstacle;
+mod window;
+
+use std::ops::Range;
+
+use belay_facts::{K3sVersion, Span};
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{RoundMode, Timestamp, TimestampRound, Unit};
+
+pub use obstacle::Obstacle;
+pub use window::Window;
+
+const PASS_MINUTES: u8 = 15;
+/// `belay.timer` makes a pass at every quarter of an hour.
+pub const PASS_PERIOD: Span = Span::seconds(PASS_MINUTES as u64 * 60);
+/// Without a window, this time lies between two rungs or two attempts.
+const REST: Span = Span::seconds(24 * 60 * 60);
+
+/// When a policy allows upgrades.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    pub minimum_age: Span,
+    /// `None`: at any time.
+    pub window: Option<Window>,
+    pub freezes: Vec<Freeze>,
+    /// The time zone of the window and of the freezes.
+    pub zone: TimeZone,
+}
+
+/// Days without upgrades. The first and the last one belong to them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Freeze {
+    pub from: Date,
+    pub to: Date,
+    pub why: Option<String>,
+}
+
+/// A release that the cluster does not run yet, and what the server remembers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    pub release: K3sVersion,
+    pub first_seen: Timestamp,
+    pub paused_until: Option<Timestamp>,
+    /// When the last rung or attempt began.
+    pub last_start: Option<Timestamp>,
+    pub lacks_approval: bool,
+}
+
+/// The answer to "may it start now?".
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// From `until` on, the run must not stop K3s any more.
+    Go { until: Option<Timestamp> },
+    /// `next` is the first pass at which only an approval can be missing.
+    Wait { obstacles: Vec<Obstacle>, next: Option<Timestamp> },
+}
+
+impl Schedule {
+    #[must_use]
+    pub fn may_start(&self, candidate: &Candidate, now: Timestamp) -> Decision {
+        let waits = self.waits_of(candidate, now);
+        let earliest = waits.iter().map(|(until, _)| *until).fold(now, Ord::max);
+        let mut obstacles: Vec<Obstacle> = waits.into_iter().map(|(_, obstacle)| obstacle).collect();
+        obstacles.extend(self.freeze_at(now).cloned().map(Obstacle::Frozen));
+        let opening = self.opening_at(now);
+        // A window is closed most of the time, so it is only worth a word if nothing else is in the way.
+        if obstacles.is_empty() && self.window.is_some() && opening.is_none() {
+            obstacles.push(Obstacle::OutsideWindow);
+        }
+        obstacles.extend(candidate.lacks_approval.then_some(Obstacle::NotApproved));
+        if obstacles.is_empty() {
+            let freezes = self.freezes.iter().map(|freeze| self.time_of(freeze).start).filter(|start| *start > now);
+            return Decision::Go { until: freezes.chain(opening.map(|open| open.end)).min() };
+        }
+        let next = self.first_free_pass(earliest, &mut obstacles);
+        Decision::Wait { obstacles, next }
+    }
+
+    /// A moment as the clocks of the policy's time zone show it: `Sat 2027-01-09 02:00`.
+    #[must_use]
+    pub fn local_time(&self, at: Timestamp) -> String {
+        let format = if self.zone == TimeZone::UTC { "%a %Y-%m-%d %H:%M UTC" } else { "%a %Y-%m-%d %H:%M" };
+        at.to_zoned(self.zone.clone()).strftime(format).to_string()
+    }
+
+    /// The obstacles that end once and for all, each with its end.
+    fn waits_of(&self, candidate: &Candidate, now: Timestamp) -> Vec<(Timestamp, Obstacle)> {
+        let after = |at: Timestamp, span: Span| at.checked_add(span.duration()).unwrap_or(Timestamp::MAX);
+        let too_young = (self.minimum_age > Span::ZERO).then(|| {
+            let age = Span::seconds(now.duration_since(candidate.first_seen).as_secs().try_into().unwrap_or(0));
+            let obstacle = Obstacle::TooYoung { release: candidate.release.clone(), age, wanted: self.minimum_age };
+            (after(candidate.first_seen, self.minimum_age), obstacle)
+        });
+        let paused = candidate.paused_until.map(|until| (until, Obstacle::Paused { until: self.local_time(until) }));
+        let rests = candidate.last_start.and_then(|start| match self.window {
+            Some(_) => self.opening_at(start).map(|open| (open.end, Obstacle::RanInThisWindow)),
+            None => Some((after(start, REST), Obstacle::RanWithinADay)),
+        });
+        [too_young, paused, rests].into_iter().flatten().filter(|(until, _)| now < *until).collect()
+    }
+
+    /// The first pass from `at` on that is in the window and in no freeze. Adds the freezes on the way to `obstacles`.
+    fn first_free_pass(&self, mut at: Timestamp, obstacles: &mut Vec<Obstacle>) -> Option<Timestamp> {
+        let to_next_pass =
+            TimestampRound::new().smallest(Unit::Minute).increment(PASS_MINUTES.into()).mode(RoundMode::Ceil);
+        loop {
+            at = at.round(to_next_pass).ok()?;
+            if let Some(window) = self.window.as_ref().filter(|_| self.opening_at(at).is_none()) {
+                at = window.next_opening(at, &self.zone)?.start;
+                continue;
+            }
+            let Some(freeze) = self.freeze_at(at) else { return Some(at) };
+            at = self.time_of(freeze).end;
+            let frozen = Obstacle::Frozen(freeze.clone());
+            if !obstacles.contains(&frozen) {
+                obstacles.push(frozen);
+            }
+        }
+    }
+
+    fn opening_at(&self, at: Timestamp) -> Option<Range<Timestamp>> {
+        self.window.as_ref()?.next_opening(at, &self.zone).filter(|open| open.contains(&at))
+    }
+
+    fn freeze_at(&self, at: Timestamp) -> Option<&Freeze> {
+        self.freezes.iter().find(|freeze| self.time_of(freeze).contains(&at))
+    }
+
+    /// Where the clocks change at midnight, a freeze is rather too long than too short.
+    fn time_of(&self, freeze: &Freeze) -> Range<Timestamp> {
+        let midnight = |day: Date| self.zone.to_ambiguous_timestamp(day.into());
+        let end = freeze.to.tomorrow().and_then(|day| midnight(day).later());
+        midnight(freeze.from).earlier().unwrap_or(Timestamp::MIN)..end.unwrap_or(Timestamp::MAX)
+    }
+}

@@ -1,0 +1,91 @@
+//! What earlier runs mean for the next upgrade. It comes from their journals, so no power cut can make Belay forget it.
+
+use belay_engine::{ClusterEnd, EndState, FaultKind, NodeStates, RunState, TurnCause, cluster_end};
+use belay_facts::K3sVersion;
+use belay_plan::{ClusterPlan, Goal, Reached};
+use jiff::Timestamp;
+
+use crate::Allowance;
+
+/// A run of this cluster, whoever began it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PastRun {
+    pub id: String,
+    pub goal: Goal,
+    pub to: K3sVersion,
+    pub end: Option<ClusterEnd>,
+    /// Whether any node needs a human, even if the run of another one is open.
+    pub needs_human: bool,
+    /// The release that a node gave up in this run.
+    pub gave_up: Option<K3sVersion>,
+    pub allowance: Option<Allowance>,
+}
+
+impl PastRun {
+    #[must_use]
+    pub fn new(plan: &ClusterPlan, states: &NodeStates, allowance: Option<Allowance>) -> Option<Self> {
+        let (goal, end) = (plan.nodes.first()?.goal, cluster_end(states));
+        let gave_up = match goal {
+            Goal::Upgrade => states.values().any(gave_up_release).then(|| plan.to.clone()),
+            Goal::Restore => plan.nodes.iter().filter(|node| node.from > node.to).map(|node| node.from.clone()).max(),
+            Goal::Backup | Goal::Rehearse | Goal::Drill => None,
+        };
+        let needs_human = states.values().any(|node| node.end() == Some(EndState::NeedsHuman));
+        Some(Self { id: plan.id.clone(), goal, to: plan.to.clone(), end, needs_human, gave_up, allowance })
+    }
+
+    fn has_committed(&self) -> bool {
+        self.end == Some(ClusterEnd::Whole(EndState::Committed))
+    }
+}
+
+/// A release gets another attempt only if it was never started, and no step failed while K3s was down.
+fn gave_up_release(node: &RunState) -> bool {
+    let went_back = node.turn().is_some_and(|(reached, cause)| match reached {
+        Reached::Prepared => false,
+        Reached::Stopped => cause.step.is_some() && !is_refused_stop(cause),
+        Reached::Started | Reached::SwappedBack => true,
+    });
+    went_back || node.end() == Some(EndState::Abandoned)
+}
+
+/// K3s was not touched then, for example because another server was away.
+fn is_refused_stop(cause: &TurnCause) -> bool {
+    cause.step.as_ref().is_some_and(|step| step.ends_with(".stop"))
+        && cause.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused)
+}
+
+/// The runs of a cluster, the oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History(pub Vec<PastRun>);
+
+impl History {
+    /// The run that keeps every other one from beginning.
+    #[must_use]
+    pub fn unfinished(&self) -> Option<&PastRun> {
+        // A later commit proves that the nodes were free again, even if that happened from another machine.
+        let mut since_commit = self.0.iter().rev().take_while(|run| !run.has_committed());
+        since_commit.find(|run| run.end.is_none() || run.needs_human)
+    }
+
+    /// The run in which this release, or a rung of the way to it, went back, and which of them it was. `running` has
+    /// the version of each node.
+    #[must_use]
+    pub fn went_back(&self, release: &K3sVersion, running: &[K3sVersion]) -> Option<(&PastRun, &K3sVersion)> {
+        self.0.iter().rev().find_map(|run| {
+            // A user may have gone back by hand, or from another machine.
+            let is_undone =
+                run.goal == Goal::Upgrade && run.has_committed() && running.iter().all(|version| *version < run.to);
+            let given_up = run.gave_up.as_ref().or(is_undone.then_some(&run.to))?;
+            let leads_there = given_up == release || run.allowance.as_ref().is_some_and(|it| it.target == *release);
+            (leads_there && running.iter().any(|version| version < given_up)).then_some((run, given_up))
+        })
+    }
+
+    /// When the policy last began a rung, or an attempt at this release.
+    #[must_use]
+    pub fn last_start(&self, release: &K3sVersion) -> Option<Timestamp> {
+        let (run, allowance) = self.0.iter().rev().find_map(|run| Some((run, run.allowance.as_ref()?)))?;
+        (run.to == *release || run.to != allowance.target).then_some(allowance.given)
+    }
+}

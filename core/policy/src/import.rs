@@ -1,0 +1,157 @@
+//! Makes a policy of the Plans of the system-upgrade-controller (SUC).
+
+use belay_checks::Wanted;
+use serde_json::Value;
+
+use crate::values::read_time;
+use crate::{PolicySpec, WindowSpec};
+
+/// Where the usual Plans ask for the latest release. Belay's own channel server says the same.
+const USUAL_SERVERS: [&str; 3] = [
+    "https://update.k3s.io/v1-release/channels",
+    "https://github.com/k3s-io/k3s/releases",
+    "https://github.com/rancher/k3s/releases",
+];
+
+/// A Plan as the API has it, but without secrets in the address of its channel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SucPlan {
+    pub namespace: String,
+    pub name: String,
+    /// `spec` and `status`.
+    pub body: Value,
+    /// The nodes that its selector names.
+    pub nodes: Vec<String>,
+    pub selects_a_server: bool,
+}
+
+/// A policy, and where it does something else than the Plans did.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Imported {
+    pub spec: PolicySpec,
+    pub notes: Vec<String>,
+}
+
+impl SucPlan {
+    /// Other Plans upgrade the operating system, for example.
+    #[must_use]
+    pub fn upgrades_k3s(&self) -> bool {
+        self.image().0.ends_with("k3s-upgrade")
+    }
+
+    /// The nodes on which SUC has begun a Job of this Plan and not finished it.
+    #[must_use]
+    pub fn at_work_on(&self) -> Vec<String> {
+        self.texts("/status/applying")
+    }
+
+    /// The image without registry and digest, and its tag.
+    fn image(&self) -> (&str, Option<&str>) {
+        let image = self
+            .text("/spec/upgrade/image")
+            .and_then(|image| image.rsplit('/').next()?.split('@').next())
+            .unwrap_or_default();
+        image.split_once(':').map_or((image, None), |(name, tag)| (name, Some(tag)))
+    }
+
+    /// For SUC, the tag of the image wins over `version`, and that wins over `channel`.
+    fn wanted(&self) -> Option<Wanted> {
+        Wanted::read(self.image().1.or_else(|| self.text("/spec/version")).or_else(|| Some(self.channel()?.1))?).ok()
+    }
+
+    /// The server and the name of the channel.
+    fn channel(&self) -> Option<(&str, &str)> {
+        self.text("/spec/channel")?.trim_end_matches('/').rsplit_once('/')
+    }
+
+    fn window(&self) -> Option<WindowSpec> {
+        let text = |key: &str| self.text(&format!("/spec/window/{key}")).map(str::to_owned);
+        self.has("/spec/window").then(|| WindowSpec {
+            // For SUC, a window without days never opens.
+            days: Some(self.texts("/spec/window/days")),
+            start_time: text("startTime").unwrap_or_default(),
+            end_time: text("endTime").unwrap_or_default(),
+            time_zone: text("timeZone"),
+        })
+    }
+
+    fn has(&self, path: &str) -> bool {
+        self.body.pointer(path).is_some_and(|value| !value.is_null() && *value != false)
+    }
+
+    fn text(&self, path: &str) -> Option<&str> {
+        self.body.pointer(path)?.as_str().filter(|text| !text.is_empty())
+    }
+
+    fn texts(&self, path: &str) -> Vec<String> {
+        let values = self.body.pointer(path).and_then(Value::as_array).into_iter().flatten();
+        values.filter_map(Value::as_str).map(str::to_owned).collect()
+    }
+}
+
+impl std::fmt::Display for SucPlan {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Plan {}/{}", self.namespace, self.name)
+    }
+}
+
+/// The policy that the K3s Plans among these amount to. `nodes` has all nodes of the cluster.
+///
+/// # Errors
+/// With a sentence, if there is no such Plan, if Rancher owns them, or if they want different releases.
+pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, String> {
+    let (mut plans, others): (Vec<&SucPlan>, Vec<&SucPlan>) = all.iter().partition(|plan| plan.upgrades_k3s());
+    if let Some(plan) = plans.iter().find(|plan| plan.namespace == "cattle-system") {
+        return Err(format!("{plan} belongs to Rancher, and Belay does not take over a cluster that Rancher manages"));
+    }
+    if plans.iter().any(|plan| !plan.nodes.is_empty()) {
+        plans.retain(|plan| !plan.nodes.is_empty());
+    }
+    plans.sort_by_key(|plan| !plan.selects_a_server);
+    let first = plans.first().ok_or("the cluster has no Plan with the image k3s-upgrade")?;
+    let wanted = first.wanted().ok_or_else(|| format!("{first} names no release and no channel of K3s"))?;
+    if let Some(other) = plans.iter().find(|plan| plan.wanted().as_ref() != Some(&wanted)) {
+        return Err(format!("{first} and {other} want different releases, and a policy has one for all nodes"));
+    }
+    let mut spec = PolicySpec { window: plans.iter().find_map(|plan| plan.window()), ..PolicySpec::default() };
+    let mut notes = Vec::new();
+    match wanted {
+        Wanted::Release(tag) | Wanted::Patch(tag) => spec.version = Some(tag.tag()),
+        Wanted::Channel(name) => {
+            (spec.channel, spec.minimum_age) = (Some(name), Some("7d".to_owned()));
+            notes.push("The Plans took each release at once. The policy waits 7 days (minimumAge).".to_owned());
+            let own_server = first.channel().filter(|(server, _)| !USUAL_SERVERS.contains(server));
+            notes.extend(own_server.map(|(server, _)| {
+                format!("To keep your channel server, add to /etc/default/belay: BELAY_CHANNELS={server}")
+            }));
+        }
+    }
+    notes.extend(differences(&plans, spec.window.as_ref(), nodes));
+    notes.extend(others.iter().filter(|plan| !plan.nodes.is_empty()).map(|plan| {
+        format!("{plan} does not upgrade K3s and stays as it is. It blocks upgrades until the policy accepts belay-other-upgrade-tool.")
+    }));
+    Ok(Imported { spec, notes })
+}
+
+fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for plan in plans {
+        if plan.window().as_ref() != window {
+            notes.push(format!("{plan} did not have this window. A policy has one for all nodes."));
+        }
+        if plan.body.pointer("/spec/concurrency").and_then(Value::as_u64).is_some_and(|nodes| nodes > 1) {
+            notes.push(format!("{plan} took several nodes at once. A policy takes one at a time."));
+        }
+    }
+    if plans.iter().any(|plan| plan.has("/spec/drain") || plan.has("/spec/cordon")) {
+        notes.push("Belay does not cordon or drain: containers keep running while K3s restarts.".to_owned());
+    }
+    if window.is_some_and(|window| read_time(&window.end_time).ok() < read_time(&window.start_time).ok()) {
+        notes.push(
+            "The window goes past midnight, so check its days: they are now the days on which it opens.".to_owned(),
+        );
+    }
+    let left_out = nodes.iter().filter(|node| !plans.iter().any(|plan| plan.nodes.contains(node)));
+    notes.extend(left_out.map(|node| format!("No Plan selects {node}. The policy upgrades it too.")));
+    notes
+}

@@ -1,0 +1,29 @@
+//! The policy for upgrades that nobody types (docs/auto/README.md).
+//!
+//! This crate reads a policy from a file, from an object or from Plans of the system-upgrade-controller. It says what
+//! earlier runs and passes mean for the next one, and what the object's status is. `belay_checks::Schedule` decides
+//! whether an upgrade may start now. The crate is pure: callers pass the time and the time zones.
+
+mod allowance;
+mod file;
+mod history;
+mod import;
+mod memory;
+mod policy;
+mod proposal;
+mod spec;
+mod state;
+mod status;
+mod values;
+
+pub use allowance::Allowance;
+pub use file::{line_of, read_policy_file, write_policy_file};
+pub use history::{History, PastRun};
+pub use import::{Imported, SucPlan, import_plans};
+pub use memory::{Memory, Pass, Refusal, Switch};
+pub use policy::{Field, UpgradePolicy, WrongField};
+pub use proposal::{Approval, Proposal};
+pub use spec::{FreezeSpec, NAME, PolicySpec, WindowSpec};
+pub use state::{Outlook, State};
+pub use status::PolicyStatus;
+pub use values::read_duration;

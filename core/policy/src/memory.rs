@@ -1,0 +1,98 @@
+//! What a server remembers from one pass to the next.
+
+use std::collections::BTreeMap;
+
+use belay_checks::Wanted;
+use belay_facts::K3sVersion;
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{Outlook, Proposal, State};
+
+/// Lines to farms and shops are often down for a while. Nobody wants a message each time.
+const SHORT_OUTAGE: SignedDuration = SignedDuration::from_hours(6);
+
+/// What users have set with `belay auto`. A pass only reads it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Switch {
+    pub enabled: bool,
+    pub paused_until: Option<Timestamp>,
+}
+
+/// What passes have seen and told. Only a pass writes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Memory {
+    /// By channel and release, such as `stable v1.36.5+k3s1`.
+    first_seen: BTreeMap<String, Timestamp>,
+    pub proposal: Option<Proposal>,
+    pub refusal: Option<Refusal>,
+    pub last_pass: Option<Pass>,
+    /// What people have heard last.
+    pub told: Option<Outlook>,
+}
+
+/// Why the last plan could not be made. It stays the state outside the window, so that people see it in the morning.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Refusal {
+    pub at: Timestamp,
+    /// The options of `belay upgrade` that were refused.
+    pub options: Vec<String>,
+    pub outlook: Outlook,
+}
+
+impl Refusal {
+    /// A plan logs in to every node, so passes outside the window try one only every hour.
+    #[must_use]
+    pub fn is_fresh(&self, now: Timestamp) -> bool {
+        now.duration_since(self.at).abs() < SignedDuration::from_hours(1)
+    }
+}
+
+/// How a pass has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Pass {
+    pub at: Timestamp,
+    /// Since when all passes have ended in this state.
+    pub since: Timestamp,
+    #[serde(flatten)]
+    pub outlook: Outlook,
+}
+
+impl Memory {
+    /// Notes that the policy or its channel names this release, and returns when it first did.
+    pub fn see(&mut self, wanted: &Wanted, release: &K3sVersion, now: Timestamp) -> Timestamp {
+        let key = match wanted {
+            Wanted::Channel(channel) => format!("{channel} {release}"),
+            Wanted::Release(_) | Wanted::Patch(_) => release.tag(),
+        };
+        *self.first_seen.entry(key).or_insert(now)
+    }
+
+    pub fn note_pass(&mut self, outlook: Outlook, at: Timestamp) {
+        let same = self.last_pass.as_ref().filter(|last| last.outlook.state == outlook.state);
+        self.last_pass = Some(Pass { at, since: same.map_or(at, |last| last.since), outlook });
+    }
+
+    /// Whether the last pass got no answer, but that is not news yet.
+    #[must_use]
+    pub fn is_in_short_outage(&self) -> bool {
+        self.last_pass.as_ref().is_some_and(|pass| {
+            pass.outlook.state == State::NoAnswer && pass.at.duration_since(pass.since) < SHORT_OUTAGE
+        })
+    }
+
+    /// The outlook of the last pass, if people have not heard of it. A run tells of itself.
+    #[must_use]
+    pub fn news(&self) -> Option<&Outlook> {
+        let now = &self.last_pass.as_ref()?.outlook;
+        let is_told = self
+            .told
+            .as_ref()
+            .is_some_and(|told| (told.state, &told.release, &told.run) == (now.state, &now.release, &now.run));
+        (!is_told && !matches!(now.state, State::Due | State::Running) && !self.is_in_short_outage()).then_some(now)
+    }
+}

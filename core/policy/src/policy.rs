@@ -1,0 +1,174 @@
+//! Checks what users wrote, in the same way for the file and for the object.
+
+use std::fmt;
+
+use belay_checks::{Freeze, PASS_PERIOD, Schedule, Wanted, Window};
+use belay_facts::Span;
+use jiff::civil::{Date, Time};
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+
+use crate::values::{read_date, read_time, read_weekday, whole_week};
+use crate::{FreezeSpec, PolicySpec, WindowSpec, read_duration};
+
+const DAY: u64 = 24 * 60 * 60;
+const USUAL_AGE: Span = Span::seconds(7 * DAY);
+const MAX_FREEZES: usize = 100;
+
+/// A valid policy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UpgradePolicy {
+    pub wanted: Wanted,
+    pub schedule: Schedule,
+    pub approval: bool,
+    accept: Vec<String>,
+    soak: Option<Span>,
+    backup_to: Option<String>,
+}
+
+/// A place below `spec`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Field {
+    Spec(&'static str),
+    Window(&'static str),
+    Freeze(usize),
+    Accept(usize),
+}
+
+/// What is wrong with a policy, and the cure.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {why}")]
+pub struct WrongField {
+    pub field: Field,
+    pub why: String,
+}
+
+impl UpgradePolicy {
+    /// # Errors
+    /// The first field that is wrong.
+    pub fn of_spec(spec: &PolicySpec, zones: &TimeZoneDatabase) -> Result<Self, WrongField> {
+        let duration =
+            |key, text: Option<&str>| text.map(read_duration).transpose().map_err(|why| Field::Spec(key).wrong(why));
+        let wanted = read_wanted(spec)?;
+        if spec.backup_to.as_ref().is_some_and(|path| !path.starts_with('/')) {
+            return Err(Field::Spec("backupTo").wrong("write the whole path, such as /mnt/backup"));
+        }
+        if spec.freeze.len() > MAX_FREEZES {
+            return Err(Field::Freeze(MAX_FREEZES)
+                .wrong(format!("a policy has at most {MAX_FREEZES} freezes; remove the past ones")));
+        }
+        let usual_age = if matches!(wanted, Wanted::Channel(_)) { USUAL_AGE } else { Span::ZERO };
+        let freeze = |(index, freeze)| read_freeze(freeze).map_err(|why| Field::Freeze(index).wrong(why));
+        let schedule = Schedule {
+            minimum_age: duration("minimumAge", spec.minimum_age.as_deref())?.unwrap_or(usual_age),
+            window: spec.window.as_ref().map(read_window).transpose()?,
+            freezes: spec.freeze.iter().enumerate().map(freeze).collect::<Result<_, _>>()?,
+            zone: read_zone(spec, zones)?,
+        };
+        Ok(Self {
+            wanted,
+            schedule,
+            approval: spec.approval.unwrap_or(false),
+            accept: spec.accept.clone(),
+            soak: duration("soak", spec.soak.as_deref())?,
+            backup_to: spec.backup_to.clone(),
+        })
+    }
+
+    /// The entries of `accept` that still count. One whose last day is over must not make the whole policy wrong.
+    pub fn accepted_on(&self, today: Date) -> impl Iterator<Item = (Field, &String)> {
+        let last_day = |entry: &str| entry.rsplit_once('@')?.1.trim().parse::<Date>().ok();
+        let entries = self.accept.iter().enumerate().map(|(index, entry)| (Field::Accept(index), entry));
+        entries.filter(move |(_, entry)| last_day(entry).is_none_or(|last| today <= last))
+    }
+
+    /// The options of `belay upgrade` that the policy stands for. Each is one word, so no value can become an option.
+    #[must_use]
+    pub fn upgrade_options(&self, today: Date) -> Vec<String> {
+        let accept = self.accepted_on(today).map(|(_, entry)| format!("--accept={entry}"));
+        accept
+            .chain(self.soak.map(|soak| format!("--soak={soak}")))
+            .chain(self.backup_to.iter().map(|path| format!("--backup-to={path}")))
+            .collect()
+    }
+}
+
+fn read_wanted(spec: &PolicySpec) -> Result<Wanted, WrongField> {
+    let is_name = |name: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphabetic())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c))
+    };
+    match (&spec.channel, &spec.version) {
+        (Some(channel), None) => Wanted::read(channel).ok().filter(|wanted| matches!(wanted, Wanted::Channel(name) if is_name(name))).ok_or_else(|| {
+            Field::Spec("channel").wrong("write a name such as stable or v1.36; a release belongs in `version`, and the address of a channel server in /etc/default/belay")
+        }),
+        (None, Some(version)) => Wanted::read(version).ok().filter(|wanted| !matches!(wanted, Wanted::Channel(_))).ok_or_else(|| {
+            Field::Spec("version").wrong(format!("`{version}` is not a release; write one such as v1.36.5+k3s1, or use `channel`"))
+        }),
+        (Some(_), Some(_)) => Err(Field::Spec("version").wrong("the policy also has `channel`; remove one of them")),
+        (None, None) => Err(Field::Spec("channel").wrong("the policy names no release; add `channel: stable`, or a `version`")),
+    }
+}
+
+fn read_window(spec: &WindowSpec) -> Result<Window, WrongField> {
+    let days = match &spec.days {
+        None => Ok(whole_week()),
+        Some(days) if days.is_empty() => Err("the window never opens; name days such as [sat, sun]".to_owned()),
+        Some(days) => days.iter().map(|day| read_weekday(day)).collect(),
+    };
+    let days = days.map_err(|why| Field::Window("days").wrong(why))?;
+    let start = read_time(&spec.start_time).map_err(|why| Field::Window("startTime").wrong(why))?;
+    let (end_field, ends_with_day) = (Field::Window("endTime"), spec.end_time.trim() == "24:00");
+    let end =
+        if ends_with_day { Time::midnight() } else { read_time(&spec.end_time).map_err(|why| end_field.wrong(why))? };
+    let apart = start.duration_until(end).as_secs().unsigned_abs();
+    let period = PASS_PERIOD.as_seconds();
+    let since_midnight = Time::midnight().duration_until(start).as_secs().unsigned_abs();
+    let until_first_pass = since_midnight.next_multiple_of(period) - since_midnight;
+    match if end < start || ends_with_day { DAY - apart } else { apart } {
+        0 => Err(end_field
+            .wrong("the window never opens, because it ends when it starts; a whole day is \"00:00\" to \"24:00\"")),
+        seconds if seconds < until_first_pass + period => {
+            Err(end_field
+                .wrong("Belay looks every 15 minutes, so the window needs a whole quarter such as 02:00 to 02:15"))
+        }
+        _ => Ok(Window { days, start, end }),
+    }
+}
+
+fn read_zone(spec: &PolicySpec, zones: &TimeZoneDatabase) -> Result<TimeZone, WrongField> {
+    let Some(name) = spec.window.as_ref().and_then(|window| window.time_zone.as_ref()) else {
+        return Ok(TimeZone::UTC);
+    };
+    zones.get(name.trim()).map_err(|_| {
+        Field::Window("timeZone").wrong(format!(
+            "`{name}` is not a time zone; write one such as Europe/Berlin, from `timedatectl list-timezones`"
+        ))
+    })
+}
+
+fn read_freeze(spec: &FreezeSpec) -> Result<Freeze, String> {
+    let (from, to) = (read_date(&spec.from)?, read_date(&spec.to)?);
+    if to < from {
+        return Err(format!("it ends on {to}, before it begins on {from}; correct the year, or exchange the days"));
+    }
+    // The reason becomes part of one line on a terminal.
+    let why = spec.why.as_ref().map(|why| why.trim().replace(char::is_control, " "));
+    Ok(Freeze { from, to, why })
+}
+
+impl Field {
+    pub fn wrong(self, why: impl Into<String>) -> WrongField {
+        WrongField { field: self, why: why.into() }
+    }
+}
+
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Spec(key) => write!(f, "spec.{key}"),
+            Self::Window(key) => write!(f, "spec.window.{key}"),
+            Self::Freeze(index) => write!(f, "spec.freeze[{index}]"),
+            Self::Accept(index) => write!(f, "spec.accept[{index}]"),
+        }
+    }
+}

@@ -1,0 +1,48 @@
+use belay_facts::{Digest, K3sVersion};
+use belay_plan::{ClusterPlan, Plan};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// A plan that a pass wrote for people to approve.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Proposal {
+    pub id: String,
+    pub digest: Digest,
+    /// The versions of the nodes when it was made.
+    pub running: Vec<K3sVersion>,
+    /// The options of `belay upgrade` with which it was made.
+    pub options: Vec<String>,
+    terms: Option<Digest>,
+}
+
+/// What `belay approve` writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Approval {
+    pub plan: Digest,
+    pub by: String,
+    pub at: Timestamp,
+}
+
+impl Proposal {
+    #[must_use]
+    pub fn new(plan: &ClusterPlan, running: Vec<K3sVersion>, options: Vec<String>) -> Self {
+        Self { id: plan.id.clone(), digest: plan.digest, running, options, terms: terms(plan) }
+    }
+
+    /// Whether a later plan with the same options does what this one said. Its sizes and deadlines may differ.
+    #[must_use]
+    pub fn covers(&self, plan: &ClusterPlan) -> bool {
+        self.terms.is_some() && self.terms == terms(plan)
+    }
+}
+
+/// The digest of what an approval is about: the nodes as they are, the binaries that they get, and the user's checks.
+fn terms(plan: &ClusterPlan) -> Option<Digest> {
+    let binaries = |node: &Plan| node.artifacts.iter().map(|artifact| artifact.sha256).collect::<Vec<_>>();
+    let mut nodes: Vec<&Plan> = plan.nodes.iter().collect();
+    // The order of servers changes with the leader of etcd.
+    nodes.sort_by_key(|node| node.node());
+    Digest::of_json(&nodes.iter().map(|node| (&node.material, binaries(node), &node.checks)).collect::<Vec<_>>())
+}

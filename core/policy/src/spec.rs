@@ -1,0 +1,72 @@
+//! A policy as users write it. The comments of the fields are what `kubectl explain` shows.
+//!
+//! Kubernetes refuses a schema that forbids unknown fields, because the API server looks for them itself.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The name of the only object that Belay reads.
+pub const NAME: &str = "default";
+
+/// Which release of K3s the cluster should run, and when Belay may upgrade it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(!deny_unknown_fields)]
+pub struct PolicySpec {
+    /// The channel to follow, such as stable or v1.36. Name either this or version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub channel: Option<String>,
+    /// The release to run, such as v1.36.5+k3s1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// How long a release waits after the server first saw it. Default: 7d for a channel, 0s for a version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minimum_age: Option<String>,
+    /// When an upgrade may stop K3s. Default: at any time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<WindowSpec>,
+    /// Days without upgrades, in the time zone of the window.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub freeze: Vec<FreezeSpec>,
+    /// If true, Belay writes the plan and waits for `belay approve`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval: Option<bool>,
+    /// Risks that do not block an upgrade, each as RULE=REASON@DATE.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<String>,
+    /// How long all gates must keep saying yes before a run commits. Default: 60s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soak: Option<String>,
+    /// A directory of the server that gets a second copy of the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_to: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(!deny_unknown_fields)]
+pub struct WindowSpec {
+    /// The days on which the window opens, such as sat. Default: every day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub days: Option<Vec<String>>,
+    /// When it opens, such as "02:00".
+    pub start_time: String,
+    /// When it closes. A time before startTime is on the next day.
+    pub end_time: String,
+    /// A name such as Europe/Berlin. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(!deny_unknown_fields)]
+pub struct FreezeSpec {
+    /// The first day, such as 2026-12-20.
+    pub from: String,
+    /// The last day.
+    pub to: String,
+    /// The reason, for messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+}

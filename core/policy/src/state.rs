@@ -1,0 +1,70 @@
+use belay_checks::{Obstacle, Schedule};
+use belay_facts::K3sVersion;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// Where a cluster stands with its policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    UpToDate,
+    Waiting,
+    NeedsApproval,
+    /// Nothing is in the way, but this was only a look.
+    Due,
+    Running,
+    WentBack,
+    /// `belay upgrade` refuses.
+    Blocked,
+    NeedsHuman,
+    /// The policy is wrong or missing.
+    Invalid,
+    /// The API, the channel server or the time server does not answer.
+    NoAnswer,
+}
+
+impl State {
+    /// Whether nothing moves until somebody acts, or another release appears.
+    #[must_use]
+    pub const fn is_stalled(self) -> bool {
+        matches!(self, Self::WentBack | Self::Blocked | Self::NeedsHuman | Self::Invalid | Self::NoAnswer)
+    }
+}
+
+/// The state in words, and what comes next.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Outlook {
+    pub state: State,
+    pub says: String,
+    /// The release that the policy wants.
+    pub release: Option<K3sVersion>,
+    /// The run, or the plan that waits for its approval.
+    pub run: Option<String>,
+    pub next_start: Option<Timestamp>,
+    /// What to type.
+    pub next: Vec<String>,
+}
+
+impl Outlook {
+    #[must_use]
+    pub const fn new(state: State, says: String) -> Self {
+        Self { state, says, release: None, run: None, next_start: None, next: Vec::new() }
+    }
+
+    #[must_use]
+    pub fn waiting(schedule: &Schedule, obstacles: &[Obstacle], next_start: Option<Timestamp>) -> Self {
+        let reasons: Vec<String> = obstacles.iter().map(Obstacle::to_string).collect();
+        let when = next_start.map_or_else(|| "never".to_owned(), |at| schedule.local_time(at));
+        let condition = if obstacles.contains(&Obstacle::NotApproved) { ", if it is approved by then" } else { "" };
+        Self {
+            next_start,
+            ..Self::new(State::Waiting, format!("waits: {}. Next: {when}{condition}", reasons.join("; ")))
+        }
+    }
+
+    #[must_use]
+    pub fn about(self, release: &K3sVersion) -> Self {
+        Self { release: Some(release.clone()), ..self }
+    }
+}

@@ -1,0 +1,71 @@
+//! The status of the object `UpgradePolicy`, with the conditions by which kstatus, and so Flux, judges an object.
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Outlook, State};
+
+/// What Belay has made of the policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+// Without this default, Flux calls a new object healthy before Belay has read it.
+#[schemars(extend("default" = { "observedGeneration": -1 }))]
+pub struct PolicyStatus {
+    /// The generation that Belay has read last; -1 if it has read none.
+    pub observed_generation: i64,
+    /// Ready, also while Belay waits; Reconciling in a run; Stalled if a run went back or cannot begin.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    conditions: Vec<Condition>,
+    /// The release that the policy wants.
+    release: Option<String>,
+    /// The run, or the plan that waits for its approval.
+    run: Option<String>,
+    /// When the upgrade starts if nothing changes.
+    next_start: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct Condition {
+    r#type: String,
+    status: String,
+    reason: String,
+    message: String,
+    observed_generation: i64,
+    last_transition_time: String,
+}
+
+impl PolicyStatus {
+    /// The status for this generation of the object. It equals `before` if nothing has changed.
+    #[must_use]
+    pub fn new(outlook: &Outlook, generation: i64, before: Option<&Self>, now: Timestamp) -> Self {
+        let condition = |kind: &str, holds: bool| {
+            let status = if holds { "True" } else { "False" };
+            let same =
+                before.into_iter().flat_map(|it| &it.conditions).find(|it| it.r#type == kind && it.status == status);
+            Condition {
+                r#type: kind.to_owned(),
+                status: status.to_owned(),
+                reason: format!("{:?}", outlook.state),
+                message: outlook.next.iter().fold(outlook.says.clone(), |text, next| format!("{text}; {next}")),
+                observed_generation: generation,
+                last_transition_time: same
+                    .map_or_else(|| format!("{now:.0}"), |same| same.last_transition_time.clone()),
+            }
+        };
+        let unusual = match outlook.state {
+            State::Due | State::Running => Some("Reconciling"),
+            state => state.is_stalled().then_some("Stalled"),
+        };
+        let mut conditions = vec![condition("Ready", unusual.is_none())];
+        conditions.extend(unusual.map(|kind| condition(kind, true)));
+        Self {
+            observed_generation: generation,
+            conditions,
+            release: outlook.release.as_ref().map(ToString::to_string),
+            run: outlook.run.clone(),
+            next_start: outlook.next_start.map(|at| at.to_string()),
+        }
+    }
+}

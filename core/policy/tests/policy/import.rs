@@ -1,0 +1,72 @@
+use belay_policy::{Imported, SucPlan, import_plans};
+use serde_json::{Value, json};
+
+fn plan(node: &str, image: &str, mut spec: Value) -> SucPlan {
+    spec["upgrade"] = json!({ "image": image });
+    SucPlan {
+        namespace: "up".into(),
+        name: node.into(),
+        body: json!({ "spec": spec }),
+        nodes: vec![node.into()],
+        selects_a_server: node == "server",
+    }
+}
+
+fn import(plans: &[SucPlan]) -> Result<Imported, String> {
+    import_plans(plans, &["server".into(), "agent".into(), "till".into()])
+}
+
+#[test]
+fn the_tag_wins_over_the_version_and_that_over_the_channel() {
+    let version = |image| {
+        let spec = json!({ "version": "v1.36.3+k3s1", "channel": "https://example.com/stable" });
+        import(&[plan("server", image, spec)]).unwrap().spec.version.unwrap()
+    };
+    assert_eq!(version("registry.example:5000/rancher/k3s-upgrade"), "v1.36.3+k3s1");
+    assert_eq!(version("rancher/k3s-upgrade:v1.35.9-k3s1@sha256:ab"), "v1.35.9+k3s1");
+}
+
+#[test]
+fn the_window_of_the_servers_counts_and_each_difference_is_named() {
+    let spec = |day| {
+        json!({
+            "channel": "https://example.com/channels/v1.36", "concurrency": 2, "drain": {},
+            "window": { "days": [day], "startTime": "10pm", "endTime": "03:00" },
+        })
+    };
+    let plans = [
+        plan("agent", "k3s-upgrade", spec("mo")),
+        plan("server", "k3s-upgrade", spec("sa")),
+        plan("os", "debian", json!({})),
+    ];
+    let Imported { spec, notes } = import(&plans).unwrap();
+    assert_eq!((spec.channel.unwrap(), spec.window.unwrap().days.unwrap()), ("v1.36".into(), vec!["sa".into()]));
+    for words in [
+        "waits 7 days",
+        "BELAY_CHANNELS=https://example.com/channels",
+        "up/agent did not have this window",
+        "several nodes at once",
+        "drain",
+        "past midnight",
+        "selects till",
+        "up/os does not upgrade K3s",
+    ] {
+        assert!(notes.iter().any(|note| note.contains(words)), "{words}: {notes:?}");
+    }
+}
+
+#[test]
+fn plans_that_amount_to_no_policy_are_refused() {
+    let to = |node, version| plan(node, "k3s-upgrade", json!({ "version": version }));
+    assert!(import(&[]).unwrap_err().contains("no Plan"));
+    assert!(
+        import(&[to("server", "v1.36.3+k3s1"), to("agent", "v1.35.9+k3s1")])
+            .unwrap_err()
+            .contains("different releases")
+    );
+    assert!(
+        import(&[SucPlan { namespace: "cattle-system".into(), ..to("server", "v1.36.3+k3s1") }])
+            .unwrap_err()
+            .contains("Rancher")
+    );
+}

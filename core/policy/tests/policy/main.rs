@@ -1,0 +1,12 @@
+//! Tests policies from their text to the decision. All tests are in one program, because linking CEL takes long.
+
+#[cfg(test)]
+mod decision;
+#[cfg(test)]
+mod file;
+#[cfg(test)]
+mod given;
+#[cfg(test)]
+mod import;
+#[cfg(test)]
+mod passes;

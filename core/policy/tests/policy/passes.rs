@@ -1,0 +1,88 @@
+use belay_checks::Wanted;
+use belay_engine::{ClusterEnd, EndState};
+use belay_plan::Goal;
+use belay_policy::{Allowance, History, Memory, Outlook, PastRun, State};
+use jiff::ToSpan as _;
+
+use crate::given::{at, tag};
+
+fn allowance(target: &str) -> Allowance {
+    Allowance {
+        target: tag(target),
+        given: at("2027-01-09T01:00Z"),
+        until: Some(at("2027-01-09T04:00Z")),
+        boot: "first".into(),
+        approval: None,
+    }
+}
+
+fn after_run(to: &str, target: &str, end: EndState) -> History {
+    History(vec![PastRun {
+        id: "run".into(),
+        goal: Goal::Upgrade,
+        to: tag(to),
+        end: Some(ClusterEnd::Whole(end)),
+        needs_human: end == EndState::NeedsHuman,
+        gave_up: (end == EndState::Restored).then(|| tag(to)),
+        allowance: Some(allowance(target)),
+    }])
+}
+
+#[test]
+fn a_run_stops_k3s_only_in_its_window_and_before_a_boot() {
+    let may = |now, boot| allowance("1.36.5").may_stop_k3s(at(now), boot);
+    assert!(may("2027-01-09T03:59Z", "first"));
+    assert!(!may("2027-01-09T04:00Z", "first") && !may("1970-01-01T00:00Z", "first"));
+    assert!(!may("2027-01-09T01:05Z", "second"));
+    assert!(Allowance { until: None, ..allowance("1.36.5") }.may_stop_k3s(at("2028-01-01T00:00Z"), "second"));
+}
+
+#[test]
+fn a_rung_that_went_back_holds_its_target_until_the_cluster_is_past_it() {
+    let history = after_run("1.35.9", "1.36.5", EndState::Restored);
+    let holds = |release, running| history.went_back(&tag(release), &[tag(running)]).is_some();
+    assert!(holds("1.35.9", "1.34.1") && holds("1.36.5", "1.34.1"));
+    assert!(!holds("1.35.10", "1.34.1") && !holds("1.36.5", "1.35.9"));
+}
+
+#[test]
+fn a_release_that_no_node_runs_after_its_commit_went_back() {
+    let history = after_run("1.36.5", "1.36.5", EndState::Committed);
+    assert!(history.went_back(&tag("1.36.5"), &[tag("1.36.3")]).is_some());
+    // An old agent has joined.
+    assert!(history.went_back(&tag("1.36.5"), &[tag("1.36.3"), tag("1.36.5")]).is_none());
+}
+
+#[test]
+fn only_rungs_and_attempts_wait_for_the_next_window() {
+    let waits = |to, end, release| after_run(to, "1.36.5", end).last_start(&tag(release)).is_some();
+    assert!(waits("1.35.9", EndState::Committed, "1.36.6") && waits("1.36.5", EndState::Unchanged, "1.36.5"));
+    assert!(!waits("1.36.5", EndState::Restored, "1.36.6"));
+}
+
+#[test]
+fn the_age_counts_for_each_channel_from_its_first_sight() {
+    let (mut memory, first, later) = (Memory::default(), at("2027-01-01T00:00Z"), at("2027-01-05T00:00Z"));
+    let mut see = |channel: &str, now| memory.see(&Wanted::Channel(channel.into()), &tag("1.36.5"), now);
+    assert_eq!([see("latest", first), see("latest", later), see("stable", later)], [first, first, later]);
+}
+
+#[test]
+fn an_outage_is_told_once_and_only_if_it_lasts() {
+    let mut memory = Memory::default();
+    let mut tells = |hour: i32, state| {
+        memory.note_pass(Outlook::new(state, format!("at {hour}")), at("2027-01-01T00:00Z") + hour.hours());
+        memory.news().cloned().map(|news| memory.told = Some(news)).is_some()
+    };
+    assert!(tells(0, State::Waiting) && !tells(1, State::NoAnswer) && !tells(2, State::Waiting));
+    assert!(!tells(3, State::NoAnswer) && !tells(8, State::NoAnswer));
+    assert!(tells(9, State::NoAnswer) && !tells(10, State::NoAnswer) && tells(11, State::Waiting));
+}
+
+#[test]
+fn a_run_needs_a_human_until_a_later_one_commits() {
+    let mut history = after_run("1.36.5", "1.36.5", EndState::NeedsHuman);
+    assert!(history.unfinished().is_some());
+    history.0.extend(after_run("1.36.5", "1.36.5", EndState::Committed).0);
+    assert_eq!(history.unfinished(), None);
+}

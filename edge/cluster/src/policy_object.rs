@@ -1,0 +1,77 @@
+//! The object `UpgradePolicy/default`: its definition, and the requests with which a pass reads it and writes its status.
+
+use belay_facts::K3sVersion;
+use belay_policy::{NAME, PolicySpec, PolicyStatus};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Patch, PatchParams};
+use kube::{CustomResource, CustomResourceExt as _};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Api, ClusterError, Read};
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, CustomResource)]
+#[kube(
+    group = "upgrade.belay",
+    version = "v1alpha1",
+    kind = "UpgradePolicy",
+    status = "PolicyStatus",
+    doc = "Tells Belay, which runs on a server of this cluster, when to upgrade K3s.",
+    validation = Rule::new("self.metadata.name == 'default'").message("Belay reads only the policy with the name default"),
+    printcolumn = r#"{"name":"State","type":"string","jsonPath":".status.conditions[0].reason"}"#,
+    printcolumn = r#"{"name":"Release","type":"string","jsonPath":".status.release"}"#,
+    printcolumn = r#"{"name":"Message","type":"string","jsonPath":".status.conditions[0].message"}"#
+)]
+#[serde(transparent)]
+struct Spec(PolicySpec);
+
+/// The policy as the API has it.
+#[derive(Clone, Debug)]
+pub struct PolicyObject {
+    pub spec: PolicySpec,
+    pub generation: i64,
+    pub status: Option<PolicyStatus>,
+}
+
+/// The custom resource definition.
+#[must_use]
+pub fn policy_definition() -> impl Serialize {
+    UpgradePolicy::crd()
+}
+
+impl Api {
+    /// `None` if the cluster has no such object, or not even its definition.
+    ///
+    /// # Errors
+    /// If the API does not answer, or the object has a field of a later Belay.
+    pub async fn policy_object(&self) -> Result<Option<PolicyObject>, ClusterError> {
+        let policies = kube::Api::<UpgradePolicy>::all(self.client.clone());
+        Ok(self.ask_for("reading UpgradePolicy/default", policies.get(NAME)).await?.map(|object| PolicyObject {
+            spec: object.spec.0,
+            generation: object.metadata.generation.unwrap_or_default(),
+            status: object.status,
+        }))
+    }
+
+    /// # Errors
+    /// If the API does not take the status.
+    pub async fn write_policy_status(&self, status: &PolicyStatus) -> Result<(), ClusterError> {
+        let policies = kube::Api::<UpgradePolicy>::all(self.client.clone());
+        let patch = Patch::Merge(serde_json::json!({ "status": status }));
+        let asking = "writing the status of UpgradePolicy/default";
+        self.ask(asking, policies.patch_status(NAME, &PatchParams::apply("belay"), &patch)).await.map(drop)
+    }
+
+    /// The releases that the kubelets report, the oldest first. This costs much less than the facts of all nodes.
+    ///
+    /// # Errors
+    /// If the nodes cannot be listed.
+    pub async fn running_releases(&self) -> Result<Vec<K3sVersion>, ClusterError> {
+        let nodes = self.list(Read::Nodes, &kube::Api::<Node>::all(self.client.clone())).await?;
+        let mut releases: Vec<K3sVersion> =
+            nodes.into_iter().filter_map(|node| node.status?.node_info?.kubelet_version.parse().ok()).collect();
+        releases.sort();
+        releases.dedup();
+        Ok(releases)
+    }
+}

@@ -1,0 +1,53 @@
+//! The requests with which Belay takes a cluster over from the system-upgrade-controller.
+
+use belay_policy::SucPlan;
+use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams};
+use kube::core::DynamicObject;
+use serde_json::{Map, Value, json};
+
+use crate::upgrade_tools::{DISABLED, label_of_plan, selected_nodes, without_credentials};
+use crate::{Api, ClusterError, Read};
+
+impl Api {
+    /// All Plans, and the names of all nodes.
+    ///
+    /// # Errors
+    /// If one of them cannot be listed.
+    pub async fn suc_plans(&self) -> Result<(Vec<SucPlan>, Vec<String>), ClusterError> {
+        let nodes = self.list(Read::Nodes, &kube::Api::<Node>::all(self.client.clone())).await?;
+        let plans = self.upgrade_plans().await?.into_iter().map(|plan| describe(plan, &nodes)).collect();
+        Ok((plans, nodes.iter().map(Node::name_any).collect()))
+    }
+
+    /// Labels a node so that these Plans leave it alone.
+    ///
+    /// # Errors
+    /// If the API does not take the labels.
+    pub async fn disable_plans_on(&self, node: &str, plans: &[SucPlan]) -> Result<(), ClusterError> {
+        let labels: Map<String, Value> =
+            plans.iter().map(|plan| (label_of_plan(&plan.name), DISABLED.into())).collect();
+        let patch = Patch::Merge(json!({ "metadata": { "labels": labels } }));
+        let nodes = kube::Api::<Node>::all(self.client.clone());
+        self.ask(&format!("labelling the node {node}"), nodes.patch(node, &PatchParams::apply("belay"), &patch))
+            .await
+            .map(drop)
+    }
+}
+
+fn describe(mut plan: DynamicObject, nodes: &[Node]) -> SucPlan {
+    if let Some(Value::String(channel)) = plan.data.pointer_mut("/spec/channel") {
+        *channel = without_credentials(channel);
+    }
+    let selected = selected_nodes(&plan, nodes);
+    SucPlan {
+        namespace: plan.namespace().unwrap_or_default(),
+        name: plan.name_any(),
+        selects_a_server: selected
+            .iter()
+            .any(|node| node.labels().contains_key("node-role.kubernetes.io/control-plane")),
+        nodes: selected.into_iter().map(Node::name_any).collect(),
+        body: plan.data,
+    }
+}

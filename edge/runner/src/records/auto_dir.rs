@@ -1,0 +1,118 @@
+//! The files of upgrades that nobody types. Users and passes write different files, so neither undoes the other.
+
+use std::fs::{File, TryLockError};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use belay_journal::durable;
+use belay_policy::{Allowance, Approval, Memory, Switch};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::records::error::RunError;
+use crate::records::run_dir::{ALLOWANCE, RunDir, StateDir, file_error};
+
+const SWITCH: &str = "switch.json";
+const MEMORY: &str = "memory.json";
+const APPROVAL: &str = "approval.json";
+
+/// `auto/` in the state directory. Its methods fail if a file cannot be read or written.
+#[derive(Clone, Debug)]
+pub struct AutoDir(PathBuf);
+
+impl StateDir {
+    #[must_use]
+    pub fn auto(&self) -> AutoDir {
+        AutoDir(self.path().join("auto"))
+    }
+}
+
+impl AutoDir {
+    pub fn switch(&self) -> Result<Switch, RunError> {
+        Ok(read(&self.0.join(SWITCH))?.unwrap_or_default())
+    }
+
+    /// Whether passes are wanted. They are if the switch is damaged, so that one of them tells people.
+    #[must_use]
+    pub fn wants_passes(&self) -> bool {
+        self.switch().map_or(true, |switch| switch.enabled)
+    }
+
+    pub fn keep_switch(&self, switch: &Switch) -> Result<(), RunError> {
+        write(&self.0.join(SWITCH), &to_json(switch))
+    }
+
+    /// A lost memory is safe: releases wait their whole time again, and plans need a new approval.
+    #[must_use]
+    pub fn memory(&self) -> Memory {
+        read(&self.0.join(MEMORY)).ok().flatten().unwrap_or_default()
+    }
+
+    pub fn keep_memory(&self, memory: &Memory) -> Result<(), RunError> {
+        write(&self.0.join(MEMORY), &to_json(memory))
+    }
+
+    #[must_use]
+    pub fn approval(&self) -> Option<Approval> {
+        read(&self.0.join(APPROVAL)).ok().flatten()
+    }
+
+    pub fn keep_approval(&self, approval: &Approval) -> Result<(), RunError> {
+        write(&self.0.join(APPROVAL), &to_json(approval))
+    }
+
+    /// Where a plan waits for its approval. The name has the id, so nobody approves a newer plan than they have read.
+    #[must_use]
+    pub fn plan_path(&self, id: &str) -> PathBuf {
+        self.0.join(format!("{id}.yaml"))
+    }
+
+    pub fn keep_plan(&self, id: &str, yaml: &str) -> Result<(), RunError> {
+        write(&self.plan_path(id), yaml.as_bytes())
+    }
+
+    /// `None` while another pass is at work. The lock is on the directory itself, so it needs no room on the disk.
+    pub fn lock_for_pass(&self) -> Result<Option<File>, RunError> {
+        let dir = File::open(&self.0).map_err(file_error("could not open", &self.0))?;
+        match dir.try_lock() {
+            Ok(()) => Ok(Some(dir)),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(source)) => Err(file_error("could not lock", &self.0)(source)),
+        }
+    }
+}
+
+impl RunDir {
+    /// What a policy has allowed this run. `None` if a user began it.
+    ///
+    /// # Errors
+    /// If the file is damaged.
+    pub fn allowance(&self) -> Result<Option<Allowance>, RunError> {
+        read(&self.path().join(ALLOWANCE))
+    }
+
+    /// The run need not exist yet.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn keep_allowance(&self, allowance: &Allowance) -> Result<(), RunError> {
+        self.make_directory()?;
+        self.write(ALLOWANCE, &to_json(allowance)).map(drop)
+    }
+}
+
+fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, RunError> {
+    match std::fs::read(path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(file_error("could not read", path)),
+    }
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), RunError> {
+    let made = path.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o700));
+    made.and_then(|()| durable::replace(path, bytes, 0o600)).map_err(file_error("could not write", path))
+}
+
+fn to_json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec_pretty(value).unwrap_or_default()
+}

@@ -1,0 +1,116 @@
+//! `belay auto`: switches the policy of this server on and off, and shows what it does. `belay tend` carries it out.
+
+mod import;
+mod status;
+
+use belay_facts::Span;
+use belay_policy::Switch;
+use belay_runner::{Clock, policy_definition, timer};
+
+use self::status::{show_status, show_switch};
+use crate::args::{AutoArgs, AutoCommand, OutputFormat};
+use crate::context::Context;
+use crate::defaults::read_defaults;
+use crate::error::CommandError;
+use crate::output;
+use crate::root::ensure_root_on_server;
+use crate::running::telling::recipients;
+use crate::running::tending::{open_run, rest_if_done};
+use crate::unattended::source::Source;
+
+pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError> {
+    let verb = args.verb.as_ref().unwrap_or(&AutoCommand::Status);
+    if !matches!(verb, AutoCommand::Crd | AutoCommand::Import(_)) {
+        ensure_root_on_server(context.node())?;
+    }
+    let was = context.state.auto().switch().unwrap_or_default();
+    let code = match verb {
+        AutoCommand::Enable => enable(context, &Switch { enabled: true, ..was }, args.dry_run).await,
+        AutoCommand::Disable => set_switch(context, &Switch { enabled: false, ..was }, args.dry_run),
+        AutoCommand::Pause { time } => {
+            set_switch(context, &Switch { paused_until: Some(from_now(*time)?), ..was }, args.dry_run)
+        }
+        AutoCommand::Resume => set_switch(context, &Switch { paused_until: None, ..was }, args.dry_run),
+        AutoCommand::Status => {
+            if was.enabled && !timer::is_on() {
+                output::print_note(
+                    "warning: belay.timer does not run, so nothing makes the passes\n  next: belay auto enable",
+                );
+            }
+            show_status(context, &was).await
+        }
+        AutoCommand::Import(import) => import::import(context, import, args.dry_run).await,
+        AutoCommand::Crd => print_definition(context),
+    }?;
+    if args.dry_run {
+        output::print_note("Nothing was changed (--dry-run).");
+    }
+    Ok(code)
+}
+
+async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, CommandError> {
+    Source::read().await?.valid_policy(context)?;
+    warn_of_variables_of_this_shell(&read_defaults()?);
+    if recipients()?.is_empty() {
+        output::print_note(
+            "warning: nobody will hear of these upgrades\n  next: write /etc/belay/notify.yaml, as docs/commands.md shows",
+        );
+    }
+    if !dry_run {
+        context.state.auto().keep_switch(switch)?;
+        if !timer::switch_on(context.state.path(), timer::PERIOD).map_err(CommandError::refused)? {
+            output::print_note("warning: this machine has no systemd, so Belay cannot set its timer");
+        }
+    }
+    show_status(context, switch).await
+}
+
+fn warn_of_variables_of_this_shell(defaults: &str) {
+    for name in ["POLICY", "MIRROR", "ALLOW_PLAIN_HTTP", "CHANNELS", "INVENTORY", "CHECKS", "NOTIFY"]
+        .map(|name| format!("BELAY_{name}"))
+    {
+        let mut kept = dotenvy::from_read_iter(defaults.as_bytes()).flatten();
+        if std::env::var(&name).is_ok_and(|value| !kept.any(|(other, its)| other == name && its == value)) {
+            output::print_note(&format!(
+                "warning: the timer does not see {name} of this shell\n  next: add it to /etc/default/belay"
+            ));
+        }
+    }
+}
+
+fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, CommandError> {
+    if !dry_run {
+        context.state.auto().keep_switch(switch)?;
+        rest_if_done(context);
+    }
+    if let Some(run) = open_run(context)?.filter(|run| run.is_held()) {
+        output::print_note(&format!("Run {} goes on. To take it back: belay halt", run.id()));
+    }
+    show_switch(context, switch)
+}
+
+fn from_now(time: Span) -> Result<jiff::Timestamp, CommandError> {
+    Clock::of_this_machine().wall().checked_add(time.duration()).map_err(CommandError::internal)
+}
+
+fn print_definition(context: &Context) -> Result<u8, CommandError> {
+    match context.format {
+        OutputFormat::Json => output::json(&policy_definition())?,
+        OutputFormat::Text => output::print(&definition_text()?),
+    }
+    Ok(0)
+}
+
+fn definition_text() -> Result<String, CommandError> {
+    let yaml = serde_saphyr::to_string(&policy_definition()).map_err(CommandError::internal)?;
+    Ok(format!("# Written by `belay auto crd`.\n{yaml}"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_definition_in_the_manual_is_that_of_the_type() {
+        let kept = include_str!("../../../../docs/auto/crd.yaml");
+        assert_eq!(super::definition_text().unwrap(), kept, "type: belay auto crd > docs/auto/crd.yaml");
+    }
+}

@@ -1,0 +1,84 @@
+//! `belay auto import`: takes a cluster over from the system-upgrade-controller.
+
+use std::path::Path;
+
+use belay_journal::durable;
+use belay_policy::{Imported, SucPlan, UpgradePolicy, import_plans, write_policy_file};
+use belay_runner::{Api, open_api};
+
+use crate::args::{ImportArgs, OutputFormat};
+use crate::context::Context;
+use crate::error::CommandError;
+use crate::output;
+use crate::root::ensure_root;
+
+const BY_HAND: &str = "correct the Plans, or write the policy by hand: docs/auto/README.md";
+
+pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Result<u8, CommandError> {
+    ensure_root(context.node())?;
+    let (_link, api) = open_api("the server", context.node()).await.map_err(CommandError::refused)?;
+    let (mut plans, nodes) = api.suc_plans().await.map_err(CommandError::refused)?;
+    let Imported { spec, mut notes } =
+        import_plans(&plans, &nodes).map_err(|why| CommandError::refused(why).with_hint(BY_HAND))?;
+    UpgradePolicy::of_spec(&spec, jiff::tz::db()).map_err(|wrong| {
+        CommandError::refused(format!("the Plans amount to no valid policy: {wrong}")).with_hint(BY_HAND)
+    })?;
+    plans.retain(SucPlan::upgrades_k3s);
+    if args.take_over {
+        ensure_none_at_work(&plans)?;
+    }
+    let text = write_policy_file(&spec);
+    if let Some(file) = args.out.as_ref().filter(|_| !dry_run) {
+        write_new_file(file, &text)?;
+    }
+    let (names, on) = (plans.iter().map(SucPlan::to_string).collect::<Vec<_>>().join(" and "), nodes.join(", "));
+    let takes_over = args.take_over && !dry_run;
+    if takes_over {
+        disable_plans(&api, &plans, &nodes).await?;
+        notes.push(format!("Belay has disabled {names} on {on}. The Plans can leave Git now; until then they still select nodes that join."));
+        notes.push("Nothing upgrades K3s until the policy is in /etc/belay/policy.yaml or in the cluster, and you type: belay auto enable".to_owned());
+    } else {
+        notes.push(format!("--take-over would disable {names} on {on}."));
+    }
+    match context.format {
+        OutputFormat::Json => {
+            output::json(&serde_json::json!({ "spec": spec, "notes": notes, "taken-over": takes_over }))?
+        }
+        OutputFormat::Text => {
+            output::print(&text);
+            output::print_note(&format!("\n{}", notes.join("\n")));
+        }
+    }
+    Ok(0)
+}
+
+async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result<(), CommandError> {
+    let failed = |error| CommandError::refused(error).with_hint("type the same command again");
+    for node in nodes {
+        api.disable_plans_on(node, plans).await.map_err(failed)?;
+    }
+    // A Job that began meanwhile replaces the label when it ends.
+    ensure_none_at_work(&api.suc_plans().await.map_err(failed)?.0)
+}
+
+fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), CommandError> {
+    let Some(plan) = plans.iter().find(|plan| plan.upgrades_k3s() && !plan.at_work_on().is_empty()) else {
+        return Ok(());
+    };
+    Err(CommandError::refused(format!("{plan} is at work on {}", plan.at_work_on().join(", ")))
+        .with_hint(format!("type the same command when its Job has ended: k3s kubectl -n {} get jobs", plan.namespace))
+        .with_hint("if the Job has failed for good: import without --take-over, and delete the Plans"))
+}
+
+fn write_new_file(file: &Path, text: &str) -> Result<(), CommandError> {
+    if file.exists() && !(file.is_file() && std::fs::read(file).is_ok_and(|old| old == text.as_bytes())) {
+        return Err(CommandError::refused(format!("{} exists, with another text", file.display()))
+            .with_hint("remove it, or leave out -o"));
+    }
+    let write = || {
+        let file = std::path::absolute(file)?;
+        file.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o755))?;
+        durable::replace(&file, text.as_bytes(), 0o644)
+    };
+    write().map_err(|error| CommandError::refused(format!("could not write {}: {error}", file.display())))
+}

@@ -1,0 +1,96 @@
+//! Reads the policy: from its file, or else from the cluster.
+
+use std::path::{Path, PathBuf};
+
+use belay_policy::{PolicySpec, UpgradePolicy, WrongField, line_of, read_policy_file};
+use belay_runner::{ClusterError, open_api};
+
+use crate::context::{Context, today};
+use crate::error::{CommandError, Kind};
+use crate::given_file::{ensure_only_owner_writes, read_given};
+use crate::planning::accepted::accepted_risks;
+
+const USUAL_FILE: &str = "/etc/belay/policy.yaml";
+const MANUAL: &str = "docs/auto/README.md has an example and all keys";
+
+/// A policy as the user wrote it, and where.
+pub struct Source {
+    pub spec: PolicySpec,
+    place: Place,
+}
+
+enum Place {
+    File { path: PathBuf, text: String },
+    Object { generation: i64 },
+}
+
+impl Source {
+    /// An error of the kind `Usage` means that the policy is wrong or missing.
+    pub async fn read() -> Result<Self, CommandError> {
+        let named = std::env::var_os("BELAY_POLICY").filter(|path| !path.is_empty()).map(PathBuf::from);
+        // A link that leads nowhere must not hand the cluster to whoever edits the object.
+        match named.or_else(|| Some(PathBuf::from(USUAL_FILE)).filter(|path| path.symlink_metadata().is_ok())) {
+            Some(path) => Self::read_file(&path),
+            None => Self::read_object().await,
+        }
+    }
+
+    fn read_file(path: &Path) -> Result<Self, CommandError> {
+        let text =
+            read_given(path, "the policy", MANUAL).map_err(|error| CommandError { kind: Kind::Usage, ..error })?;
+        ensure_only_owner_writes(path, "when Belay stops K3s")?;
+        let spec =
+            read_policy_file(&text).map_err(|error| CommandError::usage(error).with_file(path).with_hint(MANUAL))?;
+        Ok(Self { spec, place: Place::File { path: path.to_owned(), text } })
+    }
+
+    async fn read_object() -> Result<Self, CommandError> {
+        let unanswered = |why: String| {
+            CommandError::refused(format!(
+                "there is no {USUAL_FILE}, and the cluster cannot be asked for a policy: {why}"
+            ))
+        };
+        let (_link, api) = open_api("this node", None).await.map_err(unanswered)?;
+        match api.policy_object().await {
+            Ok(Some(object)) => Ok(Self { spec: object.spec, place: Place::Object { generation: object.generation } }),
+            Ok(None) => Err(CommandError::usage(format!(
+                "there is no policy: neither {USUAL_FILE} nor the object UpgradePolicy/default"
+            ))
+            .with_hint(MANUAL)),
+            Err(error @ ClusterError::Unreadable { .. }) => Err(CommandError::usage(error).with_hint(MANUAL)),
+            Err(error) => Err(unanswered(error.to_string())),
+        }
+    }
+
+    pub fn name(&self) -> String {
+        match &self.place {
+            Place::File { path, .. } => path.display().to_string(),
+            Place::Object { .. } => "UpgradePolicy/default".to_owned(),
+        }
+    }
+
+    /// The generation of the object; `None` for a file.
+    pub const fn generation(&self) -> Option<i64> {
+        match self.place {
+            Place::Object { generation } => Some(generation),
+            Place::File { .. } => None,
+        }
+    }
+
+    pub fn valid_policy(&self, context: &Context) -> Result<UpgradePolicy, CommandError> {
+        let policy = UpgradePolicy::of_spec(&self.spec, jiff::tz::db()).map_err(|wrong| self.refusal(&wrong))?;
+        for (field, entry) in policy.accepted_on(today()) {
+            accepted_risks(std::slice::from_ref(entry), &context.known()?.knowledge)
+                .map_err(|error| self.refusal(&field.wrong(error.message.trim_start_matches("--accept "))))?;
+        }
+        Ok(policy)
+    }
+
+    fn refusal(&self, wrong: &WrongField) -> CommandError {
+        let line = match &self.place {
+            Place::File { text, .. } => format!("line {}: ", line_of(text, wrong.field)),
+            Place::Object { .. } => String::new(),
+        };
+        CommandError::usage(format!("{}: {line}{wrong}", self.name())).with_hint(MANUAL)
+    }
+}
