@@ -50,7 +50,7 @@ fn items(tree: &Tree) -> Vec<Item> {
     ];
     items.extend(tree.helpers.iter().map(|(name, helper)| Item::new(format!("{HELPERS}/{name}"), 0o755, helper)));
     items.extend(
-        tree.pages.rbac.iter().map(|(path, text)| Item::new(format!("usr/share/doc/belay/{path}"), 0o644, text)),
+        tree.pages.shipped.iter().map(|(path, text)| Item::new(format!("usr/share/doc/belay/{path}"), 0o644, text)),
     );
     items
         .extend(tree.pages.man.iter().map(|(name, page)| Item::new(format!("usr/share/man/man1/{name}"), 0o644, page)));

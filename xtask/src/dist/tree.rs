@@ -7,12 +7,15 @@ use std::time::{Duration, SystemTime};
 use super::build::Machine;
 use super::{read, said, succeed};
 
+/// The folders that users need on a machine without the repository.
+const SHIPPED: [&str; 3] = ["ansible", "docs/auto", "docs/rbac"];
+
 /// What a release consists of besides its programs; some of it is made by `belay` itself.
 pub(super) struct Pages {
     pub readme: Vec<u8>,
     pub licence: Vec<u8>,
-    /// The rights that a check needs, by their path in the repository: errors name it.
-    pub rbac: [(&'static str, Vec<u8>); 2],
+    /// The files of `SHIPPED`, by their path in the repository: errors name it.
+    pub shipped: Vec<(String, Vec<u8>)>,
     /// Name and text of each page of section 1, by name.
     pub man: Vec<(String, Vec<u8>)>,
     /// Shell and script.
@@ -54,11 +57,15 @@ impl Pages {
         man.sort();
         let script =
             |shell: &'static str| Ok((shell, said(Command::new(belay).args(["completion", shell]))?.into_bytes()));
-        let of = |path: &'static str| Ok::<_, String>((path, read(&root.join(path))?));
+        let mut shipped = Vec::new();
+        for folder in SHIPPED {
+            add_files(root, folder, &mut shipped)?;
+        }
+        shipped.sort();
         Ok(Self {
             readme: read(&root.join("README.md"))?,
             licence: read(&root.join("LICENSE"))?,
-            rbac: [of("docs/rbac/README.md")?, of("docs/rbac/belay-check.yaml")?],
+            shipped,
             man,
             completions: ["bash", "zsh", "fish"].into_iter().map(script).collect::<Result<_, String>>()?,
         })
@@ -81,6 +88,20 @@ impl<'a> Tree<'a> {
         let helpers = helpers.iter().map(|(of, path)| Ok((name(*of), read(path)?))).collect::<Result<_, String>>()?;
         Ok(Self { belay: read(belay)?, helpers, pages })
     }
+}
+
+/// Adds all files below a folder of the repository, except hidden ones.
+fn add_files(root: &Path, folder: &str, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), String> {
+    let entries = fs::read_dir(root.join(folder)).map_err(|error| format!("could not read {folder}: {error}"))?;
+    for entry in entries.flatten().filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')) {
+        let path = format!("{folder}/{}", entry.file_name().display());
+        if entry.path().is_dir() {
+            add_files(root, &path, files)?;
+        } else {
+            files.push((path, read(&entry.path())?));
+        }
+    }
+    Ok(())
 }
 
 /// Writes files below `dir`, every time and mode fixed.

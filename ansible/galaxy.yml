@@ -1,0 +1,9 @@
+---
+namespace: belay
+name: k3s
+version: 0.2.0
+readme: README.md
+authors: [The Belay authors]
+description: Upgrades K3s with Belay, which checks health and goes back by itself
+license: [Apache-2.0]
+tags: [infrastructure]
