@@ -19,19 +19,20 @@ type Clock struct{ dir string }
 func New(ctx context.Context, dir string) (*Clock, error) {
 	_, here, _, _ := runtime.Caller(0)
 	c := &Clock{dir}
-	build := exec.CommandContext(ctx, "gcc", "-shared", "-fPIC", "-O1", "-o", c.library(), filepath.Join(filepath.Dir(here), "preload", "clock.c"))
+	build := exec.CommandContext(ctx, "gcc", "-shared", "-fPIC", "-O1", "-o", c.Library(), filepath.Join(filepath.Dir(here), "preload", "clock.c"))
 	if text, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the clock: %w\n%s", err, text)
 	}
 	return c, c.Set(0)
 }
 
-func (c *Clock) library() string { return filepath.Join(c.dir, "clock.so") }
+// Library is the file for LD_PRELOAD. It reads the offset in seconds from the file that LAB_CLOCK names.
+func (c *Clock) Library() string { return filepath.Join(c.dir, "clock.so") }
 
 func (c *Clock) file() string { return filepath.Join(c.dir, "clock") }
 
 // Env is what a program needs to go by it.
-func (c *Clock) Env() []string { return []string{"LD_PRELOAD=" + c.library(), "LAB_CLOCK=" + c.file()} }
+func (c *Clock) Env() []string { return []string{"LD_PRELOAD=" + c.Library(), "LAB_CLOCK=" + c.file()} }
 
 // Set sets it so far off, from one moment to the next.
 func (c *Clock) Set(off time.Duration) error {

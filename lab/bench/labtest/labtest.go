@@ -22,6 +22,8 @@ import (
 var (
 	From = tag("BELAY_LAB_FROM", "v1.35.4+k3s1")
 	To   = tag("BELAY_LAB_TO", "v1.36.3+k3s1")
+	// Next is the release that follows To.
+	Next = tag("BELAY_LAB_NEXT", "v1.36.3+k3s2")
 )
 
 func tag(name, fallback string) string {

@@ -9,6 +9,9 @@
 #include <time.h>
 #include <unistd.h>
 
+// Its children keep the machine's time: Belay's helper must agree with the kubelet.
+__attribute__((constructor)) static void only_here(void) { unsetenv("LD_PRELOAD"); }
+
 static long long offset(void) {
 	char text[32] = {0};
 	const char *path = getenv("LAB_CLOCK");

@@ -1,0 +1,163 @@
+package tests
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/k3s"
+	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/labtest"
+)
+
+// TestPolicyFile: K3s keeps its process for each reason to wait, also after a power cut. At the time that Belay has
+// named, the run commits.
+func TestPolicyFile(t *testing.T) {
+	t.Parallel()
+	u := newUnattended(t, labtest.From, lab.Options{})
+	life := u.life()
+	expectWords(t, u.types(readmeCommands(t, "**As a file**")...), "are on", "the policy wants 7", "Next: S")
+	u.types("belay --state /root/other tend", "systemctl is-active belay.timer")
+
+	day := func(n int) string { return u.at(n, 0).Format(time.DateOnly) }
+	u.follows("channel: stable", atNight, "approval: true", fmt.Sprintf("freeze: [{from: %s, to: %s, why: harvest}]", day(9), day(10)))
+	u.setClock(u.at(1, 2))
+	u.passes(0, "waiting", "first seen 0 days ago")
+	u.setClock(u.at(4, 3))
+	u.passes(0, "waiting", "first seen 3 days ago, the policy wants 7")
+	u.setClock(u.at(8, 3))
+	first := u.passes(0, "needs-approval", "waits: the plan is not approved.").Run
+	u.passes(0, "needs-approval")
+	u.run(0, "approve", first)
+	u.put("/etc/belay/checks.yaml", "checks: [{name: till, command: [/bin/true]}]")
+	second := u.passes(0, "needs-approval").Run
+	expectWords(t, u.run(1, "approve", first).Refusal, "is not the plan that waits")
+	u.run(0, "approve", belay.State+"/auto/"+second+".yaml")
+
+	u.setClock(u.at(10, 3))
+	u.passes(0, "waiting", "waits: frozen until "+day(10)+" (harvest).")
+	u.run(0, "auto", "pause", "36h")
+	u.setClock(u.at(11, 3))
+	u.passes(0, "waiting", "waits: paused until")
+	u.setClock(u.at(11, 20))
+	next := u.passes(0, "waiting", "waits: outside the window.").NextStart
+	u.setClock(next)
+	u.outlookOf(u.run(0, "tend", "--dry-run"), "due")
+	u.stable.Store("nothing")
+	u.passes(0, "no-answer")
+	u.stable.Store(labtest.To)
+	u.keeps(life)
+
+	u.needCrash()
+	u.diesAfter(3, "outcome n1.fence", "tend")
+	u.losesPower()
+	life = u.life()
+	u.setClock(u.at(12, 9))
+	next = u.passes(3, "waiting", "outside the window").NextStart
+	u.keeps(life)
+	u.tidy()
+
+	if !next.Equal(u.at(13, 2)) {
+		t.Fatalf("the next start is %s", next)
+	}
+	u.setClock(next)
+	u.passes(0, "up-to-date")
+	u.runsVersion(labtest.To)
+	u.passes(0, "up-to-date")
+
+	u.types("mount --bind -o ro " + belay.State + " " + belay.State)
+	u.passes(4, "needs-human", "Read-only")
+	u.passes(4, "needs-human")
+	u.hasTold("waiting", "needs-approval", "needs-approval", "waiting", "unchanged", "waiting", "committed", "needs-human")
+	u.types("umount "+belay.State, "belay auto disable", "test ! -e /etc/systemd/system/belay.timer")
+}
+
+// TestServersFollowAPolicy: one of three servers upgrades all of them, itself too.
+func TestServersFollowAPolicy(t *testing.T) {
+	long(t)
+	u := newUnattended(t, labtest.From, lab.Options{Servers: 3, Datastore: k3s.Etcd})
+	u.meets()
+	u.follows("version: " + labtest.To)
+	u.passes(0, "up-to-date")
+	u.allHave(labtest.To)
+}
+
+// TestPolicyByTheTimer: nobody types anything after `belay auto enable`, although the power fails in the middle of the run.
+func TestPolicyByTheTimer(t *testing.T) {
+	long(t)
+	t.Parallel()
+	for _, step := range []string{"n1.stop", "n1.start", "n1.soak"} {
+		t.Run(step, func(t *testing.T) {
+			u := newUnattended(t, labtest.From, lab.Options{})
+			u.types("rm " + byTheTest)
+			now := time.Now().UTC()
+			u.follows("version: "+labtest.To, fmt.Sprintf("window: {startTime: %q, endTime: %q}", now.Format("15:04"), now.Add(2*time.Hour).Format("15:04")))
+			u.waitFor("", "intent", step, 4*time.Minute)
+			u.losesPower()
+			labtest.Until(t, 6*time.Minute, "the timer to end the run", func() bool {
+				return u.journal().Last().Event == "end" && !strings.Contains(u.types("systemctl show -p ActiveState belay.service"), "activating")
+			})
+			t.Log(u.types("cat told"))
+			switch r := u.run(0, "report").Report; r.End.State {
+			case "committed":
+				u.runsVersion(labtest.To)
+			case "restored":
+				u.runsVersion(labtest.From)
+			default:
+				t.Fatal(u.story0())
+			}
+			if stops := u.journal().Count("intent", "n1.stop"); stops != 1 || len(u.runs()) != 1 {
+				t.Errorf("%d stops, and the runs %v", stops, u.runs())
+			}
+			u.tidy()
+		})
+	}
+}
+
+// TestPolicyWithAnAgent: the window closes while the server is upgraded. The agent waits for the next one.
+func TestPolicyWithAnAgent(t *testing.T) {
+	long(t)
+	t.Parallel()
+	u := newUnattended(t, labtest.From, lab.Options{Agents: 1})
+	u.takesOver()
+	u.follows("version: "+labtest.To, atNight)
+	u.setClock(u.at(1, 4))
+	u.passes(0, "blocked", u.agents[0].Name)
+	u.setClock(u.at(1, 9))
+	u.passes(0, "blocked")
+	u.meets()
+	u.setClock(u.at(1, 11))
+	u.passes(0, "waiting")
+	u.setClock(u.at(2, 4))
+	p := u.passesUntil("outcome", "n1.stop")
+	u.setClock(u.at(2, 5))
+	next := u.outlookOf(u.ends(p, 3), "waiting", "outside the window").NextStart
+	u.allRun(labtest.To, labtest.From)
+	life := u.life()
+	u.setClock(next)
+	u.passes(0, "up-to-date")
+	u.allRun(labtest.To, labtest.To)
+	u.keeps(life)
+	u.hasTold("blocked", "waiting", "halted", "waiting", "committed")
+}
+
+// TestPolicyClimbs: over two minor versions, each window has one rung. A release that a user takes back stays away.
+func TestPolicyClimbs(t *testing.T) {
+	long(t)
+	t.Parallel()
+	u := newUnattended(t, "v1.34.12+k3s1", lab.Options{})
+	u.follows("version: v1.36.5+k3s1", atNight)
+	u.setClock(u.at(1, 2))
+	u.passes(0, "waiting", "this window has had its run")
+	next := u.passes(0, "waiting", "this window has had its run").NextStart
+	u.runsVersion("v1.35.9+k3s1")
+	u.setClock(next)
+	u.passes(0, "up-to-date")
+	u.runsVersion("v1.36.5+k3s1")
+
+	u.run(0, "rollback", "--soak", "2s", "--discard-writes-since", u.since("rollback"))
+	u.setClock(u.at(3, 2))
+	u.passes(0, "went-back", "v1.36.5+k3s1")
+}

@@ -1,0 +1,57 @@
+package tests
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"belay.dev/lab/bench/labtest"
+)
+
+// inRepository is the whole path of one of the project's files.
+func inRepository(t *testing.T, path string) string {
+	t.Helper()
+	whole, err := filepath.Abs(filepath.Join("../../..", path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return whole
+}
+
+// readmeBlock is the first block of code that follows these words in README.md.
+func readmeBlock(t *testing.T, after string) string {
+	t.Helper()
+	text, err := os.ReadFile(inRepository(t, "README.md"))
+	_, rest, found := strings.Cut(string(text), after)
+	if err != nil || !found {
+		t.Fatalf("README.md does not say %q: %v", after, err)
+	}
+	_, block, _ := strings.Cut(strings.Split(rest, "```")[1], "\n")
+	return block
+}
+
+// readmeCommands are the three lines of such a block.
+func readmeCommands(t *testing.T, after string) []string {
+	t.Helper()
+	lines := strings.Split(strings.TrimSpace(readmeBlock(t, after)), "\n")
+	if len(lines) != 3 {
+		t.Fatalf("README.md has %d commands after %q", len(lines), after)
+	}
+	return lines
+}
+
+// types runs lines in root's home on the server, and returns all that they print.
+func (x *box) types(lines ...string) string {
+	x.t.Helper()
+	return labtest.Must(x.t, x.n, "bash", "-e", "-o", "pipefail", "-c", "cd /root; exec 2>&1\n"+strings.Join(lines, "\n"))
+}
+
+func expectWords(t *testing.T, text string, words ...string) {
+	t.Helper()
+	for _, wanted := range words {
+		if !strings.Contains(text, wanted) {
+			t.Fatalf("%s\nlacks %q", text, wanted)
+		}
+	}
+}
