@@ -82,7 +82,7 @@ struct Object {
 /// # Errors
 /// The first thing that is wrong, with its line.
 pub fn read_own_checks(text: &str) -> Result<Vec<WrittenCheck>, LineError> {
-    let file: CheckFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(&error))?;
+    let file: CheckFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(text, &error))?;
     if let Some(first_too_many) = file.checks.get(MAX_CHECKS) {
         let line = first_too_many.referenced.line();
         return Err(LineError { line, why: format!("a file has at most {MAX_CHECKS} checks") });

@@ -43,7 +43,7 @@ struct InnerLines {
 /// # Errors
 /// With the line, if the text is no policy or has an unknown key.
 pub fn read_policy_file(text: &str) -> Result<PolicySpec, LineError> {
-    let file: PolicyFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(&error))?;
+    let file: PolicyFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(text, &error))?;
     for (key, is, wanted) in [("apiVersion", file.api_version, API_VERSION), ("kind", file.kind, KIND)] {
         if !is.value.eq_ignore_ascii_case(wanted) {
             let why = format!("Belay does not know `{}`; write `{key}: {wanted}`", is.value);

@@ -12,6 +12,8 @@ fn an_error_has_its_line_and_its_cure() {
     for (spec, line, cure) in [
         (with("minimumAg: 7d"), 5, "minimumAge"),
         (with("mirror: https://example.com"), 5, "unknown field `mirror`"),
+        ("channel:\u{a0}stable".into(), 4, "no-break space"),
+        (window("endTime: ~"), 7, "needs a value"),
         (with("minimumAge: 7"), 5, "such as 7d"),
         (with("minimumAge: 1M"), 5, "such as 7d"),
         (with("soak: -5s"), 5, "such as 7d"),
@@ -40,6 +42,7 @@ fn an_error_has_its_line_and_its_cure() {
         assert!(at == line && why.contains(cure), "{spec}\nline {at}: {why}");
     }
     assert_eq!(read(&policy_of_manual().replace("UpgradePolicy", "Plan")).unwrap_err().0, 2);
+    assert_eq!(read("\n").unwrap_err().1, "the file is empty");
 }
 
 #[test]

@@ -30,7 +30,7 @@ struct Entry {
 /// # Errors
 /// The first thing that is wrong, with its line. The message does not contain the address.
 pub fn read_recipients(text: &str) -> Result<Vec<Recipient>, LineError> {
-    let file: NotifyFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(&error))?;
+    let file: NotifyFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(text, &error))?;
     let read = |entry: Spanned<Entry>| {
         let line = entry.referenced.line();
         entry.value.into_recipient().map_err(|why| LineError { line, why })
