@@ -1,6 +1,6 @@
 //! What earlier runs mean for the next upgrade. It comes from their journals, so no power cut can make Belay forget it.
 
-use belay_engine::{ClusterEnd, EndState, FaultKind, NodeStates, RunState, TurnCause, cluster_end};
+use belay_engine::{ClusterEnd, EndState, FaultKind, Halt, NodeStates, RunState, TurnCause, cluster_end};
 use belay_facts::K3sVersion;
 use belay_plan::{ClusterPlan, Goal, Reached};
 use jiff::Timestamp;
@@ -18,6 +18,8 @@ pub struct PastRun {
     pub needs_human: bool,
     /// The release that a node gave up in this run.
     pub gave_up: Option<K3sVersion>,
+    /// Which step has failed and why, if one has.
+    pub failure: Option<String>,
     pub allowance: Option<Allowance>,
 }
 
@@ -31,7 +33,10 @@ impl PastRun {
             Goal::Backup | Goal::Rehearse | Goal::Drill => None,
         };
         let needs_human = states.values().any(|node| node.end() == Some(EndState::NeedsHuman));
-        Some(Self { id: plan.id.clone(), goal, to: plan.to.clone(), end, needs_human, gave_up, allowance })
+        let mut causes = states.values().filter_map(RunState::turn).map(|(_, cause)| cause);
+        let failure =
+            causes.find(|it| it.step.is_some() && Halt::from_cause(&it.why).is_none()).map(|it| it.why.clone());
+        Some(Self { id: plan.id.clone(), goal, to: plan.to.clone(), end, needs_human, gave_up, failure, allowance })
     }
 
     fn has_committed(&self) -> bool {
@@ -80,6 +85,13 @@ impl History {
             let leads_there = given_up == release || run.allowance.as_ref().is_some_and(|it| it.target == *release);
             (leads_there && running.iter().any(|version| version < given_up)).then_some((run, given_up))
         })
+    }
+
+    /// The last upgrade and why it failed, if it was an attempt of the policy at this release.
+    #[must_use]
+    pub fn failed_attempt(&self, release: &K3sVersion) -> Option<(&PastRun, &str)> {
+        let run = self.0.iter().rfind(|run| run.goal == Goal::Upgrade)?;
+        (run.allowance.as_ref()?.target == *release).then_some((run, run.failure.as_deref()?))
     }
 
     /// When the policy last began a rung, or an attempt at this release.

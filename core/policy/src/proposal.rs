@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Proposal {
     pub id: String,
     pub digest: Digest,
+    pub to: K3sVersion,
     /// The versions of the nodes when it was made.
     pub running: Vec<K3sVersion>,
     /// The options of `belay upgrade` with which it was made.
@@ -28,7 +29,7 @@ pub struct Approval {
 impl Proposal {
     #[must_use]
     pub fn new(plan: &ClusterPlan, running: Vec<K3sVersion>, options: Vec<String>) -> Self {
-        Self { id: plan.id.clone(), digest: plan.digest, running, options, terms: terms(plan) }
+        Self { id: plan.id.clone(), digest: plan.digest, to: plan.to.clone(), running, options, terms: terms(plan) }
     }
 
     /// Whether a later plan with the same options does what this one said. Its sizes and deadlines may differ.

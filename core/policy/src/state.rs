@@ -14,7 +14,7 @@ pub enum State {
     Due,
     Running,
     WentBack,
-    /// `belay upgrade` refuses.
+    /// `belay upgrade` refuses, or its last run failed before it stopped K3s.
     Blocked,
     NeedsHuman,
     /// The policy is wrong or missing.

@@ -22,7 +22,8 @@ func TestPolicyFile(t *testing.T) {
 	u.types("belay --state /root/other tend", "systemctl is-active belay.timer")
 
 	day := func(n int) string { return u.at(n, 0).Format(time.DateOnly) }
-	u.follows("channel: stable", atNight, "approval: true", fmt.Sprintf("freeze: [{from: %s, to: %s, why: harvest}]", day(9), day(10)))
+	keys := []string{"channel: stable", atNight, "approval: true", fmt.Sprintf("freeze: [{from: %s, to: %s, why: harvest}]", day(9), day(10))}
+	u.follows(keys...)
 	u.setClock(u.at(1, 2))
 	u.passes(0, "waiting", "first seen 0 days ago")
 	u.setClock(u.at(4, 3))
@@ -30,6 +31,7 @@ func TestPolicyFile(t *testing.T) {
 	u.setClock(u.at(8, 3))
 	first := u.passes(0, "needs-approval", "waits: the plan is not approved.").Run
 	u.passes(0, "needs-approval")
+	u.run(0, "plan", "show", first)
 	u.run(0, "approve", first)
 	u.put("/etc/belay/checks.yaml", "checks: [{name: till, command: [/bin/true]}]")
 	second := u.passes(0, "needs-approval").Run
@@ -59,7 +61,15 @@ func TestPolicyFile(t *testing.T) {
 	u.keeps(life)
 	u.tidy()
 
-	if !next.Equal(u.at(13, 2)) {
+	u.setClock(next)
+	u.types("touch /var/lib/not-a-folder")
+	u.follows("channel: stable", atNight, "backupTo: /var/lib/not-a-folder/belay")
+	next = u.passes(3, "blocked", "copy-backup", "Another attempt waits: this window has had its run").NextStart
+	u.keeps(life)
+	u.follows(keys...)
+	u.run(0, "approve", u.passes(0, "needs-approval").Run)
+
+	if !next.Equal(u.at(14, 2)) {
 		t.Fatalf("the next start is %s", next)
 	}
 	u.setClock(next)
@@ -70,7 +80,8 @@ func TestPolicyFile(t *testing.T) {
 	u.types("mount --bind -o ro " + belay.State + " " + belay.State)
 	u.passes(4, "needs-human", "Read-only")
 	u.passes(4, "needs-human")
-	u.hasTold("waiting", "needs-approval", "needs-approval", "waiting", "unchanged", "waiting", "committed", "needs-human")
+	u.hasTold("waiting", "needs-approval", "needs-approval", "waiting", "unchanged", "waiting",
+		"unchanged", "blocked", "needs-approval", "committed", "needs-human")
 	u.types("umount "+belay.State, "belay auto disable", "test ! -e /etc/systemd/system/belay.timer")
 }
 

@@ -23,6 +23,7 @@ fn after_run(to: &str, target: &str, end: EndState) -> History {
         to: tag(to),
         end: Some(ClusterEnd::Whole(end)),
         needs_human: end == EndState::NeedsHuman,
+        failure: None,
         gave_up: (end == EndState::Restored).then(|| tag(to)),
         allowance: Some(allowance(target)),
     }])

@@ -3,8 +3,9 @@
 mod import;
 mod status;
 
+use belay_checks::Wanted;
 use belay_facts::Span;
-use belay_policy::Switch;
+use belay_policy::{Switch, UpgradePolicy};
 use belay_runner::{Clock, policy_definition, timer};
 
 use self::status::{show_status, show_switch};
@@ -24,7 +25,10 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError
         ensure_root_on_server(context.node())?;
     }
     let was = context.state.auto().switch().unwrap_or_default();
-    let code = match verb {
+    if args.dry_run {
+        output::print_note("Nothing is changed (--dry-run). This is how it would be:\n");
+    }
+    match verb {
         AutoCommand::Enable => enable(context, &Switch { enabled: true, ..was }, args.dry_run).await,
         AutoCommand::Disable => set_switch(context, &Switch { enabled: false, ..was }, args.dry_run),
         AutoCommand::Pause { time } => {
@@ -41,15 +45,11 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError
         }
         AutoCommand::Import(import) => import::import(context, import, args.dry_run).await,
         AutoCommand::Crd => print_definition(context),
-    }?;
-    if args.dry_run {
-        output::print_note("Nothing was changed (--dry-run).");
     }
-    Ok(code)
 }
 
 async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, CommandError> {
-    Source::read().await?.valid_policy(context)?;
+    warn_of_endless_wait(context, &Source::read().await?.valid_policy(context)?)?;
     warn_of_variables_of_this_shell(&read_defaults()?);
     if recipients()?.is_empty() {
         output::print_note(
@@ -63,6 +63,22 @@ async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8,
         }
     }
     show_status(context, switch).await
+}
+
+fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(), CommandError> {
+    const THREE_WEEKS: Span = Span::seconds(21 * 24 * 60 * 60);
+    match &policy.wanted {
+        Wanted::Channel(_) if policy.schedule.minimum_age > THREE_WEEKS => {
+            output::print_note(
+                "warning: a channel moves on about every month, so no release may get as old as minimumAge",
+            );
+        }
+        Wanted::Release(tag) | Wanted::Patch(tag) if !context.known()?.knowledge.releases.exists(tag) => {
+            output::print_note(&format!("warning: {tag} is mistyped, or newer than Belay\n  next: belay versions"));
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 fn warn_of_variables_of_this_shell(defaults: &str) {

@@ -2,12 +2,10 @@
 
 use std::path::Path;
 
-use belay_plan::ClusterPlan;
-
 use crate::args::{OutputFormat, PlanArgs, PlanCommand, PlanVerb};
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::given_file::read_given;
+use crate::given_file::read_plan;
 use crate::output;
 use crate::planning::make::{Planned, make_plan, print_plan_json, write_plan_file};
 use crate::planning::preview::show_preview;
@@ -24,11 +22,12 @@ pub async fn plan(context: &Context, args: PlanVerb) -> Result<u8, CommandError>
 fn show_plan(context: &Context, name: &str) -> Result<u8, CommandError> {
     let file = Path::new(name);
     let plan = if file.is_file() {
-        let text = read_given(file, "the plan", "write one with: belay plan --to TAG -o plan.yaml")?;
-        ClusterPlan::from_yaml(&text).map_err(|error| CommandError::from(error).with_file(file))?
+        read_plan(file)?
     } else if name.contains(['/', '.']) {
         return Err(CommandError::refused(format!("there is no plan file {name}"))
             .with_hint("write one with: belay plan --to TAG -o plan.yaml"));
+    } else if context.state.auto().plan_path(name).is_file() {
+        read_plan(&context.state.auto().plan_path(name))?
     } else {
         let found = context.state.find_to_show(Some(name)).map_err(|error| {
             CommandError::from(error).with_hint("name the run of the plan, or the file that `belay plan -o` wrote")

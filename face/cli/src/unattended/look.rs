@@ -123,14 +123,23 @@ fn decide(context: &Context, policy: &UpgradePolicy, work: Work, memory: &mut Me
     }
     // Nobody approves at night, so people get the plan as soon as the release is old enough.
     if !candidate.lacks_approval || obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::TooYoung { .. })) {
-        return Ok(Found::Rest(waiting));
+        return Ok(Found::Rest(with_failed_attempt(waiting, &work)));
     }
-    let Some(Proposal { id, .. }) = &memory.proposal else { return Ok(Found::Work(Box::new(work))) };
+    let Some(Proposal { id, to, .. }) = &memory.proposal else { return Ok(Found::Work(Box::new(work))) };
     let next = vec![
         format!("read the plan: belay plan show {}", auto.plan_path(id).display()),
+        format!("read its risks: belay check --to {to}"),
         format!("approve it: belay approve {id}"),
     ];
     Ok(Found::Rest(Outlook { state: State::NeedsApproval, run: Some(id.clone()), next, ..waiting }))
+}
+
+/// A run that failed before it stopped K3s gets another attempt. Until then the cluster must not look as if all were well.
+fn with_failed_attempt(waiting: Outlook, work: &Work) -> Outlook {
+    let Some((run, why)) = work.history.failed_attempt(&work.release) else { return waiting };
+    let says = format!("run {} failed ({why}). Another attempt {}", run.id, waiting.says);
+    let next = vec![format!("read more: belay report {}", run.id)];
+    Outlook { state: State::Blocked, says, run: Some(run.id.clone()), next, ..waiting }
 }
 
 /// `release` is `target`, or a rung of the way there.

@@ -178,7 +178,7 @@ fn outlook_of(found: Found, memory: &Memory) -> Outlook {
         (Found::Work(work), None) => work,
     };
     let says = match work.go {
-        Some(_) => format!("the upgrade to {} may start now", work.release),
+        Some(_) => format!("the upgrade to {} may start now, so the next pass begins it", work.release),
         None => format!("the next pass writes a plan for {}, for you to approve", work.release),
     };
     Outlook { next_start: work.go.as_ref().map(|go| go.at), ..Outlook::new(State::Due, says).about(&work.release) }
