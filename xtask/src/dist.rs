@@ -20,7 +20,7 @@ use self::tree::{Pages, Tree};
 const MAX_HELPER: u64 = 8_000_000;
 
 /// Largest `belay`, in bytes.
-const MAX_BELAY: u64 = 25_000_000;
+const MAX_BELAY: u64 = 35_000_000;
 
 /// The oldest glibc on which `belay` starts: that of Debian 11.
 const GLIBC: (u32, u32) = (2, 31);
