@@ -209,7 +209,7 @@ mod tests {
     fn each_broken_promise_is_named() {
         let (good, small) = (elf(20 << 20, Some((2, 31)), &["libc.so.6"]), elf(2 << 20, None, &[]));
         assert_eq!((promises_of_belay(&good), promises_of_helper(&small)), (Ok(()), Ok(())));
-        let wrong = promises_of_belay(&elf(26 << 20, Some((2, 34)), &["libc.so.6"])).unwrap_err();
+        let wrong = promises_of_belay(&elf(MAX_BELAY + 1, Some((2, 34)), &["libc.so.6"])).unwrap_err();
         assert_eq!(wrong.lines().count(), 2, "{wrong}");
         let wrong = promises_of_helper(&elf(9 << 20, None, &["libc.so.6"])).unwrap_err();
         assert_eq!(wrong.lines().count(), 2, "{wrong}");

@@ -169,10 +169,11 @@ mod tests {
             }
         }
         // These run on the coordinator: `ssh` tells what the user's own configuration says about a node, and `program` is that of
-        // a check which the user wrote.
+        // a check which the user wrote. `timedatectl` only tells a pass whether the clock is set.
         let known = [
             "\"ssh\"",
             "\"systemctl\"",
+            "\"timedatectl\"",
             "&path",
             "&places.journalctl",
             "&places.systemctl",
