@@ -76,7 +76,8 @@ fn source_of(fact: &str) -> Result<&'static str, String> {
 fn structs(dir: &Path) -> Result<Structs, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", dir.display());
     let mut found = Structs::new();
-    for entry in std::fs::read_dir(dir).map_err(|error| failed(&error))?.flatten() {
+    let entries = std::fs::read_dir(dir).map_err(|error| failed(&error))?.flatten();
+    for entry in entries.filter(|entry| entry.path().is_file()) {
         let text = std::fs::read_to_string(entry.path()).map_err(|error| failed(&error))?;
         for item in syn::parse_file(&text).map_err(|error| failed(&error))?.items {
             match item {

@@ -92,7 +92,23 @@ impl Facts {
     #[must_use]
     pub fn of_node(&self, name: &str) -> Option<Self> {
         let node = self.nodes.iter().find(|node| node.name == name)?.clone();
-        Some(Self { nodes: vec![node], ..self.clone() })
+        let mut facts = Self { nodes: vec![node], ..self.clone() };
+        // The canary of the cluster has an image of the first node.
+        if self.nodes.first().is_some_and(|first| first.name != name) {
+            facts.take_sandbox_as_canary();
+        }
+        Some(facts)
+    }
+
+    /// Lets the canary pod run the sandbox image of the first node, if that node has one and a kubelet. A node that runs
+    /// any pod has this image, even if its kubelet does not list it among the 50 largest.
+    pub fn take_sandbox_as_canary(&mut self) {
+        if let (Some(node), Some(cluster)) = (self.nodes.first(), &mut self.cluster)
+            && let Some(image) = node.sandbox_image.clone()
+            && cluster.nodes.iter().any(|kube| kube.name == node.name)
+        {
+            cluster.canary = Some(crate::Canary { image });
+        }
     }
 
     /// The version that an upgrade begins with: that of the oldest server, because others may have a newer one already.

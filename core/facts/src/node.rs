@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{BootstrapFacts, Digest, EncryptionFacts, Growth, K3sVersion, Span, Surroundings, UserlandFacts};
 
+mod merge;
+
 /// The state of one node, read by the helper on that node. `None` means "could not be read", never "no".
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -47,6 +49,10 @@ pub struct NodeFacts {
     /// How Secrets are encrypted in the datastore. Only read on servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptionFacts>,
+    /// The image of every pod's sandbox, as containerd's configuration names it: `rancher/mirrored-pause:3.6`. `None`
+    /// also if K3s uses another runtime.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sandbox_image: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -205,56 +211,6 @@ pub struct ConfigKey {
     pub line: u32,
     /// The file has `key+:` instead of `key:`.
     pub append: bool,
-}
-
-/// Flags that may be given more than once, beside those that end in `-arg`. `k3s server --help` shows them as
-/// `--tls-san value [ --tls-san value ]`.
-const REPEATABLE: [&str; 13] = [
-    "airgap-extra-registry",
-    "cluster-cidr",
-    "cluster-dns",
-    "disable",
-    "no-deploy",
-    "node-external-dns",
-    "node-external-ip",
-    "node-internal-dns",
-    "node-ip",
-    "node-label",
-    "node-taint",
-    "service-cidr",
-    "tls-san",
-];
-
-impl ConfigKey {
-    /// Whether this entry adds its values to those of earlier entries instead of replacing them. `key+:` in a file
-    /// adds. A repeatable flag in the unit adds too, because K3s inserts the settings of the files in front of it
-    /// (`pkg/configfilearg/parser.go` of K3s).
-    #[must_use]
-    pub fn adds(&self) -> bool {
-        let repeatable = self.key.ends_with("-arg") || REPEATABLE.contains(&self.key.as_str());
-        self.append || self.source == "unit" && repeatable
-    }
-}
-
-impl ConfigFacts {
-    /// The values in force for `key`, after all entries were merged.
-    #[must_use]
-    pub fn effective(&self, key: &str) -> Vec<&str> {
-        let mut values: Vec<&str> = Vec::new();
-        for entry in self.keys.iter().filter(|entry| entry.key == key) {
-            if !entry.adds() {
-                values.clear();
-            }
-            values.extend(entry.values.iter().map(String::as_str));
-        }
-        values
-    }
-
-    /// The value in force of a key that takes only one.
-    #[must_use]
-    pub fn last(&self, key: &str) -> Option<&str> {
-        self.effective(key).last().copied()
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-use crate::{FirewallFacts, ModuleFacts};
+use crate::{ConfigFacts, FirewallFacts, ModuleFacts, NodeRole};
 
 /// The environment of K3s on a node: everything outside of K3s that may make its next start differ from the last one.
 /// `None` means "could not be read".
@@ -46,6 +46,10 @@ pub struct Surroundings {
     /// Whether `/etc/rancher/node/password` exists. If it does not, K3s creates a new password, with which the cluster
     /// refuses the node.
     pub node_password: Option<bool>,
+    /// What K3s needs for its next start and does not find, each as a sentence: files that its configuration names, and
+    /// for an agent a token and a server that answers. Facts of earlier versions lack this list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_inputs: Option<Vec<String>>,
     /// `mirrors` from `registries.yaml`; empty if there is no such file.
     pub mirrors: Option<Vec<RegistryMirror>>,
     /// The kind of container in which the whole node runs, such as `systemd-nspawn` or `lxc`; empty if it runs in none.
@@ -64,14 +68,28 @@ pub struct Surroundings {
     /// writes includes one of these two directories, depending on its schema version
     /// (`pkg/agent/templates/templates.go` of K3s, since February 2026).
     pub containerd_drop_ins: Option<Vec<String>>,
-    /// Whether `agent/etc/containerd/config.toml` was written after containerd started. K3s writes it before that, so
-    /// somebody else did. `None` while K3s' containerd is not running.
+    /// Whether `agent/etc/containerd/config.toml` was written after containerd last started. K3s writes it before that,
+    /// so somebody else did.
     pub containerd_config_edited: Option<bool>,
     /// Whether `/dev/kmsg` exists. The kubelet does not start without it, and some containers lack it.
     pub kernel_log: Option<bool>,
     /// How K3s is run if no system service runs it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign_k3s: Option<ForeignK3s>,
+}
+
+impl Surroundings {
+    /// Everything known that would keep K3s from starting again, each as a sentence.
+    #[must_use]
+    pub fn lacks_for_start(&self, role: NodeRole, config: &ConfigFacts) -> Vec<String> {
+        let mut lacks = self.missing_inputs.clone().unwrap_or_default();
+        lacks.extend(config.unreadable.iter().chain(&config.refused).cloned());
+        // A server checks its own password against its own file, so it starts with a new one.
+        if role == NodeRole::Agent && self.node_password == Some(false) {
+            lacks.push("/etc/rancher/node/password is missing or empty".to_owned());
+        }
+        lacks
+    }
 }
 
 /// A way to run K3s that Belay recognises but does not upgrade.

@@ -10,18 +10,22 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::Keep,
     precondition: "K3s is stopped, and neither K3s nor the node has started since `stop`",
     effect: "copies `server/`, and a datastore that lies elsewhere, each to a place beside the original",
-    proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy",
+    proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy; it holds the revision that the API had confirmed",
     undo: "`swap-back` removes the copy; with class `binary`, `release` removes it",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "30 s + slow disk",
     lasts: |sizes| Span::seconds(30) + Sizes::slow_write_time(sizes.datastore.saturating_mul(3)),
-    request: |_| Some(Op::Keep(Keep)),
+    request: |given| Some(Op::Keep(Keep { seen: given.seen })),
     shows: &[Shown::bytes("bytes", "{}"), Shown::number("revision", "revision {}"), Shown::text("path", "in {}")],
 };
 
 /// Asks for a copy of the stopped `server/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keep;
+pub struct Keep {
+    /// The highest revision that the API had confirmed before the stop. The copy must hold it.
+    #[serde(default, skip_serializing_if = "crate::put_back::is_zero")]
+    pub seen: u64,
+}
 
 impl NodeStep for Keep {
     const KIND: StepKind = StepKind::Keep;

@@ -11,7 +11,7 @@ use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
 /// cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::PutBack,
-    precondition: "K3s is stopped, and the configuration has the token of the stopped copy",
+    precondition: "K3s is stopped, the configuration has the token of the stopped copy, and that copy is no older than the backup",
     effect: "exchanges `server/` and binary with the stopped copy and the old binary; raises the revision",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
     undo: "none: it is the last way back",
@@ -106,6 +106,6 @@ impl PutBackSummary {
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
-const fn is_zero(n: &u64) -> bool {
+pub(crate) const fn is_zero(n: &u64) -> bool {
     *n == 0
 }

@@ -8,7 +8,7 @@ use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
 /// Stops K3s without SIGKILL. From here on Belay does not halt before K3s runs again.
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::Stop,
-    precondition: "the node has a verified slot and a receipt; the fence holds",
+    precondition: "the node has a verified slot and a receipt; the fence holds; before an upgrade, K3s has what it needs to start again",
     effect: "stops the K3s unit; containers keep running",
     proof: "the unit is inactive and has no queued job, no K3s process runs, its ports are free, the datastore is unlocked",
     undo: "`start`",

@@ -9,7 +9,7 @@ use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind, Swap
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::SwapBack,
     precondition: "K3s is stopped, and the new version never ran; with class `binary` it may have run",
-    effect: "puts the old binary back at its path; removes the stopped copy, except with class `binary`",
+    effect: "puts the old binary back at its path; removes the stopped copy, except with class `binary`; sets aside manifests that only the new version has",
     proof: "digest of the file at the binary's path",
     undo: "none needed; with class `binary`, `put-back` follows if the old version does not start or a gate says no",
     idempotence: Idempotence::ProbeThenDo,

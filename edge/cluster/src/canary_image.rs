@@ -14,7 +14,7 @@ impl Api {
 ///
 /// Only a pause image is safe, because it needs no arguments and does nothing. Any other image might do harm when it is
 /// started. The kubelet lists only the 50 largest images, unless `nodeStatusMaxImages` changes that. If the pause image
-/// is not listed, there is no canary.
+/// is not listed, the node's sandbox image takes its place (`Facts::take_sandbox_as_canary`).
 pub(crate) fn choose(node: &Node) -> Option<Canary> {
     let images = node.status.as_ref()?.images.as_ref()?;
     let names = images.iter().filter_map(|image| image.names.as_ref()).flatten();

@@ -1,5 +1,6 @@
 //! Stored backups and other earlier states of the server: what they consist of, and how they are proven.
 
+pub(crate) mod confirmed;
 pub(crate) mod known_runs;
 pub(crate) mod manifest;
 pub(crate) mod receipt;

@@ -6,6 +6,7 @@ pub(crate) mod carry;
 pub(crate) mod down;
 pub(crate) mod lay_down;
 pub(crate) mod marker;
+pub(crate) mod packaged;
 pub(crate) mod plan;
 pub(crate) mod sides;
 pub(crate) mod stopped_copy;

@@ -3,6 +3,7 @@
 pub(crate) mod component_files;
 pub(crate) mod config;
 pub(crate) mod config_files;
+pub(crate) mod containerd_config;
 pub(crate) mod credentials;
 pub(crate) mod discovery;
 pub(crate) mod disk;
@@ -22,6 +23,8 @@ pub(crate) mod named_files;
 pub(crate) mod newer_files;
 pub(crate) mod process;
 pub(crate) mod registries;
+pub(crate) mod servers;
+pub(crate) mod start_inputs;
 pub(crate) mod surroundings;
 pub(crate) mod token;
 pub(crate) mod unit;

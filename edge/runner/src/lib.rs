@@ -29,7 +29,7 @@ mod web;
 pub use belay_cluster::{Api, ClusterError, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition};
 pub use facts::admin_api::open_api;
 pub use facts::coming_up::gather_when_up;
-pub use facts::gather::{Gathered, gather, gather_objects, gather_userland};
+pub use facts::gather::{Gathered, gather, gather_objects, gather_passwords, gather_userland};
 pub use facts::traces::trace_of_k3s;
 pub use left_run::LeftRun;
 pub use manifest_folder::manifest_folder;

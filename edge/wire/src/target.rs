@@ -28,4 +28,7 @@ pub struct NodeTarget {
     /// The directory that K3s unpacks its programs to, if it is not the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program_dir: Option<String>,
+    /// What K3s already lacked for a start when the node was checked. `stop` refuses only what is not in this list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacked: Vec<String>,
 }

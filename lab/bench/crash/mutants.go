@@ -14,7 +14,8 @@ import (
 // Mutants are the bugs of belay_facts::Mutant that this suite must find: those of runner and helper.
 var Mutants = []string{"effect-before-intent", "keep-generation", "turn-not-told", "drop-fence", "forget-interlock", "marker-gone-early",
 	"exchange-blindly", "forget-revision", "leave-stale-wal", "trust-stale-keep", "drop-keep-early", "delete-last-backup",
-	"prove-the-live-file", "forget-links", "copy-over-live-path", "swap-unverified", "start-half-restored", "backup-without-keep"}
+	"prove-the-live-file", "forget-links", "copy-over-live-path", "swap-unverified", "start-half-restored", "backup-without-keep",
+	"log-beside-link"}
 
 // Hunt is what came of one mutant.
 type Hunt struct {

@@ -11,7 +11,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.nodes", "`GET /api/v1/nodes`, in pages"),
     ("cluster.workloads", "`GET /apis/apps/v1/{deployments,statefulsets,daemonsets}`, in pages"),
     ("cluster.dns", "`GET /api/v1/namespaces/kube-system/services/kube-dns`"),
-    ("cluster.canary", "`status.images` of the Node"),
+    ("cluster.canary", "`status.images` of the Node, else `node.sandbox_image`"),
     ("cluster.deprecated_apis", "`GET /metrics`: `apiserver_requested_deprecated_apis`"),
     (
         "cluster.upgrade_tools",
@@ -66,6 +66,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.around", "see below"),
     ("node.userland", "the lists in `DATA/data/HASH`, against all that they name; `--deep`, and every plan"),
     ("node.encryption", "`DATA/server/cred/encryption-config.json` (names only) and `encryption-state.json`"),
+    ("node.sandbox_image", "`DATA/agent/etc/containerd/config.toml`"),
     ("node.around.addresses", "`/proc/net/fib_trie`, `/proc/net/if_inet6`"),
     ("node.around.inotify_instances", "`/proc/sys/fs/inotify/max_user_instances`"),
     ("node.around.inotify_watches", "`/proc/sys/fs/inotify/max_user_watches`"),
@@ -90,6 +91,10 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
         "`/dev/kmsg`, `/sys/fs/ext4/*/errors_count`, for the disks under `DATA` (`/proc/self/mountinfo`, `/sys/dev/block`)",
     ),
     ("node.around.node_password", "that `/etc/rancher/node/password` is there and not empty"),
+    (
+        "node.around.missing_inputs",
+        "the files that the configuration names; on an agent, a connection to `server` or to an address in `DATA/agent/etc/k3s-agent-load-balancer.json`, with names from `getent`",
+    ),
     ("node.around.mirrors", "`/etc/rancher/k3s/registries.yaml`, or what `private-registry` names; `mirrors` only"),
     ("node.around.sysctls", "`/proc/sys`"),
     ("node.around.container", "`/run/systemd/container`"),
@@ -108,7 +113,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ),
     (
         "node.around.containerd_config_edited",
-        "time of `DATA/agent/etc/containerd/config.toml` against the start of containerd",
+        "time of `DATA/agent/etc/containerd/config.toml` against those of `crictl.yaml` and of the socket of containerd",
     ),
     ("node.around.kernel_log", "`/dev/kmsg`"),
     ("node.around.foreign_k3s", "control group of a running K3s that is in no service of the system"),

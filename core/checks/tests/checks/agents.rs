@@ -10,7 +10,8 @@ fn with_agent(agent: Json) -> Fixture {
             "runtime": "containerd://2.2.0-k3s1", "encryption": ""})
     };
     let mut fixture = Fixture::patched(json!({
-        "second": {"name": "a1", "role": "agent", "datastore": null, "encryption": null},
+        "second": {"name": "a1", "role": "agent", "datastore": null, "encryption": null,
+            "around": {"missing_inputs": []}},
         "cluster": {"nodes": [kube("a1", json!([])), kube("n1", json!(["control-plane"]))]},
     }));
     super::fixture::merge(&mut fixture.facts["nodes"][1], &agent);
@@ -36,4 +37,28 @@ fn an_agent_without_its_server_is_refused() {
     let mut alone = with_agent(json!({}));
     alone.facts["nodes"].as_array_mut().unwrap().remove(0);
     assert!(alone.finding("belay-not-a-server").is_some());
+}
+
+fn blocking_rules(fixture: &Fixture) -> Vec<String> {
+    let blocking = fixture.check().into_iter().filter(|finding| belay_checks::blocks(std::slice::from_ref(finding)));
+    blocking.map(|finding| finding.rule).collect()
+}
+
+#[test]
+fn an_agent_without_its_password_is_refused_unless_the_cluster_has_forgotten_it() {
+    for (kept, is_refused) in [(json!(true), true), (Json::Null, true), (json!(false), false)] {
+        let mut fixture = with_agent(json!({"around": {"node_password": false}}));
+        fixture.facts["cluster"]["nodes"][0]["password"] = kept.clone();
+        assert_eq!(blocking_rules(&fixture), ["belay-agent-password-gone"][..usize::from(is_refused)], "{kept}");
+    }
+}
+
+#[test]
+fn saved_facts_of_an_earlier_version_show_an_agent_without_a_server() {
+    let mut fixture = with_agent(json!({}));
+    fixture.facts["nodes"][1]["around"]["missing_inputs"] = Json::Null;
+    assert_eq!(blocking_rules(&fixture), ["belay-start-input-missing"]);
+    fixture.facts["nodes"][1]["config"]["keys"] =
+        json!([{"key": "server", "values": ["https://n1:6443"], "source": "environment", "line": 0, "append": false}]);
+    assert_eq!(blocking_rules(&fixture), [""; 0]);
 }

@@ -9,6 +9,7 @@ use belay_facts::{CopyKind, DatastoreKind};
 use belay_journal::durable;
 use belay_wire::{Difference, Fault, NodeTarget, Restorable};
 
+use crate::backups::confirmed::refuse_short_copy;
 use crate::backups::known_runs::known_runs;
 use crate::backups::receipt::RECEIPT;
 use crate::datastore::home::{Home, SQLITE};
@@ -43,6 +44,9 @@ pub(crate) fn find_restorable(places: &Places, what: CopyKind, run: &str) -> Res
         };
         Some((one?, run))
     });
+    if let Some((_, run)) = found.as_ref().filter(|_| what == CopyKind::Kept) {
+        refuse_short_copy(run)?;
+    }
     found.ok_or_else(|| match what {
         CopyKind::Kept => refused(format!(
             "the stopped copy or the binary that run {run} kept is not here any more: the next run that commits and \

@@ -11,10 +11,11 @@ use belay_steps::BackedUp;
 use belay_wire::Fault;
 use sha2::{Digest as _, Sha256};
 
+use crate::backups::confirmed::require_confirmed;
 use crate::backups::manifest::{MANIFEST, Manifest};
 use crate::backups::stored_files::StoredFiles;
 use crate::datastore::home::names_in;
-use crate::datastore::{save_online, stored_name};
+use crate::datastore::{Datastore, save_online, stored_name};
 use crate::facts::discovery::Installation;
 use crate::facts::named_files::named_files;
 use crate::files::digests::{digest_file, digests_below};
@@ -23,14 +24,14 @@ use crate::files::tree;
 use crate::files::tree::{partial_path, size_of};
 use crate::node::step::Step;
 
-/// Stores a complete backup at `path`, or nothing.
-pub(crate) fn back_up(step: &mut Step<'_>, path: &Path) -> Result<BackedUp, Fault> {
+/// Stores a complete backup at `path`, or nothing. Its datastore holds at least the revision `confirmed`.
+pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, confirmed: u64) -> Result<BackedUp, Fault> {
     let partial = partial_path(path);
     tree::remove_tree(&partial)?;
     // Only an earlier attempt of this run can have left a backup here: its outcome was never journalled.
     tree::remove_tree(path)?;
     durable::create_dir(&partial, 0o700).attempt(|| format!("{} could not be created", partial.display()))?;
-    let taken = take_backup(step, &partial).and_then(|()| {
+    let taken = take_backup(step, &partial, confirmed).and_then(|()| {
         durable::rename(&partial, path).attempt(|| format!("{} could not be completed", path.display()))
     });
     if taken.is_err() {
@@ -56,7 +57,7 @@ pub(crate) fn refuse_rotation(server: &Path) -> Result<(), Fault> {
     }
 }
 
-fn take_backup(step: &mut Step<'_>, to: &Path) -> Result<(), Fault> {
+fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fault> {
     let server = step.server();
     let secrets = [server.join("tls"), server.join("cred"), server.join("token")];
     let datastore = to.join(stored_name(step.target().datastore));
@@ -84,6 +85,10 @@ fn take_backup(step: &mut Step<'_>, to: &Path) -> Result<(), Fault> {
         if attempt >= 5 || step.is_late() {
             return Err(failed("certificates or keys kept changing while the backup was taken"));
         }
+    }
+    if confirmed > 0 {
+        let revision = Datastore::unproven(&datastore, step.target().datastore).and_then(|read| read.revision());
+        require_confirmed("the backup", revision.attempt(|| "the stored datastore could not be reopened")?, confirmed)?;
     }
     let found = Installation::of_unit(step.places, &step.target().unit)?;
     for path in files_outside_server(step, &found) {

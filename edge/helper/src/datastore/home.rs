@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
-use belay_facts::DatastoreKind;
+use belay_facts::{DatastoreKind, Mutant, mutated};
 use belay_wire::{Apart, Fault};
 
 use crate::files::fault::{Attempt as _, refused};
@@ -46,14 +46,15 @@ impl Home {
         &self.server
     }
 
-    /// Where a file of the datastore is that is called `name` below `server`.
+    /// Where a file of the datastore is that is called `name` below `server`. If SQLite's file is a link, SQLite keeps
+    /// its log and the index of the log beside the link's target.
     pub(crate) fn at(&self, name: impl AsRef<Path>) -> PathBuf {
         let name = name.as_ref();
-        let part = name.to_str().and_then(|name| name.strip_prefix(SQLITE));
-        match (&self.file, part) {
-            (Some(file), Some(part)) => with_part(file, part),
-            _ => self.server.join(name),
-        }
+        let Some(part) = name.to_str().and_then(|name| name.strip_prefix(SQLITE)) else {
+            return self.server.join(name);
+        };
+        let file = self.file.clone().unwrap_or_else(|| self.server.join(SQLITE));
+        with_part(&if mutated(Mutant::LogBesideLink) { file } else { behind_links(file) }, part)
     }
 
     /// The database itself, links resolved, whether it is there or not.
@@ -113,6 +114,16 @@ impl Home {
         }
         if let Some(file) = self.file.as_ref().filter(|file| file.starts_with(&self.server)) {
             return Some(format!("the database {} lies in K3s' own directory under another name", file.display()));
+        }
+        // The copy of such a link would lead to the live database.
+        let link = self.server.join(SQLITE);
+        let is_beside = |target: PathBuf| target.components().all(|part| matches!(part, Component::Normal(_)));
+        if kind == DatastoreKind::Sqlite
+            && fs::read_link(&link).is_ok_and(|target| !is_beside(target))
+            && self.apart(places, kind).is_none()
+            && link.exists()
+        {
+            return Some(format!("the link {} leads back into K3s' own directory", link.display()));
         }
         let device = |path: &Path| fs::metadata(path).ok().map(|meta| meta.dev());
         if device(&self.server).is_some() && device(&self.server) != self.server.parent().and_then(device) {
@@ -194,6 +205,20 @@ pub(crate) fn pairs(home: &Home, kind: DatastoreKind, copy: &Path) -> Vec<(PathB
 
 pub(crate) fn names_in(dir: &Path) -> Vec<OsString> {
     fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
+}
+
+/// The file that a link leads to, also if only its directory is left: SQLite would create the file there.
+fn behind_links(file: PathBuf) -> PathBuf {
+    let mut path = file.clone();
+    // As many links in a row as Linux follows.
+    for _ in 0..40 {
+        let Ok(target) = fs::read_link(&path) else { return path };
+        let target = path.with_file_name("").join(target);
+        let in_real_dir = || Some(fs::canonicalize(target.parent()?).ok()?.join(target.file_name()?));
+        let Some(next) = in_real_dir() else { break };
+        path = next;
+    }
+    file
 }
 
 fn with_part(file: &Path, part: &str) -> PathBuf {

@@ -7,24 +7,19 @@ use std::path::Path;
 use belay_journal::durable;
 use belay_wire::Fault;
 
+use crate::exchange::packaged::{Leaving, is_of_every_version};
 use crate::files::digests::digests_below;
 use crate::files::fault::Attempt as _;
 use crate::files::tree;
 
-/// Manifests that K3s itself writes at every start (pkg/deploy/stage.go in K3s' source). The version that starts writes
-/// its own, so they are not carried over.
-const WRITTEN_BY_K3S: [&str; 6] =
-    ["ccm.yaml", "coredns.yaml", "local-storage.yaml", "rolebindings.yaml", "runtimes.yaml", "traefik.yaml"];
-
 /// Lists the files to carry over: the user's manifests that are new or changed, and snapshots that the copy lacks. The
 /// names are relative to `server/` and sorted.
-pub(crate) fn files_to_carry_over(abandoned: &Path, kept: &Path) -> Result<Vec<String>, Fault> {
+pub(crate) fn files_to_carry_over(abandoned: &Path, kept: &Path, leaving: &Leaving) -> Result<Vec<String>, Fault> {
     let mut carry = Vec::new();
     let new = digests_below(&abandoned.join("manifests"))?;
     let old = digests_below(&kept.join("manifests"))?;
     for (name, digest) in new {
-        let written_by_k3s = WRITTEN_BY_K3S.contains(&name.as_str()) || name.starts_with("metrics-server/");
-        if !written_by_k3s && old.get(&name) != Some(&digest) {
+        if !is_of_every_version(&name) && old.get(&name) != Some(&digest) && !leaving.has_written(&name) {
             carry.push(format!("manifests/{name}"));
         }
     }

@@ -83,7 +83,7 @@ pub(crate) fn is_live(step: &Step<'_>, plan: &ExchangePlan) -> bool {
 }
 
 /// Whether an exchange has begun. If so, the helper has already prepared the copy.
-fn is_begun(step: &Step<'_>, plan: &ExchangePlan) -> Result<bool, Fault> {
+pub(crate) fn is_begun(step: &Step<'_>, plan: &ExchangePlan) -> Result<bool, Fault> {
     Ok(exchange_progress(&planned_sides(step, plan))? != Exchanged::None)
 }
 

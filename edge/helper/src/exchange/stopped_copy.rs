@@ -5,6 +5,7 @@ use std::path::Path;
 use belay_facts::{Mutant, mutated};
 use belay_wire::{Fault, KeepProof, NodeTarget};
 
+use crate::backups::confirmed::why_copy_is_short;
 use crate::datastore::mark::{is_marked, stamps};
 use crate::exchange::down::{Down, is_last_invocation};
 use crate::facts::unit::Unit;
@@ -20,6 +21,9 @@ pub(crate) fn check_stopped_copy(step: &Step<'_>, proof: &KeepProof) -> Result<R
     }
     if inode(Path::new(&proof.path)) != Some(proof.keep_inode) || inode(&step.server()) != Some(proof.server_inode) {
         return Ok(Err("`server` or its copy was replaced by another directory".into()));
+    }
+    if let Some(why) = why_copy_is_short(step.run()) {
+        return Ok(Err(why));
     }
     if step.now().boot_id != proof.boot_id {
         return Ok(Err("the machine was booted since".into()));

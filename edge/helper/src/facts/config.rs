@@ -61,6 +61,11 @@ impl Config {
         self.facts.last(key)
     }
 
+    /// All values in force. They may be secrets.
+    pub(crate) fn effective(&self, key: &str) -> Vec<&str> {
+        self.facts.effective(key)
+    }
+
     /// Every setting with each of its values, also those that a stronger source replaces. They may be secrets.
     pub(crate) fn values(&self) -> impl Iterator<Item = (&str, &str)> {
         self.facts.keys.iter().flat_map(|key| key.values.iter().map(|value| (key.key.as_str(), value.as_str())))

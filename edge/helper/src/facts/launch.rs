@@ -130,7 +130,7 @@ pub(crate) fn is_k3s(program: &str) -> bool {
     name.is_some_and(|name| name == "k3s" || name.starts_with("k3s-"))
 }
 
-fn script(program: &str) -> Option<String> {
+pub(crate) fn script(program: &str) -> Option<String> {
     let mut text = String::new();
     let file = File::open(program).ok().filter(|file| file.metadata().is_ok_and(|meta| meta.is_file()))?;
     let mut start = [0; 2];

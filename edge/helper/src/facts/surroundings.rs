@@ -5,7 +5,6 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::net::Ipv6Addr;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use std::time::Duration;
 use belay_facts::{ContainerdTemplate, ForeignK3s, Manifest, NodeRole, Surroundings, Sysctl};
 use belay_objects::named_apis;
 
+use crate::facts::containerd_config;
 use crate::facts::discovery::Installation;
 use crate::facts::disk_errors::disk_errors;
 use crate::facts::firewall::firewall;
@@ -20,8 +20,9 @@ use crate::facts::holds::package_holds;
 use crate::facts::kernel_modules::kernel_modules;
 use crate::facts::labels::labels;
 use crate::facts::launch::role;
-use crate::facts::process::{Process, data_root, process_facts, processes};
+use crate::facts::process::{Process, data_root, processes};
 use crate::facts::registries::mirrors;
+use crate::facts::start_inputs::missing_inputs;
 use crate::files::command::run_well;
 use crate::files::places::Places;
 
@@ -34,11 +35,6 @@ const MOST: usize = 500;
 const SYSCTLS: &str = "kernel/keys/root_maxbytes kernel/keys/root_maxkeys kernel/panic kernel/panic_on_oops kernel/pid_max \
     net/bridge/bridge-nf-call-iptables net/ipv4/conf/all/forwarding net/ipv4/ip_unprivileged_port_start \
     net/ipv6/conf/all/disable_ipv6 net/ipv6/conf/all/forwarding vm/max_map_count vm/overcommit_memory vm/panic_on_oom";
-
-/// The kernel counts the start of a process in ticks, `TICKS` a second. A time that is counted from the boot may be off
-/// by `MARGIN` seconds.
-const TICKS: u64 = 100;
-const MARGIN: u64 = 5;
 
 /// `timedatectl` may have to start a service of systemd first.
 const CLOCK: Duration = Duration::from_secs(2);
@@ -80,7 +76,8 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         other_units: found.map(|found| found.others.clone()),
         labels: if selinux == Some(true) { labels(places, found) } else { None },
         disk_errors: disk_errors(places, data_dir),
-        node_password: node_password(&places.etc.join("rancher/node/password")),
+        node_password: node_password(places),
+        missing_inputs: found.map(|found| missing_inputs(places, found)),
         mirrors: mirrors(places, found),
         sysctls: sysctls(places),
         modules: kernel_modules(places),
@@ -89,7 +86,7 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         container: text(&places.run.join("systemd/container")).unwrap_or_default().trim().to_owned(),
         package_holds: package_holds(places),
         containerd_drop_ins: containerd_drop_ins(&agent.join("etc/containerd")),
-        containerd_config_edited: containerd_config_edited(places, &agent.join("etc/containerd/config.toml")),
+        containerd_config_edited: containerd_config::is_edited(places, data_dir),
         foreign_k3s: if found.is_none() { foreign_k3s(&processes(places).unwrap_or_default()) } else { None },
         kernel_log: places.kmsg.try_exists().ok(),
         selinux,
@@ -111,24 +108,9 @@ fn foreign_k3s(processes: &[Process]) -> Option<ForeignK3s> {
     })
 }
 
-/// Whether somebody has edited containerd's configuration. K3s rewrites the file at each start, just before it starts
-/// containerd, so an edited file is newer than containerd.
-fn containerd_config_edited(places: &Places, file: &Path) -> Option<bool> {
-    let is_k3s_containerd = |process: &&Process| {
-        let named = process.argv.first().is_some_and(|word| word.ends_with("containerd"));
-        named && process.exe.as_deref().is_some_and(|exe| data_root(exe).is_some())
-    };
-    let containerd = processes(places).ok()?.iter().find(is_k3s_containerd)?.pid;
-    let booted: u64 =
-        text(&places.proc.join("stat"))?.lines().find_map(|line| line.strip_prefix("btime "))?.parse().ok()?;
-    let started = booted + process_facts(places, containerd)?.start_ticks / TICKS;
-    let written = fs::metadata(file).ok().and_then(|meta| u64::try_from(meta.mtime()).ok())?;
-    Some(written > started + MARGIN)
-}
-
 /// Whether the node has a password that K3s would accept.
-fn node_password(path: &Path) -> Option<bool> {
-    match fs::read_to_string(path) {
+pub(crate) fn node_password(places: &Places) -> Option<bool> {
+    match fs::read_to_string(places.etc.join("rancher/node/password")) {
         Ok(text) => Some(!text.trim().is_empty()),
         Err(error) => (error.kind() == ErrorKind::NotFound).then_some(false),
     }
@@ -302,21 +284,6 @@ fn auto_updates(places: &Places) -> Option<Vec<String>> {
 mod tests {
     use super::*;
 
-    /// A GPU operator writes its runtime into this file, and K3s overwrites the file at the next start.
-    #[test]
-    fn a_containerd_configuration_newer_than_containerd_was_edited() {
-        let node = crate::tests::node::Node::new();
-        let file = node.path("config.toml");
-        fs::write(&file, "").unwrap();
-        let program = node.path("k3s/data").join("a".repeat(64)).join("bin/containerd");
-        crate::tests::under_way::process(&node, 90, "containerd", &program, 'S');
-        let written = fs::metadata(&file).unwrap().mtime();
-        for (booted_before, edited) in [(1000, true), (0, false)] {
-            fs::write(node.path("proc/stat"), format!("cpu 0\nbtime {}\n", written - booted_before)).unwrap();
-            assert_eq!(containerd_config_edited(&node.places, &file), Some(edited), "{booted_before}");
-        }
-    }
-
     #[test]
     fn the_control_group_shows_who_runs_a_k3s_without_service() {
         let process = |cgroup: &str| Process {
@@ -336,13 +303,17 @@ mod tests {
     #[test]
     fn a_missing_or_empty_node_password_does_not_count() {
         let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("password");
-        assert_eq!(node_password(&path), Some(false));
+        let places = Places::under(dir.path());
+        let path = places.etc.join("rancher/node/password");
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        assert_eq!(node_password(&places), Some(false));
         fs::write(&path, "\n").unwrap();
-        assert_eq!(node_password(&path), Some(false));
+        assert_eq!(node_password(&places), Some(false));
         fs::write(&path, "s3cret\n").unwrap();
-        assert_eq!(node_password(&path), Some(true));
-        assert_eq!(node_password(dir.path()), None);
+        assert_eq!(node_password(&places), Some(true));
+        fs::remove_file(&path).unwrap();
+        fs::create_dir(&path).unwrap();
+        assert_eq!(node_password(&places), None);
     }
 
     #[test]

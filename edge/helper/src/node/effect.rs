@@ -1,7 +1,7 @@
 //! Probe, then act: the frame around the effect of every step.
 
-use belay_steps::NodeStep;
-use belay_wire::{Fault, FaultKind};
+use belay_steps::{Backup, Keep, NodeStep};
+use belay_wire::{Fault, FaultKind, Op};
 
 use crate::node::record::{Before, NodeEvent};
 use crate::node::run::NodeRun;
@@ -40,7 +40,7 @@ pub(crate) fn carry_out<E: Effect>(effect: &E, step: &mut Step<'_>) -> Result<E:
     let before = effect.before(step)?;
     let intent = NodeEvent::Intent {
         step: step.mutation.step.clone(),
-        op: step.mutation.op.clone(),
+        op: as_journalled(&step.mutation.op),
         target: Box::new(step.mutation.target.clone()),
         before,
     };
@@ -63,5 +63,15 @@ pub(crate) fn carry_out<E: Effect>(effect: &E, step: &mut Step<'_>) -> Result<E:
             let _ = step.append(NodeEvent::Failed { step: step.mutation.step.clone(), why });
             Err(fault)
         }
+    }
+}
+
+/// The request as the journal has it. Earlier versions read `backup` and `keep` only without fields (ADR 0022), and no
+/// later step needs theirs.
+fn as_journalled(op: &Op) -> Op {
+    match op {
+        Op::Backup(_) => Op::Backup(Backup { seen: 0 }),
+        Op::Keep(_) => Op::Keep(Keep { seen: 0 }),
+        other => other.clone(),
     }
 }

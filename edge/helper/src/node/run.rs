@@ -7,7 +7,7 @@ use std::fs;
 
 use belay_facts::{CopyKind, DataLink, K3sVersion, Span, Undo, WayClass};
 use belay_journal::JournalError;
-use belay_steps::{ArmGuard, CloneProof, CrashProof, Keep, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together};
+use belay_steps::{ArmGuard, CloneProof, CrashProof, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together};
 use belay_steps::{BackedUp, BootProof};
 use belay_wire::{
     ArmProof, BackupReceipt, FenceProof, GuardReport, KeepProof, LaterVersion, NodeTarget, Op, RebuildProof,
@@ -201,7 +201,7 @@ impl NodeRun {
                 self.stood_down = false;
             }
             Op::Stop(Stop) => self.stop_intended = true,
-            Op::Keep(Keep) => self.kept = None,
+            Op::Keep(_) => self.kept = None,
             Op::Crash(_) => self.stopped = None,
             Op::Swap(Swap) => {
                 self.swap_intended = true;

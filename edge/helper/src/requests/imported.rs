@@ -129,6 +129,7 @@ fn target_of_backup(places: &Places, backup: &Path, proven: &BackupReceipt) -> R
         way_back: WayClass::Aside,
         database: crate::datastore::live::other_file(&found),
         program_dir: found.program_dir(places).map(|dir| dir.to_string_lossy().into_owned()),
+        lacked: Vec::new(),
     })
 }
 

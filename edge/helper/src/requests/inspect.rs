@@ -30,7 +30,7 @@ use crate::facts::process::process_facts;
 use crate::facts::registries::refusal;
 use crate::facts::unit::Unit;
 use crate::facts::version::stated_version;
-use crate::facts::{links, surroundings};
+use crate::facts::{containerd_config, links, surroundings};
 use crate::files::clock::Now;
 use crate::files::command::run_well;
 use crate::files::digests::digest_file;
@@ -105,6 +105,7 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
             open_run,
         },
         userland: None,
+        sandbox_image: containerd_config::sandbox_image(&data_dir),
         encryption: found
             .as_ref()
             .filter(|found| found.role == NodeRole::Server)

@@ -8,6 +8,7 @@ use belay_journal::durable;
 use belay_steps::Keep;
 use belay_wire::{Apart, Fault, KeepProof};
 
+use crate::backups::confirmed::require_confirmed;
 use crate::datastore::Datastore;
 use crate::datastore::home::{Home, beside, copy_datastore, refuse_mounts};
 use crate::datastore::mark::{is_marked, is_of_datastore, mark, mark_of, stamps};
@@ -59,7 +60,7 @@ impl Effect for Keep {
     fn act(&self, step: &mut Step<'_>) -> Result<KeepProof, Fault> {
         let begun = Instant::now();
         let keep = step.keep();
-        let kept = copy_server(step, begun);
+        let kept = copy_server(step, self.seen, begun);
         if kept.is_err() {
             let apart = step.apart().map(|dir| beside(&dir, &step.mutation.run, ""));
             for path in [partial_path(&keep), keep].into_iter().chain(apart) {
@@ -82,7 +83,7 @@ fn may_be_exchanged(step: &Step<'_>) -> Result<bool, Fault> {
     Ok(run.swap_intended && (run.restore_plan.is_some() || step.binary_digest()? != step.target().old))
 }
 
-fn copy_server(step: &mut Step<'_>, begun: Instant) -> Result<KeepProof, Fault> {
+fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepProof, Fault> {
     let (server, keep, kind, home) = (step.server(), step.keep(), step.target().datastore, step.home());
     let partial = partial_path(&keep);
     for old in [&partial, &keep] {
@@ -127,6 +128,9 @@ fn copy_server(step: &mut Step<'_>, begun: Instant) -> Result<KeepProof, Fault> 
     let mark = mutants::keep_the_backup(step, &partial, &datastore)?.unwrap_or(mark);
     let database = Datastore::of_home(&datastore, kind);
     let revision = database.and_then(|d| d.revision()).attempt(|| "the copy of the datastore could not be read")?;
+    // A coordinator that has resumed while K3s is down has seen nothing. The receipt is always there.
+    let backed_up = step.run().proven.as_ref().map_or(0, |receipt| receipt.revision);
+    require_confirmed("the stopped copy", revision, seen.max(backed_up))?;
     durable::rename(&partial, &keep).attempt(|| format!("{} could not be completed", keep.display()))?;
     save_for_diagnosis(step);
     let missing = || failed("the copy vanished");

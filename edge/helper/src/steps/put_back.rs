@@ -9,14 +9,15 @@ use belay_facts::Span;
 use belay_steps::PutBack;
 use belay_wire::{Fault, PutBackProof};
 
+use crate::backups::confirmed::{refuse_short_copy, why_copy_is_short};
 use crate::datastore::Datastore;
 use crate::datastore::home::Home;
 use crate::datastore::lost::{Lost, Since, compare};
 use crate::exchange::down::Down;
 use crate::exchange::marker::drop_marker;
-use crate::exchange::plan::{exchange_as_planned, exchange_proof, is_live, is_or_was_live};
+use crate::exchange::plan::{exchange_as_planned, exchange_proof, is_begun, is_live, is_or_was_live};
 use crate::facts::links::data_links;
-use crate::files::fault::{Attempt as _, failed, stale};
+use crate::files::fault::{Attempt as _, failed, human, stale};
 use crate::files::tree::inode;
 use crate::node::effect::{Effect, Found};
 use crate::node::record::{Before, ExchangePlan};
@@ -55,6 +56,16 @@ impl Effect for PutBack {
         if only_marker_is_left(step)? {
             return Ok(Before::default());
         }
+        // An exchange that has begun must be finished, whatever the copy lacks.
+        if !open.as_ref().map_or(Ok(false), |plan| is_begun(step, plan))?
+            && let Err(fault) = refuse_short_copy(step.run())
+        {
+            // The marker of a half-done restore must keep K3s down.
+            if step.run().restore_plan.is_none() || step.run().restored.is_some() {
+                drop_marker(step)?;
+            }
+            return Err(fault);
+        }
         let plan = match open {
             // The decision still holds if the marker is there or the exchange is done: K3s cannot have run since.
             Some(plan) if step.marker().exists() || is_live(step, &plan) => plan,
@@ -73,6 +84,10 @@ impl Effect for PutBack {
         }
         let plan = step.run().put_back_plan.clone().ok_or_else(|| failed("the put-back has no plan"))?;
         exchange_as_planned(step, &plan, None)?;
+        if let Some(why) = why_copy_is_short(step.run()) {
+            let next = format!("`belay resume {0}` goes on; then `belay restore {0}` brings the backup", step.run().id);
+            return Err(human(format!("a put-back that had begun was finished, but {why}"), &next));
+        }
         Ok(put_back_proof(step, &plan))
     }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use belay_facts::CopyKind;
+use belay_facts::{CopyKind, DatastoreKind};
 use belay_journal::durable;
 use belay_steps::Rebuild;
 use belay_wire::{Apart, Fault, RebuildProof};
@@ -13,9 +13,10 @@ use crate::backups::restorable::{find_restorable, path_in_backup, server_dir_in_
 use crate::backups::stored_files::restore_links;
 use crate::datastore::bootstrap::shared_files;
 use crate::datastore::etcd::Founders;
-use crate::datastore::home::{Home, beside, copy_datastore};
+use crate::datastore::home::{ETCD, Home, SQLITE, beside, copy_datastore};
 use crate::datastore::mark::{is_marked, is_of_datastore, mark};
 use crate::datastore::{Datastore, make, refuse_foreign, stored_name};
+use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{is_put_aside, never_written_again};
 use crate::facts::discovery::Installation;
 use crate::facts::token;
@@ -141,7 +142,7 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
 
 /// Returns where to write the datastore of a rebuilt `server`: into the directory itself, or beside the live datastore
 /// if that is not in `server`. In the second case `db` becomes the same link as in the live `server`, or is left out if
-/// it is a mount point, because the mount stays where it is.
+/// it is a mount point, because the mount stays where it is. If the link is in `db`, it is made there.
 fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&Apart>) -> Result<Home, Fault> {
     let (db, live) = (to.join("db"), step.server().join("db"));
     let what = || format!("{} could not be made", db.display());
@@ -159,6 +160,16 @@ fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&Apart>) -> Resu
         durable::replace_link(&db, &target).attempt(what)?;
     } else if apart.mounts.iter().any(|mount| mount == "db") {
         remove_tree(&db)?;
+    } else if !live.is_symlink() {
+        if db.is_symlink() {
+            durable::remove(&db).attempt(what)?;
+        }
+        // Without its link K3s would begin an empty datastore.
+        let name = if step.target().datastore == DatastoreKind::Etcd { ETCD } else { SQLITE };
+        if let Ok(target) = fs::read_link(step.server().join(name)) {
+            durable::create_dir(&db, 0o700).attempt(what)?;
+            durable::replace_link(&to.join(name), &target).attempt(what)?;
+        }
     }
     Ok(Home::of(&apart.path))
 }
@@ -181,13 +192,18 @@ fn rebuild_from_backup(
         copy_tree(step, &path_in_backup(backup, &live), to, &never_written_again, &|_| false)?;
         restore_links(backup, &live.join("manifests"), &to.join("manifests"))?;
     }
+    let leaving = Leaving::old_version(step);
     for entry in fs::read_dir(&live).into_iter().flatten().flatten() {
         let name = entry.file_name();
         if name == "db" || to.join(&name).symlink_metadata().is_ok() {
             continue;
         }
         let copied = match entry.file_type().attempt(what)? {
-            kind if kind.is_dir() => copy_tree(step, &entry.path(), &to.join(&name), &|_| false, &|_| false),
+            kind if kind.is_dir() => {
+                let is_packaged = |file: &Path| name == "manifests" && leaving.has_written(&file.to_string_lossy());
+                let left_out = |file: &Path| entry.path().join(file).is_file() && is_packaged(file);
+                copy_tree(step, &entry.path(), &to.join(&name), &|_| false, &left_out)
+            }
             kind if kind.is_file() => copy_file(&entry.path(), &to.join(&name)).attempt(what),
             _ => Ok(()),
         };

@@ -17,6 +17,7 @@ use crate::datastore::mark::is_marked;
 use crate::exchange::binary::has_binary;
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::packaged::Leaving;
 use crate::exchange::plan::{LARGE_MARGIN, MARGIN, exchange_as_planned, exchange_proof, is_live, is_or_was_live};
 use crate::exchange::stopped_copy::check_stopped_copy;
 use crate::exchange::{carry, lay_down, sides};
@@ -108,7 +109,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     Ok(ExchangePlan {
         kept_inode: rebuilt.inode,
         abandoned_inode: kept.server_inode,
-        carry: carry::files_to_carry_over(&step.server(), path)?,
+        carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step))?,
         sides: sides::sides_of_copy(step, path, rebuilt.apart.as_ref()),
         apart: rebuilt.apart,
         keep: rebuilt.path,
@@ -150,7 +151,7 @@ fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
         kept_inode: rebuilt.inode,
         abandoned_inode: inode(&step.server()).unwrap_or(0),
         // Carries the user's files over from the broken server, if they can be read.
-        carry: carry::files_to_carry_over(&step.server(), path).unwrap_or_default(),
+        carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step)).unwrap_or_default(),
         sides: sides::sides_of_copy(step, path, rebuilt.apart.as_ref()),
         apart: rebuilt.apart,
         keep: rebuilt.path,

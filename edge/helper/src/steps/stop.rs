@@ -3,12 +3,16 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use belay_facts::Digest;
+use belay_facts::{Digest, Surroundings, WayClass};
 use belay_steps::Stop;
 use belay_wire::{Fault, FaultKind, StopProof};
 
+use crate::backups::confirmed::refuse_short_copy;
 use crate::datastore::hot_file;
 use crate::exchange::down::{Down, is_last_invocation};
+use crate::facts::discovery::Installation;
+use crate::facts::start_inputs::missing_inputs;
+use crate::facts::surroundings::node_password;
 use crate::facts::unit::{Unit, queue, reset_failed};
 use crate::files::digests::read_through;
 use crate::files::fault::{failed, fault, refused};
@@ -50,6 +54,14 @@ impl Effect for Stop {
             if run.proven.is_none() && has_own_data(step.target()) && !step.sets_aside() {
                 return Err(refused("this node's backup has no receipt"));
             }
+        }
+        // `put-back` would refuse this copy. K3s need not stop for that.
+        if run.seen_at_turn.is_some() && run.class == WayClass::Keep && run.expects_new() && run.put_back_plan.is_none()
+        {
+            refuse_short_copy(run)?;
+        }
+        if is_upgrade(step) {
+            refuse_if_unable_to_start(step)?;
         }
         let unit = Unit::show(step.places, &step.target().unit)?;
         if step.run().seen_at_turn.is_none() && step.run().staged.is_some() && !step.sets_aside() {
@@ -115,6 +127,32 @@ impl Effect for Stop {
     fn remembered(run: &NodeRun, proof: &StopProof) -> bool {
         run.stopped.as_ref() == Some(proof)
     }
+}
+
+/// Whether this stop leads to a later version. A way back, a rollback and a restore are what mends a node, so nothing
+/// that it lacks may hold them up.
+fn is_upgrade(step: &Step<'_>) -> bool {
+    let (run, target) = (step.run(), step.target());
+    let goes_back = run.seen_at_turn.is_some() || run.rebuilt.is_some() || target.new_version < target.old_version;
+    !goes_back && !step.places.is_clone()
+}
+
+/// Looks again for what the next start needs, because a node's turn can come an hour after the check. What the node
+/// lacked then does not count: the check has judged it, and somebody may have accepted it.
+fn refuse_if_unable_to_start(step: &Step<'_>) -> Result<(), Fault> {
+    let found = Installation::of_unit(step.places, &step.target().unit)?;
+    let around = Surroundings {
+        missing_inputs: Some(missing_inputs(step.places, &found)),
+        node_password: node_password(step.places),
+        ..Surroundings::default()
+    };
+    let mut lacks = around.lacks_for_start(found.role, &found.config.facts());
+    lacks.retain(|lack| !step.target().lacked.contains(lack));
+    if lacks.is_empty() {
+        return Ok(());
+    }
+    let why = format!("K3s could not start again, so it was not stopped: {}", lacks.join("; "));
+    Err(Fault { hint: Some("mend that on the node, then upgrade again".to_owned()), ..refused(why) })
 }
 
 /// Poll interval while the main process is alive.

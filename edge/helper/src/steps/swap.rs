@@ -8,6 +8,7 @@ use belay_wire::{Fault, SwapProof};
 use crate::exchange::binary::{binary_proof, exchange_with_slot, sync_binary};
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::check_stopped_copy;
 use crate::facts::links::{data_links, links_for, set_links};
 use crate::files::fault::{failed, refused, stale};
@@ -104,6 +105,10 @@ fn check_way_back(step: &Step<'_>) -> Result<(), Fault> {
 fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
     raise_marker(step, &step.binary(), &step.slot())?;
     check_way_back(step)?;
+    // The rollback of one of several servers is a swap to the earlier version.
+    if step.target().new_version < step.target().old_version {
+        Leaving::old_version(step).set_manifests_aside(step, false);
+    }
     exchange_with_slot(step)
 }
 

@@ -11,6 +11,7 @@ use belay_wire::{Fault, SwapProof};
 use crate::exchange::binary::{binary_proof, exchange_with_slot, sync_binary};
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{may_have_run_since_copy, new_version_ran, too_late};
 use crate::facts::links::{data_links, set_links};
 use crate::files::fault::{failed, human, refused, stale};
@@ -125,6 +126,9 @@ fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
     };
     if ran {
         return Err(stale("the new version has run while it was to be taken back"));
+    }
+    if step.run().leaves_data() && step.run().exposed {
+        Leaving::new_version(step).set_manifests_aside(step, true);
     }
     exchange_with_slot(step)
 }

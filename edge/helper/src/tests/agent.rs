@@ -18,7 +18,7 @@ use crate::node::lease::{Renewal, renew};
 use crate::requests::inspect::inspect;
 
 /// A node with a running K3s agent, in memory.
-fn agent() -> Node {
+pub fn agent() -> Node {
     let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
     let mut node = Node::with(Root::Own(root));
     fs::remove_dir_all(node.path("k3s/server")).unwrap();

@@ -29,9 +29,12 @@ fn without_a_journal_every_step_is_refused_and_changes_nothing() {
         let message = node.fault(op, FaultKind::Io);
         assert!(message.contains("journal"), "{message}");
     }
-    for op in
-        [Op::Keep(Keep), Op::Swap(Swap), Op::PutBack(PutBack { seen: 1 }), Op::Release(Release { keep_way_back: true })]
-    {
+    for op in [
+        Op::Keep(Keep { seen: 0 }),
+        Op::Swap(Swap),
+        Op::PutBack(PutBack { seen: 1 }),
+        Op::Release(Release { keep_way_back: true }),
+    ] {
         assert!(node.ask(op).is_err());
     }
     assert_eq!(super::node::listing(node.root.path()), before);

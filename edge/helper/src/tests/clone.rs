@@ -44,7 +44,7 @@ fn with_proven_backup() -> Node {
     fs::create_dir_all(node.path("proc/1/ns")).unwrap();
     symlink("net:[1]", node.path("proc/1/ns/net")).unwrap();
     node.act(node.fence());
-    node.act(Op::Backup(Backup));
+    node.act(Op::Backup(Backup { seen: 0 }));
     node.act(Op::ProveBackup(ProveBackup));
     node
 }
@@ -139,7 +139,7 @@ fn a_backup_with_the_token_of_another_cluster_is_refused_by_name() {
     let node = Node::new();
     let row = "INSERT INTO kine(name, created, deleted, value) VALUES('/bootstrap/0123456789ab', 1, 0, x'00')";
     Connection::open(node.path("k3s/server/db/state.db")).unwrap().execute(row, ()).unwrap();
-    for op in [node.fence(), Op::Backup(Backup), Op::ProveBackup(ProveBackup)] {
+    for op in [node.fence(), Op::Backup(Backup { seen: 0 }), Op::ProveBackup(ProveBackup)] {
         node.act(op);
     }
     let said = node.fault(Op::BootBackup(BootBackup), FaultKind::Failed);

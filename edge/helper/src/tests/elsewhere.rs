@@ -5,11 +5,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::Instant;
 
-use belay_facts::WayClass;
-use belay_steps::{Backup, ProveBackup, PutBack, Release, Start, Stop};
+use belay_facts::{CopyKind, WayClass};
+use belay_steps::{Backup, ProveBackup, PutBack, Release, Restore, Start, Stop};
 use belay_wire::{FaultKind, Op, Way};
 
 use super::node::{NEW, Node, OLD, Quiet, listing};
+use super::restore::{begin_restore_run, earlier_state, prepare_restore};
 use crate::alone::recover::recover;
 use crate::exchange::plan::exchange_as_planned;
 use crate::node::effect::Effect as _;
@@ -20,22 +21,35 @@ use crate::node::step::Step;
 
 /// Where the datastore lies, and how K3s finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+pub enum Place {
     Link,
+    /// `state.db` itself is the link.
+    LinkedFile,
     /// The mount exists only in the test's mountinfo. A directory stands in for the other file system.
     Mount,
     Endpoint,
 }
 
-const PLACES: [Place; 3] = [Place::Link, Place::Mount, Place::Endpoint];
+const PLACES: [Place; 4] = [Place::Link, Place::LinkedFile, Place::Mount, Place::Endpoint];
 
-fn node(place: Place) -> Node {
+pub fn node(place: Place) -> Node {
     let mut node = Node::new();
     let (db, ssd) = (node.path("k3s/server/db"), node.path("ssd"));
     match place {
         Place::Link => {
             fs::rename(&db, &ssd).unwrap();
             symlink(&ssd, &db).unwrap();
+        }
+        Place::LinkedFile => {
+            fs::create_dir(&ssd).unwrap();
+            // The file has the first writes, so that a copy without the log can still be read.
+            node.database().query_row("PRAGMA wal_checkpoint(TRUNCATE)", (), |_| Ok(())).unwrap();
+            for part in ["", "-wal", "-shm"] {
+                fs::rename(db.join(format!("state.db{part}")), ssd.join(format!("k3s.db{part}"))).unwrap();
+            }
+            symlink(ssd.join("k3s.db"), db.join("state.db")).unwrap();
+            node.database = Some(ssd.join("k3s.db"));
+            node.put("/registry/configmaps/default/since-the-move", "one");
         }
         Place::Mount => {
             fs::create_dir_all(node.path("proc/self")).unwrap();
@@ -88,6 +102,59 @@ fn the_way_back_is_exact_wherever_the_datastore_lies() {
         assert_eq!(node.prove(PutBack { seen: 0 }).lost.len(), 2, "asked again, nothing is exchanged twice");
         node.act(Op::Start(Start));
         node.act(Op::Release(Release { keep_way_back: false }));
+    }
+}
+
+/// Regression: the restored `server` lacked the link to a database file, so K3s would have begun an empty one.
+#[test]
+fn after_a_rollback_or_a_restore_k3s_finds_the_earlier_datastore() {
+    for (place, what) in PLACES.into_iter().flat_map(|place| [(place, CopyKind::Kept), (place, CopyKind::Backup)]) {
+        let mut node = node(place);
+        let before = node.live();
+        node.forward(8);
+        node.act(Op::Vouch);
+        node.act(Op::Release(Release { keep_way_back: true }));
+        node.put("/registry/configmaps/default/created", "by the new version");
+        let link = fs::read_link(node.path("k3s/server/db/state.db")).ok();
+        let earlier = earlier_state(&node, what);
+        begin_restore_run(&mut node, &earlier);
+        prepare_restore(&node, &earlier);
+        node.act(Op::Restore(Restore { seen: 0 }));
+        assert_eq!(node.live(), before, "{place:?} {what:?}");
+        assert_eq!(fs::read_link(node.path("k3s/server/db/state.db")).ok(), link, "{place:?} {what:?}");
+    }
+}
+
+#[test]
+fn the_size_of_a_linked_file_includes_its_log() {
+    let node = node(Place::LinkedFile);
+    let size = |name: &str| fs::metadata(node.path(name)).unwrap().len();
+    let datastore = crate::requests::inspect::inspect(&node.places).unwrap().node.datastore.unwrap();
+    assert!(size("ssd/k3s.db-wal") > 0);
+    assert_eq!(datastore.size, size("ssd/k3s.db") + size("ssd/k3s.db-wal"));
+}
+
+#[test]
+fn a_link_within_server_is_refused_only_if_its_copy_would_lead_to_the_live_file() {
+    for is_absolute in [false, true] {
+        let mut node = Node::new();
+        let db = node.path("k3s/server/db");
+        for part in ["", "-wal", "-shm"] {
+            fs::rename(db.join(format!("state.db{part}")), db.join(format!("k3s.db{part}"))).unwrap();
+        }
+        symlink(if is_absolute { db.join("k3s.db") } else { "k3s.db".into() }, db.join("state.db")).unwrap();
+        node.database = Some(db.join("k3s.db"));
+        if is_absolute {
+            assert!(node.fault(node.fence(), FaultKind::Refused).contains("leads back into"));
+            continue;
+        }
+        let before = node.live();
+        node.forward(8);
+        node.put("/registry/configmaps/default/created", "by the new version");
+        node.act(Op::Turn { seen: 0, class: WayClass::Keep, why: "n1.gate: kubelet".into() });
+        node.act(Op::Stop(Stop));
+        node.act(Op::PutBack(PutBack { seen: 0 }));
+        assert_eq!(node.live(), before);
     }
 }
 
@@ -162,7 +229,7 @@ fn a_commit_removes_the_copies_of_earlier_runs() {
         (node.run, node.target.old) = ("2026-11-24-77aa".into(), node.target.new);
         for op in [
             node.fence(),
-            Op::Backup(Backup),
+            Op::Backup(Backup { seen: 0 }),
             Op::ProveBackup(ProveBackup),
             Op::Vouch,
             Op::Release(Release { keep_way_back: true }),

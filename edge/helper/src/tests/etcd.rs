@@ -85,7 +85,7 @@ fn a_server_that_is_down_is_backed_up_from_its_files() {
     fs::remove_file(node.path("snapshot")).unwrap();
     node.forward(2);
     node.set_unit("active=failed\nsub=failed\nresult=exit-code\ninvocation=7\nrestarts=0\n");
-    node.act(Op::Backup(Backup));
+    node.act(Op::Backup(Backup { seen: 0 }));
     let receipt = node.prove(ProveBackup);
     assert_eq!((receipt.revision, receipt.keys, receipt.integrity.as_str()), (6, 4, "ok"));
 }
@@ -171,13 +171,13 @@ fn k3s_is_not_down_while_its_database_is_locked() {
     node.forward(4);
     let database = fs::File::open(node.path("k3s/server/db/etcd/member/snap/db")).unwrap();
     rustix::fs::flock(&database, rustix::fs::FlockOperation::LockExclusive).unwrap();
-    let message = node.fault(Op::Keep(Keep), FaultKind::Refused);
+    let message = node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Refused);
     assert!(message.contains("not stopped"), "{message}");
     drop(database);
     node.act(Op::Stop(Stop));
     let database = fs::File::open(node.path("k3s/server/db/etcd/member/snap/db")).unwrap();
     rustix::fs::flock(&database, rustix::fs::FlockOperation::LockExclusive).unwrap();
-    assert!(node.fault(Op::Keep(Keep), FaultKind::Stale).contains("locked"));
+    assert!(node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Stale).contains("locked"));
 }
 
 /// K3s copies its database at each start, so a full disk would keep the old version down too.

@@ -69,14 +69,14 @@ fn every_step_checks_its_preconditions() {
     node.act(node.stage());
     assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("receipt"));
     node.fault(Op::ProveBackup(ProveBackup), FaultKind::Refused);
-    node.act(Op::Backup(Backup));
+    node.act(Op::Backup(Backup { seen: 0 }));
     node.act(Op::ProveBackup(ProveBackup));
-    node.fault(Op::Keep(Keep), FaultKind::Refused);
+    node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Refused);
     node.fault(Op::Swap(Swap), FaultKind::Refused);
     assert_eq!(node.jobs(), "", "K3s was not touched");
     node.act(Op::Stop(Stop));
     node.fault(Op::Swap(Swap), FaultKind::Refused);
-    node.act(Op::Keep(Keep));
+    node.act(Op::Keep(Keep { seen: 0 }));
     fs::write(node.path(&format!("bin/.k3s.belay-{}", node.run)), "tampered").unwrap();
     node.fault(Op::Swap(Swap), FaultKind::Refused);
     assert_eq!(node.version(), OLD);
@@ -90,11 +90,11 @@ fn a_copy_is_stale_if_k3s_ran_after_it_and_the_next_copy_has_the_write() {
     node.set_unit("active=active\nsub=running\nresult=success\ninvocation=99\nrestarts=0\n");
     node.put("/registry/configmaps/default/late", "acknowledged");
     node.fault(Op::Swap(Swap), FaultKind::Stale);
-    assert!(matches!(node.probe(Op::Keep(Keep)), StepProbe::Partial { .. }));
-    node.fault(Op::Keep(Keep), FaultKind::Stale);
+    assert!(matches!(node.probe(Op::Keep(Keep { seen: 0 })), StepProbe::Partial { .. }));
+    node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Stale);
     node.act(Op::Stop(Stop));
     assert!(node.fault(Op::Swap(Swap), FaultKind::Stale).contains("in between"));
-    let kept = node.prove(Keep);
+    let kept = node.prove(Keep { seen: 0 });
     assert_eq!(kept.invocation, "99");
     node.act(Op::Swap(Swap));
     node.act(Op::Start(Start));
@@ -118,7 +118,7 @@ fn a_swap_that_was_cut_before_its_exchange_is_done_after_a_boot() {
     node.act(Op::Start(Start));
     node.put("/registry/configmaps/default/later", "by the old version, after the boot");
     node.fault(Op::Swap(Swap), FaultKind::Stale);
-    for op in [Op::Stop(Stop), Op::Keep(Keep), Op::Swap(Swap), Op::Start(Start)] {
+    for op in [Op::Stop(Stop), Op::Keep(Keep { seen: 0 }), Op::Swap(Swap), Op::Start(Start)] {
         node.act(op);
     }
     assert_eq!(node.version(), NEW);
@@ -230,10 +230,10 @@ fn a_commit_removes_copies_of_earlier_runs_but_not_their_backups() {
     fs::remove_dir_all(node.path("k3s/data").join(hash_of(OLD))).unwrap();
     node.act(stage);
     for op in [
-        Op::Backup(Backup),
+        Op::Backup(Backup { seen: 0 }),
         Op::ProveBackup(ProveBackup),
         Op::Stop(Stop),
-        Op::Keep(Keep),
+        Op::Keep(Keep { seen: 0 }),
         Op::Swap(Swap),
         Op::Start(Start),
         Op::Vouch,

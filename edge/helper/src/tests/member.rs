@@ -19,7 +19,7 @@ fn members() -> Etcd {
 }
 
 /// One of three servers whose coordinator has taken the first `done` steps.
-fn after(done: usize, class: WayClass) -> Node {
+pub fn after(done: usize, class: WayClass) -> Node {
     let mut node = node_with(&members());
     node.target.way_back = class;
     let steps = node.guarded_steps().into_iter().filter(|op| !matches!(op, Op::Keep(_)));

@@ -1,18 +1,20 @@
-//! Switches on one bug of the guard at a time, and checks that a test finds it. The switch is global for the process,
+//! Switches on one bug at a time, and checks that a test finds it. The switch is global for the process,
 //! so each check runs in a process of its own: this test program, started for one ignored test.
 #![cfg(feature = "mutants")]
 
 use std::process::{Command, Stdio};
 
 use belay_facts::{Mutant, Span, mutate};
-use belay_steps::{Release, Start};
+use belay_steps::{Keep, Release, Start, Swap};
 use belay_wire::{FaultKind, Frame, Op, Reply, Request, Way, read_frame, write_frame};
 
+use super::elsewhere::{self, Place};
 use super::node::{LEASE, NEW, Node, OLD};
 use crate::alone::guard::guard;
 use crate::serve::{Link, serve};
 
-const MUTANTS: [Mutant; 5] = [
+const MUTANTS: [Mutant; 6] = [
+    Mutant::LogBesideLink,
     Mutant::GuardWithoutFence,
     Mutant::GuardIgnoresVouch,
     Mutant::GuardByCalendar,
@@ -98,6 +100,7 @@ fn check(mutant: Mutant) {
             let said = guard(&node.places);
             assert_eq!((node.version(), said.len()), (NEW, 0), "a coordinator that asked every minute counted as gone");
         }
+        Mutant::LogBesideLink => elsewhere::node(Place::LinkedFile).forward(6),
         other => panic!("no check for {other}"),
     }
 }
@@ -114,6 +117,27 @@ fn one_check() {
     check(mutant);
 }
 
+/// Not a test either: with the bug that drops the log, `keep` says no, and no swap can follow.
+#[test]
+#[ignore = "started by another test, as another process"]
+fn with_a_dropped_log() {
+    mutate(Some(Mutant::LogBesideLink));
+    let node = elsewhere::node(Place::LinkedFile);
+    node.forward(5);
+    let why = node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Failed);
+    assert!(why.contains("ends at revision 5, and K3s had confirmed 6"), "{why}");
+    node.fault(Op::Swap(Swap), FaultKind::Refused);
+    assert_eq!(node.version(), OLD);
+}
+
+#[test]
+fn a_bug_that_drops_the_log_is_caught_before_the_swap() {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let said = command.args(["--ignored", "--exact", "tests::mutants::with_a_dropped_log"]).output().unwrap().stdout;
+    let said = String::from_utf8_lossy(&said);
+    assert!(said.contains("ok. 1 passed"), "{said}");
+}
+
 fn passes(mutant: Mutant, switched_on: bool) -> bool {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--ignored", "--exact", "tests::mutants::one_check"]).env("BELAY_TEST_CHECK", mutant.name());
@@ -124,7 +148,7 @@ fn passes(mutant: Mutant, switched_on: bool) -> bool {
 }
 
 #[test]
-fn every_mutant_of_the_guard_is_found_by_its_check() {
+fn every_mutant_is_found_by_its_check() {
     for mutant in MUTANTS {
         assert!(passes(mutant, false), "{mutant}: its check fails without it");
         assert!(!passes(mutant, true), "{mutant}: its check does not find it");

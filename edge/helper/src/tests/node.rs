@@ -141,6 +141,7 @@ impl Node {
             way_back: WayClass::Keep,
             database: None,
             program_dir: None,
+            lacked: Vec::new(),
         };
         let node = Self {
             places: Places::under(root.path()),
@@ -337,10 +338,10 @@ impl Node {
 
     pub fn steps(&self) -> Vec<Op> {
         let steps = [
-            Op::Backup(Backup),
+            Op::Backup(Backup { seen: 0 }),
             Op::ProveBackup(ProveBackup),
             Op::Stop(Stop),
-            Op::Keep(Keep),
+            Op::Keep(Keep { seen: 0 }),
             Op::Swap(Swap),
             Op::Start(Start),
         ];

@@ -59,7 +59,7 @@ fn an_older_backup_is_a_leftover_only_if_a_newer_one_has_a_receipt() {
     node.run = "2026-11-24-0001".into();
     (node.target.old, node.target.old_version) = (node.target.new, node.target.new_version.clone());
     node.act(node.fence());
-    node.act(Op::Backup(Backup));
+    node.act(Op::Backup(Backup { seen: 0 }));
     node.act(Op::Release(Release { keep_way_back: false }));
     let backups = |node: &Node| -> Vec<String> {
         let found = leftovers(&node.places).unwrap().into_iter();
@@ -69,7 +69,7 @@ fn an_older_backup_is_a_leftover_only_if_a_newer_one_has_a_receipt() {
     // A third run has a receipt, so its backup is now the latest good one.
     node.run = "2026-11-24-0000".into();
     node.act(node.fence());
-    node.act(Op::Backup(Backup));
+    node.act(Op::Backup(Backup { seen: 0 }));
     node.act(Op::ProveBackup(ProveBackup));
     let receipt = node.places.backup_dir(&node.run).join("receipt.json");
     assert!(receipt.is_file());

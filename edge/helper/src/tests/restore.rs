@@ -59,11 +59,11 @@ pub fn prepare_restore(node: &Node, earlier: &Restorable) {
         ArtifactSpec { tag: earlier.version.clone(), digest: earlier.binary_digest, size: earlier.binary_size };
     node.act(Op::Stage(Stage { artifact, have: Some(earlier.binary.clone()) }));
     for op in [
-        Op::Backup(Backup),
+        Op::Backup(Backup { seen: 0 }),
         Op::ProveBackup(ProveBackup),
         Op::Rebuild(Rebuild { what: earlier.what, run: earlier.run.clone(), together: None }),
         Op::Stop(Stop),
-        Op::Keep(Keep),
+        Op::Keep(Keep { seen: 0 }),
     ] {
         node.act(op);
     }
@@ -247,9 +247,12 @@ fn a_backup_of_the_running_version_is_restored_and_put_back() {
     let mut node = Node::new();
     let new = node.target.new;
     node.target.new = node.target.old;
-    for op in
-        [node.fence(), Op::Backup(Backup), Op::ProveBackup(ProveBackup), Op::Release(Release { keep_way_back: true })]
-    {
+    for op in [
+        node.fence(),
+        Op::Backup(Backup { seen: 0 }),
+        Op::ProveBackup(ProveBackup),
+        Op::Release(Release { keep_way_back: true }),
+    ] {
         node.act(op);
     }
     assert_eq!(node.folded().ended.as_deref(), Some("unchanged"));

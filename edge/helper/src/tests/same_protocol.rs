@@ -157,11 +157,11 @@ fn schedule(dice: &mut Dice, node: &Node, class: WayClass) -> Vec<Act> {
     let forward = [
         node.fence(),
         node.stage(),
-        Op::Backup(Backup),
+        Op::Backup(Backup { seen: 0 }),
         Op::ProveBackup(ProveBackup),
         Op::ArmGuard(ArmGuard { lease: LEASE }),
         Op::Stop(Stop),
-        Op::Keep(Keep),
+        Op::Keep(Keep { seen: 0 }),
         Op::Swap(Swap),
         Op::Start(Start),
         Op::Vouch,

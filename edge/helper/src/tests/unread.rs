@@ -22,7 +22,7 @@ fn kept() -> (Node, KeepProof) {
             std::thread::yield_now();
         }
     }
-    node.act(Op::Keep(Keep));
+    node.act(Op::Keep(Keep { seen: 0 }));
     let kept = node.folded().kept.unwrap();
     assert!(!kept.stamps.is_empty(), "{kept:?}");
     (node, kept)

@@ -74,7 +74,10 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
             None
         }
     };
-    let facts = Facts { cluster, nodes: vec![inspected.node], unread, ..Facts::empty(taken_at) };
+    let mut facts = Facts { cluster, nodes: vec![inspected.node], unread, ..Facts::empty(taken_at) };
+    if facts.cluster.as_ref().is_some_and(|cluster| cluster.canary.is_none()) {
+        facts.take_sandbox_as_canary();
+    }
     Ok(Gathered { facts, notes, holding, starting: None, is_waiting_useless })
 }
 
@@ -232,6 +235,21 @@ pub async fn gather_userland(link: &mut Link, gathered: &mut Gathered) {
     }
 }
 
+/// Asks the API at the other end of `link` whether it still has the passwords of these nodes. What it does not tell stays
+/// unknown, and counts as kept.
+pub async fn gather_passwords(link: &mut Link, nodes: &[String], cluster: &mut ClusterFacts) {
+    let asking = async {
+        let credentials = link.credentials().await.ok()?;
+        let endpoint = endpoint_of_route(link.api_route(&credentials.address).await.ok()?);
+        let api = connect_as_admin(&endpoint, &credentials).await.ok()?;
+        for node in cluster.nodes.iter_mut().filter(|node| nodes.contains(&node.name)) {
+            node.password = api.keeps_password(&node.name).await.ok();
+        }
+        Some(())
+    };
+    let _ = tokio::time::timeout(CLUSTER_TIMEOUT.duration(), asking).await;
+}
+
 /// Connects to the API with the administrator's credentials.
 pub(crate) async fn connect_as_admin(endpoint: &Endpoint, credentials: &Credentials) -> Result<Api, ClusterError> {
     let Credentials { server_ca, client_certificate, client_key, .. } = credentials;
@@ -246,6 +264,28 @@ pub(crate) fn endpoint_of_route(route: Way) -> Endpoint {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Regression: a kubelet lists only its 50 largest images. A busy first server took the canary from all nodes.
+    #[test]
+    fn each_node_has_a_canary_of_its_own_sandbox_image() {
+        let base: serde_json::Value =
+            serde_json::from_str(include_str!("../../../../core/checks/fixtures/base.json")).unwrap();
+        let mut facts = Facts::from_json(&base["facts"].to_string()).unwrap();
+        facts.nodes[0].sandbox_image = Some("pause:n1".into());
+        for name in ["a1", "without-kubelet"] {
+            let sandbox_image = Some(format!("pause:{name}"));
+            facts.nodes.push(NodeFacts { name: name.into(), sandbox_image, ..facts.nodes[0].clone() });
+        }
+        let cluster = facts.cluster.as_mut().unwrap();
+        cluster.canary = None;
+        cluster.nodes.push(belay_facts::KubeNode { name: "a1".into(), ..cluster.nodes[0].clone() });
+        let canary = |facts: &Facts, node| facts.of_node(node).unwrap().cluster.unwrap().canary.map(|it| it.image);
+        assert_eq!(canary(&facts, "a1").as_deref(), Some("pause:a1"));
+        assert_eq!(canary(&facts, "without-kubelet"), None);
+        facts.take_sandbox_as_canary();
+        assert_eq!(canary(&facts, "n1").as_deref(), Some("pause:n1"));
+        assert_eq!(canary(&facts, "a1").as_deref(), Some("pause:a1"));
+    }
 
     #[test]
     fn the_reported_configuration_counts_until_a_file_changes() {

@@ -63,6 +63,9 @@ pub(super) fn node_target(plan: &Plan, before: &Facts) -> Result<(NodeTarget, Op
         way_back: plan.way_back.class,
         database: node.database.clone(),
         program_dir: node_facts.and_then(|facts| facts.program_dir.clone()),
+        lacked: node_facts
+            .and_then(|facts| Some(facts.around.as_ref()?.lacks_for_start(facts.role, &facts.config)))
+            .unwrap_or_default(),
     };
     Ok((target, artifact.cloned()))
 }

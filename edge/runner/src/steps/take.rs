@@ -107,7 +107,11 @@ pub async fn probe_step(session: &mut Session, step: &Step) -> Result<(ProbeStat
 
 /// Has the helper take a step, and returns its proof.
 pub async fn take_on_node(session: &mut Session, step: &Step, book: &Book, artifact: &Path) -> Result<Value, Fault> {
-    let seen = book.state().seen().max(session.cluster.probed_revision());
+    let seen = match step.kind {
+        // Only what this server's own API confirms counts: its member of etcd may lag behind the others.
+        StepKind::Backup => session.seen_revision().await,
+        _ => book.state().seen().max(session.cluster.probed_revision()),
+    };
     let op = node_request(session, step, seen).ok_or_else(|| Fault {
         kind: FaultKind::Failed,
         message: format!("{} is no step for a node", step.id),

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Destination, Facts, KubeNode};
+use belay_runner::gather_passwords;
 
+use super::link::open_link;
 use super::options::NodeOptions;
 use super::problem::refusal;
 use super::reach::reach_each;
@@ -65,7 +67,19 @@ pub async fn add_other_nodes(
         }
         facts.nodes.extend(node.inspected.map(|inspected| inspected.node));
     }
+    ask_for_lost_passwords(facts, server).await?;
     Ok(ssh)
+}
+
+/// A node that has lost its password can join again only if the cluster has forgotten it too.
+async fn ask_for_lost_passwords(facts: &mut Facts, server: Option<&Destination>) -> Result<(), CommandError> {
+    let others = facts.nodes.iter().skip(1);
+    let lost = others.filter(|node| node.around.as_ref().is_some_and(|around| around.node_password == Some(false)));
+    let lost: Vec<String> = lost.map(|node| node.name.clone()).collect();
+    if let Some(cluster) = facts.cluster.as_mut().filter(|_| !lost.is_empty()) {
+        gather_passwords(&mut open_link(server).await?, &lost, cluster).await;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::datastore::lost::{Lost, Since, compare};
 use crate::datastore::mark::is_marked;
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::packaged::Leaving;
 use crate::exchange::plan::{LARGE_MARGIN, MARGIN, is_live};
 use crate::exchange::{carry, sides};
 use crate::facts::discovery::Installation;
@@ -76,7 +77,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     Ok(ExchangePlan {
         kept_inode: kept.keep_inode,
         abandoned_inode: live,
-        carry: carry::files_to_carry_over(&step.server(), Path::new(&kept.path))?,
+        carry: carry::files_to_carry_over(&step.server(), Path::new(&kept.path), &Leaving::new_version(step))?,
         sides: sides::sides_of_copy(step, Path::new(&kept.path), kept.apart.as_ref()),
         keep: kept.path,
         binary: target.old,

@@ -1,0 +1,125 @@
+//! The manifests that K3s packages and writes into `server/manifests` at every start (`pkg/deploy/stage.go` of K3s).
+//!
+//! K3s applies every file there and never removes one of another version. So a way back must leave none behind that only
+//! the version that leaves has written. The user's manifests lie in the same directory, and must all stay.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use belay_facts::K3sVersion;
+use belay_journal::durable;
+use belay_wire::Fault;
+
+use crate::backups::restorable::path_in_backup;
+use crate::files::content::pieces;
+use crate::files::digests::digests_below;
+use crate::files::fault::Attempt as _;
+use crate::files::tree::copy_file;
+use crate::node::step::{Step, has_own_data};
+
+/// What every version has, beside the directory `metrics-server`.
+const OF_EVERY_VERSION: [&str; 6] =
+    ["ccm.yaml", "coredns.yaml", "local-storage.yaml", "rolebindings.yaml", "runtimes.yaml", "traefik.yaml"];
+
+/// What came later, with the first minor that has it.
+const SINCE_MINOR: [(&str, u32); 1] = [("gateway-api-crd.yaml", 37)];
+
+/// K3s writes all its manifests in one loop.
+const ONE_START: Duration = Duration::from_secs(2);
+
+/// The version of K3s that leaves the node.
+pub(crate) struct Leaving {
+    version: K3sVersion,
+    /// Its extracted program.
+    program: PathBuf,
+    manifests: PathBuf,
+}
+
+/// Whether the version that starts next writes this manifest anew, whichever it is.
+pub(crate) fn is_of_every_version(name: &str) -> bool {
+    OF_EVERY_VERSION.contains(&name) || name.starts_with("metrics-server/")
+}
+
+impl Leaving {
+    /// The version that this run has brought, on its way back.
+    pub(crate) fn new_version(step: &Step<'_>) -> Self {
+        let hash = step.run().staged.as_ref().map_or("current", |staged| &staged.data_hash);
+        Self::of(step, &step.target().new_version, hash)
+    }
+
+    /// The version that this run has found, in a rollback or a restore.
+    pub(crate) fn old_version(step: &Step<'_>) -> Self {
+        Self::of(step, &step.target().old_version, "current")
+    }
+
+    fn of(step: &Step<'_>, version: &K3sVersion, dir: &str) -> Self {
+        let program = step.program_dir().join("data").join(dir).join("bin/k3s");
+        Self { version: version.clone(), program, manifests: step.server().join("manifests") }
+    }
+
+    /// Whether this version has written a live manifest that not every version has. For a name that Belay does not know,
+    /// two things must hold: the file was written together with K3s' usual manifests, and K3s' program contains its name.
+    /// Either alone could be chance.
+    pub(crate) fn has_written(&self, name: &str) -> bool {
+        let is_known = SINCE_MINOR.iter().any(|(known, minor)| *known == name && self.version.minor >= *minor);
+        !is_of_every_version(name) && (is_known || self.is_of_last_start(name) && contains(&self.program, name))
+    }
+
+    fn is_of_last_start(&self, name: &str) -> bool {
+        let written = |name: &str| fs::metadata(self.manifests.join(name)).and_then(|meta| meta.modified()).ok();
+        let apart = |a: SystemTime, b| a.duration_since(b).unwrap_or_else(|earlier| earlier.duration());
+        // A manifest that was disabled since may be older.
+        let start = OF_EVERY_VERSION.into_iter().filter_map(written).max();
+        start.zip(written(name)).is_some_and(|(start, file)| apart(start, file) <= ONE_START)
+    }
+
+    /// Takes this version's manifests out of the live directory, for a way back that exchanges only the binary. They go
+    /// to `aside` in the run's directory. With `from_backup`, what had their names before the run comes back.
+    ///
+    /// Ignores errors: a manifest must not keep the earlier version from starting.
+    pub(crate) fn set_manifests_aside(&self, step: &Step<'_>, from_backup: bool) {
+        if !has_own_data(step.target()) {
+            return;
+        }
+        let before = path_in_backup(&step.places.backup_dir(&step.mutation.run), &self.manifests);
+        let names = digests_below(&self.manifests).unwrap_or_default().into_keys();
+        for name in names.filter(|name| self.has_written(name)) {
+            let before = Some(before.join(&name)).filter(|file| from_backup && file.is_file());
+            let aside = step.run_dir().join("aside/manifests").join(&name);
+            let _ = set_aside(&self.manifests.join(&name), &aside, before.as_deref());
+        }
+    }
+}
+
+/// Repeating it gives the same result.
+fn set_aside(live: &Path, aside: &Path, before: Option<&Path>) -> Result<(), Fault> {
+    let what = || format!("{} could not be set aside", live.display());
+    if !aside.exists() {
+        durable::create_dir(aside.parent().unwrap_or(aside), 0o700).attempt(what)?;
+        durable::replace(aside, &fs::read(live).attempt(what)?, 0o600).attempt(what)?;
+    }
+    let Some(before) = before else { return durable::remove(live).attempt(what) };
+    // The copy keeps its old time, so a second attempt does not take it for K3s' own. K3s skips a hidden file.
+    let partial = live.with_file_name(".belay-manifest");
+    durable::remove(&partial).attempt(what)?;
+    copy_file(before, &partial).and_then(|()| File::open(&partial)?.sync_all()).attempt(what)?;
+    durable::rename_over(&partial, live).attempt(what)
+}
+
+/// Whether a program has embedded a file of this name. Go keeps such names as plain text, below their directory.
+fn contains(program: &Path, name: &str) -> bool {
+    let wanted = format!("/{name}");
+    let (mut found, mut text) = (false, Vec::new());
+    let _ = File::open(program).and_then(|file| {
+        pieces(&file, |_, piece| {
+            // The name may lie across two pieces.
+            text.drain(..text.len().saturating_sub(wanted.len()));
+            text.extend_from_slice(piece);
+            let mut windows = text.windows(wanted.len());
+            found = found || windows.any(|at| at.first() == Some(&b'/') && at == wanted.as_bytes());
+            Ok(())
+        })
+    });
+    found
+}
