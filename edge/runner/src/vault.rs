@@ -1,17 +1,24 @@
 //! Finds, downloads, verifies and caches releases of K3s. Belay sends a node only what was verified here.
 
 mod answer;
+mod archive;
 mod channel;
 mod channels;
+mod download;
 mod error;
+mod image_list;
 mod origin;
 mod read;
 mod release;
 mod sums;
+#[cfg(test)]
+mod tests;
 mod web;
 
+pub use archive::Archive;
 pub use channel::{CHANNELS, resolve_channel};
 pub use channels::channels;
+pub use download::Download;
 pub use error::VaultError;
 pub(crate) use origin::Location;
 pub use origin::{GITHUB, Origin};

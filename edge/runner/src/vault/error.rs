@@ -1,3 +1,5 @@
+use std::path::Path;
+
 use belay_facts::{Digest, K3sVersion};
 
 /// Why a release or a list of releases could not be fetched. Nothing was changed.
@@ -19,9 +21,13 @@ pub enum VaultError {
     NotListed { origin: String, name: String },
     #[error("{origin} of {tag} does not match its sum: expected {expected}, got {got} ({bytes} bytes)")]
     WrongDigest { origin: String, tag: K3sVersion, expected: Digest, got: Digest, bytes: u64 },
+    #[error("{origin} is not the archive of {tag}: it does not match its sum in {sums}")]
+    WrongArchive { origin: String, tag: K3sVersion, sums: String },
+    #[error("{origin} is not a list of images: {why}")]
+    NoImageList { origin: String, why: String },
     #[error("{origin} is incomplete: {got} of {expected} bytes arrived")]
     Truncated { origin: String, expected: u64, got: u64 },
-    #[error("{origin} is larger than {limit} bytes; no K3s binary is")]
+    #[error("{origin} is larger than {limit} bytes; no such file of K3s is")]
     TooLarge { origin: String, limit: u64 },
     #[error("the sums of {origin} name {listed} for `{name}`, which is not the pinned {pinned}")]
     NotPinned { origin: String, name: String, listed: Digest, pinned: Digest },
@@ -36,6 +42,25 @@ pub enum VaultError {
 }
 
 impl VaultError {
+    pub(super) fn of_file(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self + use<> {
+        let path = path.display().to_string();
+        move |source| Self::File { what, path, source }
+    }
+
+    /// Whether another attempt may succeed.
+    pub(super) const fn may_pass(&self) -> bool {
+        matches!(self, Self::Unreachable(..) | Self::Truncated { .. } | Self::Status { status: 408 | 429 | 500.., .. })
+    }
+
+    /// Whether the origin lacks the file. A bucket of S3 says that with 403.
+    pub(super) fn means_no_such_file(&self) -> bool {
+        match self {
+            Self::Status { .. } => !self.may_pass(),
+            Self::File { what: "could not read", source, .. } => source.kind() == std::io::ErrorKind::NotFound,
+            _ => false,
+        }
+    }
+
     /// What to type next, if there is one clear answer.
     #[must_use]
     pub fn hint(&self) -> Option<String> {
@@ -49,7 +74,17 @@ impl VaultError {
             Self::PlainHttp(_) => {
                 "use https, or pin the binary by hand with --sha256 HEX, or accept the risk with --allow-plain-http"
             }
-            Self::WrongDigest { .. } | Self::Truncated { .. } | Self::NoSums { .. } => {
+            Self::Truncated { .. } | Self::Status { status: 408 | 429 | 500.., .. } => {
+                "nothing was changed. Type the command again, and the download goes on where it broke; or use another --mirror"
+            }
+            Self::WrongArchive { .. } => {
+                "the archive has the same name in every release: replace it with that of this release, or remove it from the \
+                 mirror if the nodes reach a registry. Nothing was changed"
+            }
+            Self::NoImageList { .. } => {
+                "replace it with the k3s-images.txt of this release, which has one image in each line. Nothing was changed"
+            }
+            Self::WrongDigest { .. } | Self::NoSums { .. } => {
                 "the mirror is broken or was tampered with; nothing was changed. Try again, or use another --mirror"
             }
             Self::NotPinned { .. } => "check the pin against a source that you trust; nothing was changed",

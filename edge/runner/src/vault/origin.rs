@@ -29,6 +29,11 @@ impl Origin {
         }
     }
 
+    /// Whether this is another origin than that of the K3s project.
+    pub(super) fn is_mirror(&self) -> bool {
+        !matches!(self, Self::Web(url) if url.as_str().trim_end_matches('/') == GITHUB)
+    }
+
     /// Makes sure that a directory exists. If its disk is not mounted, a missing file in it does not mean that the
     /// mirror lacks the release.
     ///

@@ -1,23 +1,26 @@
 //! Downloads the K3s binary of a release, verifies it, and keeps it in the coordinator's cache.
 //!
-//! This file owns the cache and K3s' names for the files of a release. The formats of what it reads are in `sums.rs`
-//! and `origin.rs`, and the HTTP client is in `web.rs`.
+//! This file owns the cache and K3s' names for the files of a release. The formats of what it reads are in `sums.rs`,
+//! `image_list.rs` and `origin.rs`, and `download.rs` moves the bytes.
 
-use std::io::{Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use belay_facts::{Digest, K3sVersion};
 use belay_journal::durable;
 use sha2::{Digest as _, Sha256};
 
+use super::download::{Arrival, WantedFile};
 use super::origin::Location;
-use super::{Origin, VaultError, read_location, sums, web};
-use crate::web::error_with_causes;
+use super::{Archive, Download, Origin, VaultError, image_list, read_location, sums, web};
 
 /// The largest binary that is accepted. Those of the K3s project have up to 80 MiB, and some other builds 110 MiB.
 const MAX_BINARY_SIZE: u64 = 1024 * 1024 * 1024;
-const MAX_SUMS_SIZE: usize = 64 * 1024;
+const MAX_TEXT_SIZE: usize = 64 * 1024;
+const IMAGE_LIST: &str = "k3s-images.txt";
+/// How long Belay waits for an origin that it can do without.
+const SHORT_WAIT: Duration = Duration::from_secs(5);
 
 /// A verified binary in the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +34,12 @@ pub struct Release {
     pub source: String,
     /// Why it can be trusted, for people.
     pub trust: String,
+    /// The images of its add-ons. `None` if its origin has no list of them.
+    pub images: Option<Vec<String>>,
+    /// Only [`Release::with_archive`] looks for one.
+    pub archive: Option<Archive>,
+    /// Whether all of this comes from the cache, because the origin does not answer for the pinned binary.
+    pub(super) is_offline: bool,
 }
 
 /// Whether an origin has a release for an architecture. This reads only the list of sums, which every release has.
@@ -40,7 +49,7 @@ pub struct Release {
 pub async fn holds(origin: &Origin, tag: &K3sVersion, arch: &str) -> Result<bool, VaultError> {
     let name = file_name(arch).ok_or_else(|| VaultError::Arch(arch.to_owned()))?;
     origin.ensure_exists()?;
-    let sums_at = origin.location_of(tag, &format!("sha256sum-{arch}.txt"));
+    let sums_at = origin.location_of(tag, &sums_name(arch));
     let text = match read_text(&sums_at).await {
         Ok(text) => text,
         Err(VaultError::Status { status: 404, .. }) => return Ok(false),
@@ -51,79 +60,96 @@ pub async fn holds(origin: &Origin, tag: &K3sVersion, arch: &str) -> Result<bool
 }
 
 /// Downloads the binary of `tag` into `cache/<tag>/`, and compares it with the sum at its origin and with the pinned
-/// digest, if there is one. `progress` gets the number of bytes that are done and of all bytes, or 0 if that is
-/// unknown.
+/// digest, if there is one. Also reads the release's list of images. `progress` gets the name of a file, and how its
+/// download stands.
 ///
-/// If the cache has the right binary already, nothing is downloaded. With a pinned digest the origin is not even asked,
-/// so that a plan can be applied without the network that it was made with.
+/// If the cache has the right binary already, it is not downloaded. With a pinned digest the origin need not even
+/// answer then, so that a plan can be applied without the network that it was made with.
 ///
 /// # Errors
-/// Says what could not be read or does not match. The cache is unchanged then.
+/// Says what could not be read or does not match. The cache has no new binary then.
 pub async fn fetch(
     tag: &K3sVersion,
     arch: &str,
     origin: &Origin,
     pin: Option<Digest>,
     cache: &Path,
-    mut progress: impl FnMut(u64, u64),
+    mut progress: impl FnMut(&str, Download),
 ) -> Result<Release, VaultError> {
     let name = file_name(arch).ok_or_else(|| VaultError::Arch(arch.to_owned()))?;
-    let directory = cache.join(tag.tag());
-    let path = directory.join(name);
-    let from = origin.location_of(tag, name);
-    let release = |digest, size| Release {
+    let (from, path) = (origin.location_of(tag, name), cache.join(tag.tag()).join(name));
+    let binary = |digest| WantedFile { tag, from: from.clone(), to: path.clone(), digest, max_size: MAX_BINARY_SIZE };
+    let sums_at = origin.location_of(tag, &sums_name(arch));
+    let listed_in = |sums: &str| sums::find(sums, name, &sums_at.to_string());
+    let (digest, size, sums) = match pin.and_then(|pinned| Some((pinned, binary(pinned).cached_size()?))) {
+        Some((pinned, size)) => {
+            let sums = tokio::time::timeout(SHORT_WAIT, read_text(&sums_at)).await.ok().and_then(Result::ok);
+            (pinned, size, sums.filter(|sums| listed_in(sums).is_ok_and(|listed| listed == pinned)))
+        }
+        None => {
+            origin.ensure_exists()?;
+            let sums = read_text_patiently(&sums_at).await?;
+            let listed = listed_in(&sums)?;
+            if let Some(pinned) = pin.filter(|pinned| *pinned != listed) {
+                let (origin, name) = (sums_at.to_string(), name.to_owned());
+                return Err(VaultError::NotPinned { origin, name, listed, pinned });
+            }
+            match binary(listed).download(&mut progress).await? {
+                Arrival::Verified(size) => (listed, size, Some(sums)),
+                Arrival::Wrong { error, .. } => return Err(error),
+            }
+        }
+    };
+    let list = path.with_file_name(IMAGE_LIST);
+    if let Some(sums) = &sums {
+        keep(&path.with_file_name(sums_name(arch)), Some(sums))?;
+        match read_image_list(&origin.location_of(tag, IMAGE_LIST)).await {
+            Ok(images) => keep(&list, images.map(|images| images.join("\n") + "\n").as_deref())?,
+            Err(error) if error.may_pass() && list.exists() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Release {
         tag: tag.clone(),
         arch: arch.to_owned(),
-        path: path.clone(),
         digest,
         size,
         source: from.to_string(),
         trust: origin.trust(pin.is_some()).to_owned(),
+        images: std::fs::read_to_string(&list).ok().and_then(|text| image_list::parse(&text).ok()),
+        archive: None,
+        is_offline: sums.is_none(),
+        path,
+    })
+}
+
+/// `None` if the origin has no list.
+async fn read_image_list(at: &Location) -> Result<Option<Vec<String>>, VaultError> {
+    let text = match read_text_patiently(at).await {
+        Ok(text) if web::is_page(&text) => return Ok(None),
+        Err(error) if error.means_no_such_file() => return Ok(None),
+        read => read?,
     };
-    // The size of the cached binary, if it has this digest.
-    let cached_size = |wanted| digest_of(&path).ok().filter(|(digest, _)| *digest == wanted).map(|(_, size)| size);
-    if let Some(pinned) = pin
-        && let Some(size) = cached_size(pinned)
-    {
-        return Ok(release(pinned, size));
+    let wrong = |why| VaultError::NoImageList { origin: at.to_string(), why };
+    if text.len() >= MAX_TEXT_SIZE {
+        return Err(wrong(format!("it has {MAX_TEXT_SIZE} bytes or more")));
     }
-    origin.ensure_exists()?;
-    let sums_at = origin.location_of(tag, &format!("sha256sum-{arch}.txt"));
-    let listed = sums::find(&read_text(&sums_at).await?, name, &sums_at.to_string())?;
-    if let Some(pinned) = pin.filter(|pinned| *pinned != listed) {
-        let (origin, name) = (sums_at.to_string(), name.to_owned());
-        return Err(VaultError::NotPinned { origin, name, listed, pinned });
-    }
-    if let Some(size) = cached_size(listed) {
-        return Ok(release(listed, size));
-    }
-    let file_error = |what, path: &Path| {
-        let path = path.display().to_string();
-        move |source| VaultError::File { what, path, source }
+    let images = image_list::parse(&text).map_err(|(line, begins)| wrong(format!("line {line} is `{begins}`")))?;
+    Ok(Some(images).filter(|images| !images.is_empty()))
+}
+
+/// Makes a small file of the cache equal to that of the origin.
+fn keep(path: &Path, text: Option<&str>) -> Result<(), VaultError> {
+    let kept = match text {
+        _ if std::fs::read_to_string(path).ok().as_deref() == text => Ok(()),
+        Some(text) => durable::replace(path, text.as_bytes(), 0o600),
+        None => durable::remove(path),
     };
-    durable::create_dir(&directory, 0o700).map_err(file_error("could not create", &directory))?;
-    let part = directory.join(format!("{name}.part"));
-    durable::remove(&part).map_err(file_error("could not replace", &part))?;
-    let opened = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part);
-    let mut out =
-        HashingFile { file: opened.map_err(file_error("could not create", &part))?, hash: Sha256::new(), bytes: 0 };
-    let copied = copy_binary(&from, &mut out, &part, &mut progress).await;
-    let (got, bytes) = (Digest::from_bytes(out.hash.finalize().into()), out.bytes);
-    let verified = copied.and_then(|()| {
-        if got == listed {
-            Ok(())
-        } else {
-            Err(VaultError::WrongDigest { origin: from.to_string(), tag: tag.clone(), expected: listed, got, bytes })
-        }
-    });
-    let stored = verified.and_then(|()| {
-        out.file.sync_all().map_err(file_error("could not write", &part))?;
-        durable::rename_over(&part, &path).map_err(file_error("could not write", &path))
-    });
-    if stored.is_err() {
-        let _ = durable::remove(&part);
-    }
-    stored.map(|()| release(listed, bytes))
+    kept.map_err(VaultError::of_file("could not write", path))
+}
+
+pub(super) fn sums_name(arch: &str) -> String {
+    format!("sha256sum-{arch}.txt")
 }
 
 /// The path at which [`fetch`] keeps the binary of a tag. The file may not exist.
@@ -142,68 +168,19 @@ fn file_name(arch: &str) -> Option<&'static str> {
     }
 }
 
-/// A file that computes the digest of what is written to it.
-struct HashingFile {
-    file: std::fs::File,
-    hash: Sha256,
-    bytes: u64,
-}
-
-impl HashingFile {
-    fn write(&mut self, chunk: &[u8], part: &Path, origin: &Location) -> Result<(), VaultError> {
-        self.bytes += chunk.len() as u64;
-        if self.bytes > MAX_BINARY_SIZE {
-            return Err(VaultError::TooLarge { origin: origin.to_string(), limit: MAX_BINARY_SIZE });
-        }
-        self.hash.update(chunk);
-        let written = self.file.write_all(chunk);
-        written.map_err(|source| VaultError::File { what: "could not write", path: part.display().to_string(), source })
-    }
-}
-
-async fn copy_binary(
-    from: &Location,
-    out: &mut HashingFile,
-    part: &Path,
-    progress: &mut impl FnMut(u64, u64),
-) -> Result<(), VaultError> {
-    match from {
-        Location::Path(path) => {
-            let failed = |source| VaultError::File { what: "could not read", path: path.display().to_string(), source };
-            let mut file = std::fs::File::open(path).map_err(failed)?;
-            let total = file.metadata().map_err(failed)?.len();
-            let mut buffer = vec![0u8; 1024 * 1024];
-            loop {
-                let read = file.read(&mut buffer).map_err(failed)?;
-                let Some(chunk) = buffer.get(..read).filter(|chunk| !chunk.is_empty()) else { return Ok(()) };
-                out.write(chunk, part, from)?;
-                progress(out.bytes, total);
-            }
-        }
-        Location::Url(url) => {
-            let mut response = web::get(&web::client(true)?, url).await?;
-            let total = response.content_length();
-            loop {
-                let chunk = response.chunk().await.map_err(|error| match total {
-                    Some(expected) => VaultError::Truncated { origin: url.clone(), expected, got: out.bytes },
-                    None => VaultError::Unreachable(url.clone(), error_with_causes(&error)),
-                })?;
-                let Some(chunk) = chunk else { break };
-                out.write(&chunk, part, from)?;
-                progress(out.bytes, total.unwrap_or(0));
-            }
-            match total {
-                Some(expected) if expected != out.bytes => {
-                    Err(VaultError::Truncated { origin: url.clone(), expected, got: out.bytes })
-                }
-                _ => Ok(()),
-            }
-        }
-    }
-}
-
 async fn read_text(at: &Location) -> Result<String, VaultError> {
-    Ok(String::from_utf8_lossy(&read_location(at, MAX_SUMS_SIZE).await?).into_owned())
+    Ok(String::from_utf8_lossy(&read_location(at, MAX_TEXT_SIZE).await?).into_owned())
+}
+
+/// Tries three times. More would let a machine without a network wait too long for its error.
+async fn read_text_patiently(at: &Location) -> Result<String, VaultError> {
+    for breaks in 0..2 {
+        match read_text(at).await {
+            Err(error) if error.may_pass() => web::pause(breaks).await,
+            read => return read,
+        }
+    }
+    read_text(at).await
 }
 
 /// The digest and the size of a file.

@@ -32,7 +32,11 @@ pub(super) fn client(follow: bool) -> Result<reqwest::Client, VaultError> {
 }
 
 pub(super) async fn get(client: &reqwest::Client, url: &str) -> Result<reqwest::Response, VaultError> {
-    let response = client.get(url).send().await.map_err(|error| {
+    send(client.get(url), url).await
+}
+
+pub(super) async fn send(request: reqwest::RequestBuilder, url: &str) -> Result<reqwest::Response, VaultError> {
+    let response = request.send().await.map_err(|error| {
         if error.is_redirect() && error_with_causes(&error).contains("plain http") {
             VaultError::Downgrade(url.to_owned())
         } else {
@@ -45,4 +49,15 @@ pub(super) async fn get(client: &reqwest::Client, url: &str) -> Result<reqwest::
     } else {
         Err(VaultError::Status { url: url.to_owned(), status: status.as_u16() })
     }
+}
+
+/// Waits before the next attempt, twice as long after each break.
+pub(super) async fn pause(breaks: u32) {
+    let first = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
+    tokio::time::sleep(first * 2u32.pow(breaks)).await;
+}
+
+/// Whether a file that begins like this is HTML or XML.
+pub(super) fn is_page(beginning: &str) -> bool {
+    beginning.trim_start_matches('\u{feff}').trim_start().starts_with('<')
 }

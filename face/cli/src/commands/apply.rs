@@ -2,9 +2,11 @@
 //!
 //! Reads the facts again first, and refuses a plan that no longer fits them.
 
+use std::collections::BTreeSet;
+
 use belay_checks::Policy;
 use belay_plan::{Plan, PlanError};
-use belay_runner::vault::{GITHUB, Origin, fetch};
+use belay_runner::vault::{GITHUB, Origin};
 
 use crate::args::ApplyArgs;
 use crate::context::{Context, today};
@@ -12,6 +14,7 @@ use crate::error::CommandError;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::given_file::read_plan;
 use crate::output;
+use crate::planning::download::{download_archive, download_binary};
 use crate::planning::judge::judge;
 use crate::planning::preview::{make_preview, show_preview};
 use crate::reaching::facts::{add_other_nodes, without_left_out};
@@ -50,7 +53,12 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<u8, CommandErr
     for planned in &plan.nodes {
         let facts = facts.of_node(planned.node()).ok_or(PlanError::Facts)?;
         planned.ensure_still_valid(&facts, &findings)?;
-        fetch_again(context, args, planned).await?;
+    }
+    let mut fetched = BTreeSet::new();
+    for planned in &plan.nodes {
+        if fetched.insert(planned.artifacts.first().map(|artifact| (&artifact.arch, artifact.sha256))) {
+            fetch_again(context, args, planned).await?;
+        }
     }
     let preview = match facts.of_node(first.node()) {
         Some(facts) => make_preview(context, &facts, &findings, &plan.to, Some(first))?,
@@ -76,8 +84,8 @@ async fn fetch_again(context: &Context, args: &ApplyArgs, plan: &Plan) -> Result
         Some(mirror) => mirror.clone(),
         None => mirror_of_source(&artifact.source, plan).map_or_else(github, Ok)?,
     };
-    let digest = Some(artifact.sha256);
-    fetch(&plan.to, &artifact.arch, &origin, digest, &context.state.releases(), |_, _| {}).await?;
+    let release = download_binary(context, &plan.to, &artifact.arch, &origin, Some(artifact.sha256)).await?;
+    download_archive(release, &origin).await?;
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use belay_checks::{Finding, Knowledge, ReleaseGraph, Standing};
 use belay_facts::{Facts, K3sVersion};
 use belay_plan::{Artifact, ClusterPlan, ClusterRequest, PlanRequest, Preview, Refusal, plan_cluster};
-use belay_runner::vault::{Release, fetch};
+use belay_runner::vault::Release;
 use belay_runner::{Gathered, measured_start};
 
 use crate::args::{AcceptArgs, OutputFormat, PlanArgs};
@@ -17,6 +17,7 @@ use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::output;
 use crate::planning::accepted::accepted_risks;
 use crate::planning::backup_place::backup_directory;
+use crate::planning::download::download_release;
 use crate::planning::findings::show_findings;
 use crate::planning::judge::{component_minors, describe_open_run, judge, ladder_hints, root_hint};
 use crate::planning::own_checks::{ensure_checks_say_yes, read_wanted_checks};
@@ -118,12 +119,9 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     }
     let own_checks = read_wanted_checks(&args.own_checks)?;
     ensure_checks_say_yes(context, &own_checks.0).await?;
-    args.source.mirror.ensure_trustworthy(args.source.sha256.is_some(), args.source.allow_plain_http)?;
-    let cache = context.state.releases();
-    let mut artifacts = Vec::new();
+    let mut releases = Vec::new();
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
-        let release = fetch(&to, arch, &args.source.mirror, args.source.sha256, &cache, |_, _| {}).await?;
-        artifacts.push(artifact(&release));
+        releases.push(download_release(context, &to, arch, &args.source).await?);
     }
     let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);
     let request = PlanRequest {
@@ -131,7 +129,7 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
         parts: component_minors(&facts, &to, knowledge),
         class: args.way_back.into(),
         to,
-        artifacts,
+        artifacts: releases.iter().map(artifact).collect(),
         soak: args.soak,
         accepted: policy.accepted,
         backup_to,
