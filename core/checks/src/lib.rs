@@ -37,6 +37,7 @@ pub use knowledge::known::{Knowledge, RULE_IDS};
 pub use knowledge::mark::BundleMark;
 pub use knowledge::signer::Signer;
 pub use releases::advisory::{Advisories, Advisory, AdvisoryComponent};
+pub use releases::components::Components;
 pub use releases::release::{Hazard, Release, Releases};
 pub use releases::route::{Avoided, NoRoute, ReleaseGraph, Route, Rung, Standing};
 pub use releases::survey::{Channel, MinorLine, Support, Survey};

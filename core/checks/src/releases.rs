@@ -1,6 +1,7 @@
 //! Releases of K3s: their known problems, advisories and support, and the safe way from one to another.
 
 pub(crate) mod advisory;
+pub(crate) mod components;
 pub(crate) mod release;
 pub(crate) mod route;
 pub(crate) mod survey;

@@ -88,14 +88,14 @@ fn leads_etcd(node: &NodeFacts) -> bool {
     etcd.is_some_and(|etcd| etcd.leads == Some(true))
 }
 
-/// The server after whose start all members of etcd have a new minor version. `None` if etcd keeps its minor version, or
-/// if a server that the user left out keeps the old one.
+/// The server after whose start all members of etcd may have a new minor version. `None` if etcd surely keeps its minor
+/// version, or if a server that the user left out keeps the old one.
 fn last_with_old_etcd<'a>(
     facts: &Facts,
     servers: impl Iterator<Item = &'a NodeFacts>,
     request: &PlanRequest,
 ) -> Option<&'a String> {
-    let moves = request.parts.iter().any(|part| part.name == "etcd" && part.moved().is_some());
+    let moves = request.parts.iter().any(|part| part.name == "etcd" && part.may_move());
     let servers: Vec<&NodeFacts> = servers.collect();
     let members = facts.nodes.iter().map(servers_with).max().unwrap_or(0);
     let last = servers.iter().rfind(|node| version_of(node).is_none_or(|version| *version < request.to))?;

@@ -42,6 +42,11 @@ impl Measures {
                 "the last of {servers} servers with etcd {old}: when it starts etcd {new}, the files of all servers move to \
                  {new}, and {old} does not start on them any more. Until then the old binary goes back"
             ),
+            None if is_last => format!(
+                "the last of {servers} servers, and Belay cannot tell whether the release has a new minor version of etcd. If \
+                 it has, the files of all servers move when this one starts, and the old etcd does not start on them any \
+                 more. Until then the old binary goes back"
+            ),
             None => format!("one of {servers} servers: the others have the same data, so only the binary goes back"),
         };
         WayBack {

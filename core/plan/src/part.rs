@@ -1,5 +1,7 @@
-/// A part of K3s that writes to disk, with its minor version in the old and the new release. `None` if the release
-/// tables do not know it.
+use belay_facts::{EtcdFacts, Facts};
+
+/// A part of K3s that writes to disk, with its minor version in the old and the new release. `None` if neither the
+/// release tables, nor the nodes, nor the binary tell it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
     /// `etcd`, `kine` or `containerd`.
@@ -15,4 +17,24 @@ impl Part {
     pub fn moved(&self) -> Option<(&str, &str)> {
         self.from.as_deref().zip(self.to.as_deref()).filter(|(from, to)| from != to)
     }
+
+    /// Whether the minor versions differ, or one of them is unknown.
+    #[must_use]
+    pub fn may_move(&self) -> bool {
+        self.from.is_none() || self.from != self.to
+    }
+
+    /// The minor version of etcd's files at two times. They move as soon as the last member runs a newer etcd, so with
+    /// `all_have_new` it counts what runs, even if the members have not agreed on that yet.
+    #[must_use]
+    pub fn etcd_between(before: &Facts, now: &Facts, all_have_new: bool) -> Self {
+        let agreed = |facts: &Facts| etcd_minor(facts, |etcd| etcd.cluster_version.as_deref());
+        let to = if all_have_new { etcd_minor(now, |etcd| etcd.server.as_deref()) } else { agreed(now) };
+        Self { name: "etcd".to_owned(), from: agreed(before), to }
+    }
+}
+
+fn etcd_minor(facts: &Facts, version: impl Fn(&EtcdFacts) -> Option<&str>) -> Option<String> {
+    let of_members = facts.nodes.iter().filter_map(|node| version(node.datastore.as_ref()?.etcd.as_ref()?));
+    of_members.filter_map(|version| version.rsplit_once('.')).map(|(minor, _)| minor.to_owned()).next()
 }

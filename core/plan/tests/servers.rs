@@ -98,6 +98,37 @@ fn only_the_last_server_with_an_old_etcd_has_no_way_back_after_its_start() {
     assert_eq!(classes(&plan), [WayClass::Member, WayClass::Member]);
 }
 
+/// Regression: the plan promised a way back to a binary that might not start any more.
+#[test]
+fn an_unknown_etcd_is_a_point_of_no_return_and_an_unchanged_one_is_none() {
+    let last = |from: Option<&str>, to: Option<&str>| {
+        let mut request = request();
+        request.each.parts = vec![Part { name: "etcd".into(), from: from.map(Into::into), to: to.map(Into::into) }];
+        plan_cluster(&servers(3, "n1"), &[], &request).unwrap().node("n1").unwrap().way_back.clone()
+    };
+    for way_back in [last(Some("3.6"), None), last(None, Some("3.6")), last(None, None)] {
+        assert_eq!((way_back.class, way_back.point_of_no_return.as_deref()), (WayClass::LastMember, Some("start")));
+        assert!(way_back.why.contains("cannot tell"), "{}", way_back.why);
+    }
+    assert_eq!(last(Some("3.6"), Some("3.6")).class, WayClass::Member);
+}
+
+#[test]
+fn after_a_run_etcd_itself_tells_whether_it_has_moved() {
+    let before = servers(3, "n1");
+    let may_move = |server: Option<&str>, agreed: &str, all_have_new| {
+        let mut now = before.clone();
+        now.nodes.truncate(1);
+        let etcd = now.nodes[0].datastore.as_mut().unwrap().etcd.as_mut().unwrap();
+        (etcd.server, etcd.cluster_version) = (server.map(Into::into), Some(agreed.into()));
+        Part::etcd_between(&before, &now, all_have_new).may_move()
+    };
+    assert!(!may_move(Some("3.6.16"), "3.6.0", true));
+    assert!(may_move(Some("3.7.1"), "3.6.0", true) && may_move(None, "3.6.0", true));
+    // A server that was left out holds the files back, until somebody upgrades it.
+    assert!(!may_move(Some("3.7.1"), "3.6.0", false) && may_move(Some("3.7.1"), "3.7.0", false));
+}
+
 #[test]
 fn a_node_that_another_tool_has_taken_further_stays_as_it_is() {
     let mut facts = servers(3, "n1");

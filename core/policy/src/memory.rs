@@ -28,6 +28,8 @@ pub struct Memory {
     first_seen: BTreeMap<String, Timestamp>,
     pub proposal: Option<Proposal>,
     pub refusal: Option<Refusal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub download: Option<EarlyDownload>,
     pub last_pass: Option<Pass>,
     /// What people have heard last.
     pub told: Option<Outlook>,
@@ -48,6 +50,27 @@ impl Refusal {
     #[must_use]
     pub fn is_fresh(&self, now: Timestamp) -> bool {
         now.duration_since(self.at).abs() < SignedDuration::from_hours(1)
+    }
+}
+
+/// The last attempt to download a release before its window.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct EarlyDownload {
+    pub at: Timestamp,
+    /// The release that the policy wanted.
+    pub release: K3sVersion,
+    pub running: Vec<K3sVersion>,
+    /// The rung that is in the cache now. `None` if the attempt has failed.
+    pub got: Option<K3sVersion>,
+}
+
+impl EarlyDownload {
+    /// Whether a pass needs no other attempt now. One that has failed is repeated every hour.
+    #[must_use]
+    pub fn settles(&self, release: &K3sVersion, running: &[K3sVersion], now: Timestamp) -> bool {
+        let is_fresh = now.duration_since(self.at).abs() < SignedDuration::from_hours(1);
+        self.release == *release && self.running == running && (self.got.is_some() || is_fresh)
     }
 }
 

@@ -1,3 +1,4 @@
+use belay_checks::Releases;
 use belay_facts::{Digest, K3sVersion};
 use belay_plan::{ClusterPlan, Plan};
 use jiff::Timestamp;
@@ -37,6 +38,14 @@ impl Proposal {
     pub fn covers(&self, plan: &ClusterPlan) -> bool {
         self.terms.is_some() && self.terms == terms(plan)
     }
+}
+
+/// Whether the next upgrade on the way to `release` brings a minor that is new to the cluster and to the tables. Belay
+/// does not know what it removes, so it needs an approval whatever the policy says.
+#[must_use]
+pub fn enters_unknown_minor(releases: &Releases, running: &[K3sVersion], release: &K3sVersion) -> bool {
+    let newest = running.iter().map(|tag| tag.minor).max();
+    newest.is_some_and(|newest| newest < release.minor && releases.is_later_minor(newest.saturating_add(1)))
 }
 
 /// The digest of what an approval is about: the nodes as they are, the binaries that they get, and the user's checks.

@@ -2,8 +2,10 @@
 
 mod answer;
 mod archive;
+mod build_info;
 mod channel;
 mod channels;
+mod contents;
 mod download;
 mod error;
 mod image_list;
@@ -18,6 +20,7 @@ mod web;
 pub use archive::Archive;
 pub use channel::{CHANNELS, resolve_channel};
 pub use channels::channels;
+pub use contents::{components_of, kept_components};
 pub use download::Download;
 pub use error::VaultError;
 pub(crate) use origin::Location;

@@ -2,6 +2,7 @@
 
 pub mod accepted;
 pub mod backup_place;
+pub mod components;
 pub mod download;
 pub mod findings;
 pub mod judge;

@@ -55,11 +55,20 @@ fn the_safe_way_can_be_printed_as_text_graph_and_json() {
 
 #[test]
 fn the_safe_way_needs_a_known_release_to_start_from() {
-    for (tag, nearest) in [("v9.9.9+k3s1", "v1.37."), ("v1.36.99+k3s1", "v1.36.5+k3s1, v1.37.0+k3s1")] {
+    for (tag, nearest) in [("v9.9.9+k3s1", "v1.37."), ("v1.36.0+k3s7", "v1.36.0+k3s1, v1.36.1+k3s1")] {
         let said = belay(&["versions", "--from", tag]);
         assert!(said.code == 1 && said.err.contains("Belay does not know a release"), "{}{}", said.out, said.err);
         assert!(said.err.contains(nearest) && said.out.is_empty(), "{}", said.err);
     }
+}
+
+#[test]
+fn the_safe_way_may_begin_and_end_at_releases_that_are_newer_than_the_tables() {
+    let from = belay(&["versions", "--from", "v1.36.99+k3s1"]);
+    assert!(from.code == 0 && from.out.contains("First: belay upgrade --to v1.37.1+k3s1"), "{}{}", from.out, from.err);
+    let to = json_of(&belay(&["versions", "--from", "v1.34.12+k3s1", "--to", "v1.36.99+k3s1", "--output", "json"]));
+    assert_eq!((&to["rungs"][0]["tag"], &to["rungs"][1]["etcd"]), (&json!("v1.35.9+k3s1"), &Value::Null));
+    assert!(to["rungs"][1]["why"].as_str().unwrap().contains("hazards are unknown"), "{to}");
 }
 
 #[test]

@@ -126,8 +126,8 @@ pub const ALLOWED: [Allowed; 27] = [
         why: "fills an unfinished copy (`.partial`); the final rename is durable",
     },
     Allowed {
-        file: "edge/runner/src/vault/release.rs",
-        calls: NEW,
+        file: "edge/runner/src/vault/download.rs",
+        calls: &["OpenOptions.append", "OpenOptions.create"],
         why: "fills a download (`.part`), which is verified and synced before a durable rename",
     },
     Allowed { file: "edge/node/src/fetch.rs", calls: NEW, why: "fills a file of an unfinished copy, and syncs it" },

@@ -16,6 +16,8 @@ use crate::check::unread::without_unread_facts;
 use crate::config::arguments::{arguments, feature_gates, kubelet_arguments};
 use crate::findings::finding::Severity;
 use crate::knowledge::known::Knowledge;
+use crate::releases::components::Components;
+use crate::releases::release::Releases;
 
 /// Returns the variables that every rule can use.
 ///
@@ -24,7 +26,8 @@ use crate::knowledge::known::Knowledge;
 /// - `edge.from`, `edge.to`: the running version and the target. Each has
 ///   - the parts of its tag: `major`, `minor`, `patch`, `k3s`, `pre` (such as `rc1`, or empty), `tag`;
 ///   - what the release tables say: `known`, `etcd`, `etcd_minor`, `etcd_patch`, `containerd_minor`, `kine_minor`,
-///     `end_of_life`, `latest`, `hazards`, `bad`;
+///     `end_of_life`, `latest`, `hazards`, `bad`, `newer` (than the tables). Where they lack the tag, a component is what
+///     the nodes or the binary tell, and else a lower bound;
 ///   - what other tables say: `server_flags`, `advisories`, `removed` (flags, gates and APIs that this Kubernetes minor no
 ///     longer has) and `deprecated` (APIs that it warns about).
 /// - `edge.minors`, `edge.downgrade`, `edge.same`. Without a target there is only `edge.from`.
@@ -53,7 +56,7 @@ pub(crate) fn shared_variables(facts: &Facts, edge: &Edge, knowledge: &Knowledge
     json!({
         "cluster": without_unread_facts(cluster, "cluster", &facts.unread),
         "nodes": facts.nodes.iter().map(|node| node_variable(node, &facts.unread)).collect::<Vec<_>>(),
-        "edge": edge_variable(edge, knowledge),
+        "edge": edge_variable(facts, edge, knowledge),
         "now": facts.taken_at.to_string(),
     })
 }
@@ -197,37 +200,41 @@ fn node_ips(config: &ConfigFacts) -> Vec<String> {
     parts.filter_map(|part| part.trim().parse::<IpAddr>().ok()).map(|address| address.to_string()).collect()
 }
 
-fn edge_variable(edge: &Edge, knowledge: &Knowledge) -> Json {
-    let from = version_variable(&edge.from, knowledge);
+fn edge_variable(facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Json {
+    let mut releases = knowledge.releases.clone();
+    releases.learn(&edge.from, Components::running(facts, &edge.from));
+    let from = version_variable(&edge.from, &releases, knowledge);
     let Some(to) = &edge.to else { return json!({ "from": from }) };
     json!({
         "from": from,
-        "to": version_variable(to, knowledge),
+        "to": version_variable(to, &releases, knowledge),
         "minors": i64::from(to.minor) - i64::from(edge.from.minor),
         "downgrade": *to < edge.from,
         "same": *to == edge.from,
     })
 }
 
-fn version_variable(tag: &K3sVersion, knowledge: &Knowledge) -> Json {
-    let mut facts = json!(knowledge.releases.look_up(tag));
+fn version_variable(tag: &K3sVersion, releases: &Releases, knowledge: &Knowledge) -> Json {
+    let release = releases.at_least(tag);
+    let mut facts = json!(release);
     if let Json::Object(members) = &mut facts {
         let (bad, hazards): (Vec<_>, Vec<_>) =
-            knowledge.releases.look_up(tag).hazards.into_iter().partition(|hazard| hazard.severity == Severity::Block);
+            release.hazards.into_iter().partition(|hazard| hazard.severity == Severity::Block);
         members.insert("bad".into(), json!(bad));
         members.insert("hazards".into(), json!(hazards));
+        members.insert("newer".into(), json!(releases.may_be_newer(tag)));
         members.insert("major".into(), json!(tag.major));
         members.insert("minor".into(), json!(tag.minor));
         members.insert("patch".into(), json!(tag.patch));
         members.insert("k3s".into(), json!(tag.k3s));
         members.insert("pre".into(), json!(tag.pre.map_or_else(String::new, pre_release_name)));
         members.insert("tag".into(), json!(tag.tag()));
-        members.insert("server_flags".into(), json!(knowledge.flags.flags_of(tag)));
+        members.insert("server_flags".into(), json!(knowledge.flags.likely_flags_of(tag)));
         members.insert("removed".into(), json!(knowledge.removed.in_minor(tag.minor)));
         let ending = knowledge.removed.ending_apis(tag.minor);
         let deprecated = ending.into_values().filter(|api| api.minor > tag.minor).collect::<Vec<_>>();
         members.insert("deprecated".into(), json!(deprecated));
-        members.insert("advisories".into(), json!(knowledge.advisories.affecting(tag, &knowledge.releases)));
+        members.insert("advisories".into(), json!(knowledge.advisories.affecting(tag, releases)));
     }
     facts
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use belay_facts::K3sVersion;
 use jiff::civil::Date;
 
 use crate::findings::error::KnowledgeError;
 use crate::knowledge::mark::BundleMark;
 use crate::releases::advisory::Advisories;
+use crate::releases::components::Components;
 use crate::releases::release::Releases;
 use crate::rules::rule::Rule;
 use crate::tables::changed::ChangedFlags;
@@ -94,6 +96,14 @@ impl Knowledge {
             bundles: Vec::new(),
             floor: None,
         })
+    }
+
+    /// Notes that a release exists, and what it contains.
+    pub fn learn(&mut self, tag: &K3sVersion, components: Components) {
+        if let Some(floor) = &mut self.floor {
+            floor.learn(tag, components.clone());
+        }
+        self.releases.learn(tag, components);
     }
 
     /// Returns the rule with this id.

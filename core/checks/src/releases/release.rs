@@ -1,6 +1,6 @@
 //! The release tables: which releases exist, which components they contain, and which problems they have.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::K3sVersion;
 use jiff::civil::Date;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::findings::error::KnowledgeError;
 use crate::findings::finding::Severity;
+use crate::releases::components::Components;
 use crate::rules::date::{date, maybe_date};
 
 /// The release tables (`knowledge/releases.toml`). Their keys are full tags, because components change in patch releases
@@ -24,6 +25,9 @@ pub struct Releases {
     minor: Vec<Minor>,
     component: Vec<Component>,
     pub(crate) hazard: Vec<Hazard>,
+    /// Releases that Belay has met, with what it found in them. This fills only the gaps of the tables.
+    #[serde(skip)]
+    learned: BTreeMap<K3sVersion, Components>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -196,7 +200,28 @@ impl Releases {
 
     fn component(&self, name: ComponentName, tag: &K3sVersion) -> Option<&str> {
         let found = self.component.iter().find(|c| c.name == name && self.covers(&c.range(), tag));
-        found.map(|component| component.version.as_str())
+        found.map(|component| component.version.as_str()).or_else(|| {
+            let learned = self.learned.get(tag)?;
+            match name {
+                ComponentName::Etcd => learned.etcd.as_deref(),
+                ComponentName::Containerd => learned.containerd.as_deref(),
+                ComponentName::Kine => learned.kine.as_deref(),
+                ComponentName::TraefikChart => None,
+            }
+        })
+    }
+
+    /// For a tag that the tables lack, the version in the newest release before it.
+    fn inherited(&self, name: ComponentName, tag: &K3sVersion) -> Option<&str> {
+        let before = self.component.iter().filter(|component| component.name == name && component.from <= *tag);
+        let newest = before.max_by_key(|component| &component.from).filter(|_| tag.major == 1 && !self.knows(tag));
+        newest.map(|component| component.version.as_str())
+    }
+
+    /// Notes that a release exists, and what it contains.
+    pub fn learn(&mut self, tag: &K3sVersion, components: Components) {
+        let before = self.learned.remove(tag).unwrap_or_default();
+        self.learned.insert(tag.clone(), before.or(components));
     }
 
     /// Returns the newest tag of every minor in the tables, oldest minor first.
@@ -211,7 +236,8 @@ impl Releases {
         let listed = self.minor.iter().flat_map(|minor| &minor.builds);
         let ends = self.minor.iter().flat_map(|minor| [&minor.first, &minor.latest]);
         let begun = self.component.iter().map(|component| &component.from);
-        listed.chain(ends).chain(begun).filter(|tag| self.exists(tag)).collect()
+        let newer = self.learned.keys().filter(|tag| self.is_newer_release(tag));
+        listed.chain(ends).chain(begun).filter(|tag| self.exists(tag)).chain(newer).collect()
     }
 
     /// Whether `tag` may be a release. If the tables do not list the builds of a minor, this is true for every tag that they
@@ -231,20 +257,45 @@ impl Releases {
         below.into_iter().chain(above).copied().collect()
     }
 
-    /// Whether `tag` may be a release that is newer than the tables: a later patch of a minor that they have.
+    /// Whether `tag` may be a release that is newer than the tables: a later patch of a minor that they have, or of a later
+    /// minor.
     #[must_use]
     pub fn may_be_newer(&self, tag: &K3sVersion) -> bool {
-        self.minor_of(tag).is_some_and(|minor| minor.latest < *tag)
+        match self.minor_of(tag) {
+            Some(minor) => minor.latest < *tag,
+            None => tag.major == 1 && self.is_later_minor(tag.minor),
+        }
     }
 
-    /// Returns everything that the tables say about `tag`.
+    /// Like [`Self::may_be_newer`], but not for pre-releases and development builds.
+    pub(crate) fn is_newer_release(&self, tag: &K3sVersion) -> bool {
+        tag.pre.is_none() && tag.k3s.is_some() && self.may_be_newer(tag)
+    }
+
+    /// Whether this minor of Kubernetes came after the tables, so that Belay does not know what it removes.
+    #[must_use]
+    pub fn is_later_minor(&self, minor: u32) -> bool {
+        self.minor.iter().all(|known| known.minor < minor)
+    }
+
+    /// Returns everything that Belay knows about `tag`.
     #[must_use]
     pub fn look_up(&self, tag: &K3sVersion) -> Release {
+        self.describe(tag, |name| self.component(name, tag))
+    }
+
+    /// Like [`Self::look_up`], with a lower bound for each component that is unknown because the tables lack the tag.
+    #[must_use]
+    pub fn at_least(&self, tag: &K3sVersion) -> Release {
+        self.describe(tag, |name| self.component(name, tag).or_else(|| self.inherited(name, tag)))
+    }
+
+    fn describe<'a>(&self, tag: &K3sVersion, component: impl Fn(ComponentName) -> Option<&'a str>) -> Release {
         let minor = self.minor_of(tag);
-        let etcd = self.component(ComponentName::Etcd, tag);
+        let etcd = component(ComponentName::Etcd);
         let etcd_part =
             |index| etcd.and_then(|version| version.split('.').nth(index)).and_then(|part| part.parse().ok());
-        let minor_part = |name| self.component(name, tag).map(minor_name);
+        let minor_part = |name| component(name).map(minor_name);
         let affects_tag = |hazard: &&Hazard| hazard.ranges.iter().any(|range| self.covers(range, tag));
         Release {
             known: self.knows(tag),
@@ -253,7 +304,7 @@ impl Releases {
             etcd_patch: etcd_part(2),
             containerd_minor: minor_part(ComponentName::Containerd),
             kine_minor: minor_part(ComponentName::Kine),
-            traefik_chart: self.component(ComponentName::TraefikChart, tag).and_then(|major| major.parse().ok()),
+            traefik_chart: component(ComponentName::TraefikChart).and_then(|major| major.parse().ok()),
             end_of_life: minor.and_then(|minor| minor.end_of_life),
             latest: minor.map(|minor| minor.latest.clone()),
             latest_on: minor.map(|minor| minor.latest_on),

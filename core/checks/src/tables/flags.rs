@@ -84,6 +84,16 @@ impl K3sFlags {
         self.flag.iter().filter(|flag| flag.name == name).any(|flag| flag.is_unsure(tag))
     }
 
+    /// Like [`Self::flags_of`]. For a later minor these are the flags of the last one in the table: K3s seldom removes one.
+    #[must_use]
+    pub fn likely_flags_of(&self, tag: &K3sVersion) -> Option<BTreeSet<&str>> {
+        let (mut covered, [_, last]) = (tag.clone(), self.minors);
+        if tag.minor > last {
+            (covered.minor, covered.patch) = (last, u32::MAX);
+        }
+        self.flags_of(&covered)
+    }
+
     /// Returns the flags that `tag` surely has, or `None` if the table does not cover its minor.
     #[must_use]
     pub fn flags_of(&self, tag: &K3sVersion) -> Option<BTreeSet<&str>> {

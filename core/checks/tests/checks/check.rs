@@ -76,16 +76,16 @@ fn a_second_inspected_node_is_judged_by_name() {
 }
 
 #[test]
-fn the_flags_of_a_minor_outside_the_tables_are_unknown() {
-    let fixture = Fixture::patched(json!({"edge": {"from": "v1.37.1+k3s1", "to": "v1.38.0+k3s1"},
-        "cluster": {"version": "v1.37.1+k3s1"}, "node": {"binary": {"version": "v1.37.1+k3s1"}}}));
+fn the_flags_of_a_minor_before_the_tables_are_unknown() {
+    let fixture = Fixture::patched(json!({"edge": {"from": "v1.22.17+k3s1", "to": "v1.23.17+k3s1"},
+        "cluster": {"version": "v1.22.17+k3s1"}, "node": {"binary": {"version": "v1.22.17+k3s1"}}}));
     let findings = fixture.check();
     let verdict = |rule: &str| findings.iter().find(|finding| finding.rule == rule).map(|finding| finding.verdict);
     assert_eq!(verdict("belay-config-key-unknown-to-target"), Some(Verdict::Unknown));
     // It is not known that a flag is removed, so the fix must not say to remove one.
     let flags = findings.iter().find(|finding| finding.rule == "belay-config-key-unknown-to-target").unwrap();
     assert!(flags.fix.contains("`k3s server --help`") && !flags.fix.contains("Remove"), "{}", flags.fix);
-    assert!(flags.fix.contains("v1.38.0+k3s1") && flags.fix.contains("n1"), "{}", flags.fix);
+    assert!(flags.fix.contains("v1.23.17+k3s1") && flags.fix.contains("n1"), "{}", flags.fix);
     assert_eq!(verdict("belay-release-unknown"), Some(Verdict::Yes));
     // With SQLite it does not matter which etcd an unknown release contains.
     assert_eq!(verdict("belay-etcd-37-from-36-11"), None);

@@ -23,6 +23,8 @@ mod golden;
 #[cfg(test)]
 mod knowledge;
 #[cfg(test)]
+mod newer;
+#[cfg(test)]
 mod ordinary;
 #[cfg(test)]
 mod route;

@@ -69,9 +69,9 @@ fn an_impossible_target_is_refused_with_the_nearest_possible_one() {
         ("v1.36.5+k3s1", "v1.36.1+k3s1", "an upgrade cannot go back", None),
         ("v1.36.3+k3s1", "v1.35.9+k3s1", "an upgrade cannot go back", Some("v1.36.5+k3s1")),
         ("v1.31.14+k3s1", "v1.32.2+k3s1", "CVE-2025-46599", Some("v1.32.13+k3s1")),
-        ("v1.35.9+k3s1", "v1.36.9+k3s1", "is not in this build's release tables", Some("v1.36.5+k3s1")),
+        ("v1.35.9+k3s1", "v1.36.9-rc1+k3s1", "is not in this build's release tables", Some("v1.36.5+k3s1")),
         ("v1.35.9+k3s1", "v1.36.4-rc1+k3s1", "is not in this build's release tables", Some("v1.36.5+k3s1")),
-        ("v1.37.0+k3s1", "v1.38.0+k3s1", "is not in this build's release tables", Some("v1.37.1+k3s1")),
+        ("v1.37.0+k3s1", "v1.39.0+k3s1", "is 2 minors newer than v1.37.1+k3s1", Some("v1.37.1+k3s1")),
         ("v1.33.6+k3s1", "v1.33.7+k3s2", "no release v1.33.7+k3s2", Some("v1.33.13+k3s2")),
         // Kubernetes allows this upgrade, but etcd would go back from 3.6.12 to 3.6.7.
         ("v1.33.13+k3s2", "v1.34.8+k3s1", "etcd cannot go back", Some("v1.34.12+k3s1")),

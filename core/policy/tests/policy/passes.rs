@@ -87,3 +87,35 @@ fn a_run_needs_a_human_until_a_later_one_commits() {
     history.0.extend(after_run("1.36.5", "1.36.5", EndState::Committed).0);
     assert_eq!(history.unfinished(), None);
 }
+
+#[test]
+fn only_the_step_into_a_minor_that_the_tables_lack_needs_an_approval() {
+    let releases = belay_checks::Knowledge::embedded().unwrap().releases;
+    let needs = |running: &[&str], release| {
+        let running: Vec<_> = running.iter().map(|it| tag(it)).collect();
+        belay_policy::enters_unknown_minor(&releases, &running, &tag(release))
+    };
+    assert!(needs(&["1.37.3"], "1.38.0") && needs(&["1.38.4"], "1.39.1"));
+    assert!(!needs(&["1.36.6"], "1.37.9") && !needs(&["1.38.0"], "1.38.1"));
+    // The next rung is of a known minor.
+    assert!(!needs(&["1.36.6"], "1.38.0"));
+    // The window closed after the server.
+    assert!(!needs(&["1.37.3", "1.38.0"], "1.38.0"));
+}
+
+#[test]
+fn a_download_before_the_window_is_made_once_for_each_rung_and_hourly_while_it_fails() {
+    let (release, running) = (tag("1.36.6"), vec![tag("1.34.1")]);
+    let failed = belay_policy::EarlyDownload {
+        at: at("2027-01-01T00:00Z"),
+        release: release.clone(),
+        running: running.clone(),
+        got: None,
+    };
+    assert!(failed.settles(&release, &running, at("2027-01-01T00:45Z")));
+    let later = at("2027-01-01T01:00Z");
+    assert!(!failed.settles(&release, &running, later));
+    let done = belay_policy::EarlyDownload { got: Some(tag("1.35.9")), ..failed };
+    assert!(done.settles(&release, &running, later));
+    assert!(!done.settles(&release, &[tag("1.35.9")], later) && !done.settles(&tag("1.36.7"), &running, later));
+}

@@ -68,7 +68,7 @@ impl Mirror {
     /// Its sums list the binary and two archives, as those of K3s do. It has only the binary.
     fn new() -> Self {
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let listed = [("k3s", BINARY), ("k3s-airgap-images-amd64.tar.zst", b"zst"), (ARCHIVE, b"gz")];
+        let listed = [("k3s", BINARY), ("k3s-airgap-images-amd64.tar.zst", &b"zst"[..]), (ARCHIVE, &b"gz"[..])];
         let sums = listed.map(|(name, content)| format!("{}  {name}\n", Digest::of(content).hex())).concat();
         let files = [("k3s", BINARY.to_vec()), ("sha256sum-amd64.txt", sums.into_bytes())].into();
         let server = Arc::new(Mutex::new(Server { files, ..Server::default() }));
@@ -137,9 +137,9 @@ async fn the_digest_decides_what_an_earlier_piece_is_worth() {
     let too_long = [BINARY, b"more"].concat();
     for (piece, ignores_range, asked) in [
         (&BINARY[..5], true, vec![5]),
-        (b"other", false, vec![5, 0]),
+        (&b"other"[..], false, vec![5, 0]),
         (BINARY, false, vec![20]),
-        (&too_long, false, vec![24, 0]),
+        (&too_long[..], false, vec![24, 0]),
     ] {
         let mirror = Mirror::new();
         mirror.change(|server| server.ignores_range = ignores_range);
@@ -167,7 +167,7 @@ async fn a_second_download_of_a_release_waits_for_the_first() {
 
 #[tokio::test]
 async fn a_mirror_without_list_and_archive_works_however_it_says_so() {
-    for missing in [(404, &b""[..]), (403, b"<Error/>"), (200, PAGE)] {
+    for missing in [(404, &b""[..]), (403, &b"<Error/>"[..]), (200, PAGE)] {
         let mirror = Mirror::new();
         mirror.change(|server| server.missing = Some(missing));
         let release = mirror.fetch().await.unwrap();
@@ -219,7 +219,7 @@ async fn a_list_with_something_else_than_images_is_refused() {
         ("a/b:1 c/d:2\n", "line 1"),
         ("https://host/a\n", "line 1"),
         ("Forbidden\n", "line 1"),
-        (&endless, "bytes or more"),
+        (endless.as_str(), "bytes or more"),
     ] {
         let mirror = Mirror::new();
         mirror.put(LIST, list.as_bytes());

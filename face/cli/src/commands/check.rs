@@ -5,9 +5,7 @@
 
 use std::path::Path;
 
-use belay_checks::{
-    ApiUser, Baseline, BundleMark, Finding, Knowledge, Severity, api_users, blocks, reaches_limit, table,
-};
+use belay_checks::{ApiUser, Baseline, BundleMark, Finding, Severity, api_users, blocks, reaches_limit, table};
 use belay_facts::{Facts, K3sVersion, KubeNode, ManifestFolder, NodeRole};
 use belay_plan::Preview;
 use belay_report::{CheckReport, Mark, check_junit, check_markdown, check_sarif, count};
@@ -22,11 +20,12 @@ use crate::gathering::facts::{add_rehearsals, gather_facts_as, read_saved_facts}
 use crate::given_file::read_given;
 use crate::output;
 use crate::planning::accepted::accepted_risks;
+use crate::planning::components::learn_from_cache;
 use crate::planning::findings::{print_notes, show_findings, show_notes};
 use crate::planning::judge::{describe_open_run, judge, ladder_hints};
 use crate::planning::own_checks::ask_file;
 use crate::planning::preview::{make_preview, show_preview};
-use crate::planning::target::{target_release, unknown_release};
+use crate::planning::target::{may_exist, target_release, unknown_release};
 use crate::reaching::facts::without_left_out;
 use crate::reaching::link::node_name;
 use crate::reaching::options::NodeOptions;
@@ -72,9 +71,14 @@ pub async fn check(context: &Context, args: &CheckArgs, output: Output) -> Resul
         None if only_folders => facts_without_node(),
         None => gather_facts_as(context.node(), args.objects, args.deep, kubeconfig.as_ref()).await?.ensure_up()?,
     };
-    // With a node, a rule warns about a target that does not exist. No rule does that for folders alone.
-    if let Some(to) = to.as_ref().filter(|to| only_folders && !may_exist(to, knowledge)) {
-        return Err(unknown_release(to, knowledge));
+    // With a node, a rule warns about a target that the tables lack. No rule does that for folders alone.
+    if let Some(to) = to.as_ref().filter(|_| only_folders) {
+        if !may_exist(to, knowledge) {
+            return Err(unknown_release(to, knowledge));
+        }
+        if knowledge.releases.is_later_minor(to.minor) {
+            notes.push(format!("what Kubernetes {} removes: it is newer than Belay's tables", to.minor_name()));
+        }
     }
     if !folders.is_empty() {
         facts.manifests = Some(folders);
@@ -102,6 +106,10 @@ pub async fn check(context: &Context, args: &CheckArgs, output: Output) -> Resul
         Vec::new()
     };
     let reached: Vec<Reached> = reached.into_iter().map(|node| add_facts(&mut facts, node)).collect();
+    let knowledge = &mut knowledge.clone();
+    if let Some(to) = &to {
+        learn_from_cache(context, &facts, to, knowledge);
+    }
     let mut found = judge(&without_left_out(&facts, &options), to.clone(), &policy, knowledge)?;
     describe_open_run(&mut found, holding.as_ref());
     let preview = match &to {
@@ -318,11 +326,6 @@ fn empty_folder(folder: &ManifestFolder) -> CommandError {
     };
     CommandError::refused(format!("there is no manifest in {dir}: {why}"))
         .with_hint("name the folder with the manifests, or one file: --manifests DIR")
-}
-
-/// Whether the tables have the release, or it may be newer than the tables.
-fn may_exist(to: &K3sVersion, knowledge: &Knowledge) -> bool {
-    knowledge.releases.exists(to) || knowledge.releases.may_be_newer(to)
 }
 
 /// Empty facts, for a check of folders on a machine without K3s.

@@ -1,11 +1,11 @@
 //! `belay rehearse`: tries an upgrade and its way back on an isolated clone.
 
 use belay_plan::RehearsalRequest;
-use belay_runner::vault::fetch;
 
 use crate::args::RehearseArgs;
 use crate::context::{Context, today};
 use crate::error::CommandError;
+use crate::planning::download::download_binary;
 use crate::planning::make::artifact;
 use crate::planning::own_checks::read_wanted_checks;
 use crate::planning::target::target_release;
@@ -19,7 +19,7 @@ pub async fn rehearse(context: &Context, args: &RehearseArgs) -> Result<u8, Comm
     from.mirror.ensure_trustworthy(from.sha256.is_some(), from.allow_plain_http)?;
     let CloneSource { facts, copy } = read_clone_source(context, args.clone.backup.as_deref()).await?;
     let arch = facts.nodes.first().map_or("", |node| node.arch.as_str());
-    let release = fetch(&to, arch, &from.mirror, from.sha256, &context.state.releases(), |_, _| {}).await?;
+    let release = download_binary(context, &to, arch, &from.mirror, from.sha256).await?;
     let request = RehearsalRequest {
         target: Some((to, artifact(&release))),
         copy,

@@ -11,7 +11,8 @@ use crate::args::{OutputFormat, VersionsArgs};
 use crate::context::{Context, today};
 use crate::error::CommandError;
 use crate::output;
-use crate::planning::target::{target_release, unknown_release};
+use crate::planning::components::learn_rungs;
+use crate::planning::target::{may_exist, target_release, unknown_release};
 
 pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<u8, CommandError> {
     let knowledge = &context.known()?.knowledge;
@@ -95,16 +96,22 @@ async fn print_ladder(
     args: &VersionsArgs,
     knowledge: &Knowledge,
 ) -> Result<u8, CommandError> {
-    if !knowledge.releases.exists(from) {
+    if !may_exist(from, knowledge) {
         return Err(unknown_release(from, knowledge));
     }
     let standing = Standing { tag: from.clone(), datastore: args.datastore.map(Into::into), etcd: None };
-    let graph = ReleaseGraph::new(&knowledge.releases, &standing);
     let to = match &args.to {
         Some(to) => target_release(to, &args.channels, knowledge).await?,
-        None => graph.newest().cloned().unwrap_or_else(|| from.clone()),
+        None => ReleaseGraph::new(&knowledge.releases, &standing).newest().unwrap_or(from).clone(),
     };
-    let found = graph.route(&to);
+    let mut knowledge = knowledge.clone();
+    learn_rungs(&standing, &to, &args.channels, &mut knowledge).await;
+    let found = ReleaseGraph::new(&knowledge.releases, &standing).route(&to);
+    if args.to.is_none() && to == *from && !knowledge.releases.exists(from) {
+        output::print_note(&format!(
+            "Belay's tables have no release after {from}. To ask K3s for one: belay versions --from {from} --to latest"
+        ));
+    }
     match (&found, context.format) {
         (Ok(route), _) if args.dot => output::print(&belay_report::route_dot(route)),
         (Err(no), _) if args.dot => {

@@ -4,11 +4,11 @@
 
 use belay_checks::{Edge, Finding, Knowledge, Policy, ReleaseGraph, Standing, check};
 use belay_facts::{DatastoreKind, Facts, ForeignK3s, K3sVersion, NodeFacts, Unread};
-use belay_plan::Part;
 use belay_report::count;
 use belay_runner::Holding;
 
 use crate::error::CommandError;
+use crate::planning::target::may_exist;
 
 /// The version of K3s that an upgrade begins with, according to the facts. The error says why there is none.
 pub fn running_version(facts: &Facts) -> Result<K3sVersion, CommandError> {
@@ -104,17 +104,6 @@ pub fn describe_open_run(findings: &mut [Finding], holding: Option<&Holding>) {
     }
 }
 
-/// The minor versions of the components that write to disk, in the running release and in `to`, if the release tables
-/// have them.
-pub fn component_minors(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Vec<Part> {
-    let from = facts.oldest_version();
-    let minors = |tag: &K3sVersion| knowledge.releases.look_up(tag).minors();
-    let new = minors(to);
-    let old = from.map_or_else(|| new.clone().map(|(name, _)| (name, None)), |from| minors(&from));
-    let part = |((name, from), (_, to)): ((&str, _), (&str, _))| Part { name: name.to_owned(), from, to };
-    old.into_iter().zip(new).map(part).collect()
-}
-
 /// What to type if `to` needs more than one upgrade, or if no safe way leads there: the first upgrade, and how to list
 /// all. `None` if one upgrade can reach `to`.
 pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Option<Vec<String>> {
@@ -134,7 +123,7 @@ pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Op
     });
     let mut hints =
         vec![format!("{intro} {}: first belay upgrade --to {first} (all upgrades: {})", route.to, rungs.join(", "))];
-    if knowledge.releases.exists(&standing.tag) {
+    if may_exist(&standing.tag, knowledge) {
         let kind = kind.unwrap_or_default();
         hints.push(format!("read why: belay versions --from {} --to {}{kind}", standing.tag, route.to));
     }

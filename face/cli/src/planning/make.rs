@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use belay_checks::{Finding, Knowledge, ReleaseGraph, Standing};
+use belay_checks::{Finding, Knowledge, ReleaseGraph, Releases, Standing};
 use belay_facts::{Facts, K3sVersion};
 use belay_plan::{Artifact, ClusterPlan, ClusterRequest, PlanRequest, Preview, Refusal, plan_cluster};
 use belay_runner::vault::Release;
@@ -17,9 +17,10 @@ use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::output;
 use crate::planning::accepted::accepted_risks;
 use crate::planning::backup_place::backup_directory;
+use crate::planning::components::{component_minors, learn_from_binaries, learn_from_cache, learn_rungs};
 use crate::planning::download::download_release;
 use crate::planning::findings::show_findings;
-use crate::planning::judge::{component_minors, describe_open_run, judge, ladder_hints, root_hint};
+use crate::planning::judge::{describe_open_run, judge, ladder_hints, root_hint};
 use crate::planning::own_checks::{ensure_checks_say_yes, read_wanted_checks};
 use crate::planning::preview::make_preview;
 use crate::planning::target::target_release;
@@ -39,6 +40,8 @@ pub struct Planned {
 pub struct Start {
     pub to: K3sVersion,
     pub gathered: Gathered,
+    /// The tables, with what Belay has learned about newer releases on the way to `to`.
+    pub releases: Releases,
 }
 
 /// Finds the release that the user wants, and reads the facts of the server. Refuses wrong options before that.
@@ -53,7 +56,12 @@ pub async fn read_start(context: &Context, args: &PlanArgs) -> Result<Start, Com
     NodeOptions::read(&args.nodes)?;
     read_wanted_checks(&args.own_checks)?;
     let gathered = gather_facts_with(context.node(), args.objects, true).await?.ensure_up()?;
-    Ok(Start { to, gathered })
+    let mut knowledge = knowledge.clone();
+    learn_from_cache(context, &gathered.facts, &to, &mut knowledge);
+    if let Some(standing) = Standing::from_facts(&gathered.facts) {
+        learn_rungs(&standing, &to, &args.source.channels, &mut knowledge).await;
+    }
+    Ok(Start { to, gathered, releases: knowledge.releases })
 }
 
 /// The upgrades that lead to the target, in order, if a single one is blocked and would not be enough.
@@ -62,17 +70,19 @@ pub fn several_upgrades(
     accept: &AcceptArgs,
     knowledge: &Knowledge,
 ) -> Result<Option<Vec<K3sVersion>>, CommandError> {
-    let Start { to, gathered } = start;
+    let Start { to, gathered, releases } = start;
     let facts = &gathered.facts;
     let Some(standing) = Standing::from_facts(facts) else { return Ok(None) };
-    let route = ReleaseGraph::new(&knowledge.releases, &standing).route(to).map(|route| route.rungs);
+    let route = ReleaseGraph::new(releases, &standing).route(to).map(|route| route.rungs);
     let upgrades: Vec<K3sVersion> = route.into_iter().flatten().map(|rung| rung.tag).collect();
     if upgrades.len() < 2 {
         return Ok(None);
     }
     // The user may have accepted the risk of a direct upgrade.
     let policy = accepted_risks(&accept.accept, knowledge)?;
-    let findings = judge(facts, Some(to.clone()), &policy, knowledge)?;
+    let mut knowledge = knowledge.clone();
+    knowledge.releases = releases.clone();
+    let findings = judge(facts, Some(to.clone()), &policy, &knowledge)?;
     Ok(belay_checks::blocks(&findings).then_some(upgrades))
 }
 
@@ -83,11 +93,12 @@ pub async fn make_plan(context: &Context, args: &PlanArgs) -> Result<Planned, Co
 
 /// Like [`make_plan`], with facts that were read already.
 pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) -> Result<Planned, CommandError> {
-    let knowledge = &context.known()?.knowledge;
+    // What the cache says about the target does not count here: the mirror may have another binary by now.
+    let knowledge = &mut context.known()?.knowledge.clone();
     let policy = accepted_risks(&args.accept.accept, knowledge)?;
     let backup_to = backup_directory(&args.backup)?;
     let options = NodeOptions::read(&args.nodes)?;
-    let Start { to, gathered } = start;
+    let Start { to, gathered, .. } = start;
     let mut facts = gathered.facts;
     add_rehearsals(&context.state, &mut facts);
     let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;
@@ -95,24 +106,20 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     if let Some(unit) = facts.nodes.first_mut().and_then(|node| node.unit.as_mut()) {
         unit.up_after = measured_start(&context.state, &cluster);
     }
-    let mut findings = judge(&without_left_out(&facts, &options), Some(to.clone()), &policy, knowledge)?;
-    describe_open_run(&mut findings, gathered.holding.as_ref());
-    if belay_checks::blocks(&findings) {
+    let judged = without_left_out(&facts, &options);
+    let judge_or_refuse = |knowledge: &Knowledge| {
+        let mut findings = judge(&judged, Some(to.clone()), &policy, knowledge)?;
+        describe_open_run(&mut findings, gathered.holding.as_ref());
+        if !belay_checks::blocks(&findings) {
+            return Ok(findings);
+        }
         if context.format == OutputFormat::Text {
             show_findings(Some(&to), &findings, &gathered.notes, false);
         }
-        let blocking: Vec<Finding> =
-            findings.into_iter().filter(|f| belay_checks::blocks(std::slice::from_ref(f))).collect();
-        let hint = hint_for_blocked(&blocking, knowledge);
-        let refused = CommandError::refused(Refusal::Blocked(blocking));
-        let refused = root_hint(&facts).into_iter().fold(refused, CommandError::with_hint).with_hint(hint);
-        return Err(ladder_hints(&facts, &to, knowledge).into_iter().flatten().fold(refused, CommandError::with_hint));
-    }
-    // The user should know the other findings before confirming. They go to standard error, since the output may be
-    // YAML.
-    if context.format == OutputFormat::Text && belay_checks::worst(&findings).is_some() {
-        output::print_note(&belay_report::findings_text(&findings, false, output::style()));
-    }
+        Err(blocked_error(findings, &facts, &to, knowledge))
+    };
+    let before_download = judge_or_refuse(knowledge)?;
+    show_warnings(context, &before_download);
     let rehearsed = belay_report::past_rehearsals_text(&facts, Some(&to), false, output::style());
     if context.format == OutputFormat::Text && !rehearsed.is_empty() {
         output::print_note(&rehearsed);
@@ -123,6 +130,14 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
         releases.push(download_release(context, &to, arch, &args.source).await?);
     }
+    if let Some(release) = releases.first() {
+        learn_from_binaries(context, args, &facts, release, knowledge).await;
+    }
+    // Of a release that the tables lack, the rules have had only lower bounds so far.
+    let has_learned_nothing = knowledge.releases.look_up(&to) == context.known()?.knowledge.releases.look_up(&to);
+    let findings = if has_learned_nothing { before_download.clone() } else { judge_or_refuse(knowledge)? };
+    let is_new = |new: &&Finding| !before_download.iter().any(|old| (&old.rule, &old.node) == (&new.rule, &new.node));
+    show_warnings(context, &findings.iter().filter(is_new).cloned().collect::<Vec<_>>());
     let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);
     let request = PlanRequest {
         charts_may_fail: policy.accepted.iter().any(|accepted| fails_charts(&accepted.rule)),
@@ -144,6 +159,23 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
         None => None,
     };
     Ok(Planned { plan, facts, findings, preview })
+}
+
+fn blocked_error(findings: Vec<Finding>, facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> CommandError {
+    let blocking: Vec<Finding> =
+        findings.into_iter().filter(|f| belay_checks::blocks(std::slice::from_ref(f))).collect();
+    let hint = hint_for_blocked(&blocking, knowledge);
+    let refused = CommandError::refused(Refusal::Blocked(blocking));
+    let refused = root_hint(facts).into_iter().fold(refused, CommandError::with_hint).with_hint(hint);
+    ladder_hints(facts, to, knowledge).into_iter().flatten().fold(refused, CommandError::with_hint)
+}
+
+/// The user should know the findings that do not block before confirming. They go to standard error, since the output
+/// may be YAML.
+fn show_warnings(context: &Context, findings: &[Finding]) {
+    if context.format == OutputFormat::Text && belay_checks::worst(findings).is_some() {
+        output::print_note(&belay_report::findings_text(findings, false, output::style()));
+    }
 }
 
 /// Prints a plan as JSON. That of one node has the same fields as in earlier versions.

@@ -28,6 +28,11 @@ pub async fn target_release(to: &str, channels: &str, knowledge: &Knowledge) -> 
     }
 }
 
+/// Whether the tables have the release, or it may be newer than the tables.
+pub fn may_exist(tag: &K3sVersion, knowledge: &Knowledge) -> bool {
+    knowledge.releases.exists(tag) || knowledge.releases.may_be_newer(tag)
+}
+
 /// The error for a tag that is not in the release tables. The hint names the nearest releases.
 pub fn unknown_release(tag: &K3sVersion, knowledge: &Knowledge) -> CommandError {
     let releases = &knowledge.releases;

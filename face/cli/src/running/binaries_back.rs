@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use belay_facts::{CopyKind, Destination, Facts, NodeRole, Span, WayClass};
 use belay_node::Restorable;
-use belay_plan::{BinaryRestoreRequest, ClusterPlan, Plan, Server, binary_restore_plan};
+use belay_plan::{BinaryRestoreRequest, ClusterPlan, Part, Plan, Server, binary_restore_plan};
 use belay_runner::RunDir;
 
 use crate::args::NodesArgs;
@@ -68,16 +68,7 @@ impl RunOfCluster<'_> {
         let options = NodeOptions::read(self.nodes)?;
         options.ensure_in_cluster(&cluster)?;
         let committed = self.committed()?;
-        if let Some(last) = committed.iter().find(|plan| plan.way_back.class == WayClass::LastMember) {
-            return Err(CommandError::refused(format!(
-                "etcd of all servers has moved on with {}, and that of {} does not start on its files any more",
-                last.to, last.from
-            ))
-            .with_hint(format!(
-                "see how to restore the whole cluster by hand, as it was before the run: belay restore {}",
-                self.dir.id()
-            )));
-        }
+        self.ensure_old_etcd_starts(&committed, facts)?;
         let has_new = |plan: &Plan| {
             cluster.iter().any(|node| node.name == plan.node() && node.kubelet != plan.from.tag())
                 && !options.is_left_out(plan.node())
@@ -105,6 +96,27 @@ impl RunOfCluster<'_> {
             if plan.way_back.class.is_of_member() { back.of_servers.push(plan) } else { back.agents.push(plan) }
         }
         Ok(back)
+    }
+
+    /// The running etcd decides, because a plan may not have known the etcd of its release. The plan counts where etcd
+    /// does not tell.
+    fn ensure_old_etcd_starts(&self, committed: &[&Plan], now: &Facts) -> Result<(), CommandError> {
+        let Some(server) = committed.iter().find(|plan| plan.way_back.class.is_of_member()) else { return Ok(()) };
+        let has_last = committed.iter().any(|plan| plan.way_back.class == WayClass::LastMember);
+        let etcd = self.dir.facts("facts.json").map(|before| Part::etcd_between(&before, now, has_last));
+        let has = match etcd {
+            Some(etcd) if etcd.moved().is_some() => "has",
+            etcd if has_last && etcd.as_ref().is_none_or(Part::may_move) => "may have",
+            _ => return Ok(()),
+        };
+        Err(CommandError::refused(format!(
+            "etcd of all servers {has} moved on with {}, and that of {} does not start on its files any more",
+            server.to, server.from
+        ))
+        .with_hint(format!(
+            "see how to restore the whole cluster by hand, as it was before the run: belay restore {}",
+            self.dir.id()
+        )))
     }
 
     /// The plans of the nodes on which the run has committed.

@@ -2,7 +2,7 @@
 
 use belay_checks::{Candidate, Decision, Obstacle, Wanted};
 use belay_facts::K3sVersion;
-use belay_policy::{Approval, History, Memory, Outlook, Proposal, State, UpgradePolicy};
+use belay_policy::{Approval, History, Memory, Outlook, Proposal, State, UpgradePolicy, enters_unknown_minor};
 use belay_runner::vault::{CHANNELS, resolve_channel};
 use belay_runner::{Clock, open_api};
 use jiff::Timestamp;
@@ -17,6 +17,8 @@ use crate::error::{CommandError, Kind};
 pub enum Found {
     /// There is nothing to do now, and this says why.
     Rest(Outlook),
+    /// Only the time is not right yet. The release can be downloaded meanwhile.
+    Later(Outlook, Box<Work>),
     /// The upgrade may start, or it needs a plan: for people to approve, or to see whether it is still refused.
     Work(Box<Work>),
 }
@@ -83,12 +85,9 @@ async fn find(
         return Ok(Found::Rest(outlook.about(&release)));
     }
     let options = [vec![format!("--to={release}")], policy.upgrade_options(today())].concat();
-    decide(
-        context,
-        &policy,
-        Work { release, running, history, options, needs_approval: policy.approval, go: None },
-        memory,
-    )
+    let needs_approval =
+        policy.approval || enters_unknown_minor(&context.known()?.knowledge.releases, &running, &release);
+    decide(context, &policy, Work { release, running, history, options, needs_approval, go: None }, memory)
 }
 
 fn decide(context: &Context, policy: &UpgradePolicy, work: Work, memory: &mut Memory) -> Result<Found, CommandError> {
@@ -96,7 +95,10 @@ fn decide(context: &Context, policy: &UpgradePolicy, work: Work, memory: &mut Me
     let switch =
         auto.switch().map_err(|error| CommandError::usage(error).with_hint("write it again: belay auto enable"))?;
     memory.proposal.take_if(|it| {
-        !policy.approval || it.options != work.options || it.running != work.running || !auto.plan_path(&it.id).exists()
+        !work.needs_approval
+            || it.options != work.options
+            || it.running != work.running
+            || !auto.plan_path(&it.id).exists()
     });
     memory.refusal.take_if(|refusal| refusal.options != work.options);
     let approval =
@@ -106,7 +108,7 @@ fn decide(context: &Context, policy: &UpgradePolicy, work: Work, memory: &mut Me
         first_seen: memory.see(&policy.wanted, &work.release, now),
         paused_until: switch.paused_until,
         last_start: work.history.last_start(&work.release),
-        lacks_approval: policy.approval && approval.is_none(),
+        lacks_approval: work.needs_approval && approval.is_none(),
     };
     let (obstacles, next) = match policy.schedule.may_start(&candidate, now) {
         Decision::Go { until } => {
@@ -123,7 +125,7 @@ fn decide(context: &Context, policy: &UpgradePolicy, work: Work, memory: &mut Me
     }
     // Nobody approves at night, so people get the plan as soon as the release is old enough.
     if !candidate.lacks_approval || obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::TooYoung { .. })) {
-        return Ok(Found::Rest(with_failed_attempt(waiting, &work)));
+        return Ok(Found::Later(with_failed_attempt(waiting, &work), Box::new(work)));
     }
     let Some(Proposal { id, to, .. }) = &memory.proposal else { return Ok(Found::Work(Box::new(work))) };
     let next = vec![
@@ -131,7 +133,12 @@ fn decide(context: &Context, policy: &UpgradePolicy, work: Work, memory: &mut Me
         format!("read its risks: belay check --to {to}"),
         format!("approve it: belay approve {id}"),
     ];
-    Ok(Found::Rest(Outlook { state: State::NeedsApproval, run: Some(id.clone()), next, ..waiting }))
+    let mut says = waiting.says.clone();
+    if !policy.approval {
+        says +=
+            &format!(". It needs an approval because Belay does not know what Kubernetes {} removes", to.minor_name());
+    }
+    Ok(Found::Rest(Outlook { state: State::NeedsApproval, says, run: Some(id.clone()), next, ..waiting }))
 }
 
 /// A run that failed before it stopped K3s gets another attempt. Until then the cluster must not look as if all were well.

@@ -2,14 +2,15 @@
 
 use std::ops::ControlFlow;
 
+use belay_facts::K3sVersion;
 use belay_plan::ClusterPlan;
-use belay_policy::{Allowance, Memory, Outlook, Proposal, Refusal, State};
+use belay_policy::{Allowance, EarlyDownload, Memory, Outlook, Proposal, Refusal, State};
 use belay_runner::{AutoDir, Clock, StateDir};
 
 use super::announce::{tell_news, write_status};
 use super::look::{Found, Go, Work, look, outlook_of_error};
 use super::open_run::finish_open_run;
-use super::start::{outlook_of_refusal, prepare_next_rung};
+use super::start::{download_next_rung, outlook_of_refusal, prepare_next_rung};
 use crate::args::OutputFormat;
 use crate::context::Context;
 use crate::error::{CommandError, Kind};
@@ -85,6 +86,11 @@ impl Pass<'_> {
     async fn work(&mut self) -> Result<Outlook, CommandError> {
         self.code = finish_open_run(self.context).await?;
         let mut found = self.look().await;
+        if let Found::Later(_, work) = &found
+            && self.download_early(work).await
+        {
+            found = self.look().await;
+        }
         let is_just_refused =
             self.memory.refusal.as_ref().is_some_and(|it| it.is_fresh(Clock::of_this_machine().wall()));
         if let Found::Work(work) = &found
@@ -99,6 +105,23 @@ impl Pass<'_> {
             found = self.look().await;
         }
         Ok(outlook_of(found, &self.memory))
+    }
+
+    /// On a slow line, the download would use up the window. Returns whether it has tried, which may take hours.
+    async fn download_early(&mut self, work: &Work) -> bool {
+        let now = || Clock::of_this_machine().wall();
+        let is_pruned = |rung: &K3sVersion| !self.context.state.releases().join(rung.tag()).exists();
+        let last = self.memory.download.as_ref().filter(|last| !last.got.as_ref().is_some_and(is_pruned));
+        if last.is_some_and(|last| last.settles(&work.release, &work.running, now())) {
+            return false;
+        }
+        // This is no state of the policy. If it still fails in the window, the policy is blocked, and says why.
+        let got = download_next_rung(self.context, work).await.inspect_err(|error| {
+            output::print_note(&format!("warning: the download before the window has failed: {}", error.message));
+        });
+        let (release, running) = (work.release.clone(), work.running.clone());
+        self.memory.download = Some(EarlyDownload { at: now(), release, running, got: got.ok() });
+        true
     }
 
     /// Breaks with the reason if it can do neither.
@@ -173,7 +196,7 @@ impl Pass<'_> {
 
 fn outlook_of(found: Found, memory: &Memory) -> Outlook {
     let work = match (found, &memory.refusal) {
-        (Found::Rest(outlook), _) => return outlook,
+        (Found::Rest(outlook) | Found::Later(outlook, _), _) => return outlook,
         (Found::Work(_), Some(refusal)) => return refusal.outlook.clone(),
         (Found::Work(work), None) => work,
     };

@@ -1,7 +1,9 @@
 //! Makes the plan of the next rung, as `belay upgrade --yes` does.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use belay_facts::K3sVersion;
 use belay_policy::{Outlook, State};
 use clap::Parser as _;
 
@@ -9,7 +11,10 @@ use super::look::{Work, outlook_if_went_back, outlook_of_error};
 use crate::args::{Args, Command, UpgradeArgs};
 use crate::context::Context;
 use crate::error::{CommandError, Kind};
-use crate::planning::make::{Planned, make_plan_from, read_start, several_upgrades};
+use crate::planning::download::download_release;
+use crate::planning::make::{Planned, Start, make_plan_from, read_start, several_upgrades};
+use crate::reaching::facts::add_other_nodes;
+use crate::reaching::options::NodeOptions;
 use crate::running::held::ensure_no_open_run_on_node;
 use crate::running::run::Prepared;
 use crate::running::telling::recipients;
@@ -36,11 +41,15 @@ async fn prepare(context: &Context, work: &Work) -> Result<ControlFlow<Outlook, 
     let args = upgrade_args(&work.options)?;
     ensure_no_open_run_on_node(context, None).await?;
     recipients()?;
-    let mut start = read_start(context, &args.plan).await?;
-    let rungs = several_upgrades(&start, &args.plan.accept, &context.known()?.knowledge)?;
-    start.to = rungs.into_iter().flatten().next().unwrap_or(start.to);
+    let start = start_of_next_rung(context, &args).await?;
     if let Some(outlook) = outlook_if_went_back(&work.history, &start.to, &work.release, &work.running) {
         return Ok(ControlFlow::Break(outlook));
+    }
+    // Only an accepted risk lets the next rung skip a minor.
+    let is_new = work.running.iter().all(|running| running.minor < start.to.minor);
+    if is_new && start.releases.is_later_minor(start.to.minor) && !work.needs_approval {
+        return Err(CommandError::refused("a policy never skips a minor on its way to one that Belay does not know")
+            .with_hint("let the policy want the next minor first"));
     }
     let Planned { plan, facts, findings, preview } = make_plan_from(context, &args.plan, start).await?;
     if let Some(node) = plan.nodes.iter().find(|node| node.from > node.to) {
@@ -58,6 +67,25 @@ async fn prepare(context: &Context, work: &Work) -> Result<ControlFlow<Outlook, 
         follow_ups: args.follow_ups.times(),
         allowance: None,
     }))
+}
+
+/// Brings the next rung into the cache, for the processors of all nodes. Returns its release.
+pub async fn download_next_rung(context: &Context, work: &Work) -> Result<K3sVersion, CommandError> {
+    let args = upgrade_args(&work.options)?;
+    let Start { to, mut gathered, .. } = start_of_next_rung(context, &args).await?;
+    // A node that is off now must not hold up the download for the server.
+    let reached = add_other_nodes(&NodeOptions::read(&args.plan.nodes)?, &mut gathered.facts, None).await;
+    for arch in gathered.facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
+        download_release(context, &to, arch, &args.plan.source).await?;
+    }
+    reached.map(|_| to)
+}
+
+async fn start_of_next_rung(context: &Context, args: &UpgradeArgs) -> Result<Start, CommandError> {
+    let mut start = read_start(context, &args.plan).await?;
+    let rungs = several_upgrades(&start, &args.plan.accept, &context.known()?.knowledge)?;
+    start.to = rungs.into_iter().flatten().next().unwrap_or(start.to);
+    Ok(start)
 }
 
 /// The options go through the command line's parser, so they get its defaults and its environment variables.

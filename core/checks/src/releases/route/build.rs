@@ -11,7 +11,11 @@ use crate::releases::release::{Hazard, Releases};
 pub(super) struct Build {
     pub(super) tag: K3sVersion,
     pub(super) etcd: Option<Etcd>,
-    /// Why Belay must not upgrade to it: it has a blocking problem, or the tables do not have it.
+    /// Whether `etcd` is only a lower bound.
+    pub(super) is_etcd_inherited: bool,
+    /// Whether it is newer than the tables.
+    pub(super) is_newer: bool,
+    /// Why Belay must not upgrade to it: it has a blocking problem, or is no release.
     pub(super) bad: Option<String>,
     /// Known problems that do not block an upgrade.
     pub(super) problems: Vec<Hazard>,
@@ -40,13 +44,15 @@ impl fmt::Display for Etcd {
 impl Build {
     /// Looks up a release that a ladder could contain.
     pub(super) fn look_up(releases: &Releases, tag: &K3sVersion, datastore: Option<DatastoreKind>) -> Self {
-        let release = releases.look_up(tag);
+        let (release, is_newer) = (releases.at_least(tag), releases.is_newer_release(tag));
         let affects_datastore = |hazard: &Hazard| {
             hazard.datastore == "any" || datastore.is_none_or(|kind| hazard.datastore == name_in_tables(kind))
         };
         let hazards = release.hazards.into_iter().filter(affects_datastore);
         let (blocking, problems): (Vec<_>, Vec<_>) = hazards.partition(|hazard| hazard.severity == Severity::Block);
-        let bad = if !release.known {
+        let bad = if is_newer {
+            None
+        } else if !release.known {
             let newest = release.latest.map(|latest| format!("; the newest of its minor there is {latest}"));
             let newest = newest.unwrap_or_default();
             Some(format!("{tag} is not in this build's release tables of {}{newest}", releases.as_of))
@@ -56,13 +62,15 @@ impl Build {
             let first = blocking.first();
             first.map(|hazard| format!("{tag} is known to be bad: {} (fixed in: {})", hazard.problem, hazard.fixed))
         };
-        Self { tag: tag.clone(), etcd: release.etcd.as_deref().and_then(Etcd::parse), bad, problems }
+        let etcd = release.etcd.as_deref().and_then(Etcd::parse);
+        let is_etcd_inherited = release.etcd != releases.look_up(tag).etcd;
+        Self { tag: tag.clone(), etcd, is_etcd_inherited, is_newer, bad, problems }
     }
 
     /// The running release. A ladder may begin there, whatever is wrong with it.
     pub(super) fn start(releases: &Releases, from: &Standing) -> Self {
         let etcd = from.etcd(releases).as_deref().and_then(Etcd::parse);
-        Self { tag: from.tag.clone(), etcd, bad: None, problems: Vec::new() }
+        Self { tag: from.tag.clone(), etcd, is_etcd_inherited: false, is_newer: false, bad: None, problems: Vec::new() }
     }
 }
 

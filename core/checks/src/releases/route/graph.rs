@@ -28,7 +28,8 @@ impl<'a> ReleaseGraph<'a> {
 
     /// Finds the ladder with the fewest rungs. If there are several, it takes the newest release for every rung, because most
     /// fixes are in no table. No rung skips a Kubernetes minor, breaks etcd's rules about upgrades, has an older component
-    /// than the rung before, or is a bad or unknown release.
+    /// than the rung before, or is a bad release. A release that is newer than the tables can be a rung if it is the
+    /// target, or if Belay has learned that it exists.
     ///
     /// # Errors
     /// If there is no ladder. The error has the reason, and the ladder to the nearest safe release if there is one.

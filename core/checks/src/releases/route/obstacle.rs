@@ -48,9 +48,13 @@ fn etcd_obstacle<'a>(from: &Build, to: &'a Build) -> Option<Obstacle<'a>> {
     let Some(new) = to.etcd else { return Some(Obstacle::EtcdUnknown { tag: &to.tag }) };
     let least = STEPS.iter().find(|(minor, _)| (3, *minor) == (new.0, new.1)).map(|(_, least)| *least);
     match from.etcd {
+        // The true version may be any later one.
+        Some(old) if new < old && to.is_etcd_inherited => None,
         Some(old) if new < old => Some(Obstacle::EtcdBackwards { from: old, to: new }),
         Some(old) if (old.0, old.1) == (new.0, new.1) => None,
         Some(old) if least.is_some_and(|least| old >= least) => None,
+        // Belay knows no condition for a minor of etcd that came after its tables.
+        Some(old) if least.is_none() && (old.0, old.1.saturating_add(1)) == (new.0, new.1) && new.1 > OLDEST => None,
         None if (new.0, new.1) == (3, OLDEST) => None,
         old => Some(Obstacle::EtcdStep { from: old, to: new, least }),
     }

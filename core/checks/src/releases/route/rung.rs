@@ -39,9 +39,12 @@ impl Rung {
         if let (Some(next), Some(etcd)) = (next_etcd, build.etcd) {
             why.push_str(&format!("; its etcd {etcd} may be followed by {next}, the etcd before it may not"));
         }
+        if build.is_newer {
+            why.push_str("; it is newer than Belay's tables, so its hazards are unknown");
+        }
         Self {
             tag: build.tag.clone(),
-            etcd: build.etcd.map(|etcd| etcd.to_string()),
+            etcd: build.etcd.filter(|_| !build.is_etcd_inherited).map(|etcd| etcd.to_string()),
             why,
             problems: build.problems.clone(),
             avoided: Vec::new(),

@@ -33,10 +33,10 @@ impl Standing {
         self.datastore.is_none_or(|kind| kind == DatastoreKind::Etcd)
     }
 
-    /// Returns the version of etcd: from the tables, or otherwise from the running process. The tables come first, because a
-    /// replaced binary may still run the old etcd until K3s restarts. Another rule reports that.
+    /// Returns the version of etcd: from the tables, or otherwise from the running process, or else a lower bound. The tables
+    /// come first, because a replaced binary may still run the old etcd until K3s restarts. Another rule reports that.
     #[must_use]
     pub fn etcd(&self, releases: &Releases) -> Option<String> {
-        releases.look_up(&self.tag).etcd.or_else(|| self.etcd.clone())
+        releases.look_up(&self.tag).etcd.or_else(|| self.etcd.clone()).or_else(|| releases.at_least(&self.tag).etcd)
     }
 }
