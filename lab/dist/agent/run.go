@@ -105,7 +105,7 @@ func (a *agent) start(ctx context.Context, cancel context.CancelCauseFunc) error
 			cancel(err)
 		}
 	}()
-	if err := images.Import(ctx, a.Agent("images")); err != nil {
+	if err := images.Import(ctx, a.Agent("images"), images.StoreOf(a.DataDir)); err != nil {
 		return err
 	}
 	a.kubelet, err = a.set.Start("kubelet", Kubelet(a.Layout, a.values, a.release.Containerd)...)

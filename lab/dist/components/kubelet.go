@@ -23,6 +23,9 @@ import (
 	"k8s.io/kubernetes/pkg/kubelet/cm"
 	kubecontainer "k8s.io/kubernetes/pkg/kubelet/container"
 	"k8s.io/kubernetes/pkg/kubemark"
+
+	"belay.test/dist/face/addons"
+	"belay.test/dist/face/images"
 )
 
 // Node is what the hollow kubelet is told about itself.
@@ -62,7 +65,7 @@ func Kubelet(node Node) error {
 		}
 		return self.Spec.PodCIDR, nil
 	}
-	runtime, err := newRuntime(node.Containerd, "/run/k3s/containerd", podRange)
+	runtime, err := newRuntime(node.Containerd, "/run/k3s/containerd", images.StoreOf(node.DataDir), clients.config, podRange)
 	if err != nil {
 		return err
 	}
@@ -108,6 +111,17 @@ func configure(node Node) (*options.KubeletFlags, *kubeletconfig.KubeletConfigur
 	config.ClusterDomain = "cluster.local"
 	config.ResolverConfig = "/etc/resolv.conf"
 	config.MaxOpenFiles = 1000000
+	withAddOns, err := addons.Read()
+	if err != nil {
+		return nil, nil, err
+	}
+	if withAddOns != nil {
+		config.SerializeImagePulls = false // K3s' default
+		// A chart's job would wait up to five minutes for its next attempt, and the test with it.
+		if longest := config.CrashLoopBackOff.MaxContainerRestartPeriod; longest != nil {
+			longest.Duration = 10 * time.Second
+		}
+	}
 
 	set := pflag.NewFlagSet("kubelet", pflag.ContinueOnError)
 	flags.AddFlags(set)
@@ -135,7 +149,10 @@ func refuseCgroupV1(config *kubeletconfig.KubeletConfiguration) error {
 	return nil
 }
 
-type clients struct{ api, heartbeat, events *clientset.Clientset }
+type clients struct {
+	api, heartbeat, events *clientset.Clientset
+	config                 *rest.Config
+}
 
 func dial(kubeconfig string) (clients, error) {
 	var c clients
@@ -145,6 +162,7 @@ func dial(kubeconfig string) (clients, error) {
 	}
 	base.UserAgent = "kubelet"
 	base.ContentType = "application/vnd.kubernetes.protobuf"
+	c.config = base
 	heartbeat := rest.CopyConfig(base)
 	heartbeat.QPS = -1
 	heartbeat.Timeout = 10 * time.Second

@@ -1,6 +1,7 @@
 package components
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,11 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/client-go/rest"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	apitest "k8s.io/cri-api/pkg/apis/testing"
+
+	"belay.test/dist/face/images"
 )
 
 // runtimeService is upstream's fake container runtime with the few things that
@@ -28,8 +32,10 @@ type runtimeService struct {
 
 	ask func(context.Context) (string, error) // the Node's podCIDR
 
-	ends map[string][]string // the command of each container
-	net  podNetwork
+	ends   map[string][]string // the command of each container
+	tokens map[string]string   // the file of each container's service account token
+	api    *rest.Config
+	net    podNetwork
 	// ports are those of each sandbox
 	ports map[string][]int32
 
@@ -37,13 +43,15 @@ type runtimeService struct {
 	podCIDR netip.Prefix
 }
 
-func newRuntime(containerd, dir string, ask func(context.Context) (string, error)) (*runtimeService, error) {
+func newRuntime(containerd, dir string, store images.Store, api *rest.Config, ask func(context.Context) (string, error)) (*runtimeService, error) {
 	if err := os.MkdirAll(dir, 0o711); err != nil {
 		return nil, err
 	}
 	r := &runtimeService{
 		FakeRuntimeService: apitest.NewFakeRuntimeService(),
-		images:             newImages(),
+		images:             newImages(store),
+		api:                api,
+		tokens:             map[string]string{},
 		containerd:         containerd,
 		ask:                ask,
 		state:              filepath.Join(dir, "bench-state.json"),
@@ -162,6 +170,7 @@ func (r *runtimeService) CreateContainer(ctx context.Context, sandbox string, co
 		r.Containers[id].LogPath = filepath.Join(pod.GetLogDirectory(), config.GetLogPath())
 	}
 	r.ends[id] = config.GetCommand()
+	r.tokens[id] = tokenIn(config)
 	r.Unlock()
 	return id, r.save()
 }
@@ -180,8 +189,29 @@ func (r *runtimeService) exitCode(command []string) (code int32, ends bool) {
 	return int32(number), err == nil
 }
 
+// work does what a container's command stands for. It tells whether the container
+// has ended, how, and what it said.
+func (r *runtimeService) work(ctx context.Context, id string) (code int32, ends bool, said string) {
+	r.Lock()
+	command, token := r.ends[id], r.tokens[id]
+	r.Unlock()
+	switch {
+	case len(command) == 2 && command[0] == "starts-after":
+		delay, _ := time.ParseDuration(command[1]) // what is no time is none
+		time.Sleep(delay)
+	case len(command) == 4 && command[0] == HelmCommand:
+		if err := installChart(ctx, r.api, token, command[1], command[2], command[3]); err != nil {
+			return 1, true, "Error: " + err.Error()
+		}
+		return 0, true, ""
+	}
+	code, ends = r.exitCode(command)
+	return code, ends, ""
+}
+
 // StartContainer writes the line that `kubectl logs` shows, in CRI's log format.
 func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
+	code, ends, said := r.work(ctx, id)
 	if err := r.FakeRuntimeService.StartContainer(ctx, id); err != nil {
 		return err
 	}
@@ -189,7 +219,7 @@ func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
 	var path, name string
 	if c, ok := r.Containers[id]; ok {
 		path, name = c.LogPath, c.GetMetadata().GetName()
-		if code, ends := r.exitCode(r.ends[id]); ends {
+		if ends {
 			c.State, c.ExitCode, c.FinishedAt = runtimeapi.ContainerState_CONTAINER_EXITED, code, time.Now().UnixNano()
 			c.Reason = "Completed"
 			if code != 0 {
@@ -199,7 +229,7 @@ func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
 	}
 	r.Unlock()
 	if path != "" {
-		if err := writeLog(path, "started "+name+" (no container: bench distribution)"); err != nil {
+		if err := writeLog(path, cmp.Or(said, "started "+name+" (no container: bench distribution)")); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,8 @@ import (
 
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	apitest "k8s.io/cri-api/pkg/apis/testing"
+
+	"belay.test/dist/face/images"
 )
 
 // saved form of what the fake runtime holds. The CRI messages know how to be
@@ -94,22 +96,14 @@ func (r *runtimeService) load() error {
 	return nil
 }
 
-// imageService is upstream's fake with the images that a K3s node has from its
-// airgap archive; others are "pulled" at once.
-type imageService struct{ *apitest.FakeImageService }
-
-// presentImages are on every node, so that a canary with
-// imagePullPolicy Never has something to run.
-var presentImages = map[string]uint64{
-	"docker.io/rancher/mirrored-pause:3.6": 768668,
-	"docker.io/library/busybox:lab":        1997470,
+// imageService is upstream's fake with the images of the node's store.
+type imageService struct {
+	*apitest.FakeImageService
+	store images.Store
 }
 
-func newImages() *imageService {
-	s := &imageService{apitest.NewFakeImageService()}
-	for name := range presentImages {
-		s.add(name)
-	}
+func newImages(store images.Store) *imageService {
+	s := &imageService{apitest.NewFakeImageService(), store}
 	usage := []*runtimeapi.FilesystemUsage{{
 		Timestamp: 1, FsId: &runtimeapi.FilesystemIdentifier{Mountpoint: kubeletRoot},
 		UsedBytes: &runtimeapi.UInt64Value{}, InodesUsed: &runtimeapi.UInt64Value{},
@@ -125,18 +119,46 @@ func (s *imageService) add(name string) {
 	}
 	s.Lock()
 	defer s.Unlock()
-	size, ok := presentImages[name]
-	if !ok {
-		size = 1 << 20
-	}
-	s.Images[name] = sized(size, &runtimeapi.Image{
+	_, ok := images.Present[name]
+	s.Images[name] = sized(images.Size(name), &runtimeapi.Image{
 		Id: name, Spec: &runtimeapi.ImageSpec{Image: name}, RepoTags: []string{name}, Pinned: ok,
 	})
+}
+
+// refresh learns of what crictl and ctr have put into the store.
+func (s *imageService) refresh() error {
+	names, err := s.store.Names()
+	for _, name := range names {
+		s.add(name)
+	}
+	return err
+}
+
+func (s *imageService) ListImages(ctx context.Context, filter *runtimeapi.ImageFilter) ([]*runtimeapi.Image, error) {
+	if err := s.refresh(); err != nil {
+		return nil, err
+	}
+	return s.FakeImageService.ListImages(ctx, filter)
+}
+
+// PullImage asks the node's registry. On a node without one, images are "pulled" at once.
+func (s *imageService) PullImage(ctx context.Context, image *runtimeapi.ImageSpec, auth *runtimeapi.AuthConfig, pod *runtimeapi.PodSandboxConfig) (string, error) {
+	registry, there, err := images.ReadRegistry()
+	if err != nil {
+		return "", err
+	}
+	if !there {
+		return s.FakeImageService.PullImage(ctx, image, auth, pod)
+	}
+	return images.FullName(image.GetImage()), registry.Pull(ctx, image.GetImage(), s.store)
 }
 
 // ImageStatus finds an image under the short names that people write, as
 // containerd does.
 func (s *imageService) ImageStatus(ctx context.Context, image *runtimeapi.ImageSpec, verbose bool) (*runtimeapi.ImageStatusResponse, error) {
+	if err := s.refresh(); err != nil {
+		return nil, err
+	}
 	for _, prefix := range []string{"", "docker.io/", "docker.io/library/"} {
 		full := &runtimeapi.ImageSpec{Image: prefix + image.GetImage()}
 		status, err := s.FakeImageService.ImageStatus(ctx, full, verbose)

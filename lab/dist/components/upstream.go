@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/cli"
-	"k8s.io/component-base/version"
 	kubectl "k8s.io/kubectl/pkg/cmd"
 	kubectlutil "k8s.io/kubectl/pkg/cmd/util"
 	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
@@ -19,10 +18,6 @@ import (
 
 // DefaultKubeconfig is where `k3s kubectl` looks when KUBECONFIG is not set.
 const DefaultKubeconfig = "/etc/rancher/k3s/k3s.yaml"
-
-// Pretend makes everything in this process report the full tag. The linker has
-// set major, minor and patch; upstream lets the rest be replaced at run time.
-func Pretend(tag string) error { return version.SetDynamicVersion(tag) }
 
 // APIServer runs kube-apiserver with os.Args[1:].
 func APIServer() int { return run(apiserver.NewAPIServerCommand()) }

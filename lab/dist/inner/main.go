@@ -45,7 +45,7 @@ func dispatch(r release.Release, name string) int {
 		components.Kubectl()
 		return 0
 	case "crictl", "ctr", "containerd":
-		return complain("%s: the bench distribution has no containers", name)
+		return imageTool(name, os.Args[1:])
 	}
 	if len(os.Args) < 2 {
 		return complain("k3s: no command")

@@ -115,6 +115,9 @@ func (v *server) start(ctx context.Context) error {
 		return err
 	}
 	v.front.SetReady(core)
+	if err := v.addOns(ctx); err != nil {
+		return err
+	}
 	if err := ready(); err != nil {
 		return err
 	}
@@ -188,7 +191,7 @@ func (v *server) agent(ctx context.Context) error {
 	if err := node.admit(ctx); err != nil {
 		return err
 	}
-	if err := images.Import(ctx, v.Agent("images")); err != nil {
+	if err := images.Import(ctx, v.Agent("images"), images.StoreOf(v.DataDir)); err != nil {
 		return err
 	}
 	if v.kubelet, err = v.set.Start("kubelet", agent.Kubelet(v.Layout, v.values, v.release.Containerd)...); err != nil {

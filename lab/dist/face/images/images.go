@@ -1,5 +1,6 @@
 // Package images imports what lies in agent/images, at every start, in the order
-// and with the words of K3s (pkg/agent/containerd/watcher.go).
+// and with the words of K3s (pkg/agent/containerd/watcher.go). It also has the
+// node's store of images, and what stands for a registry.
 package images
 
 import (
@@ -34,6 +35,7 @@ const paceFile = ".bytes-per-second"
 type queue struct {
 	mu    sync.Mutex
 	paths []string
+	store Store
 	pace  int // bytes a second; 0 is as fast as they come
 }
 
@@ -61,8 +63,8 @@ func (q *queue) waiting() bool {
 
 // Import returns when no archive waits any more. The last one is still being
 // imported then: K3s starts its kubelet meanwhile.
-func Import(ctx context.Context, dir string) error {
-	q := &queue{paths: []string{dir}}
+func Import(ctx context.Context, dir string, into Store) error {
+	q := &queue{paths: []string{dir}, store: into}
 	if raw, err := os.ReadFile(filepath.Join(dir, paceFile)); err == nil {
 		if q.pace, err = strconv.Atoi(strings.TrimSpace(string(raw))); err != nil {
 			return fmt.Errorf("%s: %w", filepath.Join(dir, paceFile), err)
@@ -114,6 +116,9 @@ func (q *queue) process(ctx context.Context, path string) error {
 	}
 	start := time.Now()
 	names, err := q.load(ctx, path)
+	if err == nil {
+		err = q.store.Add(names...)
+	}
 	if err != nil {
 		return fmt.Errorf("failed to import %s: failed to import images from %s: %w", path, path, err)
 	}

@@ -60,7 +60,7 @@ func TestAllButTheLastAreImportedFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := Import(t.Context(), dir); err != nil {
+	if err := Import(t.Context(), dir, StoreOf(t.TempDir())); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range []string{"Importing images from " + at("1.tar"), "Imported docker.io/library/one:1",
@@ -89,10 +89,10 @@ func TestAStopEndsTheWait(t *testing.T) {
 	asked := errors.New("asked to stop")
 	ctx, stop := context.WithCancelCause(t.Context())
 	stop(asked)
-	if err := Import(ctx, dir); !errors.Is(err, asked) {
+	if err := Import(ctx, dir, StoreOf(t.TempDir())); !errors.Is(err, asked) {
 		t.Errorf("the wait ended with %v", err)
 	}
-	if err := Import(t.Context(), filepath.Join(dir, "none")); err != nil {
+	if err := Import(t.Context(), filepath.Join(dir, "none"), StoreOf(t.TempDir())); err != nil {
 		t.Errorf("without a directory: %v", err)
 	}
 }

@@ -1,0 +1,17 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: traefik
+  namespace: kube-system
+  labels: {app.kubernetes.io/name: traefik, app.kubernetes.io/managed-by: Helm}
+  annotations: {meta.helm.sh/release-name: traefik, meta.helm.sh/release-namespace: kube-system}
+spec:
+  strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  selector: {matchLabels: {app.kubernetes.io/name: traefik}}
+  template:
+    metadata: {labels: {app.kubernetes.io/name: traefik}}
+    spec:
+      containers:
+      - name: traefik
+        image: rancher/mirrored-library-traefik:%{VERSION}%
+        command: %{COMMAND}%
