@@ -37,6 +37,7 @@ type Report struct {
 	Lost       *LostReport    `json:"lost"`
 	Stays      []string       `json:"stays"`
 	Sites      []SiteReport   `json:"sites"`
+	DNS        *DNSReport     `json:"dns"`
 	Changes    *Changes       `json:"changes"`
 	About      *JournalReport `json:"journal"`
 	Rehearsal  *Rehearsal     `json:"rehearsal"`
@@ -87,6 +88,12 @@ type SiteReport struct {
 	Before SiteAnswer  `json:"before"`
 	Now    *SiteAnswer `json:"now"`
 	Away   string      `json:"away"`
+}
+
+// DNSReport is what became of Belay's own questions to the cluster's DNS.
+type DNSReport struct {
+	Asked, Failed int
+	Away          string
 }
 
 // SiteAnswer is how a site answered.

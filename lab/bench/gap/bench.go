@@ -12,6 +12,7 @@ import (
 
 	"belay.dev/lab/bench/belay"
 	"belay.dev/lab/bench/cache"
+	"belay.dev/lab/bench/dns"
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/node"
@@ -26,6 +27,8 @@ type Bench struct {
 	From, To string
 	// Real: a workload is asked as well.
 	Real bool
+	// DNS: the cluster has CoreDNS, and a visitor asks it.
+	DNS bool
 	// Beside stands still while a run is measured.
 	Beside Freezer
 	// Progress gets a line for everything that takes a while.
@@ -55,9 +58,17 @@ func Prepare(ctx context.Context, l *lab.Lab, s Setting) (*Bench, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bench{Node: n, Releases: release.Default(), From: s.From, To: s.To, Real: s.Real, Progress: l.Progress}
-	if err := k3s.Up(ctx, n, b.Releases, s.From, k3s.Options{Datastore: datastore}); err != nil {
+	b := &Bench{Node: n, Releases: release.Default(), From: s.From, To: s.To, Real: s.Real, DNS: s.DNS, Progress: l.Progress}
+	if err := k3s.Up(ctx, n, b.Releases, s.From, k3s.Options{Datastore: datastore, AddOns: k3s.AddOns{DNS: s.DNS}}); err != nil {
 		return nil, err
+	}
+	if s.DNS {
+		if err := b.offerImages(ctx); err != nil {
+			return nil, err
+		}
+		if err := b.waitForDNS(ctx, s.From); err != nil {
+			return nil, err
+		}
 	}
 	if b.Belay, err = belay.Install(ctx, n); err != nil {
 		return nil, err
@@ -147,6 +158,11 @@ func (b *Bench) reset(ctx context.Context) error {
 	if err := k3s.Wait(ctx, b.Node); err != nil {
 		return fmt.Errorf("K3s after the boot: %w\n%s", err, k3s.Log(ctx, b.Node, 20))
 	}
+	if b.DNS {
+		if err := b.waitForDNS(ctx, b.From); err != nil {
+			return err
+		}
+	}
 	return b.Belay.Offer(ctx, b.Releases)
 }
 
@@ -186,6 +202,10 @@ func (b *Bench) measure(ctx context.Context, kind Kind, cold bool) (Run, error) 
 	if err := wait(ctx, "the API before the run", func() bool { return p.Calm(calm) }); err != nil {
 		return run, err
 	}
+	var visited func() dns.Visit
+	if b.DNS {
+		visited = dns.Visitor(ctx, b.Node)
+	}
 	begin := time.Now()
 	aside, err := b.change(ctx, &run)
 	if err != nil {
@@ -205,6 +225,12 @@ func (b *Bench) measure(ctx context.Context, kind Kind, cold bool) (Run, error) 
 	outages, err := Outages(p.Stop())
 	if err != nil {
 		return run, err
+	}
+	if b.DNS {
+		if err := b.waitForDNS(ctx, b.To); err != nil {
+			return run, err
+		}
+		run.DNS = new(visited())
 	}
 	if run.Outages = len(outages); run.Outages == 0 {
 		return run, errors.New("the API never went away: nothing was measured")

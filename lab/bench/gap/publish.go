@@ -54,11 +54,11 @@ func Table(r *Record) string {
 			title = "Page cache dropped before every run"
 		}
 		fmt.Fprintf(&b, "\n**%s** (%d restarts, %d naive swaps, %d upgrades by Belay)\n\n", title, counts[0], counts[1], counts[2])
-		b.WriteString("| | API gap | until the command returned | until the node was Ready |\n|---|---|---|---|\n")
+		b.WriteString("| | API gap | DNS away | until the command returned | until the node was Ready |\n|---|---|---|---|---|\n")
 		names := map[Kind]string{Restart: "bare restart", Naive: "naive swap", Belay: "Belay, without its soak"}
 		for _, kind := range Kinds {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", names[kind],
-				spread(r.Of(cold, kind, gapOf)), spread(r.Of(cold, kind, totalOf)), spread(r.Of(cold, kind, readyOf)))
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", names[kind],
+				spread(r.Of(cold, kind, gapOf)), dnsAway(r, cold, kind), spread(r.Of(cold, kind, totalOf)), spread(r.Of(cold, kind, readyOf)))
 		}
 		b.WriteString("\nBelay's steps in the gap, median: " + steps(r, cold, "stop", "keep", "swap", "start") + ". Before it: " +
 			steps(r, cold, "plan", "stage", "backup", "prove-backup", "baseline") + ". After it: " + steps(r, cold, "gate", "commit") + ".\n")
@@ -203,14 +203,18 @@ func comma(r *Record) string {
 	w := csv.NewWriter(&b)
 	number := func(v float64) string { return strconv.FormatFloat(v, 'f', 3, 64) }
 	// A strings.Builder does not fail.
-	_ = w.Write([]string{"series", "kind", "round", "gap_s", "outages", "returned_s", "ready_s", "asked", "lost", "quiet", "at"})
+	_ = w.Write([]string{"series", "kind", "round", "gap_s", "outages", "returned_s", "ready_s", "asked", "lost", "quiet", "at", "dns_away_s"})
 	for _, x := range r.Runs {
 		asked, lost := "", ""
 		if x.Workload != nil {
 			asked, lost = strconv.Itoa(x.Workload.Asked), strconv.Itoa(x.Workload.Lost)
 		}
+		away := ""
+		if x.DNS != nil {
+			away = number(x.DNS.Away().Seconds())
+		}
 		_ = w.Write([]string{Series(x.Cold), string(x.Kind), strconv.Itoa(x.Round + 1), number(x.Gap), strconv.Itoa(x.Outages),
-			number(x.Returned), number(x.Ready), asked, lost, strconv.FormatBool(x.Quiet), x.At})
+			number(x.Returned), number(x.Ready), asked, lost, strconv.FormatBool(x.Quiet), x.At, away})
 	}
 	w.Flush()
 	return b.String()

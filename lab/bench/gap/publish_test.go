@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"belay.dev/lab/bench/dns"
 )
 
 func series(n int) *Record {
@@ -46,6 +48,20 @@ func TestTheTableSaysWhatWasMetAndWhatNot(t *testing.T) {
 	}
 	if strings.Contains(text, "nothing more") || !strings.Contains(Table(series(2)), "nothing more") {
 		t.Error("few runs, and only few, are said to be few")
+	}
+}
+
+func TestDNSHasAColumnOrADash(t *testing.T) {
+	r := series(1)
+	if text := Table(r); !strings.Contains(text, "| naive swap | 8.00 s (8.00–8.00) | – | 9.00 s") {
+		t.Errorf("runs without DNS:\n%s", text)
+	}
+	for i := range r.Runs {
+		r.Runs[i].DNS = &dns.Visit{Asked: 100, Failed: map[Kind]int{Naive: 12}[r.Runs[i].Kind]}
+	}
+	text := Table(r)
+	if !strings.Contains(text, "(8.00–8.00) | 2.40 s (2.40–2.40) |") || !strings.Contains(text, "(5.20–5.20) | 0.00 s (0.00–0.00) |") {
+		t.Errorf("runs with DNS:\n%s", text)
 	}
 }
 

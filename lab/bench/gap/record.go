@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+
+	"belay.dev/lab/bench/dns"
 )
 
 // Kind is what was done to the server.
@@ -38,6 +40,8 @@ type Setting struct {
 	Digests map[string]string `json:"digests"`
 	Objects int               `json:"objects"`
 	Machine string            `json:"machine"`
+	// DNS: the cluster has CoreDNS.
+	DNS bool `json:"dns,omitempty"`
 }
 
 // Run is one measurement. Times are in seconds.
@@ -57,6 +61,8 @@ type Run struct {
 	// Workload is what became of the questions to a pod; nil where pods have
 	// no containers.
 	Workload *Lost `json:"workload,omitempty"`
+	// DNS is what became of the questions to it, until the new CoreDNS was ready; nil where there is none.
+	DNS *dns.Visit `json:"dns,omitempty"`
 	// Quiet: nothing else kept the machine busy when it began.
 	Quiet bool   `json:"quiet"`
 	At    string `json:"at"`

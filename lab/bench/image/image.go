@@ -14,6 +14,11 @@ import (
 // Archive is one as `docker save` writes it, of one program and nothing else:
 // what `ctr images import` and K3s' own import take.
 func Archive(name, program string, content []byte) ([]byte, error) {
+	return Named([]string{name}, program, content)
+}
+
+// Named is Archive for an image with several names.
+func Named(names []string, program string, content []byte) ([]byte, error) {
 	layer, err := archive(entry{program, 0o755, content})
 	if err != nil {
 		return nil, err
@@ -27,7 +32,7 @@ func Archive(name, program string, content []byte) ([]byte, error) {
 		return nil, err
 	}
 	of := sum(config) + ".json"
-	manifest, err := json.Marshal([]any{map[string]any{"Config": of, "RepoTags": []string{name}, "Layers": []string{"layer.tar"}}})
+	manifest, err := json.Marshal([]any{map[string]any{"Config": of, "RepoTags": names, "Layers": []string{"layer.tar"}}})
 	if err != nil {
 		return nil, err
 	}

@@ -33,18 +33,17 @@ const oomDropIn = `version = 3
   restrict_oom_score_adj = true
 `
 
-// config is one server without add-ons, the shape of the captures: cgroup v1
+// config is one server, without add-ons in the shape of the captures: cgroup v1
 // is allowed, and a nearly full host disk does not evict the test's pods. An
 // agent refuses the keys that are a server's.
-func config(n *node.Node, extra []string) string {
+func config(n *node.Node, addOns AddOns, extra []string) string {
 	lines := []string{
 		"node-ip: " + n.Address,
 		`kubelet-arg: ["fail-cgroupv1=false","eviction-hard=nodefs.available<1%,imagefs.available<1%"]`,
 	}
 	if n.Server == "" { // the same on all servers, or K3s refuses to join them
+		lines = append(lines, addOns.config()...)
 		lines = append(lines,
-			"disable: [coredns, servicelb, traefik, local-storage, metrics-server]",
-			"disable-helm-controller: true",
 			"disable-network-policy: true",
 			"flannel-backend: none")
 	}
@@ -61,6 +60,8 @@ type Options struct {
 	Log string
 	// Images are imported at each start.
 	Images Images
+	// AddOns are none, unless they are asked for.
+	AddOns AddOns
 	// Config is appended to config.yaml, one line each.
 	Config []string
 }
@@ -89,6 +90,9 @@ func Install(ctx context.Context, n *node.Node, releases release.Dir, tag string
 	if err := opt.Images.put(ctx, n); err != nil {
 		return err
 	}
+	if err := opt.AddOns.put(ctx, n); err != nil {
+		return err
+	}
 	service, env, settings := unit, "", opt.config()
 	switch {
 	case n.Server != "":
@@ -110,7 +114,7 @@ func Install(ctx context.Context, n *node.Node, releases release.Dir, tag string
 	}{
 		{UnitOf(n), service, 0o644},
 		{UnitOf(n) + ".env", env, 0o600},
-		{Config, config(n, settings), 0o644},
+		{Config, config(n, opt.AddOns, settings), 0o644},
 		{DataDir + "/agent/etc/containerd/config-v3.toml.d/oom.toml", oomDropIn, 0o644},
 	}
 	for _, f := range files {

@@ -25,7 +25,7 @@ func TestTheAgentsUnit(t *testing.T) {
 // TestAnAgentIsToldNoServersKeys: K3s ends at once over a key that is not an agent's.
 func TestAnAgentIsToldNoServersKeys(t *testing.T) {
 	agent := &node.Node{Spec: node.Spec{Name: "a1", Address: "10.77.0.12", Server: "n1"}}
-	for _, line := range strings.Split(strings.TrimSpace(config(agent, nil)), "\n") {
+	for _, line := range strings.Split(strings.TrimSpace(config(agent, AddOns{}, nil)), "\n") {
 		if key, _, _ := strings.Cut(line, ":"); key != "node-ip" && key != "kubelet-arg" {
 			t.Errorf("config.yaml of an agent has %s", line)
 		}

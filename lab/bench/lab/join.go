@@ -12,7 +12,7 @@ import (
 // JoinServers gives a first server others, n2 and so on, until the cluster has
 // opt.Servers. It returns them when each is a voter of etcd and Ready.
 func (l *Lab) JoinServers(ctx context.Context, first *node.Node, releases release.Dir, tag string, opt Options) ([]*node.Node, error) {
-	setup := k3s.Options{Log: opt.K3s.Log, Images: opt.K3s.Images, Config: opt.K3s.Config}
+	setup := k3s.Options{Log: opt.K3s.Log, Images: opt.K3s.Images, AddOns: opt.K3s.AddOns, Config: opt.K3s.Config}
 	var servers []*node.Node
 	for i := 2; i <= opt.Servers; i++ {
 		n, err := l.up(ctx, fmt.Sprintf("n%d", i), peer{joined: first.Name}, Options{DiskMB: opt.DiskMB, K3s: setup})
@@ -43,7 +43,7 @@ func (l *Lab) JoinServers(ctx context.Context, first *node.Node, releases releas
 // release. It returns them when the server's API says that all are Ready.
 func (l *Lab) Join(ctx context.Context, server *node.Node, releases release.Dir, tag string, opt Options) ([]*node.Node, error) {
 	// The datastore and what config.yaml says of it are the server's.
-	setup := k3s.Options{Log: opt.K3s.Log, Images: opt.K3s.Images}
+	setup := k3s.Options{Log: opt.K3s.Log, Images: opt.K3s.Images, AddOns: opt.K3s.AddOns}
 	var agents []*node.Node
 	for i := range opt.Agents {
 		n, err := l.up(ctx, fmt.Sprintf("a%d", i+1), peer{server: server.Name}, Options{DiskMB: opt.DiskMB, K3s: setup})

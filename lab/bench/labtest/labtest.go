@@ -24,6 +24,8 @@ var (
 	To   = tag("BELAY_LAB_TO", "v1.36.3+k3s1")
 	// Next is the release that follows To.
 	Next = tag("BELAY_LAB_NEXT", "v1.36.3+k3s2")
+	// Unknown is a later patch of To that Belay's tables lack.
+	Unknown = tag("BELAY_LAB_UNKNOWN", "v1.36.40+k3s1")
 )
 
 func tag(name, fallback string) string {

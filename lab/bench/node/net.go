@@ -76,6 +76,11 @@ func (n *Node) Dial(addr string, within time.Duration) (net.Conn, error) {
 	return inNetwork(n, func() (net.Conn, error) { return net.DialTimeout("tcp", addr, within) })
 }
 
+// DialUDP is Dial for datagrams.
+func (n *Node) DialUDP(addr string) (net.Conn, error) {
+	return inNetwork(n, func() (net.Conn, error) { return net.Dial("udp", addr) })
+}
+
 // inNetwork makes a socket in the network of a node.
 func inNetwork[S any](n *Node, open func() (S, error)) (socket S, err error) {
 	done := make(chan struct{})

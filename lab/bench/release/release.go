@@ -55,7 +55,11 @@ func Real() bool { return os.Getenv("BELAY_LAB_RELEASES") != "" }
 // WriteSums writes the checksum file of a tag's folder from what lies in it.
 func (d Dir) WriteSums(tag string) error {
 	var text strings.Builder
-	for _, name := range []string{"k3s"} {
+	names := []string{"k3s"}
+	if archive := d.Images(tag); archive != "" {
+		names = append(names, filepath.Base(archive))
+	}
+	for _, name := range names {
 		sum, err := SHA256(filepath.Join(d.Folder(tag), name))
 		if err != nil {
 			return err

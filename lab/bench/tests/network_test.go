@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/release"
@@ -20,6 +21,9 @@ spec:
   terminationGracePeriodSeconds: 0
   containers: [{name: web, image: "docker.io/rancher/mirrored-pause:3.6", imagePullPolicy: Never, ports: [{containerPort: 8088}]}]
 `
+
+// stillAway is how long the network stays away from the old version: longer than three attempts without a pause.
+const stillAway = 25 * time.Second
 
 // TestNodeThatLosesItsPods: the new version is well by itself, and its node does
 // not reach a pod any more.
@@ -53,7 +57,16 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 		}
 		return turn >= 0
 	})
-	// Whoever mends the network, the old version has to be well on it.
+	// A pod of the old version may need a while to come back, so the way back has to wait for the network too.
+	labtest.Until(t, 120*time.Second, "the old version to be up", func() bool {
+		version, err := x.n.Must(t.Context(), k3s.Binary, "--version")
+		if err != nil || !strings.Contains(version, labtest.From) {
+			return false
+		}
+		unit, err := k3s.Show(t.Context(), x.n)
+		return err == nil && unit.ActiveState == "active"
+	})
+	time.Sleep(stillAway)
 	labtest.Must(t, x.n, "nft", "delete", "table", "ip", "cut")
 	r := x.end(120 * time.Second)
 	if r.Report.Run != run {

@@ -24,7 +24,8 @@ import (
 const usage = `usage: ./dev bench gap [--runs N] [--series warm|cold|both] [--datastore sqlite|etcd] [--objects N] [--freeze CGROUP] [--fresh] [--publish]
 
 On one node, alternating: a bare restart of the target, the naive swap (stop,
-copy, start), an upgrade by Belay. A prober outside asks 20 times a second.
+copy, start), an upgrade by Belay. A prober outside asks the API 20 times
+a second, and a visitor in the node's network asks DNS five times a second.
 Every run is written down at once; called again, it makes what is missing.
 
   --runs N      of each kind in each series (15)
@@ -195,7 +196,7 @@ func setting(o options) (gap.Setting, error) {
 	s := gap.Setting{
 		Datastore: datastore.String(),
 		From:      labtest.From, To: labtest.To, Real: release.Real(), Objects: o.objects, Machine: gap.Machine(),
-		Digests: map[string]string{},
+		DNS: gap.HasDNS(labtest.From, labtest.To), Digests: map[string]string{},
 	}
 	program, helper, err := belay.Built()
 	if err != nil {

@@ -14,12 +14,13 @@ const usage = `usage: ./dev lab COMMAND
 
   up [--lab L] [--name n1] [--tag TAG] [--disk MB] [--datastore sqlite|etcd] [--bare]
      [--layout plain|linked|mounted|endpoint] [--log FILE] [--images N]
-     [--servers N] [--agents N]
+     [--servers N] [--agents N] [--add-ons]
                                make and boot a node; with K3s of TAG unless --bare.
                                All layouts but plain have the datastore on a second disk;
                                each image archive takes 10 s to import, at every start.
                                Servers n2, n3… join the first one, over etcd;
-                               agents are nodes a1, a2… of the same cluster
+                               agents are nodes a1, a2… of the same cluster.
+                               --add-ons brings CoreDNS and a chart of Traefik
   down [--lab L] [NAME…]       take nodes away, or the whole lab
   down --all                   every lab, and whatever crashed ones left behind
   status                       labs, nodes, leftovers

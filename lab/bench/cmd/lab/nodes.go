@@ -45,6 +45,7 @@ func up(ctx context.Context, args []string) error {
 	place := f.String("layout", "plain", "")
 	log := f.String("log", "", "")
 	images := f.Int("images", 0, "")
+	addOns := f.Bool("add-ons", false, "")
 	bare := f.Bool("bare", false, "")
 	servers := f.Int("servers", 1, "")
 	agents := f.Int("agents", 0, "")
@@ -76,6 +77,7 @@ func up(ctx context.Context, args []string) error {
 	}
 	l.Progress = say
 	begin := time.Now()
+	setup.AddOns = k3s.AddOns{DNS: *addOns, Chart: *addOns}
 	opt := lab.Options{DiskMB: *diskMB, K3s: setup, Servers: *servers, Agents: *agents}
 	n, err := l.Up(ctx, *name, opt)
 	if err != nil {

@@ -1,0 +1,103 @@
+package tests
+
+import (
+	"strings"
+	"testing"
+
+	"belay.dev/lab/bench/k3s"
+	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/labtest"
+)
+
+// TestServersWithChangedCharts: the job of the new chart fails until the last server has the chart. That is no reason
+// to go back.
+func TestServersWithChangedCharts(t *testing.T) {
+	t.Parallel()
+	tags := []string{labtest.From, labtest.To}
+	if all() {
+		tags = append(tags, labtest.Next, labtest.Unknown)
+	}
+	opt := lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 1}
+	x := newAddOnBox(t, k3s.AddOns{DNS: true, Chart: true}, opt, overSSH, tags...)
+	for _, tag := range tags[1:] {
+		client := x.steadyClient()
+		x.commitsUnnoticed(tag)
+		x.expectServed(client)
+	}
+}
+
+// TestServersWithABrokenChart: the chart still fails when all servers have it. The last server goes back.
+func TestServersWithABrokenChart(t *testing.T) {
+	long(t)
+	for _, fault := range []k3s.Fault{k3s.JobFails, k3s.RecordFails} {
+		t.Run(string(fault), func(t *testing.T) {
+			x := brokenBy(t, fault, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
+			versions := map[string]int{}
+			for _, n := range x.servers {
+				versions[strings.Fields(labtest.Must(t, n, k3s.Binary, "--version"))[2]]++
+			}
+			if versions[labtest.To] != 2 || versions[labtest.From] != 1 {
+				t.Errorf("only the last server should have gone back: %v", versions)
+			}
+		})
+	}
+}
+
+// TestBrokenAddOn: the old pod of an add-on stays ready, so everything looks well. But the new one never comes.
+func TestBrokenAddOn(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []k3s.Fault{k3s.PodFails, k3s.RecordFails, k3s.JobFails} {
+		t.Run(string(fault), func(t *testing.T) {
+			if fault == k3s.JobFails {
+				long(t) // without --all TestChartThatFails has a job that fails
+			}
+			t.Parallel()
+			x := brokenBy(t, fault, lab.Options{}, local)
+			x.runsVersion(labtest.From)
+			x.soonHasAddOns(labtest.From)
+		})
+	}
+}
+
+// brokenBy upgrades a new cluster to a release with this fault. Belay must go back, and name the add-on.
+func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addOnBox {
+	t.Helper()
+	has := k3s.AddOns{Chart: true, Faults: map[string]k3s.Fault{labtest.To: fault}}
+	x := newAddOnBox(t, has, opt, link, labtest.From, labtest.To)
+	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	expectWords(t, causeOf(r), "traefik")
+	return x
+}
+
+// TestPolicyBeyondTheTables: a policy on etcd follows its channel over three releases that Belay does not know. For the
+// minor version that it does not know, it waits for an approval.
+func TestPolicyBeyondTheTables(t *testing.T) {
+	long(t)
+	t.Parallel()
+	const patch, minor = "v1.37.40+k3s1", "v1.38.0+k3s1"
+	need(t, labtest.Unknown, patch, minor)
+	u := newUnattended(t, labtest.To, lab.Options{Datastore: k3s.Etcd})
+	u.stable.Store(labtest.Unknown)
+	u.follows("channel: stable", atNight)
+	day := 0
+	ripens := func(tag string) {
+		u.stable.Store(tag)
+		u.setClock(u.at(day+1, 12))
+		u.run(0, "tend") // sees the release for the first time
+		day += 9
+		u.setClock(u.at(day, 2))
+	}
+	for _, tag := range []string{labtest.Unknown, patch} {
+		ripens(tag)
+		u.passes(0, "up-to-date")
+		u.runsVersion(tag)
+	}
+	life := u.life()
+	ripens(minor)
+	plan := u.passes(0, "needs-approval").Run
+	u.keeps(life)
+	u.run(0, "approve", plan)
+	u.passes(0, "up-to-date")
+	u.runsVersion(minor)
+	u.tidy()
+}

@@ -1,0 +1,71 @@
+package tests
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"belay.dev/lab/bench/k3s"
+	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/labtest"
+	"belay.dev/lab/bench/release"
+)
+
+// TestSlowLine: the new CoreDNS takes long to pull, and Belay's tables lack the release. DNS answers all the time.
+func TestSlowLine(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.To, labtest.Unknown)
+	x.pullsFrom(k3s.Registry{Takes: 15 * time.Second})
+	x.commitsUnnoticed(labtest.Unknown)
+	if images := labtest.Must(t, x.n, k3s.Binary, "crictl", "images", "-o", "json"); strings.Contains(images, release.Unused) {
+		t.Errorf("the node has an image of an add-on that it does not use: %s", images)
+	}
+}
+
+// TestImagesThatCannotBeHad: K3s keeps its process until the new images are there.
+func TestImagesThatCannotBeHad(t *testing.T) {
+	t.Parallel()
+	from, to := labtest.From, labtest.To
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, from, to)
+	coredns := strings.TrimPrefix(release.Image(release.CoreDNS, to), "docker.io/")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	x.pullsFrom(k3s.Registry{Refuses: map[string]string{"coredns": "429 Too Many Requests"}})
+	x.staysUnchanged(to, coredns, "429", x.n.Name)
+
+	// No registry, and the node has only the archive of the version that runs.
+	x.pullsFrom(k3s.Registry{Refuses: map[string]string{"": "dial tcp: lookup registry-1.docker.io: no such host"}})
+	must(x.mirror.WriteAirgap(from, from))
+	must(x.n.PutFile(t.Context(), x.mirror.Images(from), k3s.DataDir+"/agent/images/"+release.Airgap, 0o644))
+	x.staysUnchanged(to, coredns)
+
+	// The old archive lies in the folder of the new release.
+	must(x.mirror.WriteAirgap(to, to))
+	must(x.mirror.WriteSums(to))
+	must(x.mirror.WriteAirgap(to, from))
+	x.staysUnchanged(to, release.Airgap)
+
+	must(x.mirror.WriteAirgap(to, to))
+	x.commitsUnnoticed(to)
+}
+
+// staysUnchanged demands that an upgrade ends before the stop, and that it says these words.
+func (x *addOnBox) staysUnchanged(tag string, words ...string) {
+	x.t.Helper()
+	life := x.life()
+	r, err := x.b.Run(x.t.Context(), "upgrade", "--to", tag, "--soak", "5s", "--yes")
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	if r.Code != 1 {
+		x.check(r, 3, "upgrade", "(an image cannot be had)")
+	}
+	x.keeps(life)
+	expectWords(x.t, causeOf(r), words...)
+	x.noSpareDNS()
+}
