@@ -45,6 +45,10 @@ rules:
   - apiGroups: ["helm.cattle.io"]
     resources: ["helmchartconfigs"]
     verbs: ["list"]
+  # Whether a chart names its version. No value is kept.
+  - apiGroups: ["helm.cattle.io"]
+    resources: ["helmcharts"]
+    verbs: ["list"]
   # Those that install charts, and have not done so.
   - apiGroups: ["batch"]
     resources: ["jobs"]

@@ -47,6 +47,7 @@ const HOUSES: [House; 4] = [
             "steps",
             "gates",
             "since",
+            "leftover_pods",
             "session",
             "own_checks",
             "sites",

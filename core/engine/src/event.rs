@@ -87,6 +87,9 @@ pub enum Event {
         /// How busy the node was.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         load: Option<Load>,
+        /// How the cluster's DNS answered on the node.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        dns: Option<crate::DnsProbe>,
     },
     /// Information for the reader of the report.
     Note { says: String },

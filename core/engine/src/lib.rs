@@ -7,6 +7,7 @@
 mod budget;
 mod cluster;
 mod command;
+mod dns_probe;
 mod driver;
 mod end;
 mod event;
@@ -24,6 +25,7 @@ mod unknown;
 pub use budget::{MAX_RESUMES, MAX_TRIES};
 pub use cluster::{ClusterEnd, NodeStates, Permit, cluster_end, permit};
 pub use command::Command;
+pub use dns_probe::DnsProbe;
 pub use driver::{Act, Answer, Circumstances, Driver, Finding};
 pub use end::EndState;
 pub use event::{Event, ProbeState, Record, TurnCause};

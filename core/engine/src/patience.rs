@@ -15,6 +15,8 @@ const COMPLAINT_ENDS_AFTER: Span = Span::seconds(15);
 /// The number of kinds of log lines to remember. In a log with more kinds, a new one no longer counts as news.
 const MAX_KINDS: usize = 2000;
 
+/// How long a pull counts as progress. A kubelet does not tell how far it is, and its runtime ends a pull that stalls.
+const LONGEST_PULL: Span = Span::seconds(30 * 60);
 /// What K3s logs once a second while one of its parts does not start. It does not mark these lines as errors.
 const WAITING_FOR_PART: [&str; 2] = ["Waiting for containerd startup", "Waiting for CRI startup"];
 
@@ -31,6 +33,8 @@ pub struct Patience {
     last_progress: Span,
     /// The highest number for each kind of progress.
     highest: BTreeMap<String, u64>,
+    /// Since when each image is pulled. `None` if its pull has ended.
+    pulls: BTreeMap<String, Option<Span>>,
     complaints: BTreeMap<String, Complaint>,
     /// When the log last had a new kind of line.
     last_news: Span,
@@ -79,6 +83,7 @@ impl Patience {
             longest_pause: still,
             last_progress: now,
             highest: BTreeMap::new(),
+            pulls: BTreeMap::new(),
             complaints: BTreeMap::new(),
             last_news: now,
             kinds: BTreeSet::new(),
@@ -92,6 +97,18 @@ impl Patience {
         if much > *highest {
             *highest = much;
             self.last_progress = now;
+        }
+    }
+
+    /// Reports the images that are pulled now, on any node. Only the first pull of an image is progress, because the
+    /// kubelet repeats one that fails for ever.
+    pub fn report_pulls(&mut self, now: Span, images: &BTreeSet<String>) {
+        self.pulls.iter_mut().filter(|(image, _)| !images.contains(*image)).for_each(|(_, since)| *since = None);
+        for image in images {
+            let since = *self.pulls.entry(image.clone()).or_insert(Some(now));
+            if since.is_some_and(|since| passed(since, now) < LONGEST_PULL) {
+                self.last_progress = now;
+            }
         }
     }
 
@@ -182,6 +199,25 @@ fn kind_of_line(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slow_pull_is_progress_and_one_that_is_repeated_is_not() {
+        let (dns, none) = (BTreeSet::from(["coredns:2".to_owned()]), BTreeSet::new());
+        let mut patience = Patience::new(Span::seconds(180), Span::ZERO);
+        for second in [5, 400] {
+            patience.report_pulls(Span::seconds(second), &dns);
+        }
+        assert_eq!(patience.lasting_standstill(Span::seconds(500)), None);
+        patience.report_pulls(Span::seconds(510), &none);
+        patience.report_pulls(Span::seconds(570), &dns);
+        assert_eq!(patience.time_without_progress(Span::seconds(580)), Span::seconds(180));
+
+        let mut endless = Patience::new(Span::seconds(180), Span::ZERO);
+        for minute in 0..40 {
+            endless.report_pulls(Span::seconds(minute * 60), &dns);
+        }
+        assert_eq!(endless.time_without_progress(Span::seconds(39 * 60)), Span::seconds(600));
+    }
 
     const START: Span = Span::seconds(1000);
 

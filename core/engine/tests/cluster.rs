@@ -57,6 +57,7 @@ fn made() -> ClusterPlan {
     };
     let each = PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: "v1.36.3+k3s1".parse().unwrap(),
         artifacts: vec![artifact],
@@ -169,9 +170,14 @@ impl NodeRun {
             Act::FindOut(_) => Answer::Found(Ok((ProbeState::NotDone, null, String::new()))),
             Act::TellTurn { .. } => Answer::Told(Ok(())),
             Act::CleanUp => Answer::Notes(Vec::new()),
-            Act::Measure => {
-                Answer::Measured(Event::Measured { outages: Vec::new(), shots: 1, seen: 0, on_node: None, load: None })
-            }
+            Act::Measure => Answer::Measured(Event::Measured {
+                outages: Vec::new(),
+                shots: 1,
+                seen: 0,
+                on_node: None,
+                load: None,
+                dns: None,
+            }),
             Act::Finished { .. } => {
                 self.finished = true;
                 Answer::Done

@@ -24,6 +24,9 @@ pub struct ClusterFacts {
     /// Values that users set for the charts that K3s installs (`HelmChartConfig`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chart_values: Option<Vec<ChartValues>>,
+    /// The charts that K3s installs (`HelmChart`), sorted by name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub charts: Option<Vec<Chart>>,
     /// Jobs with which K3s installs charts and that have not finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chart_jobs: Option<Vec<ChartJob>>,
@@ -91,6 +94,18 @@ pub struct Workload {
     /// elsewhere.
     #[serde(default)]
     pub images: Vec<String>,
+}
+
+/// A chart that K3s' Helm controller installs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Chart {
+    /// With its namespace: `kube-system/traefik`.
+    pub name: String,
+    /// It comes from a repository and names no exact version, so each job installs the newest one.
+    pub floats: bool,
+    /// The image of its last job. `None` if it has no job, or names an image of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_image: Option<String>,
 }
 
 /// The values that users set for one chart. Only their names are kept, because the values may be secrets.

@@ -15,6 +15,7 @@ mod encryption;
 mod file;
 mod firewall;
 mod growth;
+mod image_name;
 mod inventory;
 mod manifests;
 mod modules;
@@ -34,8 +35,8 @@ mod way_class;
 pub use architecture::Architecture;
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
 pub use cluster::{
-    Canary, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, KubeNode, Readiness, StorageClassFacts,
-    UpgradeTool, Workload,
+    Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, KubeNode, Readiness,
+    StorageClassFacts, UpgradeTool, Workload,
 };
 pub use coordinator::{Coordinator, Life};
 pub use copy_kind::CopyKind;
@@ -46,6 +47,7 @@ pub use encryption::EncryptionFacts;
 pub use file::{FORMAT, Facts, FactsError};
 pub use firewall::FirewallFacts;
 pub use growth::Growth;
+pub use image_name::ImageName;
 pub use inventory::{
     AdmissionWebhook, CustomDefinition, DisruptionBudget, HelmRelease, HostPath, Inventory, InventoryKind,
     InventorySource, KindCount, LargeObject, LocalVolume, NamedApi, ObjectFacts, PlacedPod, ReleaseApis, Sample,

@@ -5,7 +5,7 @@ use belay_checks::Acceptance;
 use belay_facts::{Destination, Digest, Facts, K3sVersion, NodeFacts};
 
 use crate::{
-    Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, Material, NodeMaterial, OwnCheck, Plan, Refusal,
+    AddOns, Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, Material, NodeMaterial, OwnCheck, Plan, Refusal,
     RestoreSource, Step, Wave, WayBack,
 };
 
@@ -16,6 +16,7 @@ pub(crate) struct Draft {
     pub to: K3sVersion,
     pub artifacts: Vec<Artifact>,
     pub restore: Option<RestoreSource>,
+    pub add_ons: Option<AddOns>,
     pub way_back: WayBack,
     pub expect: Expect,
     pub backup_to: Option<String>,
@@ -43,6 +44,7 @@ impl Draft {
             to: self.to,
             artifacts: self.artifacts,
             restore: self.restore,
+            add_ons: self.add_ons,
             way_back: self.way_back,
             expect: self.expect,
             backup_to: self.backup_to,

@@ -30,6 +30,8 @@ pub enum GateName {
     /// Is a new pod scheduled, does it become ready, and does it answer? The pod is created as soon as `Identity` says
     /// yes, so that it can start while the other gates are asked.
     CanaryPod,
+    /// Have the rollouts finished that the release began? Only asked in the soak, because K3s begins them after its start.
+    AddOns,
     /// Are the charts of K3s and of users installed? Only asked in the soak, because Helm's jobs take a while.
     Charts,
     /// Do the sites still answer that answered before? Asked before the stop and in the soak, at the load balancer.
@@ -41,7 +43,7 @@ pub enum GateName {
 }
 
 impl GateName {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Identity,
         Self::Invocation,
         Self::Readyz,
@@ -53,11 +55,18 @@ impl GateName {
         Self::Network,
         Self::Workloads,
         Self::CanaryPod,
+        Self::AddOns,
         Self::Charts,
         Self::Routes,
         Self::Checks,
         Self::Probe,
     ];
+
+    /// Whether the gate waits for work that a new version begins only after its start.
+    #[must_use]
+    pub const fn is_slow(self) -> bool {
+        matches!(self, Self::AddOns | Self::Charts | Self::Routes)
+    }
 
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -73,6 +82,7 @@ impl GateName {
             Self::Dns => "dns",
             Self::Network => "network",
             Self::Workloads => "workloads",
+            Self::AddOns => "add-ons",
             Self::Charts => "charts",
             Self::Routes => "routes",
             Self::Checks => "checks",

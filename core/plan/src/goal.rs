@@ -54,8 +54,9 @@ impl Goal {
     }
 }
 
-/// The steps that a plan has only if the user wants them.
-const OPTIONAL: [StepKind; 3] = [StepKind::BootBackup, StepKind::CopyBackup, StepKind::Stay];
+/// The steps that a plan has only if the user wants them, or the cluster's add-ons need them.
+const OPTIONAL: [StepKind; 5] =
+    [StepKind::Images, StepKind::SparePods, StepKind::BootBackup, StepKind::CopyBackup, StepKind::Stay];
 
 /// Swaps two steps in test builds in which such a bug is switched on.
 fn apply_mutants(kinds: &mut [StepKind]) {

@@ -4,6 +4,7 @@
 //! valid, and the preview of its effect on workloads. A plan is immutable and complete, so that `belay-engine`, which
 //! carries it out, has no choices to make.
 
+mod add_ons;
 mod cluster_plan;
 mod cluster_planner;
 mod draft;
@@ -31,8 +32,9 @@ mod room;
 mod step;
 mod way_back;
 
+pub use add_ons::{AddOns, CHART_JOBS, DNS_DEPLOYMENT, Replaced, SpareDns};
 pub use belay_facts::WayClass;
-pub use belay_steps::{StepKind, Together};
+pub use belay_steps::{ImageArchive, StepKind, Together};
 pub use cluster_plan::{CLUSTER_FORMAT, ClusterLint, ClusterPlan, Group, Server};
 pub use cluster_planner::{ClusterRequest, plan_cluster, plan_rollback, plan_whole_restore};
 pub use expect::{Expect, Mebibytes};

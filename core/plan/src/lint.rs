@@ -8,7 +8,7 @@ use std::fmt;
 use belay_facts::{Span, WayClass};
 
 use crate::lease::shortest_lease;
-use crate::{Goal, Plan, Step, StepKind};
+use crate::{AddOns, Goal, Plan, Step, StepKind};
 
 /// A rule that a plan breaks. The cause is a bug in the planner, or an edited file with a forged digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +80,13 @@ impl Plan {
     fn wanted_steps(&self) -> Vec<StepKind> {
         let copies = self.backup_to.as_ref().map(|_| StepKind::CopyBackup);
         let stays = self.steps().map(|step| step.kind).find(|kind| *kind == StepKind::Stay);
-        copies.into_iter().chain(self.boot_backup.then_some(StepKind::BootBackup)).chain(stays).collect()
+        let of_add_ons = self.add_ons.iter().flat_map(AddOns::steps);
+        copies
+            .into_iter()
+            .chain(self.boot_backup.then_some(StepKind::BootBackup))
+            .chain(stays)
+            .chain(of_add_ons)
+            .collect()
     }
 
     /// All rules that this plan breaks.

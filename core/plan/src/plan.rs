@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::outline::{collect_unknown_fields, digest_of};
 use crate::{
-    Changed, ClusterLint, Expect, Goal, LastDrill, Lint, Material, Outline, OwnCheck, RestoreSource, Step, WayBack,
+    AddOns, Changed, ClusterLint, Expect, Goal, LastDrill, Lint, Material, Outline, OwnCheck, RestoreSource, Step,
+    WayBack,
 };
 
 /// The value of `belay` in the first line of a plan file.
@@ -36,6 +37,9 @@ pub struct Plan {
     /// The state to restore. Exactly the plans with the goal `restore` have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSource>,
+    /// What an upgrade does to K3s' add-ons. `None` in other plans, and in those of early versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub add_ons: Option<AddOns>,
     pub way_back: WayBack,
     pub expect: Expect,
     /// The directory on the coordinator for a copy of the backup, so that it is not lost with the node.

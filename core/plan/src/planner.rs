@@ -4,6 +4,8 @@
 //! deadlines and estimates follow. Which steps a plan has is decided in `goal.rs`, and `belay-steps` declares each of
 //! them. The planner does no I/O and has no clock: the same input gives a byte-identical plan.
 
+use std::collections::BTreeMap;
+
 use belay_checks::{Acceptance, Finding, Verdict};
 use belay_facts::{DatastoreKind, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
 use belay_steps::Sizes;
@@ -12,7 +14,8 @@ use crate::draft::{Draft, only_node};
 use crate::lease::set_lease;
 use crate::member::{servers_with, way_class};
 use crate::{
-    Artifact, Expect, GateName, Goal, Material, Mebibytes, OwnCheck, Part, Plan, Step, StepKind, WayBack, WayClass,
+    AddOns, Artifact, Expect, GateName, Goal, Material, Mebibytes, OwnCheck, Part, Plan, Step, StepKind, WayBack,
+    WayClass,
 };
 
 /// What the user asked for, and what Belay found for it.
@@ -20,6 +23,8 @@ use crate::{
 pub struct PlanRequest {
     pub to: K3sVersion,
     pub artifacts: Vec<Artifact>,
+    /// What the release does to the add-ons, by the name of the node.
+    pub add_ons: BTreeMap<String, AddOns>,
     pub soak: Span,
     pub accepted: Vec<Acceptance>,
     /// How Belay reaches the node; `None` for this machine.
@@ -109,10 +114,17 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
     gates.retain(|gate| *gate != GateName::Charts || !request.charts_may_fail);
     if !request.own_checks.0.is_empty() {
         gates.push(GateName::Checks);
-        gates.sort();
     }
+    let add_ons = request.add_ons.get(&node.name).cloned();
+    if add_ons.is_some() && !is_agent {
+        gates.push(GateName::AddOns);
+    }
+    gates.sort();
+    let copies = backup_to.as_ref().map(|_| StepKind::CopyBackup);
+    let wanted: Vec<StepKind> = add_ons.iter().flat_map(AddOns::steps).chain(copies).collect();
     let draft = Draft {
         goal: Goal::Upgrade,
+        add_ons,
         ssh: request.ssh.clone(),
         to: request.to.clone(),
         artifacts: vec![artifact.clone()],
@@ -130,7 +142,7 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         accepted: request.accepted.clone(),
         own_checks: request.own_checks.clone(),
         wave: "canary",
-        steps: measures.steps(&node.name, (Goal::Upgrade, class), (&gates, &not_asked), backup_to.is_some()),
+        steps: measures.steps(&node.name, (Goal::Upgrade, class), (&gates, &not_asked), &wanted),
         backup_to,
         boot_backup: false,
     };
@@ -168,6 +180,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusa
     let wanted: Vec<StepKind> = wanted.into_iter().filter(|(is_wanted, _)| *is_wanted).map(|(_, kind)| kind).collect();
     let draft = Draft {
         goal: Goal::Backup,
+        add_ons: None,
         ssh,
         to: touched.version.clone(),
         artifacts: Vec::new(),
@@ -205,8 +218,8 @@ pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
     // On a single server, this gate would have nobody to ask.
     let gates = GateName::ALL.into_iter().filter(|gate| match gate {
         GateName::Peers => has_peers,
-        // The planner adds this gate if the user has checks.
-        GateName::Checks => false,
+        // The planner adds these gates if the user has checks, or the cluster has add-ons.
+        GateName::Checks | GateName::AddOns => false,
         GateName::Objects => false,
         _ => true,
     });
@@ -264,20 +277,21 @@ impl Measures {
         node: &str,
         (goal, way_back): (Goal, WayClass),
         (gates, not_asked): (&[GateName], &[GateName]),
-        copies: bool,
+        wanted: &[StepKind],
     ) -> Vec<Step> {
         let mut steps: Vec<Step> = goal
-            .steps(way_back, if copies { &[StepKind::CopyBackup] } else { &[] })
+            .steps(way_back, wanted)
             .into_iter()
             .map(|kind| {
                 let mut step = Step::new(node, "", kind, self.deadline(kind));
                 let asks = |gate: &GateName| match kind {
                     // These gates compare the time after the stop with the time before, so they cannot be asked yet.
-                    StepKind::Baseline => {
-                        !matches!(gate, GateName::Probe | GateName::Workloads | GateName::Charts | GateName::Peers)
-                    }
-                    // Both take longer than all other gates, so the soak waits for them.
-                    StepKind::Gate => !matches!(gate, GateName::Charts | GateName::Routes),
+                    StepKind::Baseline => !matches!(
+                        gate,
+                        GateName::Probe | GateName::Workloads | GateName::AddOns | GateName::Charts | GateName::Peers
+                    ),
+                    // These take longer than all other gates, so the soak waits for them.
+                    StepKind::Gate => !gate.is_slow(),
                     // A new canary pod in every round of a soak would cause load and prove nothing more.
                     // What happens to other servers during a soak says nothing about this one.
                     StepKind::Soak => !matches!(gate, GateName::CanaryPod | GateName::Datastore | GateName::Peers),

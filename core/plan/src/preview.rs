@@ -76,7 +76,8 @@ impl Preview {
             shared: fate::fate_of_all_pods(findings, request.knowledge),
             gap: expected.api_gap.most,
         };
-        let meanwhile = meanwhile::sentences(facts, judge.shared.as_ref());
+        let meanwhile =
+            meanwhile::sentences(facts, judge.shared.as_ref(), request.plan.and_then(|plan| plan.add_ons.as_ref()));
         let (told_by, mut workloads) = match (pods_of_node(facts, node), &facts.objects) {
             (Some(pods), _) => (ToldBy::Api, group::workloads(pods, facts, &judge)),
             (None, Some(ObjectFacts::Read(inventory))) => {

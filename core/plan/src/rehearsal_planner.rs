@@ -61,6 +61,7 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(Plan,
     let steps = goal.steps(WayClass::Keep, if stays { &[StepKind::Stay] } else { &[] }).into_iter().map(step).collect();
     let (upgrade, restart) = (measures.expect(), whole_seconds(measures.api_gap()));
     let draft = Draft {
+        add_ons: None,
         goal,
         ssh,
         to: to.unwrap_or_else(|| touched.version.clone()),

@@ -7,7 +7,7 @@ use belay_steps::Together;
 use crate::draft::{Draft, only_node};
 use crate::member::servers_with;
 use crate::planner::{Measures, USUAL_GATES_TIME, askable_gates, whole_seconds};
-use crate::{Artifact, GateName, Goal, Material, NodeMaterial, Plan, Refusal, RestoreSource, WayBack};
+use crate::{Artifact, GateName, Goal, Material, NodeMaterial, Plan, Refusal, RestoreSource, StepKind, WayBack};
 
 /// What the user wants to restore, and what Belay found for it.
 #[derive(Clone, Debug)]
@@ -72,13 +72,19 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refu
     let way_back = way_back(&measures, unread.as_ref(), source.together.as_ref());
     let backup_to = backup_to.filter(|_| way_back.class != WayClass::Aside);
     let draft = Draft {
+        add_ons: None,
         goal: Goal::Restore,
         ssh,
         to,
         artifacts: vec![binary_of(&source, node)],
         expect: measures.expect(),
         wave: "restore",
-        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), backup_to.is_some()),
+        steps: measures.steps(
+            &node.name,
+            (Goal::Restore, way_back.class),
+            (&gates, &not_asked),
+            backup_to.as_ref().map(|_| StepKind::CopyBackup).as_slice(),
+        ),
         way_back,
         restore: Some(source),
         backup_to,
@@ -119,13 +125,14 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
         _ => (measures.way_back_of_member(WayClass::Member, servers, &[]), measures.expect_of_member(servers)),
     };
     let draft = Draft {
+        add_ons: None,
         goal: Goal::Restore,
         ssh,
         to,
         artifacts: vec![binary_of(&source, node)],
         expect,
         wave: "restore",
-        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), false),
+        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &[]),
         way_back,
         restore: Some(source),
         backup_to: None,

@@ -29,7 +29,8 @@ fn an_agent_gets_its_old_binary_back_and_has_no_backup() {
     let plan = plan_cluster(&facts(1), &[], &request()).unwrap();
     let agent = plan.node("a1").unwrap();
     let kinds: Vec<StepKind> = agent.steps().map(|step| step.kind).collect();
-    assert_eq!(kinds, belay_steps::UPGRADE_WITHOUT_DATA);
+    use StepKind::{ArmGuard, Baseline, Commit, Fence, Gate, Soak, Stage, Start, Stop, Swap};
+    assert_eq!(kinds, [Fence, Stage, Baseline, ArmGuard, Stop, Swap, Start, Gate, Soak, Commit]);
     assert_eq!((agent.way_back.class, &agent.backup_to), (WayClass::Swap, &None));
     let back: Vec<StepKind> = agent.inverse(Reached::Started).iter().map(|step| step.kind).collect();
     assert_eq!(back, [StepKind::Stop, StepKind::SwapBack, StepKind::Start, StepKind::Gate, StepKind::Release]);

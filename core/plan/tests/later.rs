@@ -17,6 +17,7 @@ fn made() -> Plan {
     let facts = Facts::from_json(&base["facts"].to_string()).unwrap();
     let request = PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: "v1.36.3+k3s1".parse().unwrap(),
         artifacts: vec![

@@ -24,6 +24,7 @@ fn facts() -> Facts {
 fn request() -> PlanRequest {
     PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: "v1.36.3+k3s1".parse().unwrap(),
         artifacts: vec![Artifact {

@@ -189,6 +189,7 @@ fn measurements_do_not_change_the_plan() {
     let facts = busy_node(|_| {});
     let request = PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: "v1.36.3+k3s1".parse().unwrap(),
         artifacts: vec![Artifact {

@@ -146,7 +146,12 @@ fn a_rollback_takes_the_agents_back_before_their_server() {
     assert_eq!(order, ["canary", "agents", "server"]);
     assert_eq!(plan.nodes[0].node(), "n1", "what belongs to the whole run is kept under its server");
     let kinds: Vec<StepKind> = plan.node("a1").unwrap().steps().map(|step| step.kind).collect();
-    assert_eq!(kinds, belay_steps::UPGRADE_WITHOUT_DATA, "an agent has no data to restore");
+    use StepKind::{ArmGuard, Baseline, Commit, Fence, Gate, Soak, Stage, Start, Stop, Swap};
+    assert_eq!(
+        kinds,
+        [Fence, Stage, Baseline, ArmGuard, Stop, Swap, Start, Gate, Soak, Commit],
+        "an agent has no data to restore"
+    );
 
     let mut wrong = plan;
     wrong.order.rotate_right(1);

@@ -8,7 +8,7 @@ use crate::{Declaration, Idempotence, StepKind};
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::Baseline,
     precondition: "none",
-    effect: "none, except that it creates and deletes a canary pod",
+    effect: "creates and deletes a canary pod; repeats `images` if one of them has gone",
     proof: "the answer of every gate before the stop, and the state of the workloads",
     undo: "none needed",
     idempotence: Idempotence::Repeat,

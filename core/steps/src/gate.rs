@@ -12,7 +12,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     proof: "a verdict with evidence for each gate",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
-    deadline: "180 s without progress on the node; an advancing image import or a pod that becomes ready is progress",
+    deadline: "180 s without progress; an advancing image import, a pull on any node, or a pod that becomes ready is progress",
     lasts: |_| Span::seconds(180),
     request: |_| None,
     shows: &[],

@@ -2,7 +2,7 @@
 
 use belay_facts::{CopyKind, Digest, Span};
 
-use crate::{ArtifactSpec, MakeClone, Together};
+use crate::{ArtifactSpec, Images, MakeClone, Together};
 
 /// What the coordinator knows when it asks for a step. Each step's request takes what it needs.
 #[derive(Clone, Debug)]
@@ -15,6 +15,8 @@ pub struct Given {
     pub artifact: Option<ArtifactSpec>,
     /// Path of that binary on the node, if the node already has it.
     pub artifact_on_node: Option<String>,
+    /// The images that the node must have, if the plan names some.
+    pub images: Option<Images>,
     pub lease: Option<Span>,
     /// The highest revision of the datastore that probes and gates have seen.
     pub seen: u64,

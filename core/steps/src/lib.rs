@@ -21,12 +21,14 @@ pub use sizes::Sizes;
 steps! {
     Fence "fence" fence => Fenced(FenceProof) "fenced",
     Stage "stage" stage => Staged(StageProof) "staged",
+    Images "images" images => Pulled(ImagesProof) "pulled",
     Backup "backup" backup => BackedUp(BackedUp) "backed-up",
     ProveBackup "prove-backup" prove_backup => Proven(BackupReceipt) "proven",
     BootBackup "boot-backup" boot_backup => Booted(BootProof) "booted",
     CopyBackup "copy-backup" copy_backup,
     Rebuild "rebuild" rebuild => Rebuilt(RebuildProof) "rebuilt",
     Baseline "baseline" baseline,
+    SparePods "spare-pods" spare_pods,
     ArmGuard "arm-guard" arm_guard => Armed(ArmProof) "armed",
     Quorum "quorum" quorum,
     Stop "stop" stop => Stopped(StopProof) "stopped",
@@ -45,27 +47,62 @@ steps! {
     Stay "stay" stay,
 }
 
-/// The steps of an upgrade on one node, in order. None may be omitted, because each protects the way back.
+/// The steps of an upgrade on one node, in order. `belay-plan` says which of them are optional.
 pub const UPGRADE: &[StepKind] = {
     use StepKind::{
-        ArmGuard, Backup, Baseline, Commit, CopyBackup, Fence, Gate, Keep, ProveBackup, Soak, Stage, Start, Stop, Swap,
+        ArmGuard, Backup, Baseline, Commit, CopyBackup, Fence, Gate, Images, Keep, ProveBackup, Soak, SparePods, Stage,
+        Start, Stop, Swap,
     };
-    &[Fence, Stage, Backup, ProveBackup, CopyBackup, Baseline, ArmGuard, Stop, Keep, Swap, Start, Gate, Soak, Commit]
+    &[
+        Fence,
+        Stage,
+        Images,
+        Backup,
+        ProveBackup,
+        CopyBackup,
+        Baseline,
+        SparePods,
+        ArmGuard,
+        Stop,
+        Keep,
+        Swap,
+        Start,
+        Gate,
+        Soak,
+        Commit,
+    ]
 };
 
 /// The steps of an upgrade on a node whose data are elsewhere, such as an agent.
 pub const UPGRADE_WITHOUT_DATA: &[StepKind] = {
-    use StepKind::{ArmGuard, Baseline, Commit, Fence, Gate, Soak, Stage, Start, Stop, Swap};
-    &[Fence, Stage, Baseline, ArmGuard, Stop, Swap, Start, Gate, Soak, Commit]
+    use StepKind::{ArmGuard, Baseline, Commit, Fence, Gate, Images, Soak, Stage, Start, Stop, Swap};
+    &[Fence, Stage, Images, Baseline, ArmGuard, Stop, Swap, Start, Gate, Soak, Commit]
 };
 
 /// The steps of an upgrade on one of several servers. They all have the data, so there is no stopped copy.
 pub const UPGRADE_OF_MEMBER: &[StepKind] = {
     use StepKind::{
-        ArmGuard, Backup, Baseline, Commit, CopyBackup, Fence, Gate, ProveBackup, Quorum, Soak, Stage, Start, Stop,
-        Swap,
+        ArmGuard, Backup, Baseline, Commit, CopyBackup, Fence, Gate, Images, ProveBackup, Quorum, Soak, SparePods,
+        Stage, Start, Stop, Swap,
     };
-    &[Fence, Stage, Backup, ProveBackup, CopyBackup, Baseline, ArmGuard, Quorum, Stop, Swap, Start, Gate, Soak, Commit]
+    &[
+        Fence,
+        Stage,
+        Images,
+        Backup,
+        ProveBackup,
+        CopyBackup,
+        Baseline,
+        SparePods,
+        ArmGuard,
+        Quorum,
+        Stop,
+        Swap,
+        Start,
+        Gate,
+        Soak,
+        Commit,
+    ]
 };
 
 /// The steps of a restore. No gate is asked before the stop, because the server may be too broken to answer.

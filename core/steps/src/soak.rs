@@ -8,11 +8,11 @@ use crate::{Declaration, Idempotence, StepKind};
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::Soak,
     precondition: "every gate said yes",
-    effect: "none",
+    effect: "takes the spare DNS pod out of the Service",
     proof: "the gates kept saying yes",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
-    deadline: "its length + 120 s; the length counts from when every gate has said yes once",
+    deadline: "its length, counted from when every gate has said yes once; a gate that stops saying yes waits as in `gate`",
     lasts: |sizes| sizes.soak + Span::seconds(120),
     request: |_| None,
     shows: &[],

@@ -4,10 +4,13 @@ use belay_facts::Span;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::usual_errors::is_usual;
 use crate::{Counted, Latency, error_kind, logged_at};
 
 /// How long before the end of the log an error still counts as coming.
 const STILL_COMING: SignedDuration = SignedDuration::from_secs(15);
+/// How often a usual error must have come, and still be coming, to count after all.
+const MANY: u64 = 30;
 /// How many requests a latency needs before it is compared.
 const FEW_REQUESTS: u64 = 100;
 
@@ -21,15 +24,16 @@ pub struct NewError {
     pub still_coming: bool,
 }
 
-/// The kinds of errors in the log of the new version that are not in `known`, the most frequent first.
+/// The kinds of errors in the log of the new version that are not in `known`, the most frequent first. A kind does not
+/// count if a healthy K3s logs it too, or if it ended within `start` from the first line.
 #[must_use]
-pub fn new_errors(log: &str, known: &BTreeSet<String>) -> Vec<NewError> {
+pub fn new_errors(log: &str, known: &BTreeSet<String>, start: Option<Span>) -> Vec<NewError> {
     let mut found: BTreeMap<String, (u64, Option<Timestamp>)> = BTreeMap::new();
-    let (mut now, mut end) = (None, None);
+    let (mut begin, mut now, mut end) = (None, None, None);
     for line in log.lines() {
         // Lines of Kubernetes' own form have no whole date. Those around them do.
         now = logged_at(line).or(now);
-        end = end.max(now);
+        (begin, end) = (begin.or(now), end.max(now));
         if let Some(kind) = error_kind(line).filter(|kind| !known.contains(kind)) {
             let (count, last) = found.entry(kind).or_default();
             *count += 1;
@@ -39,7 +43,11 @@ pub fn new_errors(log: &str, known: &BTreeSet<String>) -> Vec<NewError> {
     let is_late =
         |last: Option<Timestamp>| last.zip(end).is_some_and(|(last, end)| end.duration_since(last) <= STILL_COMING);
     let new = |(kind, (count, last))| NewError { kind, count, still_coming: count > 1 && is_late(last) };
-    let mut new: Vec<NewError> = found.into_iter().map(new).collect();
+    let started =
+        begin.zip(start).and_then(|(begin, start): (Timestamp, Span)| begin.checked_add(start.duration()).ok());
+    found.retain(|_, (_, last)| last.zip(started).is_none_or(|(last, started)| last > started));
+    let counts = |error: &NewError| !is_usual(&error.kind) || error.still_coming && error.count >= MANY;
+    let mut new: Vec<NewError> = found.into_iter().map(new).filter(counts).collect();
     new.sort_by(|a, b| (b.still_coming, b.count).cmp(&(a.still_coming, a.count)).then_with(|| a.kind.cmp(&b.kind)));
     new
 }
@@ -141,13 +149,25 @@ mod tests {
         let known = BTreeSet::from(["reflector.go \"Failed to watch\"".to_owned()]);
         let new = |kind: &str, count, still_coming| NewError { kind: kind.to_owned(), count, still_coming };
         assert_eq!(
-            new_errors(&log, &known),
+            new_errors(&log, &known, None),
             [
                 new("noisy.go \"Failed again\"", 2, true),
                 new("start.go \"Not ready yet\"", 2, false),
                 new("once.go \"Happened once\"", 1, false),
             ]
         );
+        let after_start = new_errors(&log, &known, Some(Span::seconds(10)));
+        assert_eq!(
+            after_start,
+            [new("noisy.go \"Failed again\"", 2, true), new("once.go \"Happened once\"", 1, false)]
+        );
+    }
+
+    #[test]
+    fn the_errors_of_a_replaced_pod_are_new_only_if_they_do_not_end() {
+        let line = "2026-12-22T09:20:00+00:00 n1 k3s[47]: E1222 09:20:00.1 7 log.go:32] \"ContainerStatus from runtime service failed\"\n";
+        assert_eq!(new_errors(&line.repeat(3), &BTreeSet::new(), None), []);
+        assert_eq!(new_errors(&line.repeat(30), &BTreeSet::new(), None).len(), 1);
     }
 
     #[test]

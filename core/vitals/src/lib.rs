@@ -8,12 +8,15 @@ mod changes;
 mod counted;
 mod load;
 mod log_line;
+mod pod_activity;
 mod pod_life;
+mod usual_errors;
 mod workloads;
 
 pub use changes::{Changes, Comparison, Figure, NewError, new_errors};
 pub use counted::{Counted, Latency};
 pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
 pub use log_line::{error_kind, logged_at, refusal, warning_kind};
+pub use pod_activity::{PodActivity, Stuck, registry_answer};
 pub use pod_life::{PodLife, restarts_since};
 pub use workloads::{find_gone, find_worse, full_name};

@@ -163,7 +163,7 @@ impl Api {
         }
     }
 
-    fn pods_of_kube_system(&self) -> kube::Api<Pod> {
+    pub(crate) fn pods_of_kube_system(&self) -> kube::Api<Pod> {
         kube::Api::namespaced(self.client.clone(), "kube-system")
     }
 }

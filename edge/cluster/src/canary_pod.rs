@@ -2,7 +2,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::json;
 
 /// The label that says who created the pod.
-const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// Tells the two canaries of a run apart. The kubelet may still be stopping the first when the second is created, so
 /// they need different names.

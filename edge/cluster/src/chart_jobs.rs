@@ -10,9 +10,9 @@ use kube::api::ListParams;
 use crate::{Api, ClusterError, Read};
 
 /// The label with the name of the chart, which the controller puts on a job and its pods.
-const CHART: &str = "helmcharts.helm.cattle.io/chart";
+pub(crate) const CHART: &str = "helmcharts.helm.cattle.io/chart";
 /// The names of jobs that install a chart begin with this. Jobs that remove one are called `helm-delete-…`.
-const INSTALL_PREFIX: &str = "helm-install-";
+pub(crate) const INSTALL_PREFIX: &str = "helm-install-";
 const JOB: &str = "batch.kubernetes.io/job-name";
 /// Helm prints the reason of a failure at the end of its log.
 const LAST_LINES: &str = "tailLines=5&limitBytes=4096";
@@ -20,18 +20,24 @@ const LAST_LINES: &str = "tailLines=5&limitBytes=4096";
 impl Api {
     /// All jobs that install a chart and have not finished, sorted by name.
     pub async fn chart_jobs(&self) -> Result<Vec<ChartJob>, ClusterError> {
-        let labelled = ListParams::default().match_any().labels(CHART);
-        let jobs = kube::Api::<Job>::all(self.client.clone());
-        let mut jobs = self.pages(Read::Jobs, &jobs, &labelled).await?;
-        jobs.retain(|job| job.name_any().starts_with(INSTALL_PREFIX) && !has_condition(job, "Complete"));
+        let mut jobs = self.install_jobs().await?;
+        jobs.retain(|job| !has_condition(job, "Complete"));
         if jobs.is_empty() {
             return Ok(Vec::new());
         }
         let pods = kube::Api::<Pod>::all(self.client.clone());
-        let pods = self.pages(Read::Pods, &pods, &labelled).await?;
+        let pods = self.pages(Read::Pods, &pods, &ListParams::default().match_any().labels(CHART)).await?;
         let mut found: Vec<ChartJob> = jobs.iter().map(|job| chart_job(job, &pods)).collect();
         found.sort();
         Ok(found)
+    }
+
+    /// All jobs that install a chart, or have installed it.
+    pub(crate) async fn install_jobs(&self) -> Result<Vec<Job>, ClusterError> {
+        let labelled = ListParams::default().match_any().labels(CHART);
+        let mut jobs = self.pages(Read::Jobs, &kube::Api::<Job>::all(self.client.clone()), &labelled).await?;
+        jobs.retain(|job| job.name_any().starts_with(INSTALL_PREFIX));
+        Ok(jobs)
     }
 
     /// The last line in the log of a failing job; empty if the log cannot be read.
@@ -56,7 +62,7 @@ impl Api {
     }
 }
 
-fn has_condition(job: &Job, condition: &str) -> bool {
+pub(crate) fn has_condition(job: &Job, condition: &str) -> bool {
     let conditions = job.status.iter().filter_map(|status| status.conditions.as_ref()).flatten();
     conditions.filter(|found| found.type_ == condition).any(|found| found.status == "True")
 }

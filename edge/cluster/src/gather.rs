@@ -32,8 +32,15 @@ impl Api {
     pub async fn facts(&self, node: &str, server_ca: &str, cluster_domain: &str) -> Result<Gathered, ClusterError> {
         // Read everything at the same time. For a consistent list the API server waits until its cache has caught up,
         // up to a second on K3s. This way all lists share one wait.
-        let add_ons =
-            async { tokio::join!(self.chart_values(), self.chart_jobs(), self.storage_classes(), self.gateway_api()) };
+        let add_ons = async {
+            tokio::join!(
+                self.chart_values(),
+                self.charts(),
+                self.chart_jobs(),
+                self.storage_classes(),
+                self.gateway_api()
+            )
+        };
         let (id, nodes, workloads, version, readiness, dns, deprecated, plans, password, pods, add_ons) = tokio::join!(
             self.cluster_id(),
             self.nodes(),
@@ -47,7 +54,7 @@ impl Api {
             self.node_pods(node),
             add_ons,
         );
-        let (chart_values, chart_jobs, storage_classes, gateway_api) = add_ons;
+        let (chart_values, charts, chart_jobs, storage_classes, gateway_api) = add_ons;
         let mut missing = Missing::default();
         let id = missing.or_none_if_denied("cluster.id", id)?;
         let nodes = missing.or_none_if_denied("cluster.nodes", nodes)?;
@@ -80,6 +87,7 @@ impl Api {
             deprecated_apis: missing.or_none("cluster.deprecated_apis", deprecated),
             upgrade_tools,
             chart_values: missing.or_none("cluster.chart_values", chart_values),
+            charts: missing.or_none("cluster.charts", charts),
             chart_jobs: missing.or_none("cluster.chart_jobs", chart_jobs),
             storage_classes: missing.or_none("cluster.storage_classes", storage_classes),
             gateway_api: missing.or_none("cluster.gateway_api", gateway_api),

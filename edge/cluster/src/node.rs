@@ -89,6 +89,11 @@ impl Api {
         Ok(secret.map_err(|error| error.with_missing_right(&read.right(node)))?.is_some())
     }
 
+    /// The facts of all Nodes, sorted by name.
+    pub async fn kube_nodes(&self) -> Result<Vec<KubeNode>, ClusterError> {
+        Ok(self.nodes().await?.iter().map(node_facts).collect())
+    }
+
     pub(crate) async fn nodes(&self) -> Result<Vec<Node>, ClusterError> {
         let mut nodes = self.list_cached(Read::Nodes, &kube::Api::<Node>::all(self.client.clone())).await?;
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));

@@ -22,13 +22,14 @@ pub enum Read {
     GatewayDefinition,
     ChartConfigDefinition,
     ChartConfigs,
+    Charts,
     Jobs,
     UpgradePlanDefinition,
     UpgradePlans,
 }
 
 impl Read {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::Version,
         Self::Readyz,
         Self::Metrics,
@@ -47,6 +48,7 @@ impl Read {
         Self::GatewayDefinition,
         Self::ChartConfigDefinition,
         Self::ChartConfigs,
+        Self::Charts,
         Self::Jobs,
         Self::UpgradePlanDefinition,
         Self::UpgradePlans,
@@ -73,6 +75,7 @@ impl Read {
             Self::GatewayDefinition => "reading the custom resource definition gateways.gateway.networking.k8s.io",
             Self::ChartConfigDefinition => "reading the custom resource definition helmchartconfigs.helm.cattle.io",
             Self::ChartConfigs => "listing the HelmChartConfigs",
+            Self::Charts => "listing the HelmCharts",
             Self::Jobs => "listing the jobs that install charts",
             Self::UpgradePlanDefinition => "reading the custom resource definition plans.upgrade.cattle.io",
             Self::UpgradePlans => "listing the Plans of the system-upgrade-controller",
@@ -106,6 +109,7 @@ impl Read {
             Self::GatewayDefinition => definition("gateways.gateway.networking.k8s.io"),
             Self::ChartConfigDefinition => definition("helmchartconfigs.helm.cattle.io"),
             Self::ChartConfigs => list("helm.cattle.io", "helmchartconfigs"),
+            Self::Charts => list("helm.cattle.io", "helmcharts"),
             Self::Jobs => list("batch", "jobs"),
             Self::UpgradePlanDefinition => definition("plans.upgrade.cattle.io"),
             Self::UpgradePlans => list("upgrade.cattle.io", "plans"),

@@ -16,6 +16,7 @@ pub(crate) mod holds;
 pub(crate) mod kernel_modules;
 pub(crate) mod labels;
 pub(crate) mod launch;
+pub(crate) mod layers;
 pub(crate) mod links;
 pub(crate) mod log;
 pub(crate) mod memory;

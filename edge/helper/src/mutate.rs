@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use belay_facts::Coordinator;
 use belay_journal::Lock;
-use belay_steps::Stage;
+use belay_steps::{Images, Stage};
 use belay_wire::{CLONE_UNIT, Fault, FaultKind, Mutation, Op, Reply, StepProbe, Way};
 
 use crate::exchange::marker::drop_marker;
@@ -50,7 +50,9 @@ pub(crate) fn mutate(
     });
     // The coordinator sends the artifact's bytes after this request even if the request failed. They must be read
     // before the next request.
-    if let (Op::Stage(Stage { have: None, .. }), Way::Do) = (&mutation.op, mutation.way) {
+    if let (Op::Stage(Stage { have: None, .. }) | Op::Images(Images { archive: Some(_), .. }), Way::Do) =
+        (&mutation.op, mutation.way)
+    {
         channel.finish_bytes();
     }
     answer

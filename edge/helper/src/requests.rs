@@ -2,6 +2,7 @@
 
 pub(crate) mod abandon;
 pub(crate) mod connect;
+pub(crate) mod dns_watch;
 pub(crate) mod earlier;
 pub(crate) mod error_log;
 pub(crate) mod etcd;

@@ -32,6 +32,7 @@ use crate::node::lease::Renewal;
 use crate::node::metrics;
 use crate::node::run::NodeRun;
 use crate::node::runs::open_runs;
+use crate::requests::dns_watch::DnsWatch;
 use crate::requests::load_watch::LoadWatch;
 use crate::requests::on_clone::ChannelClone;
 use crate::requests::port_watch::PortWatch;
@@ -124,6 +125,7 @@ impl<W: Write> Link<W> {
 struct Watches {
     port: Option<PortWatch>,
     load: Option<LoadWatch>,
+    dns: Option<DnsWatch>,
     clone: Option<ChannelClone>,
 }
 
@@ -214,6 +216,9 @@ fn answer_request<W: Write>(
         Request::Resolve { server, name, within } => {
             let (addresses, answer) = crate::requests::resolve::resolve(server, name, within.duration())?;
             Ok(Reply::Resolved { addresses, answer })
+        }
+        Request::WatchDns { server, name } => {
+            Ok(watches.dns.get_or_insert_with(|| DnsWatch::start(server.clone(), name.clone())).seen())
         }
         Request::Connect { targets, within } => {
             Ok(Reply::Connected { why: crate::requests::connect::connect(targets, within.duration())? })

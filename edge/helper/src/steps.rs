@@ -5,6 +5,7 @@ mod backup;
 mod boot_backup;
 mod crash;
 mod fence;
+mod images;
 mod keep;
 mod make_clone;
 mod prove_backup;
@@ -29,6 +30,7 @@ pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: Way) -> Result<Rep
     match op {
         Op::Fence(asked) => run_or_probe_effect(asked, step, way),
         Op::Stage(asked) => run_or_probe_effect(asked, step, way),
+        Op::Images(asked) => run_or_probe_effect(asked, step, way),
         Op::Backup(asked) => run_or_probe_effect(asked, step, way),
         Op::ProveBackup(asked) => run_or_probe_effect(asked, step, way),
         Op::BootBackup(asked) => run_or_probe_effect(asked, step, way),

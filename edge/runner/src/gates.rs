@@ -19,7 +19,9 @@ use crate::records::error::RunError;
 use crate::session::Session;
 use crate::sites::watch::KnownSite;
 
+mod add_ons;
 mod canary_pod;
+mod cause;
 mod charts;
 mod checks;
 mod datastore;
@@ -33,11 +35,15 @@ mod peers;
 mod probe;
 mod readyz;
 mod routes;
+mod servers;
 mod soak;
+pub(crate) mod unsettled;
 pub(crate) mod waiting;
 pub(crate) mod workloads;
 
+use cause::record_failed_gate;
 pub use soak::soak;
+use unsettled::Unsettled;
 use waiting::Waiting;
 
 /// How often a question is repeated during the first seconds. Most answers come then, and the run waits for the
@@ -47,8 +53,6 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 const FIRST_PERIOD: Duration = Duration::from_secs(5);
 /// How often it is repeated after that, so that the questions do not slow a small server down.
 const LATER_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the API may take to tell why a gate did not say yes.
-const CAUSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the gates compare the node and its cluster with.
 #[derive(Clone, Debug)]
@@ -71,8 +75,11 @@ pub struct Expectation {
     pub data_hash: Option<String>,
     /// The digest of the running executable.
     pub executable: Option<Digest>,
+    /// Whether the run goes back, so that `version` is the old one.
+    pub goes_back: bool,
     /// The workloads from before the stop.
     pub workloads: Vec<Workload>,
+    pub unsettled: Unsettled,
     /// The sites that answered before the stop.
     pub sites: Vec<KnownSite>,
     /// The names of the addresses in the cluster that the node reached before the stop.
@@ -124,7 +131,8 @@ fn ask_once<'a>(gate: GateName, session: &'a mut Session, expected: &'a Expectat
         GateName::Dns => Box::pin(dns::ask(session)),
         GateName::Network => Box::pin(network::ask(session, expected)),
         GateName::Workloads => Box::pin(workloads::ask(session, expected)),
-        GateName::Charts => Box::pin(charts::ask(session)),
+        GateName::AddOns => Box::pin(add_ons::ask(session, expected)),
+        GateName::Charts => Box::pin(charts::ask(session, expected)),
         GateName::Routes => Box::pin(routes::ask(session, expected)),
         GateName::Checks => Box::pin(checks::ask(session, expected)),
         GateName::Probe => Box::pin(probe::ask(session)),
@@ -145,10 +153,10 @@ pub async fn ask_all(
             Ok(answer) => answer,
             Err(fault) => return Ok(Err(fault)),
         };
-        book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
         if answer.verdict != Verdict::Yes {
-            return Ok(Err(explain_failed_gate(session, &answer).await));
+            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
         }
+        book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
         answers.push(answer);
         // It is the right cluster, so the canary pod may start now. It comes up while the next gates are asked.
         if gate == GateName::Identity && step.gates.contains(&GateName::CanaryPod) {
@@ -156,6 +164,53 @@ pub async fn ask_all(
         }
     }
     Ok(Ok(serde_json::json!({ "answers": answers })))
+}
+
+/// On the way back, waits for the add-ons and the sites after the gates have said yes. Neither can fail the step, because no
+/// other version is left to try. Returns what the gate `add-ons` says, if that is not yes.
+pub async fn wait_for_applications(
+    session: &mut Session,
+    step: &Step,
+    expected: &Expectation,
+    book: &mut Book,
+) -> Result<Result<Option<String>, Fault>, RunError> {
+    let is_planned = |gate: &GateName| book.plan().steps().any(|step| step.gates.contains(gate));
+    let gates: Vec<GateName> = [GateName::AddOns, GateName::Routes].into_iter().filter(is_planned).collect();
+    let (mut waiting, mut unfinished) = (Waiting::begin(session, step.deadline), None);
+    for gate in gates {
+        let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
+            Ok(answer) if answer.verdict == Verdict::Yes => continue,
+            Ok(answer) => answer,
+            Err(fault) => return Ok(Err(fault)),
+        };
+        // If the old K3s itself has ended meanwhile, the way back has failed after all.
+        if ended_invocation(session, step, expected).await.is_some() {
+            let answer = GateAnswer { name: GateName::Invocation, ..answer };
+            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
+        }
+        book.record(Event::Note { says: format!("the old version is back, but {}", answer.says) })?;
+        unfinished = unfinished.or((gate == GateName::AddOns).then_some(answer.says));
+    }
+    Ok(Ok(unfinished))
+}
+
+/// The one rule for a gate that says "not yet", in every step: it waits as long as there is progress. Returns the verdict
+/// and its reason when waiting has become pointless.
+async fn give_up(
+    session: &mut Session,
+    gate: GateName,
+    waiting: &mut Waiting,
+    (says, evidence): (&str, &Value),
+) -> Result<Option<(Verdict, String)>, Fault> {
+    waiting.observe_progress(session, gate).await;
+    let Some(why) = waiting.no_hope(session, gate) else { return Ok(None) };
+    // This process may itself have been paused for so long that the node's guard has acted. Then the node is not this
+    // run's any more, and the run must not judge it.
+    session.renew_lease().await?;
+    ensure_node_stays_up(session, gate).await?;
+    let was_silent = evidence.is_null() && matches!(why, WaitingIsPointless::Still { .. });
+    let verdict = if was_silent { Verdict::Inconclusive } else { Verdict::No };
+    Ok(Some((verdict, format!("{}; {why}", says.trim_end_matches('.')))))
 }
 
 /// Repeats one question until it is answered or the node makes no more progress. It returns a fault if there is no
@@ -199,15 +254,8 @@ async fn ask_until_settled(
             Answer::Working { says, late: false } => book.set_activity(&says),
             Answer::NotYet { .. } if session.is_connection_lost().await => return Err(connection_lost(session, gate)),
             Answer::NotYet { says, evidence } => {
-                waiting.observe_progress(session, gate).await;
-                if let Some(why) = waiting.no_hope(session, gate) {
-                    // This process may itself have been paused for so long that the node's guard has acted. Then the
-                    // node is not this run's any more, and the run must not judge it.
-                    session.renew_lease().await?;
-                    ensure_node_stays_up(session, gate).await?;
-                    let was_silent = evidence.is_null() && matches!(why, WaitingIsPointless::Still { .. });
-                    let verdict = if was_silent { Verdict::Inconclusive } else { Verdict::No };
-                    return Ok(settled(verdict, format!("{}; {why}", says.trim_end_matches('.')), evidence));
+                if let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? {
+                    return Ok(settled(verdict, says, evidence));
                 }
                 let (doing, done, total) = waiting.activity(gate, &says);
                 book.set_progress(&doing, done, total);
@@ -257,76 +305,9 @@ async fn ended_invocation(session: &mut Session, step: &Step, expected: &Expecta
     }
 }
 
-/// The fault of a gate that did not say yes, with what a person would look at next: the last line of a log, or what the
-/// node lacks.
-async fn explain_failed_gate(session: &mut Session, answer: &GateAnswer) -> Fault {
-    let (unit, containerd) = session.last_log_lines(5).await;
-    let stop = if answer.says.ends_with(['.', '!', '?']) { "" } else { "." };
-    let mut message = format!("gate {}: {}{stop}", answer.name, answer.says);
-    let no_lease = answer.evidence.get("lease-renewed").is_some_and(|renewed| renewed == false);
-    if answer.name == GateName::Kubelet
-        && no_lease
-        && let Some(line) = containerd.last()
-    {
-        message.push_str(&format!(" The last line of containerd's log: {}", shorten(line)));
-    } else if matches!(answer.name, GateName::Invocation | GateName::Readyz)
-        && let Some(line) = unit.last()
-    {
-        message.push_str(&format!(" The last line of its log: {}", shorten(line)));
-    }
-    if matches!(answer.name, GateName::Dns | GateName::Workloads | GateName::CanaryPod | GateName::Charts) {
-        let pressure = node_pressure(session).await;
-        message.push_str(&pressure_sentence(session.node(), &pressure));
-    }
-    let kind = if answer.verdict == Verdict::No { FaultKind::GateNo } else { FaultKind::Inconclusive };
-    let hint = match answer.name {
-        GateName::Charts => Some(
-            "mend the values of the chart for the new version, or leave it as it fails: --accept 'belay-chart-fails=REASON@DATE'",
-        ),
-        GateName::Checks => Some("mend the application, or leave the check out: --skip-check NAME"),
-        _ => None,
-    };
-    let hint = hint.map(str::to_owned);
-    Fault { kind, message, hint }
-}
-
-/// The resources that the kubelet is short of. Empty if the API does not answer soon, because the way back must not
-/// wait for an explanation.
-async fn node_pressure(session: &mut Session) -> Vec<String> {
-    let node = session.node().to_owned();
-    let asked = async { session.cluster.api().await?.node_pressure(&node).await };
-    tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok().and_then(Result::ok).unwrap_or_default()
-}
-
-/// Explains that pods cannot start with any version of K3s until a person has made room on the node.
-fn pressure_sentence(node: &str, pressure: &[String]) -> String {
-    if pressure.is_empty() {
-        return String::new();
-    }
-    format!(
-        " {node} is under {}: its kubelet evicts pods and takes no new ones until a few minutes after it has room again.",
-        pressure.join(" and ")
-    )
-}
-
-fn shorten(line: &str) -> String {
-    let clean: String = line.chars().filter(|c| !c.is_control()).collect();
-    if clean.chars().count() <= 240 { clean } else { clean.chars().take(239).chain(['…']).collect() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_gate_about_pods_names_the_pressure_on_the_node() {
-        assert_eq!(pressure_sentence("n1", &[]), "");
-        let sentence = pressure_sentence("n1", &["DiskPressure".to_owned(), "PIDPressure".to_owned()]);
-        assert!(
-            sentence.starts_with(" n1 is under DiskPressure and PIDPressure: its kubelet evicts pods"),
-            "{sentence}"
-        );
-    }
 
     #[test]
     fn a_question_is_repeated_often_during_the_first_five_seconds_only() {

@@ -12,7 +12,7 @@ use belay_cluster::agent_run;
 use belay_engine::NodeProbe;
 use belay_facts::{Destination, Digest, Facts, NodeRole, Span};
 use belay_node::{Link, LinkError};
-use belay_plan::{Artifact, Plan, RestoreSource};
+use belay_plan::{AddOns, Artifact, Plan, RestoreSource};
 use belay_vitals::LoadMeter;
 use belay_wire::FrameError;
 
@@ -26,19 +26,18 @@ use crate::session::node_watch::NodeWatch;
 
 mod canary;
 mod canary_ahead;
-mod changes;
-pub mod charts;
 pub mod clone;
 mod cluster;
+mod dns;
 mod helper;
 mod lease;
 mod link_fault;
 mod load;
-mod network;
 mod node_watch;
 mod peers;
 mod requests;
 mod server_link;
+pub mod since_start;
 mod site_doors;
 
 pub use link_fault::link_fault;
@@ -57,6 +56,8 @@ pub struct Session {
     pub plan: Digest,
     /// What `stage` puts on the node; `None` if the plan stages nothing.
     pub artifact: Option<Artifact>,
+    /// What the upgrade does to K3s' add-ons.
+    pub add_ons: Option<AddOns>,
     /// What a restore brings back. Its binary is on the node already.
     pub restore: Option<RestoreSource>,
     /// The checks of the user's applications, while a gate asks them.
@@ -111,6 +112,7 @@ impl Session {
             generation,
             channel: 0,
             load: LoadMeter::default(),
+            dns: dns::DnsAnswers::default(),
             lease_renewed_at: None,
         };
         Ok(Self {
@@ -121,6 +123,7 @@ impl Session {
             run: plan.id.clone(),
             plan: plan.digest,
             artifact,
+            add_ons: plan.add_ons.clone(),
             restore: plan.restore.clone(),
             own_checks: None,
             backup_copy: None,

@@ -213,7 +213,7 @@ async fn add_nodes(
         let count = life.since(part_of(&one.soak, "k3s").as_ref());
         restarts.extend((count > 0).then(|| K3sRestarts { node: node.clone(), count }));
         if let Some(known) = part_of::<BTreeSet<String>>(&one.baseline, "known-errors") {
-            let new = new_errors(&log, &known).into_iter();
+            let new = new_errors(&log, &known, None).into_iter();
             errors.extend(new.map(|new| NewErrorSince { node: node.clone(), kind: new.kind, count: new.count }));
         }
     }

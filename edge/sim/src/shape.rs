@@ -1,5 +1,7 @@
 use belay_facts::{CopyKind, DatastoreKind, Digest, Facts, Span};
-use belay_plan::{Artifact, Part, Plan, PlanRequest, RestoreRequest, RestoreSource, WayClass, plan, restore_plan};
+use belay_plan::{
+    AddOns, Artifact, Part, Plan, PlanRequest, RestoreRequest, RestoreSource, WayClass, plan, restore_plan,
+};
 
 /// One kind of run: a plan of the real planner, and the place of its coordinator.
 #[derive(Clone, Debug)]
@@ -37,7 +39,11 @@ fn upgrade(facts: &Facts, to: &str, class: WayClass, copies: bool) -> Option<Pla
         source: "sim".into(),
         trust: "sim".into(),
     };
+    let node = facts.nodes.first()?;
+    let list = ["docker.io/rancher/mirrored-coredns-coredns:9.9.9".to_owned()];
+    let add_ons = AddOns::of(facts.cluster.as_ref()?, node, Some(&list), None).filter(|_| copies);
     let request = PlanRequest {
+        add_ons: add_ons.map(|add_ons| (node.name.clone(), add_ons)).into_iter().collect(),
         charts_may_fail: false,
         own_checks: Default::default(),
         to: to.parse().ok()?,

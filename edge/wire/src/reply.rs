@@ -38,6 +38,11 @@ pub enum Reply {
         addresses: Vec<String>,
         answer: String,
     },
+    Dns {
+        asked: u64,
+        failed: u64,
+        away: belay_facts::Span,
+    },
     KnownErrors {
         kinds: Vec<String>,
     },

@@ -51,6 +51,9 @@ pub enum Request {
     RecentLog { unit: String, data_dir: String, last: Span },
     /// Makes the node ask a DNS server on UDP port 53 for the address of `name`. Answer: `Reply::Resolved`.
     Resolve { server: String, name: String, within: Span },
+    /// Makes the helper ask that question five times a second, until this channel closes. Answer: `Reply::Dns`, with what it
+    /// has seen since the first such request.
+    WatchDns { server: String, name: String },
     /// Makes the node open a TCP connection to each of these addresses with ports. Answer: `Reply::Connected`.
     Connect { targets: Vec<String>, within: Span },
     /// Makes the helper watch whether any process listens on the API's port, until this channel closes. Answer:

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use belay_engine::Record;
 use belay_facts::Span;
@@ -26,6 +26,9 @@ use api::ApiWatch;
 use live::Live;
 use told::RecordLines;
 
+/// How long the plain screen stays quiet in a long step before it says what the step is doing.
+const QUIET: Duration = Duration::from_secs(30);
+
 /// The sink that shows the records and the progress of a run.
 pub struct Display {
     /// The lines of each node, by its name.
@@ -33,6 +36,8 @@ pub struct Display {
     screen: Screen,
     api: ApiWatch,
     began: Instant,
+    /// When the plain screen last got a line.
+    written: Instant,
 }
 
 enum Screen {
@@ -61,7 +66,8 @@ impl Display {
             // indicatif writes the live screen, not `anstream`, so the display itself heeds `NO_COLOR`.
             style.color = anstream::AutoStream::choice(&std::io::stderr()) != anstream::ColorChoice::Never;
         }
-        Self { lines: lines_of_nodes(plan, style), screen, api: ApiWatch::default(), began: Instant::now() }
+        let began = Instant::now();
+        Self { lines: lines_of_nodes(plan, style), screen, api: ApiWatch::default(), began, written: began }
     }
 
     fn show_status(&self) {
@@ -114,6 +120,7 @@ impl Sink for Display {
                     let _ = writeln!(output, "{line}");
                 }
                 let _ = output.flush();
+                self.written = Instant::now();
             }
         }
         self.show_status();
@@ -128,6 +135,13 @@ impl Sink for Display {
             && let Some((node, lines)) = self.lines.iter().find(|(_, lines)| has_step(lines))
         {
             live.show_step(node, lines.current_line(Some(progress)), true);
+        }
+        if let Screen::Plain(to) = &mut self.screen
+            && !progress.doing.is_empty()
+            && self.written.elapsed() >= QUIET
+        {
+            self.written = Instant::now();
+            let _ = writeln!(to, "{:11}{} … {}", "", progress.step, progress.doing);
         }
         self.show_status();
     }

@@ -1,6 +1,7 @@
 //! Everything before a run: the parts that `check`, `plan`, `apply` and `upgrade` share.
 
 pub mod accepted;
+pub mod add_ons;
 pub mod backup_place;
 pub mod components;
 pub mod download;

@@ -94,6 +94,10 @@ fn head(report: &Report) -> Markup {
                 @if !report.goal.is_on_clone() {
                     (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(report.expect.api_gap))))
                 }
+                @if let Some(dns) = report.dns {
+                    @let away = if dns.failed == 0 { "never".to_owned() } else { duration(dns.away) };
+                    (figure("DNS away", &away, &format!("{} of {} questions failed", dns.failed, dns.asked)))
+                }
                 @if let Some(took) = report.took {
                     (figure("Took", &duration(took), &format!("expected about {}", planned_duration(report.expect.duration))))
                 }

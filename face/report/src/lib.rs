@@ -3,12 +3,14 @@
 //! The model of a report ([`Report`]) is computed from the plan, the journal and the facts of a run. Text, HTML,
 //! Markdown, JUnit and JSON are made from that model. This crate reads no files and makes no decisions.
 
+mod add_ons_text;
 mod api_users_text;
 mod changes_text;
 mod check;
 mod cluster_text;
 mod config_fix_text;
 mod config_text;
+mod dns_text;
 mod findings_text;
 mod html;
 mod junit;

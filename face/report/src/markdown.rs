@@ -22,6 +22,7 @@ pub fn markdown(report: &Report) -> String {
         report.went_back_by.map(|class| format!(" by class {class}")).unwrap_or_default(),
         report.api.sentence().replace('\u{a0}', " ")
     );
+    out.extend(crate::dns_text::dns_sentence(report).map(|says| format!("{}.\n\n", says.replace('\u{a0}', " "))));
     let _ = writeln!(out, "| step | state | took | |\n|---|---|--:|---|");
     for step in report.steps.iter().filter(|step| step.state != StepOutcome::NotReached) {
         let took = step.took.map(duration).unwrap_or_default();

@@ -2,7 +2,7 @@
 //! formats are made from it.
 
 use belay_checks::{Acceptance, Finding};
-use belay_engine::{ClusterEnd, EndState, Event, FollowUp, Record, RunState, WatchedSite};
+use belay_engine::{ClusterEnd, DnsProbe, EndState, Event, FollowUp, Record, RunState, WatchedSite};
 use belay_facts::{Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
 use belay_plan::{Artifact, Expect, Goal, Plan, Preview, RestoreSource, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
@@ -13,6 +13,7 @@ use crate::{quantity, verdict};
 
 mod api;
 mod disturbed;
+mod dns;
 mod facts;
 mod gate;
 mod journal;
@@ -72,6 +73,9 @@ pub struct Report {
     /// it is `keep`.
     pub went_back_by: Option<WayClass>,
     pub api: ApiGap,
+    /// How the cluster's DNS answered. With several nodes, each has asked during its own turn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns: Option<DnsProbe>,
     pub way_back: WayBack,
     /// The backup or copy that this run restores; `None` if it restores nothing.
     pub restore: Option<RestoreSource>,
@@ -111,7 +115,7 @@ pub struct Report {
     pub follow_ups: Vec<FollowUp>,
     pub notes: Vec<Noted>,
     pub journal: JournalReport,
-    /// How the run went on each node, if it has several. All other fields are about the first one.
+    /// How the run went on each node, if it has several. All other fields but `dns` are about the first one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub per_node: Vec<NodeReport>,
     /// What a later version of Belay did in this run that this version does not know.
@@ -158,6 +162,7 @@ impl Report {
             started: records.first().map(|record| record.at),
             took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
             api: api::api(records, turn_at, &steps),
+            dns: dns::dns(records),
             way_back: plan.way_back.clone(),
             restore: plan.restore.clone(),
             expect: plan.expect.clone(),
@@ -214,6 +219,7 @@ impl Report {
             };
             self.next = vec![format!("when the cause is mended, the same command goes on with the rest: {command}")];
         }
+        self.dns = dns::total(per_node.iter().filter_map(|node| node.dns));
         self.per_node = per_node;
         self
     }

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use belay_plan::{GateName, Goal, Plan, StepKind, WayClass};
 
+use crate::add_ons_text::add_ons_rows;
 use crate::quantity::{planned_duration, short_digest};
 use crate::rehearsal_text::last_drill;
 use crate::{Style, size, title};
@@ -41,6 +42,9 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
         )
         .replace("about ", "about\u{a0}"),
     );
+    for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows) {
+        sheet.row(label, &text);
+    }
     let (gates, not_asked) = gates(plan);
     sheet.row("gates", &gates.join(", "));
     if !not_asked.is_empty() {

@@ -5,6 +5,7 @@ use belay_plan::{Goal, StepKind, WayClass};
 use serde_json::Value;
 
 use crate::changes_text::changes_text;
+use crate::dns_text::dns_sentence;
 use crate::model::{Disturbed, GateReport, PortReport, Report, StepOutcome, StepReport, TurnReport};
 use crate::quantity::planned_duration;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
@@ -28,6 +29,10 @@ pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
         out.push_str(&failure(failed, style));
     }
     out.extend(both_starts(report).map(|says| style.paragraph(Mark::Known, &says)));
+    let lost_questions = report.dns.is_some_and(|dns| dns.failed > 0);
+    out.extend(
+        dns_sentence(report).map(|says| style.paragraph(if lost_questions { Mark::Unsure } else { Mark::Yes }, &says)),
+    );
     out.push_str(&sites(report, style));
     out.push_str(&report.changes.as_ref().map(|changes| changes_text(changes, style)).unwrap_or_default());
     out.push_str(&shortages(report, style));
@@ -155,22 +160,23 @@ fn failure(step: &StepReport, style: Style) -> String {
     style.paragraph(Mark::No, &format!("{} {}: {message}", step.node, step.name()))
 }
 
-/// Writes evidence in one or two lines: `lease_renewed: false · since: 30s`.
+/// Writes evidence in one or two lines: `lease_renewed: false · since: 30s`. Nested values are left to the HTML page and to
+/// JSON, because the gate's own sentence says what matters of them.
 fn evidence(value: &Value) -> String {
     const MAX_LENGTH: usize = 320;
     let short = |value: &Value| match value {
-        Value::String(text) => text.clone(),
-        Value::Array(items) if items.iter().all(Value::is_string) => {
-            items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(", ")
-        }
-        other => other.to_string(),
+        Value::String(text) => Some(text.clone()),
+        Value::Array(items) => items.iter().map(Value::as_str).collect::<Option<Vec<_>>>().map(|all| all.join(", ")),
+        Value::Object(_) | Value::Null => None,
+        other => Some(other.to_string()),
     };
     let line = match value {
-        Value::Null => String::new(),
         Value::Object(map) => {
-            map.iter().map(|(name, value)| format!("{name}: {}", short(value))).collect::<Vec<_>>().join(" · ")
+            let named =
+                map.iter().filter_map(|(name, value)| Some((name, short(value).filter(|text| !text.is_empty())?)));
+            named.map(|(name, text)| format!("{name}: {text}")).collect::<Vec<_>>().join(" · ")
         }
-        other => short(other),
+        other => short(other).unwrap_or_default(),
     };
     if line.chars().count() <= MAX_LENGTH {
         return line;

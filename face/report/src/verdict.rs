@@ -57,6 +57,18 @@ pub(crate) fn verdict(report: &Report) -> String {
 
 /// Completes "the cluster is …" for a run that went back.
 pub(crate) fn as_it_was(report: &Report) -> String {
+    if let [first, more @ ..] = sites_away(report).as_slice() {
+        let others = if more.is_empty() {
+            String::new()
+        } else {
+            format!(", like {}", count(more.len(), "other site", "other sites"))
+        };
+        return format!("not well yet: {first} is still away{others}");
+    }
+    let back = report.steps.iter().filter(|step| step.back);
+    if let Some(unfinished) = back.filter_map(|step| step.proof()?.get("unfinished")?.as_str()).next_back() {
+        return format!("not well yet: {unfinished}");
+    }
     match (&report.fall, report.went_back_by) {
         (Some(fall), _) => {
             let (why, to) = (cause(fall), &report.to);
@@ -65,6 +77,12 @@ pub(crate) fn as_it_was(report: &Report) -> String {
         (None, Some(WayClass::Binary)) => "as it was, with everything that was written meanwhile".to_owned(),
         (None, _) => "as it was".to_owned(),
     }
+}
+
+/// The sites that answered before the run, and did not when they were last asked.
+fn sites_away(report: &Report) -> Vec<&str> {
+    let away = report.sites.iter().filter(|site| site.now.as_ref().is_some_and(|now| !now.is_good()));
+    away.map(|site| site.url.as_str()).collect()
 }
 
 /// Why the run went back, as a clause.
@@ -98,6 +116,19 @@ fn interrupted(report: &Report) -> String {
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
+    let mut next = next_for_run(report);
+    if report.state() == Some(EndState::Restored)
+        && let Some(site) = sites_away(report).first()
+    {
+        if report.turn.as_ref().is_some_and(|turn| turn.asked) {
+            next.clear();
+        }
+        next.insert(0, format!("find out why {site} is away. Begin with: k3s kubectl get pods -A"));
+    }
+    next
+}
+
+fn next_for_run(report: &Report) -> Vec<String> {
     let run = &report.run;
     let Some(state) = report.state() else {
         let mut next = vec![if report.turn.is_some() {
@@ -138,7 +169,7 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
         EndState::Restored => {
             let mut next: Vec<String> = hint.into_iter().collect();
             next.push(
-                "read the report. After fixing the release make a new plan; this one cannot be applied again."
+                "read the report. When the cause is mended, make a new plan; this one cannot be applied again."
                     .to_owned(),
             );
             next

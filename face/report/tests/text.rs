@@ -65,7 +65,7 @@ fn after_a_halt_the_release_is_not_blamed() {
         let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(text.contains(&format!("Next: nothing was at fault: it was {halt}.")), "{text}");
         assert!(text.contains("you can run `belay upgrade --to v1.36.3+k3s1` again with the same options."), "{text}");
-        assert!(!text.contains("fixing the release"), "{text}");
+        assert!(!text.contains("the cause is mended"), "{text}");
     }
     let guarded = report(&story::guarded("the guard of n1 acted")).next.join(" ");
     assert!(guarded.contains("belay upgrade --to v1.36.3+k3s1") && !guarded.contains("fixing"), "{guarded}");

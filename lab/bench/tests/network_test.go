@@ -50,7 +50,7 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 		nft add chain ip cut out '{ type filter hook output priority 0; }'
 		nft add rule ip cut out ip daddr `+address+` drop`)
 	var run string
-	labtest.Until(t, 120*time.Second, "the run to go back", func() bool {
+	labtest.Until(t, 5*time.Minute, "the run to go back", func() bool {
 		turn := slices.IndexFunc(x.journal(), func(r belay.Record) bool { return r.Event == "turn" })
 		if turn >= 0 {
 			run = x.journal()[turn].Run

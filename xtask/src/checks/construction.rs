@@ -169,7 +169,8 @@ mod tests {
             }
         }
         // These run on the coordinator: `ssh` tells what the user's own configuration says about a node, and `program` is that of
-        // a check which the user wrote. `timedatectl` only tells a pass whether the clock is set.
+        // a check which the user wrote. `timedatectl` only tells a pass whether the clock is set. On a node, `getent` resolves the
+        // name of an agent's server, and the installed K3s brings images.
         let known = [
             "\"ssh\"",
             "\"systemctl\"",
@@ -181,8 +182,10 @@ mod tests {
             "&resolved",
             "&stored",
             "binary",
+            "getent",
             "program",
             "slot",
+            "step.binary(",
         ];
         assert_eq!(
             started.iter().map(String::as_str).collect::<Vec<_>>(),

@@ -7,7 +7,12 @@ pub struct Allowed {
 
 const NEW: &[&str] = &["OpenOptions.create_new", "OpenOptions.write"];
 
-pub const ALLOWED: [Allowed; 27] = [
+pub const ALLOWED: [Allowed; 28] = [
+    Allowed {
+        file: "edge/helper/src/steps/images.rs",
+        calls: NEW,
+        why: "fills an archive of images, which is verified before it is imported, and removed then",
+    },
     Allowed {
         file: "edge/helper/src/clone/files.rs",
         calls: &["set_permissions"],

@@ -30,6 +30,7 @@ fn upgrading(to: &str, class: WayClass) -> Plan {
     };
     let request = PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: to.parse().unwrap(),
         artifacts: vec![artifact],

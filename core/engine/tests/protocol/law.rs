@@ -283,6 +283,7 @@ impl Law {
                     seen: 0,
                     on_node: None,
                     load: None,
+                    dns: None,
                 }),
                 Act::Journal(event) => {
                     let about = match &event {

@@ -1,10 +1,13 @@
 use belay_facts::{Facts, HeldLease, ObjectFacts};
 
-use crate::Fate;
+use crate::{AddOns, Fate};
 
 /// Says what keeps working while the API is away, and what waits.
-pub(super) fn sentences(facts: &Facts, shared: Option<&(Fate, String)>) -> Vec<String> {
+pub(super) fn sentences(facts: &Facts, shared: Option<&(Fate, String)>, add_ons: Option<&AddOns>) -> Vec<String> {
     let running = match shared {
+        None if add_ons.is_some_and(|add_ons| !add_ons.stay_up()) => {
+            "Containers and services keep working. An add-on that K3s replaces may be away until its new pod is ready."
+        }
         None => "Containers, services, ingress and DNS keep working.",
         Some(_) => "Containers that restart are away until they are ready again. Everything else goes on.",
     };

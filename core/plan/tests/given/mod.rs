@@ -28,6 +28,7 @@ pub fn request() -> ClusterRequest {
     };
     let each = PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: "v1.36.3+k3s1".parse().unwrap(),
         artifacts: vec![artifact],

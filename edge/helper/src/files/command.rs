@@ -22,6 +22,8 @@ pub(crate) enum CommandError {
     Spawn { program: String, source: io::Error },
     #[error("`{program}` did not end within {} s and was killed", .within.as_secs())]
     Timeout { program: String, within: Duration },
+    #[error("`{program}` was ended, because nobody waits for it any more")]
+    Unwanted { program: String },
     #[error("`{program}` was killed (signal {signal}){}", if *.signal == 9 { "; if memory ran out, the kernel's log says so" } else { "" })]
     Killed { program: String, signal: i32 },
     #[error("`{program}` failed ({status}): {said}")]
@@ -30,6 +32,15 @@ pub(crate) enum CommandError {
 
 /// Runs a program without input until it ends, but no longer than `within`.
 pub(crate) fn run(command: &mut Command, within: Duration) -> Result<Output, CommandError> {
+    run_watched(command, within, &mut || true)
+}
+
+/// Like [`run`]. It asks `is_wanted` four times a second, and ends the program after a no.
+pub(crate) fn run_watched(
+    command: &mut Command,
+    within: Duration,
+    is_wanted: &mut dyn FnMut() -> bool,
+) -> Result<Output, CommandError> {
     let program = command.get_program().to_string_lossy().into_owned();
     let failed = |source| CommandError::Spawn { program: program.clone(), source };
     // The helper's own stdin and stdout are the channel to the coordinator. A child must never get them.
@@ -47,14 +58,24 @@ pub(crate) fn run(command: &mut Command, within: Duration) -> Result<Output, Com
     };
     let stdout = child.stdout.take().map(collect);
     let stderr = child.stderr.take().map(collect);
+    let mut asked = Instant::now();
     let status = loop {
         if let Some(status) = child.try_wait().map_err(failed)? {
             break status;
         }
-        if Instant::now() >= deadline {
+        let is_due = asked.elapsed() >= Duration::from_millis(250);
+        if is_due {
+            asked = Instant::now();
+        }
+        let is_late = Instant::now() >= deadline;
+        if is_late || is_due && !is_wanted() {
             let _ = child.kill();
             let _ = child.wait();
-            return Err(CommandError::Timeout { program, within });
+            return Err(if is_late {
+                CommandError::Timeout { program, within }
+            } else {
+                CommandError::Unwanted { program }
+            });
         }
         // Most programs here take about ten milliseconds, and several of them run during an outage.
         thread::sleep(Duration::from_millis(2));

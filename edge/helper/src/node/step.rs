@@ -200,6 +200,11 @@ impl Step<'_> {
         self.apart().unwrap_or_else(|| self.data_dir()).join(format!(".belay-reserve-{}", self.mutation.run))
     }
 
+    /// Where an air-gap archive lies while it is imported. In `agent/images` K3s would import it again at every start.
+    pub(crate) fn image_archive(&self) -> PathBuf {
+        self.data_dir().join(format!(".belay-images-{}", self.mutation.run))
+    }
+
     /// A small reserve beside the journal. Freeing it lets the journal and the way back work on a full disk.
     pub(crate) fn second_reserve(&self) -> PathBuf {
         self.run_dir().join("reserve")

@@ -90,7 +90,7 @@ impl Effect for Release {
         remove_tree(&partial_path(&step.places.backup_dir(&step.mutation.run)))?;
         remove_tree(&step.data_dir().join(format!(".belay-extract-{}", step.mutation.run)))?;
         let reserve = start_reserve(step.target(), &step.mutation.run);
-        for path in [step.reserve(), step.second_reserve(), reserve] {
+        for path in [step.reserve(), step.second_reserve(), reserve, step.image_archive()] {
             durable::remove(&path).attempt(|| format!("{} could not be removed", path.display()))?;
         }
         // A marker that is still here belongs to an abandoned run that left an exchange half done. It must stay, and

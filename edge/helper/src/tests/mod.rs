@@ -19,6 +19,7 @@ mod fence;
 mod forward;
 mod guard;
 mod guard_cut;
+mod images;
 mod inventory;
 mod later;
 mod lease;

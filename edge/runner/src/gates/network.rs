@@ -4,7 +4,6 @@
 //! before the stop does not count.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 
 use belay_cluster::NetworkTarget;
 use belay_facts::Span;
@@ -14,8 +13,6 @@ use serde_json::json;
 use super::{Answer, Expectation};
 use crate::session::Session;
 
-/// How long a target may be away. After a start, K3s writes the rules of the network anew.
-const PATIENCE: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
 
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
@@ -33,17 +30,11 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         Err(why) => return Answer::not_yet(why),
     };
     if missing.is_empty() {
-        session.cluster.network.away_since = None;
         let says = format!("{} reaches everything that it reached before", session.node());
         return Answer::Yes { says, evidence: json!({}) };
     }
-    let since = *session.cluster.network.away_since.get_or_insert_with(Instant::now);
-    let says = format!("{} does not reach {}", session.node(), missing.join(", "));
-    if since.elapsed() >= PATIENCE {
-        Answer::No { says: format!("{says}, and did before"), evidence: json!({ "missing": missing }) }
-    } else {
-        Answer::Working { says, late: false }
-    }
+    let says = format!("{} does not reach {}, and did before", session.node(), missing.join(", "));
+    Answer::NotYet { says, evidence: json!({ "missing": missing }) }
 }
 
 /// The targets that were reached before and are not now, each with the reason. A target that is gone from the cluster does not
@@ -53,8 +44,8 @@ async fn missing_targets(session: &mut Session, before: &BTreeSet<String>) -> Re
         return Ok(Vec::new());
     }
     // Pods get other addresses when they are replaced. So read the present ones only if an old one does not answer.
-    if !session.cluster.network.targets.is_empty() {
-        let known = std::mem::take(&mut session.cluster.network.targets);
+    if !session.cluster.network_targets.is_empty() {
+        let known = std::mem::take(&mut session.cluster.network_targets);
         let (_, missing) = reach_all(session, Some(known)).await?;
         if missing.iter().all(|(name, _)| !before.contains(name)) {
             return Ok(Vec::new());
@@ -97,6 +88,6 @@ async fn reach_all(
             _ => reached.push(target.name.clone()),
         }
     }
-    session.cluster.network.targets = targets;
+    session.cluster.network_targets = targets;
     Ok((reached, missing))
 }

@@ -4,21 +4,17 @@
 //! as users do. `baseline` finds out which sites answer, and only these count later.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use belay_cluster::{Door, Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
 use serde_json::json;
 
-use super::{Answer, Expectation, workloads};
+use super::{Answer, Expectation};
 use crate::session::Session;
 use crate::sites::doors::site_client;
 use crate::sites::watch::KnownSite;
 
-/// How long a site may fail after the last pod got ready and the last job that installs a chart ended.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a site may fail at all. Some pod may get ready again and again.
-const LONGEST: Duration = Duration::from_secs(10 * 60);
 /// How many hosts and paths are asked for.
 const MAX_PLACES: usize = 100;
 
@@ -34,61 +30,26 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     {
         return Answer::not_yet(error);
     }
-    let now = Instant::now();
-    let first_asked = *session.cluster.changes.first_asked.get_or_insert(now);
+    let first_asked = *session.cluster.since_start.sites_asked.get_or_insert_with(Instant::now);
     let Some(watch) = &session.cluster.sites else { return Answer::not_yet("no site is watched") };
     let seen = watch.seen();
     if seen.iter().any(|seen| seen.last.as_ref().is_none_or(|(at, _)| *at < first_asked)) {
         return Answer::Working { says: format!("asking {} sites", seen.len()), late: false };
     }
-    let bad_since: Vec<Option<Instant>> = seen.iter().map(|seen| seen.bad_since).collect();
-    let Some(longest) = bad_since.iter().flatten().min().map(|since| now.duration_since(*since)) else {
-        return Answer::Yes { says: format!("{} sites answer as before", seen.len()), evidence: json!({}) };
-    };
-    let reports: Vec<WatchedSite> = watch.report();
+    let reports = watch.report();
     let failing: Vec<&WatchedSite> =
-        reports.iter().zip(&bad_since).filter(|(_, bad)| bad.is_some()).map(|(site, _)| site).collect();
-    let says = failing.iter().map(|site| describe(site)).collect::<Vec<_>>().join("; ");
-    let evidence = json!({ "lost": failing });
-    let quiet = quiet_time(session, now).await;
-    if is_lost(longest, quiet) {
-        return Answer::No { says, evidence };
+        reports.iter().filter(|site| !site.now.as_ref().is_some_and(SiteAnswer::is_good)).collect();
+    if failing.is_empty() {
+        return Answer::Yes { says: format!("{} sites answer as before", seen.len()), evidence: json!({}) };
     }
-    Answer::Working { says: format!("{says} (Belay waits for pods and charts)"), late: false }
-}
-
-/// Whether a site that has failed for this long will not come back by itself. `quiet` is the time since the last change in the
-/// cluster.
-fn is_lost(fails_for: Duration, quiet: Duration) -> bool {
-    fails_for.min(quiet) >= PATIENCE || fails_for >= LONGEST
+    let says = failing.iter().map(|site| describe(site)).collect::<Vec<_>>().join("; ");
+    Answer::NotYet { says, evidence: json!({ "lost": failing }) }
 }
 
 /// How a site answered before, and how it answers now.
 fn describe(site: &WatchedSite) -> String {
     let now = site.now.as_ref().map_or_else(|| "nothing".to_owned(), SiteAnswer::to_string);
     format!("{} answered {} before, and answers {now} now", site.url, site.before)
-}
-
-/// How long no pod has got ready and no job has installed a chart.
-async fn quiet_time(session: &mut Session, now: Instant) -> Duration {
-    let ready = workloads::list(session).await.ok().map(|list| list.iter().map(|it| u64::from(it.ready)).sum());
-    let installs = installs_charts(session).await;
-    let changes = &mut session.cluster.changes;
-    let more_ready = ready.is_some_and(|ready| ready > changes.ready_pods);
-    changes.ready_pods = ready.unwrap_or(changes.ready_pods);
-    if more_ready || installs || changes.last.is_none() {
-        changes.last = Some(now);
-    }
-    changes.last.map_or(Duration::ZERO, |last| now.duration_since(last))
-}
-
-/// Whether a job installs a chart that was installed before the run.
-async fn installs_charts(session: &mut Session) -> bool {
-    let cluster = session.cluster.before.cluster.as_ref();
-    let before = cluster.and_then(|cluster| cluster.chart_jobs.clone()).unwrap_or_default();
-    let Ok(api) = session.cluster.api().await else { return false };
-    let jobs = api.chart_jobs().await.unwrap_or_default();
-    jobs.iter().any(|job| before.iter().all(|earlier| earlier.name != job.name))
 }
 
 /// Asks for every published site twice, and remembers those that answered both times.
@@ -191,15 +152,6 @@ async fn ask_twice(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_site_is_lost_a_minute_after_the_last_change_in_the_cluster() {
-        let seconds = Duration::from_secs;
-        assert!(!is_lost(seconds(59), seconds(300)), "it may be a hiccup");
-        assert!(!is_lost(seconds(300), seconds(59)), "a pod has just got ready");
-        assert!(is_lost(seconds(60), seconds(60)));
-        assert!(is_lost(seconds(600), seconds(1)), "pods that come and go do not count for ever");
-    }
 
     #[test]
     fn each_port_is_asked_by_the_scheme_that_it_serves() {

@@ -3,7 +3,7 @@
 //! It also waits for what the new version has begun, such as the installation of its charts. How one gate is asked, and
 //! what its verdict means, is in `gates.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
@@ -13,16 +13,17 @@ use serde_json::Value;
 
 use super::waiting::Waiting;
 use super::{
-    Answer, Expectation, ask_once, ask_until_settled, connection_lost, ensure_node_stays_up, explain_failed_gate,
+    Answer, Expectation, ask_once, ask_until_settled, connection_lost, ensure_node_stays_up, give_up,
+    record_failed_gate,
 };
 use crate::records::book::Book;
 use crate::records::error::RunError;
 use crate::session::Session;
 
-/// The soak fails if a gate has not said yes for this long.
-const SILENCE_LIMIT: Duration = Duration::from_secs(30);
-/// How long the node may make no progress before every gate has said yes once. After a boot K3s starts again first.
+/// How long there may be no progress while a gate does not say yes. It is the same time as in the step `gate`.
 const PROGRESS_LIMIT: Span = Span::seconds(180);
+/// How often the API may fail to take the spare DNS pod out of its Service.
+const MAX_REFUSALS: u32 = 30;
 
 /// Repeats the gates for the length of the soak, and until the work is done that the new version began. One "no" ends
 /// the soak; one slow answer does not.
@@ -45,10 +46,10 @@ pub async fn soak(
     }
     let began = Instant::now();
     let mut rounds: u64 = 0;
-    let mut silent_since = BTreeMap::new();
-    let mut late_noted = false;
+    let mut pending = Pending::default();
+    let (mut late_noted, mut refusals) = (false, 0);
     loop {
-        let working = match ask_round(session, (step, began), &expected, book, &mut silent_since).await? {
+        let working = match ask_round(session, (step, began), &expected, book, &mut pending).await? {
             Ok(working) => working,
             Err(fault) => return Ok(Err(fault)),
         };
@@ -62,8 +63,17 @@ pub async fn soak(
         let working = working.filter(|working| !working.late);
         rounds += 1;
         let passed = Span::from(began.elapsed());
-        if passed >= length && silent_since.is_empty() && working.is_none() {
-            return Ok(Ok(serde_json::json!({ "rounds": rounds, "soaked": passed })));
+        if passed >= length && working.is_none() {
+            // The spare pod may have answered for a new CoreDNS that does not, so one more round follows without it.
+            match session.retire_spare_dns().await {
+                Ok(false) => return Ok(Ok(serde_json::json!({ "rounds": rounds, "soaked": passed }))),
+                Ok(true) => {}
+                Err(_) if refusals < MAX_REFUSALS => refusals += 1,
+                Err(error) => {
+                    let message = format!("the new CoreDNS could not be asked alone: {error}");
+                    return Ok(Err(Fault { kind: FaultKind::Inconclusive, message, hint: None }));
+                }
+            }
         }
         if let Some(why) = book.forward_halt_reason() {
             let message = format!("the soak was not finished: {why}");
@@ -85,7 +95,14 @@ struct Working {
     late: bool,
 }
 
-/// Waits until each gate has said yes once, except `charts` and `routes`, which wait much longer.
+/// The gates that have said "not yet", and the progress since the first of them did.
+#[derive(Default)]
+struct Pending {
+    gates: BTreeSet<GateName>,
+    waiting: Option<Waiting>,
+}
+
+/// Waits until each gate has said yes once, except the slow ones. The soak runs while it waits for those.
 async fn all_say_yes(
     session: &mut Session,
     step: &Step,
@@ -93,60 +110,69 @@ async fn all_say_yes(
     book: &mut Book,
 ) -> Result<Result<(), Fault>, RunError> {
     let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
-    for &gate in step.gates.iter().filter(|gate| !matches!(gate, GateName::Charts | GateName::Routes)) {
+    for &gate in step.gates.iter().filter(|gate| !gate.is_slow()) {
         let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
             Ok(answer) => answer,
             Err(fault) => return Ok(Err(fault)),
         };
         if answer.verdict != Verdict::Yes {
-            book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
-            return Ok(Err(explain_failed_gate(session, &answer).await));
+            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
         }
     }
     Ok(Ok(()))
 }
 
-/// Asks every gate once. The soak ends if a gate says no, or has not said yes for [`SILENCE_LIMIT`].
+/// Asks every gate once. The soak ends if a gate says no, or waits without progress for too long.
 async fn ask_round(
     session: &mut Session,
     (step, began): (&Step, Instant),
     expected: &Expectation,
     book: &mut Book,
-    silent_since: &mut BTreeMap<GateName, Instant>,
+    pending: &mut Pending,
 ) -> Result<Result<Option<Working>, Fault>, RunError> {
     let mut working = None;
     for gate in gates_of_round(&step.gates) {
         if let Err(fault) = session.renew_lease().await {
             return Ok(Err(fault));
         }
-        let (verdict, says, evidence) = match ask_once(gate, session, expected).await {
-            Answer::Yes { .. } => {
-                silent_since.remove(&gate);
-                continue;
-            }
+        let answer = ask_once(gate, session, expected).await;
+        if !matches!(answer, Answer::NotYet { .. })
+            && pending.gates.remove(&gate)
+            && let Some(waiting) = &mut pending.waiting
+        {
+            waiting.note_yes(session, gate);
+        }
+        let (verdict, says, evidence) = match answer {
+            Answer::Yes { .. } => continue,
             Answer::Working { says, late } => {
-                silent_since.remove(&gate);
-                working = Some(Working { says, late });
+                working = working.filter(|other: &Working| !other.late).or(Some(Working { says, late }));
                 continue;
             }
-            Answer::No { says, evidence } => (Verdict::No, says, evidence),
+            Answer::No { says, evidence } => match ensure_node_stays_up(session, gate).await {
+                Ok(()) => (Verdict::No, says, evidence),
+                Err(fault) => return Ok(Err(fault)),
+            },
             Answer::NotYet { .. } if session.is_connection_lost().await => {
                 return Ok(Err(connection_lost(session, gate)));
             }
             Answer::NotYet { says, evidence } => {
-                let since = silent_since.entry(gate).or_insert_with(Instant::now);
-                if since.elapsed() < SILENCE_LIMIT {
-                    continue;
+                pending.gates.insert(gate);
+                let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(session, PROGRESS_LIMIT));
+                match give_up(session, gate, waiting, (&says, &evidence)).await {
+                    Ok(Some((verdict, says))) => (verdict, says, evidence),
+                    Ok(None) => {
+                        working = Some(Working { says, late: false });
+                        continue;
+                    }
+                    Err(fault) => return Ok(Err(fault)),
                 }
-                (Verdict::Inconclusive, says, evidence)
             }
         };
-        if let Err(fault) = ensure_node_stays_up(session, gate).await {
-            return Ok(Err(fault));
-        }
         let answer = GateAnswer { name: gate, verdict, says, evidence, after: Span::from(began.elapsed()) };
-        book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
-        return Ok(Err(explain_failed_gate(session, &answer).await));
+        return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
+    }
+    if pending.gates.is_empty() {
+        pending.waiting = None;
     }
     Ok(Ok(working))
 }

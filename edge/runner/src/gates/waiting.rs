@@ -7,7 +7,6 @@ use belay_facts::Span;
 use belay_plan::GateName;
 use belay_wire::Work;
 
-use super::workloads::list;
 use crate::facts::work::work_progress;
 use crate::session::Session;
 
@@ -16,16 +15,19 @@ use crate::session::Session;
 const WORK_INTERVAL: Span = Span::seconds(1);
 /// How often the logs are read.
 const LOG_INTERVAL: Span = Span::seconds(3);
-/// How often the ready pods are counted.
+/// How often the pods of the cluster are read.
 const POD_INTERVAL: Span = Span::seconds(5);
+/// How long pods count as progress at all. In a busy cluster, some workload may get a new version every minute.
+const PODS_COUNT_FOR: Span = Span::seconds(45 * 60);
 /// How many last lines of each log are read. K3s writes fewer between two reads while it only waits.
 const LOG_LINES: u32 = 60;
-/// How long the API may take to list the workloads.
+/// How long the API may take to list them.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What is known about the progress of the node while gates wait. Each time is one of this machine's boot clock.
 pub struct Waiting {
     patience: Patience,
+    began: Span,
     work_read_at: Option<Span>,
     log_read_at: Option<Span>,
     pods_counted_at: Option<Span>,
@@ -35,8 +37,15 @@ pub struct Waiting {
 impl Waiting {
     /// Begins to wait. `limit` says for how long the node may make no progress.
     pub fn begin(session: &Session, limit: Span) -> Self {
-        let patience = Patience::new(limit, session.clock.since_boot());
-        Self { patience, work_read_at: None, log_read_at: None, pods_counted_at: None, current_work: None }
+        let began = session.clock.since_boot();
+        Self {
+            patience: Patience::new(limit, began),
+            began,
+            work_read_at: None,
+            log_read_at: None,
+            pods_counted_at: None,
+            current_work: None,
+        }
     }
 
     /// Counts the yes of a gate as progress, so that the next gate has the whole time.
@@ -60,10 +69,11 @@ impl Waiting {
             lines.extend(containerd);
             self.patience.report_log(now, &lines);
         }
-        let needs_pods = matches!(gate, GateName::CanaryPod | GateName::Dns | GateName::Workloads);
-        if needs_pods && is_due(self.pods_counted_at, POD_INTERVAL) {
+        let needs_pods = gate.is_slow()
+            || matches!(gate, GateName::CanaryPod | GateName::Dns | GateName::Network | GateName::Workloads);
+        if needs_pods && now < self.began + PODS_COUNT_FOR && is_due(self.pods_counted_at, POD_INTERVAL) {
             self.pods_counted_at = Some(now);
-            self.count_ready_pods(session, now).await;
+            self.read_pods(session, now).await;
         }
     }
 
@@ -80,12 +90,14 @@ impl Waiting {
         self.current_work = seen.work.into_iter().next();
     }
 
-    async fn count_ready_pods(&mut self, session: &mut Session, now: Span) {
-        let listing = list(session);
-        if let Ok(Ok(workloads)) = tokio::time::timeout(LIST_TIMEOUT, listing).await {
-            let ready = workloads.iter().map(|workload| u64::from(workload.ready)).sum();
-            self.patience.report_progress(now, "pods that are ready", ready);
+    /// The pods of all nodes count, because the new pod of an add-on may be on any of them.
+    async fn read_pods(&mut self, session: &mut Session, now: Span) {
+        let listing = async { session.cluster.api().await?.pod_activity().await };
+        let Ok(Ok(activity)) = tokio::time::timeout(LIST_TIMEOUT, listing).await else { return };
+        for (version, ready) in &activity.ready {
+            self.patience.report_progress(now, &format!("ready pods of {version}"), *ready);
         }
+        self.patience.report_pulls(now, &activity.pulling);
     }
 
     /// Why it is useless to wait longer for `gate`; `None` as long as there is hope.

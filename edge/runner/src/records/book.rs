@@ -12,7 +12,7 @@ use belay_cluster::Probe;
 use belay_engine::{Event, Halt, Permit, Record, RunState};
 use belay_facts::{Coordinator, Span};
 use belay_journal::JournalError;
-use belay_plan::{Plan, Step};
+use belay_plan::{Plan, Step, StepKind};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -207,6 +207,12 @@ impl Book {
     #[must_use]
     pub fn must_wait(&self) -> bool {
         self.fleet.permit(self.plan.node()) == Permit::Wait
+    }
+
+    /// The proofs of a step on all nodes that have taken it.
+    #[must_use]
+    pub fn proofs_of_all_nodes(&self, kind: StepKind) -> Vec<serde_json::Value> {
+        self.fleet.proofs(kind)
     }
 
     /// Whether the run of another node was left open, so that waiting for it is useless.

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use belay_engine::{ClusterEnd, NodeStates, Permit, RunState, cluster_end, permit};
-use belay_plan::ClusterPlan;
+use belay_plan::{ClusterPlan, StepKind};
 
 /// The states of all nodes of one run. Every book adds its own after each record.
 #[derive(Clone)]
@@ -29,6 +29,11 @@ impl Fleet {
     /// Whether the run of this node may go on.
     pub(crate) fn permit(&self, node: &str) -> Permit {
         permit(&self.plan, &self.lock(), node)
+    }
+
+    /// The proofs of a step on all nodes that have taken it.
+    pub(crate) fn proofs(&self, kind: StepKind) -> Vec<serde_json::Value> {
+        self.lock().iter().filter_map(|(node, state)| state.proof(&format!("{node}.{kind}")).cloned()).collect()
     }
 
     /// How the whole run has ended; `None` while the run of a node is open.

@@ -57,6 +57,7 @@ impl NodeRunner {
     /// What the probe, and the helper on another machine, have measured since this process began.
     pub(super) async fn measure(&mut self) -> Event {
         self.session.read_load().await;
+        self.session.read_dns().await;
         let on_node = self.session.node_probe().await;
         self.measured_by_probe(on_node)
     }
@@ -77,7 +78,7 @@ impl NodeRunner {
         let outages = measured.outages.iter().map(|outage| dated_outage(measured.began, outage)).collect();
         let seen = self.session.cluster.probed_revision();
         let load = self.session.helper.load.load().cloned();
-        Event::Measured { outages, shots: measured.shots, seen, on_node, load }
+        Event::Measured { outages, shots: measured.shots, seen, on_node, load, dns: self.session.helper.dns.total() }
     }
 
     /// Leaves the run as it is because this machine shuts down, which is no request to go back. This must not wait for

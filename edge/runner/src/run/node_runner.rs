@@ -7,7 +7,9 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use belay_engine::{Act, Answer, Circumstances, Command, Driver, Event, Fault, FaultKind, NodeTale, Record, RunState};
+use belay_engine::{
+    Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, FaultKind, NodeTale, Record, RunState,
+};
 use belay_facts::{Facts, Mutant, mutated};
 use belay_plan::Plan;
 use belay_wire::Op;
@@ -19,6 +21,7 @@ use crate::records::holding::Holding;
 use crate::records::run_dir::RunDir;
 use crate::run::runner::Host;
 use crate::session::{Session, link_fault};
+use crate::steps::gate::left_add_ons_unwell;
 use crate::steps::on_clone::take_on_clone;
 use crate::steps::take::{probe_step, take_on_node, take_step};
 
@@ -197,7 +200,15 @@ impl NodeRunner {
             }
             Act::CleanUp => {
                 let restored = self.book.plan().restore.as_ref().map(|source| source.run.clone());
-                Answer::Notes(self.session.clean_cluster(restored.as_deref()).await)
+                let needs_human = matches!(
+                    self.book.state().next(self.book.plan()),
+                    Command::End { state: EndState::NeedsHuman, .. }
+                );
+                Answer::Notes(
+                    self.session
+                        .clean_cluster(restored.as_deref(), needs_human || left_add_ons_unwell(&self.book))
+                        .await,
+                )
             }
             Act::Measure => Answer::Measured(self.measure().await),
             Act::Reopen { fault, .. } if self.session.is_on_clone() => {

@@ -5,7 +5,7 @@ use crate::session::canary_ahead::CanaryAhead;
 
 impl Session {
     /// The image of the canary pod. `None` if the node has no image that would do.
-    async fn canary_image(&mut self) -> Result<Option<String>, ClusterError> {
+    pub async fn canary_image(&mut self) -> Result<Option<String>, ClusterError> {
         let in_facts = self.cluster.before.cluster.as_ref().and_then(|cluster| cluster.canary.as_ref());
         let in_facts = in_facts.map(|canary| canary.image.clone());
         let is_first = !(self.is_agent() || self.is_member() || self.is_restored_together());
@@ -41,8 +41,8 @@ impl Session {
     /// one if something could not be removed.
     ///
     /// After a restore this also removes what the restored run had left: its backup was taken while its canary pod came
-    /// up.
-    pub async fn clean_cluster(&mut self, restored: Option<&str>) -> Vec<String> {
+    /// up. Spare pods of all earlier runs go too. Its own stay if the cluster `is_unwell`, because they may be all that serves.
+    pub async fn clean_cluster(&mut self, restored: Option<&str>, is_unwell: bool) -> Vec<String> {
         // A canary pod whose result was used is already being removed, so wait for that. Any other is removed below.
         if let Some(mut canary) = self.cluster.canary.take().filter(CanaryAhead::is_spent) {
             canary.ended().await;
@@ -57,6 +57,16 @@ impl Session {
                 notes.push(format!("objects of run {run} may be left in the cluster: {error}"));
                 break;
             }
+        }
+        let own = self.name_in_cluster();
+        // Another server of this run may still need its pods.
+        match api.remove_spares(|run, turn| run == self.run && (turn != own || is_unwell)).await {
+            Ok(removed) if removed.is_empty() => {}
+            Ok(removed) => notes.push(format!("removed {}", removed.join(", "))),
+            Err(error) if self.add_ons.as_ref().is_some_and(belay_plan::AddOns::has_spares) => {
+                notes.push(format!("spare pods of run {} may be left in kube-system: {error}", self.run));
+            }
+            Err(_) => {}
         }
         notes
     }

@@ -1,14 +1,12 @@
-use belay_cluster::{Api, ClusterError, Endpoint, Measured, Probe, Prober};
+use belay_cluster::{Api, ClusterError, Endpoint, Measured, NetworkTarget, Probe, Prober};
 use belay_facts::{Digest, Facts};
 use belay_node::LinkError;
 use belay_wire::Credentials;
 use tokio::sync::watch;
 
 use super::canary_ahead::CanaryAhead;
-use super::changes::Changes;
-use super::charts::Charts;
-use super::network::Network;
 use super::server_link::{ServerLink, ServerNode};
+use super::since_start::SinceStart;
 use crate::facts::gather::{connect_as_admin, endpoint_of_route};
 use crate::records::error::RunError;
 use crate::sites::watch::SiteWatch;
@@ -30,12 +28,11 @@ pub struct ClusterAccess {
     pub(super) canary: Option<CanaryAhead>,
     /// The image for canary pods that was found on an agent.
     pub(super) canary_image: Option<String>,
-    /// The jobs that install charts, as the gate `charts` saw them.
-    pub charts: Charts,
+    pub since_start: SinceStart,
     /// The sites that answered before the upgrade. `None` if there are none, or as long as no gate has asked for them.
     pub sites: Option<SiteWatch>,
-    pub changes: Changes,
-    pub network: Network,
+    /// The addresses that the gate `network` tried last.
+    pub network_targets: Vec<NetworkTarget>,
 }
 
 impl ClusterAccess {
@@ -74,10 +71,9 @@ impl ClusterAccess {
             prober: None,
             canary: None,
             canary_image: None,
-            charts: Charts::default(),
+            since_start: SinceStart::default(),
             sites: None,
-            changes: Changes::default(),
-            network: Network::default(),
+            network_targets: Vec::new(),
         }
     }
 

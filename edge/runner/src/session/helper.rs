@@ -6,6 +6,7 @@ use belay_plan::{Artifact, Goal, Plan};
 use belay_vitals::LoadMeter;
 use belay_wire::{CLONE_UNIT, NodeTarget};
 
+use super::dns::DnsAnswers;
 use super::node_watch::NodeWatch;
 use crate::records::error::RunError;
 
@@ -22,6 +23,8 @@ pub struct NodeHelper {
     pub(super) channel: u32,
     /// How busy the node was since this process works on it.
     pub load: LoadMeter,
+    /// How the cluster's DNS answered on the node in that time.
+    pub dns: DnsAnswers,
     /// When this coordinator last renewed its lease on the node; `None` on a new link.
     pub(super) lease_renewed_at: Option<Instant>,
 }

@@ -38,7 +38,7 @@ pub struct Seen {
     /// The end of the last good answer.
     last_good: Instant,
     /// When the first bad answer came since then.
-    pub bad_since: Option<Instant>,
+    bad_since: Option<Instant>,
     /// When the last answer came, and the answer.
     pub last: Option<(Instant, SiteAnswer)>,
     away: Duration,

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::gates;
 use crate::gates::Expectation;
+use crate::gates::unsettled::Unsettled;
 use crate::gates::workloads::{known_before, list, list_from};
 use crate::records::book::Book;
 use crate::records::error::RunError;
@@ -22,6 +23,7 @@ use crate::steps::disturbed::add_pods;
 use crate::steps::vitals::add_vitals;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const ATTEMPTS: u32 = 5;
 
 type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
 
@@ -50,9 +52,33 @@ pub async fn take_baseline(
     if let Some(map) = proof.as_object_mut() {
         map.insert("workloads".to_owned(), serde_json::json!(workloads));
     }
+    if session.add_ons.is_some()
+        && let Some(map) = proof.as_object_mut()
+    {
+        match read_unsettled(session).await {
+            Ok(unsettled) => map.insert("unsettled".to_owned(), serde_json::json!(unsettled)),
+            Err(fault) => return Ok(Err(fault)),
+        };
+    }
     add_pods(session, &mut proof).await;
     add_vitals(session, &mut proof).await;
     Ok(Ok(proof))
+}
+
+/// Without this, the gates would blame the new version for every chart and rollout that has long been stuck.
+async fn read_unsettled(session: &mut Session) -> Result<Unsettled, Fault> {
+    let mut read = Unsettled::read(session).await;
+    for _ in 1..ATTEMPTS {
+        if read.is_err() {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            read = Unsettled::read(session).await;
+        }
+    }
+    read.map_err(|error| Fault {
+        kind: FaultKind::Inconclusive,
+        message: format!("the add-ons could not be read before the stop: {error}"),
+        hint: None,
+    })
 }
 
 /// Lists the workloads. Just after a boot this waits for the API and then for the pods: with a list that lacks them,

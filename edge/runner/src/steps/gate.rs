@@ -6,13 +6,24 @@ use belay_plan::{GateName, Step, StepKind};
 use belay_steps::{Op, StageProof, StartProof};
 use serde_json::Value;
 
+use crate::gates::unsettled::Unsettled;
 use crate::gates::{self, Expectation};
 use crate::records::book::Book;
 use crate::records::error::RunError;
-use crate::records::evidence::evidence_of;
+use crate::records::evidence::{evidence_of, part_of};
 use crate::session::{Session, link_fault};
 use crate::steps::disturbed::add_disturbed;
 use crate::steps::vitals::{keep_log, may_be_asked, note_new_errors};
+
+/// The field in the proof of a way back's gate that names the add-ons which did not get well.
+const UNFINISHED: &str = "unfinished";
+
+/// Whether the run has gone back, and has left an add-on that is not well.
+pub(crate) fn left_add_ons_unwell(book: &Book) -> bool {
+    book.records()
+        .iter()
+        .any(|record| matches!(&record.event, Event::Outcome { proof, .. } if proof.get(UNFINISHED).is_some()))
+}
 
 pub(crate) async fn take_gate(
     session: &mut Session,
@@ -21,6 +32,14 @@ pub(crate) async fn take_gate(
 ) -> Result<Result<Value, Fault>, RunError> {
     let expected = expectation(session, step, book);
     let mut answered = gates::ask_all(session, step, &expected, book).await?;
+    if expected.goes_back
+        && let Ok(Value::Object(proof)) = &mut answered
+    {
+        match gates::wait_for_applications(session, step, &expected, book).await? {
+            Ok(unfinished) => proof.extend(unfinished.map(|says| (UNFINISHED.to_owned(), says.into()))),
+            Err(fault) => return Ok(Err(fault)),
+        }
+    }
     // Read the log of a refused version only after the old one is back. Nothing may delay the stop of a version that a gate
     // has refused.
     let refused_start = first_intent(book.records(), &format!("{}.{}", session.node(), StepKind::Start));
@@ -90,7 +109,12 @@ pub(crate) fn expectation(session: &Session, step: &Step, book: &Book) -> Expect
             process.and_then(|process| process.data_hash)
         },
         executable: if is_new_version { staged.map(|proof| proof.inner) } else { None },
+        goes_back: turned_at.is_some(),
         workloads,
+        // What the release broke at the turn of an earlier server is no excuse at this one.
+        unsettled: Unsettled::of_all(
+            book.proofs_of_all_nodes(StepKind::Baseline).iter().filter_map(|it| part_of(it, "unsettled")),
+        ),
         sites: evidence_of(&baseline, GateName::Routes, "sites"),
         reached: evidence_of(&baseline, GateName::Network, "reached"),
         own_checks: plan

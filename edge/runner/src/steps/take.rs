@@ -13,13 +13,16 @@ use serde_json::Value;
 use crate::gates;
 use crate::records::book::Book;
 use crate::records::error::RunError;
+use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
 use crate::steps::baseline::take_baseline;
 use crate::steps::bring_backup::{bring_backup, renew_receipt, says_that_it_boots};
 use crate::steps::copy_backup::copy_backup;
 use crate::steps::disturbed::add_disturbed;
 use crate::steps::gate::{add_sites, expectation, take_gate};
+use crate::steps::images::{ensure_images, take_images, wanted_images};
 use crate::steps::quorum::{ensure_fresh_quorum, take_quorum};
+use crate::steps::spare_pods::take_spare_pods;
 use crate::steps::vitals;
 
 /// Takes one step, whose intent is in the journal already.
@@ -34,14 +37,27 @@ pub async fn take_step(
         session.read_load().await;
     }
     // Start the canary pod of the baseline while the binary is staged. Nothing touches K3s meanwhile, and the pod is up
-    // in time. One of several nodes can be staged long before its baseline, so its canary pod would prove nothing by then.
+    // in time. One of several nodes, or one that pulls images, can be staged long before its baseline, so its
+    // canary pod would prove nothing by then.
     let baseline = book.plan().steps().find(|step| step.kind == StepKind::Baseline);
-    let asks_soon = step.kind == StepKind::Stage && !session.is_agent() && !session.is_member();
+    let pulls = book.plan().steps().any(|step| step.kind == StepKind::Images);
+    let asks_soon = step.kind == StepKind::Stage && !pulls && !session.is_agent() && !session.is_member();
     if asks_soon && baseline.is_some_and(|step| step.gates.contains(&GateName::CanaryPod)) {
         let _ = session.begin_canary(false).await;
     }
+    // A process that resumes the run begins to measure at its first gate.
+    if matches!(step.kind, StepKind::ArmGuard | StepKind::Gate | StepKind::Soak)
+        && baseline.is_some_and(|it| it.gates.contains(&GateName::Dns))
+    {
+        session.watch_dns().await;
+    }
     let taken = match step.kind {
+        StepKind::Images => Ok(take_images(session, step, book, artifact).await),
+        StepKind::SparePods => take_spare_pods(session, step, book).await.map(Ok),
         StepKind::Baseline => {
+            if let Err(fault) = ensure_images(session, book, artifact).await? {
+                return Ok(Err(fault));
+            }
             let expected = expectation(session, step, book);
             take_baseline(session, step, &expected, book).await
         }
@@ -153,6 +169,7 @@ fn node_request(session: &Session, step: &Step, seen: u64) -> Option<Op> {
         reserve: reserved_bytes(session),
         artifact: artifact.map(|artifact| ArtifactSpec { tag, digest: artifact.sha256, size: artifact.size }),
         artifact_on_node: restore.map(|restore| restore.binary.clone()),
+        images: wanted_images(session),
         lease: step.lease,
         clone: session.rehearsing.request.clone(),
         seen,
@@ -193,6 +210,7 @@ async fn start_k3s(session: &mut Session, step: &Step, book: &Book) -> Result<Va
     let reply = reply.map_err(|error| link_fault(&error))?;
     let proof = proof_in(Some(StepKind::Start), &reply).cloned();
     let proof = proof.ok_or_else(|| unexpected_reply(session, step, &reply))?;
+    session.cluster.since_start = SinceStart::default();
     // When a server starts, it renews certificates that expire soon. If the new ones cannot be read now, the gates meet
     // that error. The start of an agent renews none of the server's.
     if !session.is_agent() {

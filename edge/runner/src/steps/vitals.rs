@@ -17,6 +17,7 @@ use crate::records::evidence::part_of;
 use crate::session::Session;
 use crate::since::K3sLife;
 use crate::steps::disturbed::list_pods;
+use crate::steps::gate::first_intent;
 
 /// How long the node may take to find the kinds of errors of a week.
 const WEEK_TIME: Span = Span::seconds(60);
@@ -74,7 +75,7 @@ pub async fn keep_log(session: &mut Session, begun: Option<Span>, book: &Book) -
 /// Notes which errors the new version has logged that the old one never did. They may explain why it is taken back.
 pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Result<(), RunError> {
     let Some(known) = known_errors(node, book) else { return Ok(()) };
-    let new = new_errors(log, &known);
+    let new = new_errors(log, &known, None);
     if new.is_empty() {
         return Ok(());
     }
@@ -82,6 +83,12 @@ pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Result<(), Run
     let says =
         format!("{node} logged errors that the old version never did: {}. See: belay logs --new", named.join(", "));
     book.record(Event::Note { says })
+}
+
+/// How long it took from the start until the gates had said yes. An error that ended in this time belongs to the start.
+fn length_of_start(node: &str, book: &Book) -> Option<Span> {
+    let begun = |step: &str| first_intent(book.records(), &format!("{node}.{step}")).map(|record| record.at);
+    Duration::try_from(begun("soak")?.duration_since(begun("start")?)).ok().map(Span::from)
 }
 
 /// The kinds of errors that the old version has logged, from the proof of `baseline`.
@@ -102,7 +109,7 @@ pub async fn add_changes(
     let baseline = book.state().proof(&format!("{}.baseline", session.node()));
     let before: Option<Counted> = baseline.and_then(|baseline| part_of(baseline, "counted"));
     if let Some((log, known)) = log.zip(known_errors(session.node(), book)) {
-        let new = new_errors(log, &known);
+        let new = new_errors(log, &known, length_of_start(session.node(), book));
         let changes = match (before, begun, &now) {
             (Some(before), Some(begun), Some(now)) => {
                 let seconds = u64::try_from(session.clock.wall().as_second()).unwrap_or(0);

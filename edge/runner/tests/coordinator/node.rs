@@ -61,9 +61,12 @@ pub fn serve(dir: &Path) -> ExitCode {
 
 /// `link` begins the lines of the requests to an agent's server.
 fn answer(dir: &Path, request: &Request, refusing: &mut bool, link: &str) -> Reply {
-    // It may be asked at any time, and decides nothing.
+    // These may be asked at any time, and decide nothing.
     if matches!(request, Request::Load) {
         return Reply::Load(Vec::new());
+    }
+    if matches!(request, Request::WatchDns { .. }) {
+        return Reply::Dns { asked: 0, failed: 0, away: belay_facts::Span::ZERO };
     }
     let Request::Mutate(mutation) = request else {
         let name: String = format!("{request:?}").chars().take_while(|c| c.is_alphanumeric()).collect();

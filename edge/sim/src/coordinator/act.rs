@@ -164,7 +164,9 @@ impl Coordinator {
         world.advance(pause);
         match step.kind {
             StepKind::Baseline | StepKind::Gate | StepKind::Soak => self.gates(world, step),
-            StepKind::CopyBackup => {
+            // It never fails. Like `images`, it changes nothing that a way back needs.
+            StepKind::SparePods => Ok(serde_json::json!({})),
+            StepKind::CopyBackup | StepKind::Images => {
                 self.disk.beat().map_err(|error| fault(FaultKind::Failed, error.to_string()))?;
                 if std::mem::take(&mut world.fail_effect) {
                     world.happened(crate::FaultKind::Fails);

@@ -6,7 +6,7 @@ use belay_engine::FollowUp;
 use belay_policy::State;
 use belay_report::{Mark, count, date_and_time, planned_duration};
 use belay_runner::messages::{Message, Mood, Recipient, Told, deliver};
-use belay_runner::{Clock, LeftRun, RunDir, publish_worse};
+use belay_runner::{Clock, LeftRun, RunDir, publish_worse, remove_leftover_pods};
 
 use crate::args::{OutputFormat, TendArgs};
 use crate::context::{Context, today};
@@ -68,6 +68,12 @@ pub async fn tend(context: &Context, args: &TendArgs) -> Result<u8, CommandError
 }
 
 async fn look_after(context: &Context) -> Result<Tended, CommandError> {
+    // This server may have had its turn in a run whose pods another server still needs.
+    if !context.state.runs()?.iter().any(RunDir::is_held) {
+        for pod in remove_leftover_pods("this server", context.node()).await {
+            output::print_note(&format!("removed {pod}, which an earlier run had left"));
+        }
+    }
     let recipients = recipients()?;
     let open = open_run(context)?;
     let left = match LeftRun::on_this_node().await {

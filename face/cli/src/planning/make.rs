@@ -16,6 +16,7 @@ use crate::error::CommandError;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::output;
 use crate::planning::accepted::accepted_risks;
+use crate::planning::add_ons::{add_ons_of_nodes, warn_of_unknown_images};
 use crate::planning::backup_place::backup_directory;
 use crate::planning::components::{component_minors, learn_from_binaries, learn_from_cache, learn_rungs};
 use crate::planning::download::download_release;
@@ -138,6 +139,7 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     let findings = if has_learned_nothing { before_download.clone() } else { judge_or_refuse(knowledge)? };
     let is_new = |new: &&Finding| !before_download.iter().any(|old| (&old.rule, &old.node) == (&new.rule, &new.node));
     show_warnings(context, &findings.iter().filter(is_new).cloned().collect::<Vec<_>>());
+    warn_of_unknown_images(&releases);
     let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);
     let request = PlanRequest {
         charts_may_fail: policy.accepted.iter().any(|accepted| fails_charts(&accepted.rule)),
@@ -145,6 +147,7 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
         class: args.way_back.into(),
         to,
         artifacts: releases.iter().map(artifact).collect(),
+        add_ons: add_ons_of_nodes(&facts, &releases),
         soak: args.soak,
         accepted: policy.accepted,
         backup_to,

@@ -103,6 +103,7 @@ fn unknown_cluster() -> ClusterFacts {
         deprecated_apis: None,
         upgrade_tools: None,
         chart_values: None,
+        charts: None,
         chart_jobs: None,
         storage_classes: None,
         gateway_api: None,

@@ -1,4 +1,4 @@
-use belay_engine::{EndState, Event, Record};
+use belay_engine::{DnsProbe, EndState, Event, Record};
 use belay_facts::{K3sVersion, Span};
 use belay_plan::Plan;
 use serde::{Deserialize as _, Serialize};
@@ -20,6 +20,9 @@ pub struct NodeReport {
     pub took: Option<Span>,
     /// What happened to the pods of the node. `None` if the run did not come so far, or the API did not tell.
     pub disturbed: Option<Disturbed>,
+    /// How the cluster's DNS answered on the node during its turn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns: Option<DnsProbe>,
 }
 
 impl NodeReport {
@@ -36,6 +39,7 @@ impl NodeReport {
             result: end.as_ref().map(|(state, _)| *state),
             why: end.map(|(_, why)| why).unwrap_or_default(),
             took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
+            dns: super::dns::dns(records),
             disturbed: records.iter().rev().find_map(|record| match &record.event {
                 Event::Outcome { ok: true, proof, .. } => Disturbed::deserialize(proof.get("disturbed")?).ok(),
                 _ => None,

@@ -24,6 +24,7 @@ pub fn answer(gate: GateName) -> (&'static str, Value) {
         GateName::Routes => ("2 sites answer as before.", json!({})),
         GateName::Checks => ("yes: shop", json!({"checks": ["shop"]})),
         GateName::Probe => ("No further outage.", json!({"outages": 1})),
+        GateName::AddOns => ("Every rollout of an add-on has finished.", Value::Null),
         GateName::Dns => ("The cluster's DNS answers.", Value::Null),
     }
 }

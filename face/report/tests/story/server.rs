@@ -54,6 +54,7 @@ fn upgrading(to: &str, class: WayClass) -> Plan {
     let same = |name: &str| Part { name: name.to_owned(), from: Some("1.2".into()), to: Some("1.2".into()) };
     let request = PlanRequest {
         charts_may_fail: false,
+        add_ons: Default::default(),
         own_checks: Default::default(),
         to: to.parse().unwrap(),
         artifacts: vec![Artifact {

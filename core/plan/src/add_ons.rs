@@ -1,0 +1,178 @@
+//! What an upgrade does to K3s' add-ons: which of them get another image, and which images a node needs for that.
+
+use belay_facts::{ClusterFacts, ImageName, NodeFacts, NodeRole, Workload};
+use belay_steps::{ImageArchive, StepKind};
+use serde::{Deserialize, Serialize};
+
+/// The kubelet's default for how full a disk is, in percent, when it begins to delete unused images.
+const DELETED_AT: u8 = 85;
+/// K3s' Deployment of CoreDNS.
+pub const DNS_DEPLOYMENT: &str = "Deployment kube-system/coredns";
+/// The name that stands for all jobs of the Helm controller.
+pub const CHART_JOBS: &str = "the jobs that install charts";
+
+const PAUSE: &str = "mirrored-pause";
+/// No workload has this image. local-path starts a pod with it for each new volume.
+const BUSYBOX: &str = "mirrored-library-busybox";
+const LOCAL_PATH: &str = "local-path-provisioner";
+const BALANCER: &str = "klipper-lb";
+const TRAEFIK: &str = "mirrored-library-traefik";
+
+/// The add-ons in the plan of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct AddOns {
+    /// Whether the release has a `k3s-images.txt`. Without one, `images` and `replaced` are empty.
+    pub listed: bool,
+    /// The release's images for the add-ons that the cluster uses, by the names under which it pulls them.
+    pub images: Vec<String>,
+    pub replaced: Vec<Replaced>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ImageArchive>,
+    /// How full the disk is, in percent, when the node's kubelet begins to delete unused images.
+    pub deleted_at: u8,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_dns: Option<SpareDns>,
+    /// Whether the pods of K3s' load balancers may be replaced, so that spare ones must keep their addresses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spare_balancers: bool,
+}
+
+/// An add-on that gets another image.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replaced {
+    /// Such as `Deployment kube-system/coredns`, or [`CHART_JOBS`].
+    pub workload: String,
+    pub from: String,
+    pub to: String,
+}
+
+/// What a second DNS pod can do in this cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SpareDns {
+    /// It answers until the new pod is ready.
+    Bridges,
+    /// Only one of several nodes takes pods. CoreDNS' spread constraints allow no second pod there, so the scheduler ends
+    /// the spare one before it places the new one.
+    GivesWay,
+}
+
+impl AddOns {
+    /// Compares the images that run with those in the release's list. `None` if there is nothing to compare or to bring.
+    #[must_use]
+    pub fn of(
+        cluster: &ClusterFacts,
+        node: &NodeFacts,
+        list: Option<&[String]>,
+        archive: Option<ImageArchive>,
+    ) -> Option<Self> {
+        // Like K3s itself, Belay imports archives only into K3s' own containerd.
+        let has_own_runtime =
+            node.config.last("docker") == Some("true") || node.config.last("container-runtime-endpoint").is_some();
+        let archive = archive.filter(|_| !has_own_runtime);
+        let running = running_images(cluster);
+        if running.is_empty() && list.is_none() && archive.is_none() {
+            return None;
+        }
+        let listed: Vec<ImageName> = list.into_iter().flatten().filter_map(|line| ImageName::parse(line)).collect();
+        let (mut images, mut replaced) = (Vec::new(), Vec::new());
+        for new in &listed {
+            let place = |old: &ImageName| old.beside(new).to_string();
+            match new.short() {
+                PAUSE => images.extend(sandbox_image(node).filter(|old| old.is_version_of(new)).as_ref().map(place)),
+                BUSYBOX => {
+                    images.extend(running.iter().filter(|(_, old)| old.short() == LOCAL_PATH).map(|it| place(&it.1)))
+                }
+                TRAEFIK if has_own_traefik(cluster) => {}
+                _ => {
+                    for (workload, old) in running.iter().filter(|(_, old)| old.is_version_of(new)) {
+                        images.push(place(old));
+                        if old.tag() != new.tag() {
+                            replaced.push(Replaced {
+                                workload: workload.clone(),
+                                from: old.to_string(),
+                                to: place(old),
+                            });
+                        }
+                    }
+                }
+            }
+        }
+        images.sort();
+        images.dedup();
+        replaced.dedup();
+        // The upgrade of an agent replaces no add-on.
+        let is_server = node.role == NodeRole::Server;
+        let spare_dns = spare_dns(cluster).filter(|_| is_server);
+        let changes = |old: &ImageName| old.short() == BALANCER && !images.contains(&old.to_string());
+        let spare_balancers = is_server && running.iter().any(|(_, old)| changes(old));
+        Some(Self {
+            listed: list.is_some(),
+            images,
+            replaced,
+            archive,
+            deleted_at: deleted_at(node),
+            spare_dns,
+            spare_balancers,
+        })
+    }
+
+    /// Whether Belay expects that DNS and the other add-ons stay up.
+    pub(crate) fn stay_up(&self) -> bool {
+        (self.listed || self.archive.is_some()) && self.spare_dns != Some(SpareDns::GivesWay)
+    }
+
+    /// Whether the run starts spare pods.
+    #[must_use]
+    pub const fn has_spares(&self) -> bool {
+        self.spare_dns.is_some() || self.spare_balancers
+    }
+
+    /// The optional steps that a plan with these add-ons has.
+    pub(crate) fn steps(&self) -> impl Iterator<Item = StepKind> + use<> {
+        let brings = !self.images.is_empty() || self.archive.is_some();
+        brings.then_some(StepKind::Images).into_iter().chain(self.has_spares().then_some(StepKind::SparePods))
+    }
+}
+
+fn name_of(workload: &Workload) -> String {
+    format!("{} {}/{}", workload.kind, workload.namespace, workload.name)
+}
+
+/// The images of the workloads in `kube-system` and of the Helm controller's jobs, each with the name of its user.
+fn running_images(cluster: &ClusterFacts) -> Vec<(String, ImageName)> {
+    let workloads = cluster.workloads.iter().flatten();
+    let of_workloads = workloads.flat_map(|workload| workload.images.iter().map(|image| (name_of(workload), image)));
+    let of_jobs =
+        cluster.charts.iter().flatten().filter_map(|chart| Some((CHART_JOBS.to_owned(), chart.job_image.as_ref()?)));
+    of_workloads.chain(of_jobs).filter_map(|(user, image)| Some((user, ImageName::parse(image)?))).collect()
+}
+
+/// The pause image of the node, unless the user has chosen it.
+fn sandbox_image(node: &NodeFacts) -> Option<ImageName> {
+    ImageName::parse(node.sandbox_image.as_ref().filter(|_| node.config.last("pause-image").is_none())?)
+}
+
+/// Whether the user has chosen Traefik's version, which a release then does not change.
+fn has_own_traefik(cluster: &ClusterFacts) -> bool {
+    let mut values = cluster.chart_values.iter().flatten();
+    values.any(|values| values.chart == "traefik" && values.keys.iter().any(|key| key == "image.tag"))
+}
+
+fn deleted_at(node: &NodeFacts) -> u8 {
+    let arguments = node.config.effective("kubelet-arg");
+    let argument =
+        arguments.iter().rev().find_map(|it| it.trim_start_matches('-').strip_prefix("image-gc-high-threshold="));
+    let mut settings = node.config.components.iter().rev();
+    let setting = settings.find(|it| it.component == "kubelet" && it.name == "imageGCHighThresholdPercent");
+    argument.or(setting.map(|it| it.value.as_str())).and_then(|percent| percent.parse().ok()).unwrap_or(DELETED_AT)
+}
+
+/// `None` if the cluster needs no second pod: it has several already, or another DNS than that of K3s.
+fn spare_dns(cluster: &ClusterFacts) -> Option<SpareDns> {
+    let dns = cluster.workloads.iter().flatten().find(|workload| name_of(workload) == DNS_DEPLOYMENT);
+    dns.filter(|dns| dns.desired == 1 && cluster.dns.is_some())?;
+    let open = cluster.nodes.iter().filter(|node| node.ready && !node.unschedulable).count();
+    Some(if open == 1 && cluster.nodes.len() > 1 { SpareDns::GivesWay } else { SpareDns::Bridges })
+}

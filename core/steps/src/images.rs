@@ -1,0 +1,61 @@
+//! `images`
+
+use belay_facts::{Digest, Span};
+use serde::{Deserialize, Serialize};
+
+use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+
+/// K3s ends the old pod of an add-on before it pulls the image of the new one. So the images must be there before.
+pub(crate) const DECLARATION: Declaration = Declaration {
+    kind: StepKind::Images,
+    precondition: "the disk stays below the level at which the kubelet deletes unused images",
+    effect: "imports the release's air-gap archive, or pulls the images of its add-ons through the node's registries",
+    proof: "the container runtime lists every image, and the disk is still below that level",
+    undo: "none needed: it only adds images",
+    idempotence: Idempotence::Repeat,
+    deadline: "2 h; containerd itself ends a pull that makes no progress",
+    lasts: |_| Span::seconds(2 * 60 * 60),
+    request: |given| given.images.clone().map(Op::Images),
+    shows: &[Shown::text("says", "{}")],
+};
+
+/// Asks the node to have these images.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Images {
+    /// Full names with tags.
+    pub wanted: Vec<String>,
+    /// If there is one, its bytes follow the request, and an empty frame ends them.
+    pub archive: Option<ImageArchive>,
+    /// How full the disk is, in percent, when the kubelet begins to delete unused images.
+    pub deleted_at: u8,
+    /// How many bytes the later steps of the run write to the disk.
+    pub still_written: u64,
+}
+
+impl NodeStep for Images {
+    const KIND: StepKind = StepKind::Images;
+    type Proof = ImagesProof;
+
+    fn journalled(proof: &ImagesProof) -> Proof {
+        Proof::Pulled(proof.clone())
+    }
+}
+
+/// The air-gap archive of a release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageArchive {
+    /// Such as `k3s-airgap-images-amd64.tar.zst`.
+    pub name: String,
+    pub sha256: Digest,
+    pub size: u64,
+}
+
+/// Evidence that the node has all images.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImagesProof {
+    /// The images that the node did not have before.
+    pub added: Vec<String>,
+    /// The same for people: `3 of 4 images pulled`.
+    pub says: String,
+}

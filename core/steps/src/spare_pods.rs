@@ -1,0 +1,20 @@
+//! `spare-pods`
+
+use belay_facts::Span;
+
+use crate::{Declaration, Idempotence, Shown, StepKind};
+
+/// K3s ends the only pod of CoreDNS, and that of a load balancer on each node, before it starts the new one. Spare pods
+/// stand in meanwhile. The step never fails, because an upgrade without them is no worse than one by hand.
+pub(crate) const DECLARATION: Declaration = Declaration {
+    kind: StepKind::SparePods,
+    precondition: "none",
+    effect: "starts a second CoreDNS pod, and an idle pod beside each pod of a load balancer; each has a deadline of its own",
+    proof: "how many of them are ready",
+    undo: "the end of the run, `belay tend` or the next run removes them",
+    idempotence: Idempotence::Repeat,
+    deadline: "60 s; then the run goes on without the rest",
+    lasts: |_| Span::seconds(60),
+    request: |_| None,
+    shows: &[Shown::text("says", "{}")],
+};

@@ -1,0 +1,102 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the pods of a whole cluster are doing, as far as it tells whether waiting makes sense.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodActivity {
+    /// How many pods are ready or have done their work, for each version of each add-on, and for all applications
+    /// together. A rollout raises one of these numbers, although the sum stays the same.
+    pub ready: BTreeMap<String, u64>,
+    /// The images that a kubelet pulls now.
+    pub pulling: BTreeSet<String>,
+    /// The pods that cannot start, by namespace and name.
+    pub stuck: BTreeMap<String, Stuck>,
+}
+
+/// Why a pod cannot start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stuck {
+    CannotPull {
+        image: String,
+        answer: String,
+    },
+    NoNode {
+        why: String,
+    },
+    Crashes {
+        exit_code: i32,
+    },
+    /// The kubelet cannot make its container, for example without a Secret that it needs.
+    NoContainer {
+        why: String,
+    },
+}
+
+impl Stuck {
+    /// The cause as a clause about `pod`.
+    #[must_use]
+    pub fn describe(&self, pod: &str) -> String {
+        match self {
+            Self::CannotPull { image, answer } => format!("pod {pod} cannot pull {image}: {answer}"),
+            Self::NoNode { why } => format!("pod {pod} fits on no node: {why}"),
+            Self::Crashes { exit_code } => format!("pod {pod} ends again and again with exit code {exit_code}"),
+            Self::NoContainer { why } => format!("pod {pod} cannot start: {why}"),
+        }
+    }
+
+    /// What a person can do about it.
+    #[must_use]
+    pub fn advice(&self, pod: &str) -> String {
+        match self {
+            Self::CannotPull { image, .. } => {
+                format!("make sure that every node can pull the image. Try there: k3s crictl pull {image}")
+            }
+            Self::NoNode { .. } => {
+                format!("give pod {pod} room: uncordon a node, or free the resources that it requests")
+            }
+            Self::Crashes { .. } | Self::NoContainer { .. } => {
+                format!("compare your settings for the workload of pod {pod} with the release notes of the new version")
+            }
+        }
+    }
+}
+
+/// The registry's answer in the long error of a failed pull. Each layer of containerd puts its own words in front.
+#[must_use]
+pub fn registry_answer(error: &str) -> String {
+    let line = error.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default().replace("\\\"", "\"");
+    let line = line.trim().trim_end_matches('"');
+    // The last name in quotes is the image or its address, and so is the last URL.
+    let after_name = line.rsplit_once("\": ").map_or(line, |(_, rest)| rest);
+    let after_url = after_name.rsplit_once("://").and_then(|(_, rest)| rest.split_once(": "));
+    after_url.map_or(after_name, |(_, rest)| rest).chars().take(200).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_answer_of_a_registry_is_the_end_of_containerds_error() {
+        let pull =
+            "failed to pull and unpack image \"docker.io/a/b:1\": failed to resolve reference \"docker.io/a/b:1\"";
+        for (end, answer) in [
+            (
+                "unexpected status from HEAD request to http://nas:5000/v2/a/b/manifests/1?ns=docker.io: 429 Too Many Requests",
+                "429 Too Many Requests",
+            ),
+            (
+                "failed to do request: Head \"https://nas/v2/a/b/manifests/1\": dial tcp: lookup nas: no such host",
+                "dial tcp: lookup nas: no such host",
+            ),
+            ("docker.io/a/b:1: not found", "docker.io/a/b:1: not found"),
+        ] {
+            let of_kubelet = format!("{pull}: {end}");
+            assert_eq!(registry_answer(&of_kubelet), answer);
+            let of_crictl = format!(
+                "E1225 a first line\ntime=\"…\" level=fatal msg=\"pulling image: {}\"\n",
+                of_kubelet.replace('"', "\\\"")
+            );
+            assert_eq!(registry_answer(&of_crictl), answer);
+        }
+    }
+}

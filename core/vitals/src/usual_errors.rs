@@ -1,0 +1,37 @@
+//! Errors that a healthy K3s logs when it starts, and when pods are replaced. An old version that has run for weeks has
+//! none of them in its recent log, so they would look new after every upgrade.
+
+/// Parts of the kinds that [`crate::error_kind`] gives them.
+const USUAL: &[&str] = &[
+    // The supervisor and the API server are not ready yet, or have just been away.
+    "\"Sending # response to",
+    "Found stale data, removed previous endpoints on kubernetes service",
+    "Error removing old endpoints from kubernetes service",
+    "Failed to check local etcd status for learner management",
+    // Every start says this.
+    "Kube-proxy configuration may be incomplete or incorrect",
+    "The manifest file is empty, ignoring",
+    "failed to reload cni configuration after receiving fs change event",
+    "Skipping pod synchronization",
+    "Failed to read data from checkpoint",
+    "failed to check if we have separate container filesystem",
+    "Error getting the current node from lister",
+    // The Helm controller replaces the job of a chart.
+    "handler helm-controller-chart-registration: DesiredSet - Replace Wait",
+    "job_controller.go \"Unhandled Error",
+    // A client has gone in the middle of its request.
+    "timeout.go \"Post-timeout activity",
+    "wrap.go \"Timeout or abort while handling",
+    "writers.go \"Unhandled Error",
+    "status.go \"Unhandled Error",
+    // The kubelet asks for a container that it has just removed.
+    "ContainerStatus for # failed",
+    "ContainerStatus from runtime service failed",
+    "collecting metrics for #",
+    "cadvisor_stats_provider.go \"Partial failure issuing",
+];
+
+/// Whether a healthy K3s logs errors of this kind now and then.
+pub(crate) fn is_usual(kind: &str) -> bool {
+    USUAL.iter().any(|part| kind.contains(part))
+}

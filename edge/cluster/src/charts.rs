@@ -1,0 +1,181 @@
+//! The charts of K3s' Helm controller: what each of them asks for, and what Helm itself has recorded of it.
+
+use std::collections::BTreeMap;
+
+use belay_facts::Chart;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Container, Secret};
+use kube::ResourceExt as _;
+use kube::api::ListParams;
+use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
+use serde_json::Value;
+
+use crate::chart_jobs::{INSTALL_PREFIX, has_condition};
+use crate::{Api, ClusterError, Read};
+
+/// How far a chart is installed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChartState {
+    /// With its namespace: `kube-system/traefik`.
+    pub name: String,
+    /// The name of its job, as in [`belay_facts::ChartJob`].
+    pub job: String,
+    /// Each server serves it from its own disk, as it does with the charts that K3s brings.
+    pub is_on_servers: bool,
+    /// Its job is still that of an earlier chart: the controller has not begun with this one.
+    pub has_old_job: bool,
+    /// The status in Helm's newest record, if the job has finished and the status is not `deployed`. A job can end well
+    /// after Helm has failed.
+    pub bad_record: Option<String>,
+}
+
+impl Api {
+    /// All charts for the facts, sorted by name.
+    pub async fn charts(&self) -> Result<Vec<Chart>, ClusterError> {
+        let (charts, jobs) = tokio::try_join!(self.helm_charts(), self.install_jobs())?;
+        let facts = |chart: &DynamicObject| Chart {
+            name: full_name(chart),
+            floats: floats(chart),
+            job_image: container(job_of(chart, &jobs))
+                .filter(|_| spec(chart, "jobImage").is_empty())
+                .and_then(|it| it.image.clone()),
+        };
+        let mut found: Vec<Chart> = charts.iter().map(facts).collect();
+        found.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(found)
+    }
+
+    /// How far each chart is installed. This reads only the labels of Helm's records, not their content.
+    pub async fn chart_states(&self) -> Result<Vec<ChartState>, ClusterError> {
+        let charts = self.helm_charts().await?;
+        if charts.is_empty() {
+            return Ok(Vec::new());
+        }
+        // Helm writes its record before its job ends, so the jobs are read first.
+        let jobs = self.install_jobs().await?;
+        let (secrets, of_helm) =
+            (kube::Api::<Secret>::all(self.client.clone()), ListParams::default().labels("owner=helm"));
+        let records = self.ask("listing Helm's records", secrets.list_metadata(&of_helm)).await?;
+        let records: Vec<Record> = records.iter().filter_map(|it| Record::of(it.namespace()?, it.labels())).collect();
+        Ok(charts.iter().map(|chart| state(chart, job_of(chart, &jobs), &records)).collect())
+    }
+
+    /// None if K3s' Helm controller has never run.
+    async fn helm_charts(&self) -> Result<Vec<DynamicObject>, ClusterError> {
+        let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("helm.cattle.io", "v1", "HelmChart"));
+        match self.list_cached(Read::Charts, &kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind)).await {
+            Err(error) if error.is_absent() => Ok(Vec::new()),
+            charts => charts,
+        }
+    }
+}
+
+/// One revision of a release, by the labels of its Secret.
+struct Record {
+    namespace: String,
+    release: String,
+    revision: u64,
+    status: String,
+}
+
+impl Record {
+    fn of(namespace: String, labels: &BTreeMap<String, String>) -> Option<Self> {
+        let (release, status) = (labels.get("name")?.clone(), labels.get("status")?.clone());
+        Some(Self { namespace, release, revision: labels.get("version")?.parse().ok()?, status })
+    }
+}
+
+fn state(chart: &DynamicObject, job: Option<&Job>, records: &[Record]) -> ChartState {
+    let (namespace, name, source) = (chart.namespace().unwrap_or_default(), chart.name_any(), spec(chart, "chart"));
+    let target = Some(spec(chart, "targetNamespace")).filter(|target| !target.is_empty()).unwrap_or(&namespace);
+    let newest = records.iter().filter(|it| it.namespace == target && it.release == name).max_by_key(|it| it.revision);
+    let is_done = job.is_some_and(|job| has_condition(job, "Complete"));
+    let mut variables = container(job).into_iter().flat_map(|it| it.env.iter().flatten());
+    let of_job = variables.find(|it| it.name == "CHART").and_then(|it| it.value.as_deref());
+    ChartState {
+        name: full_name(chart),
+        job: format!("{namespace}/{INSTALL_PREFIX}{name}"),
+        is_on_servers: source.contains("%{KUBERNETES_API}%/static/"),
+        // With a repository, the controller puts its name in front.
+        has_old_job: of_job.is_some_and(|of_job| !of_job.ends_with(source)),
+        bad_record: newest.filter(|it| is_done && it.status != "deployed").map(|it| it.status.clone()),
+    }
+}
+
+/// Whether Helm looks for the newest version each time. An archive has only one, wherever it lies.
+fn floats(chart: &DynamicObject) -> bool {
+    let (source, version) = (spec(chart, "chart"), spec(chart, "version"));
+    let has_versions = match source.strip_prefix("oci://") {
+        Some(reference) => reference.rsplit('/').next().is_some_and(|name| !name.contains([':', '@'])),
+        None => !source.contains("://") && !source.ends_with(".tgz"),
+    };
+    let numbers: Vec<&str> =
+        version.trim_start_matches(['v', '=']).split(['-', '+']).next().unwrap_or_default().split('.').collect();
+    let is_exact = numbers.len() == 3 && numbers.iter().all(|number| number.parse::<u64>().is_ok());
+    spec(chart, "chartContent").is_empty() && has_versions && !is_exact
+}
+
+fn spec<'a>(chart: &'a DynamicObject, field: &str) -> &'a str {
+    chart.data.get("spec").and_then(|spec| spec.get(field)).and_then(Value::as_str).unwrap_or_default().trim()
+}
+
+fn full_name(chart: &DynamicObject) -> String {
+    format!("{}/{}", chart.namespace().unwrap_or_default(), chart.name_any())
+}
+
+fn job_of<'a>(chart: &DynamicObject, jobs: &'a [Job]) -> Option<&'a Job> {
+    let name = format!("{INSTALL_PREFIX}{}", chart.name_any());
+    jobs.iter().find(|job| job.namespace() == chart.namespace() && job.name_any() == name)
+}
+
+fn container(job: Option<&Job>) -> Option<&Container> {
+    job?.spec.as_ref()?.template.spec.as_ref()?.containers.first()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn chart(spec: Value) -> DynamicObject {
+        serde_json::from_value(json!({ "metadata": { "name": "front", "namespace": "kube-system" }, "spec": spec }))
+            .unwrap()
+    }
+
+    #[test]
+    fn a_chart_floats_if_its_repository_may_give_another_version_tomorrow() {
+        let floats = |source: &str, version: &str| floats(&chart(json!({ "chart": source, "version": version })));
+        for version in ["", "1.x", "^1.2.3", ">=1.0.0", "1.2", "*"] {
+            assert!(floats("grafana", version), "{version}");
+        }
+        assert!(floats("oci://nas:5000/charts/app", ""));
+        assert!(!floats("grafana", "v1.2.3") && !floats("grafana", "1.2.3-rc.1") && !floats("grafana", "1.2.3+up4"));
+        assert!(!floats("oci://nas:5000/charts/app:1.2.3", ""));
+        assert!(!floats("https://%{KUBERNETES_API}%/static/charts/traefik-40.1.3.tgz", ""));
+    }
+
+    #[test]
+    fn a_job_that_ended_well_does_not_hide_helms_own_record() {
+        let source = "https://%{KUBERNETES_API}%/static/charts/front-2.tgz";
+        let job = |source: &str, complete: &str| -> Job {
+            let containers = json!([{ "name": "helm", "env": [{ "name": "CHART", "value": source }] }]);
+            let status = json!({ "conditions": [{ "type": "Complete", "status": complete }] });
+            serde_json::from_value(
+                json!({ "spec": { "template": { "spec": { "containers": containers } } }, "status": status }),
+            )
+            .unwrap()
+        };
+        let record = |revision, status: &str| Record {
+            namespace: "kube-system".into(),
+            release: "front".into(),
+            revision,
+            status: status.into(),
+        };
+        let (chart, records) = (chart(json!({ "chart": source })), [record(9, "deployed"), record(10, "failed")]);
+        let done = state(&chart, Some(&job(source, "True")), &records);
+        assert_eq!((done.is_on_servers, done.has_old_job, done.bad_record.as_deref()), (true, false, Some("failed")));
+        assert_eq!(state(&chart, Some(&job(source, "False")), &records).bad_record, None, "the job tries again");
+        assert!(state(&chart, Some(&job(&source.replace('2', "1"), "True")), &records[..1]).has_old_job);
+    }
+}

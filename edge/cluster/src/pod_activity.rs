@@ -1,0 +1,142 @@
+//! Reads what the pods of all nodes are doing: which get ready, which pull an image, and why others cannot start.
+
+use belay_vitals::{PodActivity, Stuck, registry_answer};
+use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
+use kube::ResourceExt as _;
+use kube::api::ListParams;
+
+use crate::chart_jobs::CHART;
+use crate::pods::has_ended;
+use crate::{Api, ClusterError, canary_pod};
+
+impl Api {
+    /// What the pods are doing, without Belay's own.
+    pub async fn pod_activity(&self) -> Result<PodActivity, ClusterError> {
+        let mut pods = self.all_from_cache("listing the pods", &kube::Api::<Pod>::all(self.client.clone())).await?;
+        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !canary_pod::is_of_belay(pod));
+        // Only an event tells a pull from a volume that cannot be mounted. Events have no cache, so they are read on need.
+        let events = if pods.iter().any(|pod| images_awaited(pod).next().is_some()) {
+            let (events, pulls) =
+                (kube::Api::<Event>::all(self.client.clone()), ListParams::default().fields("reason=Pulling"));
+            self.ask("listing the events of pulls", events.list(&pulls))
+                .await
+                .map(|list| list.items)
+                .unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        Ok(activity(&pods, &events))
+    }
+}
+
+fn activity(pods: &[Pod], pulls: &[Event]) -> PodActivity {
+    let mut found = PodActivity::default();
+    for pod in pods {
+        let namespace = pod.namespace().unwrap_or_default();
+        if let Some(group) = progress_group(pod) {
+            *found.ready.entry(group).or_default() += u64::from(has_finished_starting(pod));
+            if pulls.iter().any(|event| event.involved_object.uid == pod.metadata.uid) {
+                found.pulling.extend(images_awaited(pod).cloned());
+            }
+        }
+        found.stuck.extend(stuck(pod).map(|why| (format!("{namespace}/{}", pod.name_any()), why)));
+    }
+    found
+}
+
+/// The pods with which this one is counted: each version of an add-on for itself, and all others together. `None` for the
+/// pods of cron jobs, workflows and the like, which would be progress for ever.
+fn progress_group(pod: &Pod) -> Option<String> {
+    let owner = pod.owner_references().first()?;
+    let is_chart_job = pod.labels().contains_key(CHART);
+    if !is_chart_job && !["ReplicaSet", "DaemonSet", "StatefulSet"].contains(&owner.kind.as_str()) {
+        return None;
+    }
+    // The name of a ReplicaSet has its version already.
+    let revision = pod.labels().get("controller-revision-hash").map(String::as_str).unwrap_or_default();
+    let is_add_on = is_chart_job || pod.namespace().as_deref() == Some("kube-system");
+    Some(if is_add_on { format!("{} {revision}", owner.name) } else { "applications".to_owned() })
+}
+
+fn has_finished_starting(pod: &Pod) -> bool {
+    let Some(status) = &pod.status else { return false };
+    let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+    if pod.labels().contains_key(CHART) { status.phase.as_deref() == Some("Succeeded") } else { is_ready }
+}
+
+fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status.iter().flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses).flatten())
+}
+
+/// The image of the first container that the kubelet is about to create, if none runs yet.
+fn images_awaited(pod: &Pod) -> impl Iterator<Item = &String> {
+    let next = containers(pod).find(|it| it.state.as_ref().is_none_or(|state| state.terminated.is_none()));
+    let is_created = |it: &&ContainerStatus| {
+        let reason = it.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
+        matches!(reason, Some("ContainerCreating" | "PodInitializing"))
+    };
+    next.filter(is_created).map(|it| &it.image).into_iter()
+}
+
+fn stuck(pod: &Pod) -> Option<Stuck> {
+    if has_ended(pod) {
+        return None;
+    }
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    if let Some(refusal) = conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False") {
+        // The sentences after the first are about preemption.
+        let why = refusal.message.as_deref()?.split(". ").next()?.trim_end_matches('.').to_owned();
+        return Some(Stuck::NoNode { why });
+    }
+    containers(pod).find_map(|container| {
+        let state = container.state.as_ref()?;
+        let crashed = |ended: Option<&k8s_openapi::api::core::v1::ContainerStateTerminated>| {
+            ended.filter(|end| end.exit_code != 0).map(|end| Stuck::Crashes { exit_code: end.exit_code })
+        };
+        let Some(waiting) = &state.waiting else { return crashed(state.terminated.as_ref()) };
+        let message = waiting.message.clone().unwrap_or_default();
+        match waiting.reason.as_deref()? {
+            "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
+                Some(Stuck::CannotPull { image: container.image.clone(), answer: registry_answer(&message) })
+            }
+            "CrashLoopBackOff" => crashed(container.last_state.as_ref()?.terminated.as_ref()),
+            "ContainerCreating" | "PodInitializing" => None,
+            _ => Some(Stuck::NoContainer { why: message }),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn pod(name: &str, waiting: Value) -> Pod {
+        let container = json!({ "name": "c", "image": format!("a/{name}:2"), "imageID": "", "ready": false, "restartCount": 0,
+            "state": { "waiting": waiting } });
+        let metadata = json!({ "name": name, "namespace": "kube-system", "uid": name,
+            "ownerReferences": [{ "apiVersion": "", "kind": if name == "step" { "Workflow" } else { "ReplicaSet" }, "name": name, "uid": "" }] });
+        serde_json::from_value(json!({ "metadata": metadata, "status": { "containerStatuses": [container] } })).unwrap()
+    }
+
+    #[test]
+    fn a_pod_pulls_only_if_its_kubelet_says_so_and_a_refusal_is_named() {
+        let creating = || json!({ "reason": "ContainerCreating" });
+        let refusal =
+            "failed to pull \"a/lb:2\": unexpected status from HEAD request to http://nas/v2/a: 429 Too Many Requests";
+        let pods = [
+            pod("dns", creating()),
+            pod("volume", creating()),
+            pod("step", creating()),
+            pod("lb", json!({ "reason": "ErrImagePull", "message": refusal })),
+        ];
+        let pull =
+            |uid: &str| serde_json::from_value(json!({ "metadata": {}, "involvedObject": { "uid": uid } })).unwrap();
+        let found = activity(&pods, &[pull("dns"), pull("lb"), pull("step")]);
+        assert_eq!(Vec::from_iter(found.pulling), ["a/dns:2"]);
+        assert_eq!(Vec::from_iter(found.ready.keys()), ["dns ", "lb ", "volume "], "a workflow is never progress");
+        let stuck: Vec<String> = found.stuck.iter().map(|(pod, why)| why.describe(pod)).collect();
+        assert_eq!(stuck, ["pod kube-system/lb cannot pull a/lb:2: 429 Too Many Requests"]);
+    }
+}

@@ -1,0 +1,115 @@
+//! The second CoreDNS pod, which answers while K3s replaces its only one (ADR 0035).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::ResourceExt as _;
+use kube::api::{ListParams, ObjectMeta, Patch, PatchParams};
+use serde_json::json;
+
+use crate::{Api, ClusterError, Read, SpareOwner, SpareState, canary_pod};
+
+/// The label by which the Service `kube-dns` finds its pods.
+const SERVES: &str = "k8s-app";
+/// How long the nodes take to stop sending questions to a pod that has left the Service. Kubernetes does not tell when they
+/// have, and kube-proxy writes its rules at most once a second.
+const DRAIN: Duration = Duration::from_secs(3);
+
+/// The name of the pod in this turn ([`SpareOwner::turn`]).
+#[must_use]
+pub fn spare_dns_name(turn: &str) -> String {
+    format!("belay-dns-{turn}")
+}
+
+impl Api {
+    /// Creates the pod unless it is there, and says how far it is.
+    pub async fn start_spare_dns(&self, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
+        let (pods, name) = (self.pods_of_kube_system(), spare_dns_name(&owner.turn));
+        let asking = format!("starting the Pod kube-system/{name}");
+        if let Some(pod) = self.ask_for(&asking, pods.get(&name)).await? {
+            return Ok(SpareState::of(&pod));
+        }
+        let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
+        let deployment = self.ask(&asking, deployments.get("coredns")).await?;
+        let running = self.pages(Read::Pods, &pods, &ListParams::default().labels(SERVES).match_any()).await?;
+        Ok(match manifest(name, deployment, &running) {
+            Ok(pod) => SpareState::of(&self.create_spare(pod, owner).await?),
+            Err(why) => SpareState::Impossible(why.to_owned()),
+        })
+    }
+
+    /// Takes the pod out of the Service, and waits until no node sends it questions. Returns whether it was in the Service.
+    pub async fn retire_spare_dns(&self, name: &str) -> Result<bool, ClusterError> {
+        let (pods, asking) =
+            (self.pods_of_kube_system(), format!("taking the Pod kube-system/{name} out of the Service"));
+        let pod = self.ask_for(&asking, pods.get(name)).await?;
+        if !pod.is_some_and(|pod| pod.labels().contains_key(SERVES)) {
+            return Ok(false);
+        }
+        let without = Patch::Merge(json!({ "metadata": { "labels": { SERVES: null } } }));
+        self.ask_for(&asking, pods.patch(name, &PatchParams::default(), &without)).await?;
+        tokio::time::sleep(DRAIN).await;
+        Ok(true)
+    }
+}
+
+/// A bare pod from the Deployment's template. It runs beside the present pod, because only that node is sure to have its
+/// image.
+///
+/// It counts in the spread constraints of the new pod. So it has no priority: if it is in the way, the scheduler ends it,
+/// also when no Belay runs any more.
+fn manifest(name: String, deployment: Deployment, pods: &[Pod]) -> Result<Pod, &'static str> {
+    let template = deployment.spec.map(|spec| spec.template).unwrap_or_default();
+    let (labels, mut spec) =
+        (template.metadata.and_then(|it| it.labels).unwrap_or_default(), template.spec.unwrap_or_default());
+    if spec.priority_class_name.take().is_none() {
+        return Err("CoreDNS has no priority class, so a second pod could keep its new one from being scheduled");
+    }
+    let serves = |pod: &&Pod| labels.contains_key(SERVES) && pod.labels().get(SERVES) == labels.get(SERVES);
+    let ready = pods.iter().filter(serves).find(|pod| !canary_pod::is_of_belay(pod) && canary_pod::progress(pod).ready);
+    spec.node_name =
+        Some(ready.and_then(|pod| pod.spec.as_ref()?.node_name.clone()).ok_or("CoreDNS has no ready pod")?);
+    (spec.priority, spec.topology_spread_constraints, spec.affinity) = (None, None, None);
+    for container in &mut spec.containers {
+        // The node may have no room for a second pod of the full size.
+        let little =
+            [("cpu", "1m"), ("memory", "4Mi")].map(|(what, much)| (what.to_owned(), Quantity(much.to_owned())));
+        container.resources.get_or_insert_default().requests = Some(BTreeMap::from(little));
+    }
+    let metadata = ObjectMeta { name: Some(name), labels: Some(labels), ..ObjectMeta::default() };
+    Ok(Pod { metadata, spec: Some(spec), status: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    fn spare(priority: Value) -> Result<Pod, &'static str> {
+        let labels = json!({ "k8s-app": "kube-dns" });
+        let spread =
+            json!([{ "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule" }]);
+        let spec = json!({ "priorityClassName": priority, "topologySpreadConstraints": spread,
+            "containers": [{ "name": "coredns", "resources": { "requests": { "cpu": "100m" } } }] });
+        let deployment =
+            json!({ "spec": { "selector": {}, "template": { "metadata": { "labels": labels }, "spec": spec } } });
+        let running = json!({ "metadata": { "labels": labels }, "spec": { "nodeName": "a1", "containers": [] },
+            "status": { "conditions": [{ "type": "Ready", "status": "True" }] } });
+        let running = [serde_json::from_value(running).unwrap()];
+        manifest("belay-dns-r1".to_owned(), serde_json::from_value(deployment).unwrap(), &running)
+    }
+
+    #[test]
+    fn the_spare_pod_serves_beside_the_present_one_and_gives_way_to_the_new_one() {
+        let pod = spare(json!("system-cluster-critical")).unwrap();
+        assert_eq!(pod.labels()["k8s-app"], "kube-dns");
+        let spec = pod.spec.unwrap();
+        assert_eq!(spec.node_name.as_deref(), Some("a1"));
+        assert_eq!((spec.priority_class_name, spec.topology_spread_constraints), (None, None));
+        assert!(spare(Value::Null).unwrap_err().contains("no priority class"));
+    }
+}

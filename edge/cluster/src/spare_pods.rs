@@ -1,0 +1,76 @@
+//! The pods that stand in while K3s replaces an add-on (ADR 0035): what all of them have in common.
+
+use belay_facts::Span;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use kube::api::{ListParams, PostParams};
+use tokio::task::JoinSet;
+
+use crate::{Api, ClusterError, canary_pod};
+
+const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "spare");
+const RUN: &str = "upgrade.belay/run";
+const TURN: &str = "upgrade.belay/turn";
+
+/// Whose spare pods these are, and how long they may live.
+#[derive(Clone, Debug)]
+pub struct SpareOwner {
+    pub run: String,
+    /// The run, or on one of several servers what [`crate::agent_run`] returns.
+    pub turn: String,
+    /// After this time the kubelet ends the pod, so that none runs for ever.
+    pub life: Span,
+}
+
+/// How far a spare pod has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SpareState {
+    Ready,
+    /// With what it waits for.
+    Starting(String),
+    /// With the reason.
+    Impossible(String),
+}
+
+impl SpareState {
+    pub(crate) fn of(pod: &Pod) -> Self {
+        match canary_pod::progress(pod) {
+            now if now.ready => Self::Ready,
+            now if now.failed => Self::Impossible(now.message),
+            now => Self::Starting(now.message),
+        }
+    }
+}
+
+impl Api {
+    /// Creates a pod with the labels and the deadline of its owner.
+    pub(crate) async fn create_spare(&self, mut pod: Pod, owner: &SpareOwner) -> Result<Pod, ClusterError> {
+        let labels = [(canary_pod::MANAGED_BY, "belay"), COMPONENT, (RUN, &owner.run), (TURN, &owner.turn)];
+        pod.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        pod.spec.get_or_insert_default().active_deadline_seconds = i64::try_from(owner.life.as_seconds()).ok();
+        let asking = format!("creating the Pod kube-system/{}", pod.name_any());
+        self.ask(&asking, self.pods_of_kube_system().create(&PostParams::default(), &pod)).await
+    }
+
+    /// Removes the spare pods that are wanted no more, and returns their names. `is_wanted` gets the run and the turn of each.
+    pub async fn remove_spares(&self, is_wanted: impl Fn(&str, &str) -> bool) -> Result<Vec<String>, ClusterError> {
+        let (label, value) = COMPONENT;
+        let spares = ListParams::default().labels(&format!("{label}={value}")).match_any();
+        let found = self.ask_for("listing the spare pods", self.pods_of_kube_system().list(&spares)).await?;
+        let is_unwanted = |pod: &Pod| {
+            pod.labels().get(RUN).zip(pod.labels().get(TURN)).is_some_and(|(run, turn)| !is_wanted(run, turn))
+        };
+        let mut removals = JoinSet::new();
+        for name in found.into_iter().flatten().filter(is_unwanted).map(|pod| pod.name_any()) {
+            let api = self.clone();
+            removals.spawn(async move {
+                api.retire_spare_dns(&name).await?;
+                Ok(api.remove_canary(&name).await?.then(|| format!("Pod kube-system/{name}")))
+            });
+        }
+        let removed: Result<Vec<Option<String>>, ClusterError> = removals.join_all().await.into_iter().collect();
+        let mut removed: Vec<String> = removed?.into_iter().flatten().collect();
+        removed.sort();
+        Ok(removed)
+    }
+}

@@ -1,0 +1,150 @@
+//! `images`: gives the node the images of the new version's add-ons, while the old K3s still runs.
+
+use std::fs::OpenOptions;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use belay_facts::ImageName;
+use belay_journal::durable;
+use belay_steps::{ImageArchive, Images, ImagesProof};
+use belay_wire::Fault;
+
+use crate::files::digests::digest_file;
+use crate::files::fault::{Attempt as _, failed};
+use crate::node::effect::{Effect, Found};
+use crate::node::record::Before;
+use crate::node::run::NodeRun;
+use crate::node::step::Step;
+
+mod room;
+mod runtime;
+
+use runtime::Stored;
+
+/// How often a pull is tried. A poor line breaks now and then, and containerd keeps what has arrived.
+const PULLS: u32 = 3;
+const PAUSE_BETWEEN_PULLS: Duration = Duration::from_secs(1);
+/// How long the runtime may take to list what was imported. It hears of that by an event.
+const LISTED_WITHIN: Duration = Duration::from_secs(10);
+
+impl Effect for Images {
+    fn probe(&self, step: &mut Step<'_>) -> Result<Found<ImagesProof>, Fault> {
+        if self.archive.is_some() || !missing(&self.wanted, &runtime::list(step)?).is_empty() {
+            return Ok(Found::NotDone);
+        }
+        Ok(Found::Done(ImagesProof { added: Vec::new(), says: format!("all {} were there", self.wanted.len()) }))
+    }
+
+    fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
+        if let Some(wrong) = self.wanted.iter().find(|image| ImageName::parse(image).is_none()) {
+            return Err(failed(format!("`{wrong}` is not the name of an image")));
+        }
+        // An earlier attempt may have left it.
+        remove_archive(step)?;
+        let stored = runtime::list(step)?;
+        let new = room::estimate(&missing(&self.wanted, &stored), &stored, self.archive.as_ref());
+        room::ensure_room(step, new.saturating_add(self.still_written), self.deleted_at)?;
+        Ok(Before::default())
+    }
+
+    fn act(&self, step: &mut Step<'_>) -> Result<ImagesProof, Fault> {
+        let added = missing(&self.wanted, &runtime::list(step)?);
+        if let Some(archive) = &self.archive {
+            let imported = receive(step, archive).and_then(|()| import(step, archive, &added));
+            imported.and(remove_archive(step))?;
+        }
+        let to_pull = missing(&self.wanted, &runtime::list(step)?);
+        for (index, image) in to_pull.iter().enumerate() {
+            pull(step, image, &format!("pulling {image} ({} of {})", index + 1, to_pull.len()))?;
+        }
+        // The estimate may have been too low.
+        room::ensure_room(step, self.still_written, self.deleted_at)?;
+        if let [image, ..] = missing(&self.wanted, &runtime::list(step)?).as_slice() {
+            return Err(failed(format!("{image} was pulled, but the container runtime does not list it")));
+        }
+        let says = match (&self.archive, to_pull.len()) {
+            (Some(archive), 0) => format!("imported {}", archive.name),
+            (Some(archive), pulled) => format!("imported {}, pulled {pulled} more", archive.name),
+            (None, pulled) => format!("pulled {pulled} of {}", self.wanted.len()),
+        };
+        Ok(ImagesProof { added, says })
+    }
+
+    /// No later step needs the proof, so images that were there already need no record.
+    fn remembered(_: &NodeRun, _: &ImagesProof) -> bool {
+        true
+    }
+}
+
+fn missing(wanted: &[String], stored: &[Stored]) -> Vec<String> {
+    let is_stored = |image: &String| stored.iter().any(|it| it.name.to_string() == *image);
+    wanted.iter().filter(|image| !is_stored(image)).cloned().collect()
+}
+
+fn pull(step: &mut Step<'_>, image: &str, doing: &str) -> Result<(), Fault> {
+    let mut attempt = 1;
+    loop {
+        let Err(answer) = runtime::pull(step, image, doing) else { return Ok(()) };
+        if attempt == PULLS || step.channel.orphaned() || step.is_late() {
+            let hint = format!(
+                "try it on the node: k3s crictl pull {image}. Without a registry, put the release's air-gap archive beside its \
+                 binary in the --mirror"
+            );
+            return Err(Fault { hint: Some(hint), ..failed(format!("cannot pull {image}: {answer}")) });
+        }
+        thread::sleep(PAUSE_BETWEEN_PULLS * attempt);
+        attempt += 1;
+    }
+}
+
+/// Writes the archive to the disk, and verifies it there.
+fn receive(step: &mut Step<'_>, archive: &ImageArchive) -> Result<(), Fault> {
+    let path = step.image_archive();
+    let what = || format!("{} could not be written", path.display());
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).attempt(what)?;
+    let mut written = 0u64;
+    loop {
+        let piece = step.channel.bytes()?;
+        written += piece.len() as u64;
+        if piece.is_empty() || written > archive.size {
+            break;
+        }
+        file.write_all(&piece).attempt(what)?;
+        step.channel.progress(&format!("receiving {}", archive.name), written, archive.size);
+    }
+    let (digest, _) = digest_file(&path).attempt(|| format!("{} could not be read", path.display()))?;
+    if written != archive.size || digest != archive.sha256 {
+        return Err(failed(format!("{} arrived with {digest}, expected {}", archive.name, archive.sha256)));
+    }
+    Ok(())
+}
+
+/// Imports the archive. Like K3s, it also gives its images the names that they have in a `system-default-registry`.
+fn import(step: &mut Step<'_>, archive: &ImageArchive, wanted: &[String]) -> Result<(), Fault> {
+    let path = step.image_archive();
+    runtime::import(step, &path, &format!("importing {}", archive.name))
+        .map_err(|why| failed(format!("containerd did not import {}: {why}", archive.name)))?;
+    let deadline = Instant::now() + LISTED_WITHIN;
+    loop {
+        let stored = runtime::list(step)?;
+        let lacking = missing(wanted, &stored);
+        // What the archive lacks is pulled next.
+        if lacking.is_empty() || Instant::now() >= deadline {
+            return Ok(());
+        }
+        for image in lacking.iter().filter_map(|image| ImageName::parse(image)) {
+            let is_original = |it: &&Stored| image.is_version_of(&it.name) && image.tag() == it.name.tag();
+            if let Some(original) = stored.iter().find(is_original) {
+                runtime::tag(step, &original.name, &image)?;
+            }
+        }
+        thread::sleep(Duration::from_millis(500));
+    }
+}
+
+fn remove_archive(step: &Step<'_>) -> Result<(), Fault> {
+    let path = step.image_archive();
+    durable::remove(&path).attempt(|| format!("{} could not be removed", path.display()))
+}

@@ -1,0 +1,117 @@
+//! Explains why a gate did not say yes, with what a person would look at next, and advises what to do.
+
+use std::time::Duration;
+
+use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
+use belay_plan::{GateName, Step};
+use belay_vitals::Stuck;
+
+use super::Expectation;
+use crate::records::book::Book;
+use crate::records::error::RunError;
+use crate::session::Session;
+
+/// How long the API may take to tell the cause. The way back must not wait for an explanation.
+const CAUSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Journals the answer of a gate that did not say yes, and returns the fault of its step.
+pub async fn record_failed_gate(
+    session: &mut Session,
+    (step, expected): (&Step, &Expectation),
+    mut answer: GateAnswer,
+    book: &mut Book,
+) -> Result<Fault, RunError> {
+    use GateName::{AddOns, CanaryPod, Charts, Checks, Dns, Invocation, Kubelet, Network, Readyz, Routes, Workloads};
+    let needs_pods = matches!(answer.name, Dns | Network | Workloads | AddOns | Charts | Routes);
+    let stuck = if needs_pods { stuck_pod(session, expected, &answer).await } else { None };
+    if let Some((pod, why)) = &stuck {
+        answer.says = format!("{}; {}", answer.says.trim_end_matches('.'), why.describe(pod));
+    }
+    book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
+
+    let (unit, containerd) = session.last_log_lines(5).await;
+    let stop = if answer.says.ends_with(['.', '!', '?']) { "" } else { "." };
+    let mut message = format!("gate {}: {}{stop}", answer.name, answer.says);
+    let no_lease = answer.evidence.get("lease-renewed").is_some_and(|renewed| renewed == false);
+    if answer.name == Kubelet
+        && no_lease
+        && let Some(line) = containerd.last()
+    {
+        message.push_str(&format!(" The last line of containerd's log: {}", shorten(line)));
+    } else if matches!(answer.name, Invocation | Readyz)
+        && let Some(line) = unit.last()
+    {
+        message.push_str(&format!(" The last line of its log: {}", shorten(line)));
+    }
+    if matches!(answer.name, Dns | Workloads | AddOns | CanaryPod | Charts) {
+        let pressure = node_pressure(session).await;
+        message.push_str(&pressure_sentence(session.node(), &pressure));
+    }
+    let hint = match (answer.name, stuck) {
+        (_, Some((pod, why))) => Some(why.advice(&pod)),
+        (Charts, None) => Some(
+            "mend the values of the chart for the new version, or leave it as it fails: --accept 'belay-chart-fails=REASON@DATE'"
+                .to_owned(),
+        ),
+        (Checks, None) => Some("mend the application, or leave the check out: --skip-check NAME".to_owned()),
+        _ => None,
+    };
+    let kind = if answer.verdict == Verdict::No { FaultKind::GateNo } else { FaultKind::Inconclusive };
+    Ok(Fault { kind, message, hint })
+}
+
+/// A pod that cannot start and could before the stop. One of a workload that the gate has named comes first.
+async fn stuck_pod(session: &mut Session, expected: &Expectation, answer: &GateAnswer) -> Option<(String, Stuck)> {
+    let asked = async { session.cluster.api().await?.pod_activity().await };
+    let mut stuck = tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok()?.ok()?.stuck;
+    stuck.retain(|pod, _| !expected.unsettled.pods.contains(pod));
+    let named: Vec<&str> = answer.says.split([' ', ';', ',']).filter(|word| word.contains('/')).collect();
+    let is_named = |pod: &str| named.iter().any(|workload| pod.starts_with(&format!("{workload}-")));
+    let fits = |pod: &str, why: &Stuck| match answer.name {
+        // The gate quotes the log of a job that fails, which says more than its exit code.
+        GateName::Charts => is_named(pod) && !matches!(why, Stuck::Crashes { .. }),
+        GateName::Workloads | GateName::AddOns => is_named(pod),
+        GateName::Dns => pod.starts_with("kube-system/coredns-"),
+        // The job of a chart may fail while some servers lack that chart. It takes no site away.
+        _ => pod.starts_with("kube-system/") && !pod.starts_with("kube-system/helm-install-"),
+    };
+    stuck.into_iter().filter(|(pod, why)| fits(pod, why)).max_by_key(|(pod, _)| is_named(pod))
+}
+
+/// The resources that the kubelet is short of. Empty if the API does not answer soon.
+async fn node_pressure(session: &mut Session) -> Vec<String> {
+    let node = session.node().to_owned();
+    let asked = async { session.cluster.api().await?.node_pressure(&node).await };
+    tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// Explains that pods cannot start with any version of K3s until a person has made room on the node.
+fn pressure_sentence(node: &str, pressure: &[String]) -> String {
+    if pressure.is_empty() {
+        return String::new();
+    }
+    format!(
+        " {node} is under {}: its kubelet evicts pods and takes no new ones until a few minutes after it has room again.",
+        pressure.join(" and ")
+    )
+}
+
+pub fn shorten(line: &str) -> String {
+    let clean: String = line.chars().filter(|c| !c.is_control()).collect();
+    if clean.chars().count() <= 240 { clean } else { clean.chars().take(239).chain(['…']).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gate_about_pods_names_the_pressure_on_the_node() {
+        assert_eq!(pressure_sentence("n1", &[]), "");
+        let sentence = pressure_sentence("n1", &["DiskPressure".to_owned(), "PIDPressure".to_owned()]);
+        assert!(
+            sentence.starts_with(" n1 is under DiskPressure and PIDPressure: its kubelet evicts pods"),
+            "{sentence}"
+        );
+    }
+}

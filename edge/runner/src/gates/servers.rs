@@ -1,0 +1,28 @@
+use belay_cluster::ClusterError;
+use belay_facts::KubeNode;
+
+use super::Expectation;
+use crate::session::Session;
+
+/// Whether every server runs the expected version or a later one. Only then has each of them the charts of that version.
+pub async fn all_have_version(session: &mut Session, expected: &Expectation) -> Result<bool, ClusterError> {
+    if !session.is_member() {
+        return Ok(true);
+    }
+    let nodes = session.cluster.api().await?.kube_nodes().await?;
+    Ok(servers(&nodes).filter(|server| server.name != session.node()).all(|server| has_version(server, expected)))
+}
+
+/// Whether a server had the expected version before this run, because an earlier one stopped halfway.
+pub fn one_had_version(session: &Session, expected: &Expectation) -> bool {
+    let nodes = session.cluster.before.cluster.as_ref().map(|cluster| cluster.nodes.as_slice());
+    servers(nodes.unwrap_or_default()).any(|server| has_version(server, expected))
+}
+
+fn servers(nodes: &[KubeNode]) -> impl Iterator<Item = &KubeNode> {
+    nodes.iter().filter(|node| node.roles.iter().any(|role| role == "control-plane"))
+}
+
+fn has_version(server: &KubeNode, expected: &Expectation) -> bool {
+    server.kubelet.parse::<belay_facts::K3sVersion>().is_ok_and(|version| version >= expected.version)
+}

@@ -1,0 +1,14 @@
+//! Removes the spare pods that no run needs any more. The guard of a node has no API to do that, and a stopped copy or
+//! a backup brings such a pod back.
+
+use belay_facts::{Destination, Life};
+
+use crate::facts::admin_api::open_api;
+
+/// Returns the names of the removed pods. It removes nothing if the server cannot be asked; the next call tries again.
+pub async fn remove_leftover_pods(server: &str, destination: Option<&Destination>) -> Vec<String> {
+    let Ok((mut link, api)) = open_api(server, destination).await else { return Vec::new() };
+    let Ok(held) = link.held().await else { return Vec::new() };
+    let at_work = held.filter(|held| held.life != Life::Gone).map(|held| held.run);
+    api.remove_spares(|run, _| at_work.as_deref() == Some(run)).await.unwrap_or_default()
+}

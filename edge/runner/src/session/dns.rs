@@ -1,0 +1,63 @@
+//! The cluster's DNS during a run: how it answers on the node, and the end of the spare pod.
+
+use belay_cluster::{ClusterError, spare_dns_name};
+use belay_engine::DnsProbe;
+use belay_facts::Span;
+use belay_wire::{Reply, Request};
+
+use super::Session;
+
+/// How long the helper may take to answer. The run does not need the result.
+const TIMEOUT: Span = Span::seconds(5);
+
+/// What helpers have measured. Each connection starts a new helper, which knows only what it saw itself.
+#[derive(Default)]
+pub struct DnsAnswers {
+    /// The last answer over each connection, with the number of that connection.
+    of_channels: std::collections::BTreeMap<u32, DnsProbe>,
+}
+
+impl DnsAnswers {
+    /// `None` if DNS was never asked.
+    pub fn total(&self) -> Option<DnsProbe> {
+        Some(self.of_channels.values().copied().sum::<DnsProbe>()).filter(|total| total.asked > 0)
+    }
+}
+
+impl Session {
+    /// The address of the cluster's DNS, and a name that it must know.
+    pub fn dns_question(&self) -> Option<(String, String)> {
+        let dns = self.cluster.before.cluster.as_ref()?.dns.as_ref()?;
+        Some((dns.address.clone(), format!("kubernetes.default.svc.{}", dns.domain)))
+    }
+
+    /// Has the helper ask the cluster's DNS from now on, and notes what it has seen so far.
+    pub async fn watch_dns(&mut self) {
+        let is_wanted = !self.is_on_clone() && !self.helper.link.is_broken();
+        let Some((server, name)) = self.dns_question().filter(|_| is_wanted) else { return };
+        let reply = self
+            .helper
+            .link
+            .call(&Request::WatchDns { server, name }, "watch the cluster's DNS", TIMEOUT, |_| {})
+            .await;
+        if let Ok(Reply::Dns { asked, failed, away }) = reply {
+            self.helper.dns.of_channels.insert(self.helper.channel, DnsProbe { asked, failed, away });
+        }
+    }
+
+    /// Notes what the helper has seen, if it was told to watch.
+    pub async fn read_dns(&mut self) {
+        if !self.helper.dns.of_channels.is_empty() {
+            self.watch_dns().await;
+        }
+    }
+
+    /// Takes the spare pod out of the Service. Returns whether it was in it.
+    pub async fn retire_spare_dns(&mut self) -> Result<bool, ClusterError> {
+        if self.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
+            return Ok(false);
+        }
+        let name = spare_dns_name(&self.name_in_cluster());
+        self.cluster.api().await?.retire_spare_dns(&name).await
+    }
+}

@@ -1,0 +1,98 @@
+//! The step `images`, and the second look at its result before the stop.
+
+use std::path::Path;
+use std::time::Duration;
+
+use belay_engine::{Event, Fault, FaultKind};
+use belay_node::LinkError;
+use belay_plan::{Step, StepKind};
+use belay_steps::{Images, Op};
+use belay_wire::{Progress, Reply, StepProbe, Way};
+use serde_json::Value;
+
+use crate::records::book::Book;
+use crate::records::error::RunError;
+use crate::session::{Session, link_fault};
+
+/// How often a pull looks whether the run must halt.
+const HALT_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Has the node get its images. A pull can take long, so a user or the end of a window can halt it. `binary` is the K3s
+/// binary in the vault, beside which the archive lies.
+pub async fn take_images(session: &mut Session, step: &Step, book: &Book, binary: &Path) -> Result<Value, Fault> {
+    let node = session.node().to_owned();
+    let halt = async {
+        loop {
+            match book.forward_halt_reason() {
+                Some(why) => return why,
+                None => tokio::time::sleep(HALT_INTERVAL).await,
+            }
+        }
+    };
+    let reply = tokio::select! {
+        reply = request_images(session, step, book, binary) => reply,
+        // The link counts as broken now. The helper ends the pull when the next step replaces the link.
+        why = halt => return Err(Fault { kind: FaultKind::Refused, message: format!("the images were not waited for: {why}"), hint: None }),
+    };
+    match reply.map_err(|error| link_fault(&error))? {
+        Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(proof),
+        _ => Err(link_fault(&LinkError::Confused { node, what: format!("do {}", step.id) })),
+    }
+}
+
+/// Repeats `images`, because a node may have waited long for its turn. An archive without a list has nothing to look for.
+pub async fn ensure_images(
+    session: &mut Session,
+    book: &mut Book,
+    binary: &Path,
+) -> Result<Result<(), Fault>, RunError> {
+    let step = book.plan().steps().find(|step| step.kind == StepKind::Images).cloned();
+    let Some(step) = step.filter(|_| wanted_images(session).is_some_and(|images| !images.wanted.is_empty())) else {
+        return Ok(Ok(()));
+    };
+    let proof = match take_images(session, &step, book, binary).await {
+        Ok(proof) => proof,
+        Err(fault) => return Ok(Err(fault)),
+    };
+    let added: Vec<&str> =
+        proof.get("added").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
+    if !added.is_empty() {
+        book.record(Event::Note {
+            says: format!("{} had lost {}, and has got it again", session.node(), added.join(", ")),
+        })?;
+    }
+    Ok(Ok(()))
+}
+
+/// What the plan wants the node to have.
+pub(super) fn wanted_images(session: &Session) -> Option<Images> {
+    let add_ons = session.add_ons.as_ref()?;
+    // The backup follows. The room for the stopped copy is reserved already.
+    let node = session.cluster.before.nodes.first().filter(|_| !session.is_agent());
+    let sizes = node.map(|node| [node.binary.as_ref().map(|it| it.size), node.datastore.as_ref().map(|it| it.size)]);
+    Some(Images {
+        wanted: add_ons.images.clone(),
+        archive: add_ons.archive.clone(),
+        deleted_at: add_ons.deleted_at,
+        still_written: sizes.into_iter().flatten().flatten().sum(),
+    })
+}
+
+async fn request_images(session: &mut Session, step: &Step, book: &Book, binary: &Path) -> Result<Reply, LinkError> {
+    let what = format!("do {}", step.id);
+    let images = wanted_images(session).ok_or_else(|| LinkError::Confused { node: session.node().to_owned(), what })?;
+    let progress = |now: Progress| book.set_progress(&now.doing, now.done, now.total);
+    let Some(archive) = images.archive.as_ref().map(|archive| binary.with_file_name(&archive.name)) else {
+        return session.request_step(step, Way::Do, Op::Images(images), progress).await;
+    };
+    // An archive is large, so it is sent only to a node that lacks an image.
+    if !images.wanted.is_empty() {
+        let without = Op::Images(Images { archive: None, ..images.clone() });
+        if let found @ Reply::Probe(StepProbe::Done { .. }) =
+            session.request_step(step, Way::Probe, without, |_| {}).await?
+        {
+            return Ok(found);
+        }
+    }
+    session.request_step_with_file(step, Op::Images(images), &archive, progress).await
+}

@@ -1,0 +1,79 @@
+//! The step `spare-pods`.
+
+use std::time::{Duration, Instant};
+
+use belay_cluster::{ClusterError, SpareOwner, SpareState};
+use belay_engine::Event;
+use belay_facts::Span;
+use belay_plan::{AddOns, Step};
+use serde_json::{Value, json};
+
+use crate::records::book::Book;
+use crate::records::error::RunError;
+use crate::session::Session;
+
+const POLL: Duration = Duration::from_millis(200);
+/// How much longer than the soak the pods live if nobody removes them. Gates may wait this long for slow pulls.
+const LIFE: Span = Span::seconds(2 * 60 * 60);
+
+const WITHOUT_DNS: (&str, &str) = ("CoreDNS", "the cluster has no DNS until the new pod is ready");
+const WITHOUT_BALANCER: (&str, &str) =
+    ("a load balancer", "its sites are away on that node until the new pod is ready");
+
+/// Starts the spare pods and waits until they are ready. The run goes on without those that do not get ready.
+pub async fn take_spare_pods(session: &mut Session, step: &Step, book: &mut Book) -> Result<Value, RunError> {
+    let life = LIFE + book.plan().steps().filter_map(|step| step.length).sum();
+    let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life };
+    let began = Instant::now();
+    let (dns, balancers) = loop {
+        let (dns, balancers) =
+            (states(start_dns(session, &owner).await), states(start_balancers(session, &owner).await));
+        let is_starting = dns.iter().chain(&balancers).any(|state| matches!(state, SpareState::Starting(_)));
+        if book.forward_halt_reason().is_some() {
+            return Ok(json!({ "says": "not waited for" }));
+        }
+        if !is_starting || began.elapsed() >= step.deadline.duration() {
+            break (dns, balancers);
+        }
+        book.set_activity("waiting for the spare pods");
+        tokio::time::sleep(POLL).await;
+    };
+    for (states, (add_on, cost)) in [(&dns, WITHOUT_DNS), (&balancers, WITHOUT_BALANCER)] {
+        let why = states.iter().find_map(|state| match state {
+            SpareState::Ready => None,
+            SpareState::Starting(waits) => Some(format!("it was not ready after {}. {waits}", step.deadline)),
+            SpareState::Impossible(why) => Some(why.clone()),
+        });
+        if let Some(why) = why {
+            let why = why.trim().trim_end_matches('.');
+            book.record(Event::Note {
+                says: format!("no spare pod runs for {add_on}: {why}. If K3s replaces it, {cost}"),
+            })?;
+        }
+    }
+    let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
+    Ok(json!({ "dns": dns, "balancers": balancers, "says": format!("{dns} for DNS, {balancers} for load balancers") }))
+}
+
+fn states(started: Result<Vec<SpareState>, ClusterError>) -> Vec<SpareState> {
+    started.unwrap_or_else(|error| match error.is_denied() {
+        // A quota or an admission policy does not change its mind.
+        true => vec![SpareState::Impossible(error.to_string())],
+        false => vec![SpareState::Starting(error.to_string())],
+    })
+}
+
+async fn start_dns(session: &mut Session, owner: &SpareOwner) -> Result<Vec<SpareState>, ClusterError> {
+    if session.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
+        return Ok(Vec::new());
+    }
+    Ok(vec![session.cluster.api().await?.start_spare_dns(owner).await?])
+}
+
+async fn start_balancers(session: &mut Session, owner: &SpareOwner) -> Result<Vec<SpareState>, ClusterError> {
+    let Some(AddOns { spare_balancers: true, images, .. }) = session.add_ons.clone() else { return Ok(Vec::new()) };
+    let Some(idle) = session.canary_image().await? else {
+        return Ok(vec![SpareState::Impossible("Belay knows no image for it".to_owned())]);
+    };
+    session.cluster.api().await?.start_spare_balancers(owner, &idle, &images).await
+}
