@@ -28,6 +28,7 @@ const USUAL: &[&str] = &[
     "ContainerStatus for # failed",
     "ContainerStatus from runtime service failed",
     "collecting metrics for #",
+    "Failed to get status for pod",
     "cadvisor_stats_provider.go \"Partial failure issuing",
 ];
 

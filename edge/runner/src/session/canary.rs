@@ -61,8 +61,8 @@ impl Session {
         let own = self.name_in_cluster();
         // Another server of this run may still need its pods.
         match api.remove_spares(|run, turn| run == self.run && (turn != own || is_unwell)).await {
-            Ok(removed) if removed.is_empty() => {}
-            Ok(removed) => notes.push(format!("removed {}", removed.join(", "))),
+            Ok(removed) if removed.len() > 1 => notes.push(format!("removed {} spare pods", removed.len())),
+            Ok(removed) => notes.extend(removed.into_iter().map(|what| format!("removed {what}"))),
             Err(error) if self.add_ons.as_ref().is_some_and(belay_plan::AddOns::has_spares) => {
                 notes.push(format!("spare pods of run {} may be left in kube-system: {error}", self.run));
             }

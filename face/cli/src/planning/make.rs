@@ -117,7 +117,9 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
         if context.format == OutputFormat::Text {
             show_findings(Some(&to), &findings, &gathered.notes, false);
         }
-        Err(blocked_error(findings, &facts, &to, knowledge))
+        // Text has shown the findings. JSON has only this error, so it must say where to look.
+        let seen = if context.format == OutputFormat::Text { Vec::new() } else { where_to_look(&findings) };
+        Err(seen.into_iter().fold(blocked_error(findings, &facts, &to, knowledge), CommandError::with_hint))
     };
     let before_download = judge_or_refuse(knowledge)?;
     show_warnings(context, &before_download);
@@ -162,6 +164,13 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
         None => None,
     };
     Ok(Planned { plan, facts, findings, preview })
+}
+
+/// The evidence of each blocking finding about a node.
+fn where_to_look(findings: &[Finding]) -> Vec<String> {
+    let blocking =
+        findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(*it)) && !it.evidence.is_empty());
+    blocking.filter_map(|it| Some(format!("look at {}: {}", it.node.as_ref()?, it.evidence.join("; ")))).collect()
 }
 
 fn blocked_error(findings: Vec<Finding>, facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> CommandError {
