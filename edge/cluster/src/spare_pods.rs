@@ -12,7 +12,7 @@ const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "spare");
 const RUN: &str = "upgrade.belay/run";
 const TURN: &str = "upgrade.belay/turn";
 
-/// Whose spare pods these are, and how long they may live.
+/// The run that owns some spare pods, and how long they may live.
 #[derive(Clone, Debug)]
 pub struct SpareOwner {
     pub run: String,

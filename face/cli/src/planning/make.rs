@@ -136,7 +136,7 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     if let Some(release) = releases.first() {
         learn_from_binaries(context, args, &facts, release, knowledge).await;
     }
-    // Of a release that the tables lack, the rules have had only lower bounds so far.
+    // So far the rules have had only lower bounds for a release that the tables lack.
     let has_learned_nothing = knowledge.releases.look_up(&to) == context.known()?.knowledge.releases.look_up(&to);
     let findings = if has_learned_nothing { before_download.clone() } else { judge_or_refuse(knowledge)? };
     let is_new = |new: &&Finding| !before_download.iter().any(|old| (&old.rule, &old.node) == (&new.rule, &new.node));

@@ -19,7 +19,7 @@ const QUESTION: Duration = Duration::from_secs(60);
 /// An image that the runtime has, under one of its names.
 pub(super) struct Stored {
     pub name: ImageName,
-    /// Of its compressed layers.
+    /// The size of its compressed layers.
     pub size: u64,
 }
 
