@@ -123,6 +123,13 @@ impl AddOns {
         (self.listed || self.archive.is_some()) && self.spare_dns != Some(SpareDns::GivesWay)
     }
 
+    /// The image of the CoreDNS pod that K3s will end while a spare one answers.
+    #[must_use]
+    pub fn outgoing_dns(&self) -> Option<&str> {
+        let dns = self.replaced.iter().find(|add_on| add_on.workload == DNS_DEPLOYMENT)?;
+        (self.spare_dns == Some(SpareDns::Bridges)).then_some(&dns.from)
+    }
+
     /// Whether the run starts spare pods.
     #[must_use]
     pub const fn has_spares(&self) -> bool {

@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::{Api, ClusterError, Read, SpareOwner, SpareState, canary_pod};
 
 /// The label by which the Service `kube-dns` finds its pods.
-const SERVES: &str = "k8s-app";
+pub(crate) const SERVES: &str = "k8s-app";
 /// How long the nodes take to stop sending questions to a pod that has left the Service. Kubernetes does not tell when they
 /// have, and kube-proxy writes its rules at most once a second.
 const DRAIN: Duration = Duration::from_secs(3);

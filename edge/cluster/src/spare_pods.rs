@@ -22,6 +22,12 @@ pub struct SpareOwner {
     pub life: Span,
 }
 
+impl SpareOwner {
+    pub(crate) fn labels(&self) -> [(&'static str, &str); 4] {
+        [(canary_pod::MANAGED_BY, "belay"), COMPONENT, (RUN, &self.run), (TURN, &self.turn)]
+    }
+}
+
 /// How far a spare pod has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SpareState {
@@ -45,8 +51,7 @@ impl SpareState {
 impl Api {
     /// Creates a pod with the labels and the deadline of its owner.
     pub(crate) async fn create_spare(&self, mut pod: Pod, owner: &SpareOwner) -> Result<Pod, ClusterError> {
-        let labels = [(canary_pod::MANAGED_BY, "belay"), COMPONENT, (RUN, &owner.run), (TURN, &owner.turn)];
-        pod.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        pod.labels_mut().extend(owner.labels().map(|(key, value)| (key.to_owned(), value.to_owned())));
         pod.spec.get_or_insert_default().active_deadline_seconds = i64::try_from(owner.life.as_seconds()).ok();
         let asking = format!("creating the Pod kube-system/{}", pod.name_any());
         self.ask(&asking, self.pods_of_kube_system().create(&PostParams::default(), &pod)).await

@@ -17,6 +17,10 @@ func TestSlowLine(t *testing.T) {
 	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.To, labtest.Unknown)
 	x.pullsFrom(k3s.Registry{Takes: 15 * time.Second})
 	x.commitsUnnoticed(labtest.Unknown)
+	// The lab's DNS follows the API without a delay, so it loses no question even without the exchange.
+	if made := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Created", "-o", "name"); strings.Count(made, "/coredns-") < 3 {
+		t.Errorf("CoreDNS should have had three pods: the old one, its twin, and the new one:\n%s", made)
+	}
 	if images := labtest.Must(t, x.n, k3s.Binary, "crictl", "images", "-o", "json"); strings.Contains(images, release.Unused) {
 		t.Errorf("the node has an image of an add-on that it does not use: %s", images)
 	}

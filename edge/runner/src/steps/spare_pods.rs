@@ -16,6 +16,8 @@ const POLL: Duration = Duration::from_millis(200);
 /// How much longer than the soak the pods live if nobody removes them. Gates may wait this long for slow pulls.
 const LIFE: Span = Span::seconds(2 * 60 * 60);
 
+const EXCHANGE: Duration = Duration::from_secs(30);
+
 const WITHOUT_DNS: (&str, &str) = ("CoreDNS", "the cluster has no DNS until the new pod is ready");
 const WITHOUT_BALANCER: (&str, &str) =
     ("a load balancer", "its sites are away on that node until the new pod is ready");
@@ -51,8 +53,31 @@ pub async fn take_spare_pods(session: &mut Session, step: &Step, book: &mut Book
             })?;
         }
     }
+    if dns == [SpareState::Ready]
+        && let Err(why) = exchange_dns(session, &owner, book).await
+    {
+        let says = format!("CoreDNS keeps its pod: {why}. A question to it may be lost when K3s ends it");
+        book.record(Event::Note { says })?;
+    }
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
     Ok(json!({ "dns": dns, "balancers": balancers, "says": format!("{dns} for DNS, {balancers} for load balancers") }))
+}
+
+/// Gives CoreDNS a pod that loses no question when it ends. It takes seconds, and a halt waits for it.
+async fn exchange_dns(session: &mut Session, owner: &SpareOwner, book: &mut Book) -> Result<(), String> {
+    let Some(image) = session.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else { return Ok(()) };
+    let api = session.cluster.api().await.map_err(|error| error.to_string())?;
+    let (began, begun) = (Instant::now(), api.begin_dns_exchange(&image, owner).await);
+    book.set_activity("exchanging the pod of CoreDNS");
+    // A failed beginning may have come half way, and the ReplicaSet then makes the successor.
+    while began.elapsed() < EXCHANGE {
+        if api.finish_dns_exchange().await.unwrap_or(false) {
+            return begun.map_err(|error| error.to_string());
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    api.undo_dns_exchange(owner).await.map_err(|error| error.to_string())?;
+    Err(format!("its successor was not ready after {} s", EXCHANGE.as_secs()))
 }
 
 fn states(started: Result<Vec<SpareState>, ClusterError>) -> Vec<SpareState> {

@@ -1,0 +1,84 @@
+//! Whether nodes can take more pods, by their requests. It errs towards no.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::ResourceExt as _;
+
+const SUFFIXES: [(&str, f64); 10] = [
+    ("Ki", 1024.0),
+    ("Mi", 1_048_576.0),
+    ("Gi", 1_073_741_824.0),
+    ("Ti", 1_099_511_627_776.0),
+    ("m", 1e-3),
+    ("k", 1e3),
+    ("M", 1e6),
+    ("G", 1e9),
+    ("T", 1e12),
+    ("", 1.0),
+];
+
+/// Whether each node has room for all of `more`, beside those `pods` that are on it.
+pub(crate) fn all_can_take(nodes: &[Node], pods: &[Pod], more: &[&Pod]) -> bool {
+    let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
+    for pod in pods {
+        let has_ended = matches!(pod.status.as_ref().and_then(|it| it.phase.as_deref()), Some("Succeeded" | "Failed"));
+        if let Some(node) = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).filter(|_| !has_ended) {
+            by_node.entry(node).or_default().push(pod);
+        }
+    }
+    nodes.iter().all(|node| {
+        let there = by_node.get(node.name_any().as_str()).into_iter().flatten().chain(more);
+        ["cpu", "memory", "pods"].into_iter().all(|resource| {
+            let has = node.status.as_ref().and_then(|status| number(status.allocatable.as_ref()?.get(resource)?));
+            let asked: Option<f64> = there.clone().map(|pod| requested(pod, resource)).sum();
+            has.zip(asked).is_some_and(|(has, asked)| asked <= has)
+        })
+    })
+}
+
+/// Counts init containers as if they all still ran.
+fn requested(pod: &Pod, resource: &str) -> Option<f64> {
+    if resource == "pods" {
+        return Some(1.0);
+    }
+    let spec = pod.spec.as_ref()?;
+    let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    let resources = containers.filter_map(|container| container.resources.as_ref()).chain(&spec.resources);
+    let requests = resources.filter_map(|it| it.requests.as_ref()).chain(&spec.overhead);
+    requests.filter_map(|it| it.get(resource)).map(number).sum()
+}
+
+fn number(quantity: &Quantity) -> Option<f64> {
+    SUFFIXES.iter().find_map(|(suffix, unit)| Some(quantity.0.strip_suffix(suffix)?.parse::<f64>().ok()? * unit))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod(node: &str, phase: &str, cpu: &str, memory: &str) -> Pod {
+        let container = json!({ "name": "c", "resources": { "requests": { "cpu": cpu, "memory": memory } } });
+        let pod = json!({ "spec": { "nodeName": node, "containers": [container] }, "status": { "phase": phase } });
+        serde_json::from_value(pod).unwrap()
+    }
+
+    #[test]
+    fn one_full_node_is_a_no() {
+        let node = |name: &str, pods: &str| -> Node {
+            let status = json!({ "allocatable": { "cpu": "2", "memory": "1048576Ki", "pods": pods } });
+            serde_json::from_value(json!({ "metadata": { "name": name }, "status": status })).unwrap()
+        };
+        let dns = pod("", "Pending", "100m", "70Mi");
+        let fits = |pods, user| all_can_take(&[node("n1", "110"), node("a1", pods)], &[user], &[&dns, &dns]);
+        assert!(fits("3", pod("a1", "Running", "1750m", "884Mi")));
+        assert!(fits("2", pod("a1", "Succeeded", "2", "1Gi")));
+        assert!(!fits("2", pod("a1", "Running", "1m", "1M")));
+        assert!(!fits("3", pod("a1", "Running", "1.85", "1M")));
+        assert!(!fits("3", pod("a1", "Running", "1m", "885Mi")));
+        assert!(!fits("3", pod("a1", "Running", "1m", "1Ei")), "an amount that it cannot read");
+    }
+}
