@@ -18,6 +18,7 @@ const USUAL: &[&str] = &[
     "Error getting the current node from lister",
     // The Helm controller replaces the job of a chart.
     "handler helm-controller-chart-registration: DesiredSet - Replace Wait",
+    "handler helm-controller-chart-registration: failed to update kube-system/helm-install-",
     "job_controller.go \"Unhandled Error",
     // A client has gone in the middle of its request.
     "timeout.go \"Post-timeout activity",
