@@ -35,7 +35,10 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
     if is_alone || is_bound || state.turn().is_some() || state.end().is_some() {
         return Permit::Go;
     }
-    if let Some(why) = plan.nodes.iter().find_map(|other| why_stopped(other, states.get(other.node())?)) {
+    let others = || plan.nodes.iter().filter_map(|other| Some((other, states.get(other.node())?)));
+    // A node that only followed another one back does not know the cause.
+    let at_fault = others().filter(|(_, state)| state.turn().is_some_and(|(_, cause)| cause.step.is_some()));
+    if let Some(why) = at_fault.chain(others()).find_map(|(other, state)| why_stopped(other, state)) {
         return Permit::GoBack { why };
     }
     if own.is_restored_together() && is_stopped(own, state) {
@@ -115,6 +118,9 @@ fn why_stopped(plan: &Plan, state: &RunState) -> Option<String> {
     match (state.end(), state.turn()) {
         (Some(EndState::Committed), _) | (None, None) => None,
         // The others ask as soon as the node turns back, so nobody knows yet how that ends.
+        (_, Some((_, cause))) if cause.step.is_some() => {
+            Some(format!("{node} did not keep {}: {}", plan.to, cause.why))
+        }
         (_, Some(_)) => Some(format!("{node} did not keep {}", plan.to)),
         (Some(end), None) => Some(format!("the run of {node} ended {end}")),
     }

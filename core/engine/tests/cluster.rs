@@ -225,6 +225,11 @@ fn play(plan: &ClusterPlan, choices: &[u8]) -> (NodeStates, ClusterEnd) {
             continue;
         }
         let allowed = permit(plan, &states, &node);
+        let faults = states.values().filter_map(|state| state.turn()).filter(|(_, cause)| cause.fault.is_some());
+        let causes: Vec<&str> = faults.map(|(_, cause)| cause.why.as_str()).collect();
+        if let (Permit::GoBack { why }, false) = (&allowed, causes.is_empty()) {
+            assert!(causes.iter().any(|cause| why.ends_with(cause)), "{node} is told `{why}`, and not {causes:?}");
+        }
         let mut state = states.remove(&node).unwrap();
         let taken = run.proceed(&mut state, &allowed, choice.is_some_and(|choice| choice > 250));
         let forward = state.turn().is_none();
