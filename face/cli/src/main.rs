@@ -20,7 +20,7 @@ mod unattended;
 
 // The sample runs of the report's tests, so that the live display and the report are tested with the same records.
 #[cfg(test)]
-#[path = "../../report/tests/story/mod.rs"]
+#[path = "../../report/tests/report/story/mod.rs"]
 mod story;
 
 use std::process::ExitCode;

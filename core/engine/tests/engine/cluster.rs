@@ -1,0 +1,307 @@
+//! Plays runs of a server with three agents in random order and with random faults. Each node has the real loop, and the
+//! test checks what [`permit`] promises: when K3s may be touched, and how the whole run ends.
+
+use std::collections::BTreeMap;
+
+use belay_engine::{
+    Act, Answer, Circumstances, ClusterEnd, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState,
+    Record, RunState, cluster_end, permit,
+};
+use belay_facts::{CopyKind, DatastoreKind, Facts, NodeRole, Span};
+use belay_plan::{
+    Artifact, BinaryRestoreRequest, ClusterPlan, ClusterRequest, Plan, PlanRequest, RestoreRequest, RestoreSource,
+    Server, StepKind, Together, WayClass, binary_restore_plan, plan_cluster, plan_rollback, plan_whole_restore,
+    restore_plan,
+};
+use proptest::prelude::*;
+
+const AT_ONCE: usize = 2;
+
+const AGENTS: [&str; 3] = ["a1", "a2", "a3"];
+
+fn facts() -> Facts {
+    let base: serde_json::Value = serde_json::from_str(include_str!("../../../checks/fixtures/base.json")).unwrap();
+    let mut facts = Facts::from_json(&base["facts"].to_string()).unwrap();
+    let mut agent = facts.nodes[0].clone();
+    (agent.role, agent.datastore) = (NodeRole::Agent, None);
+    for name in AGENTS {
+        agent.name = name.into();
+        facts.nodes.push(agent.clone());
+    }
+    facts
+}
+
+/// A rollback of all nodes to an earlier version.
+fn made_back() -> ClusterPlan {
+    let (facts, date) = (facts(), "2026-11-24".parse().unwrap());
+    let RestoreRequest { to, source, soak, .. } = restore_request(None);
+    let of_agent = |name: &&str| {
+        let request = BinaryRestoreRequest { to: to.clone(), source: source.clone(), ssh: None, soak, date };
+        binary_restore_plan(&facts.of_node(name).unwrap(), request).unwrap()
+    };
+    let agents = AGENTS.iter().map(of_agent).collect();
+    let server = restore_plan(&facts.of_node("n1").unwrap(), restore_request(None)).unwrap();
+    plan_rollback(vec![Server { name: "n1".into(), ssh: None }], vec![server], agents, AT_ONCE, date).unwrap()
+}
+
+fn made() -> ClusterPlan {
+    let artifact = Artifact {
+        name: "k3s".into(),
+        arch: "amd64".into(),
+        sha256: belay_facts::Digest::of(b"new"),
+        size: 1,
+        source: String::new(),
+        trust: String::new(),
+    };
+    let each = PlanRequest {
+        charts_may_fail: false,
+        add_ons: Default::default(),
+        own_checks: Default::default(),
+        to: "v1.36.3+k3s1".parse().unwrap(),
+        artifacts: vec![artifact],
+        soak: Span::seconds(60),
+        accepted: Vec::new(),
+        ssh: None,
+        class: WayClass::Keep,
+        parts: Vec::new(),
+        backup_to: None,
+        date: "2026-11-23".parse().unwrap(),
+    };
+    let request = ClusterRequest { each, ssh: BTreeMap::new(), at_once: AT_ONCE, without: Vec::new() };
+    plan_cluster(&facts(), &[], &request).unwrap()
+}
+
+/// Restores three servers at the same time, and an agent after them.
+fn made_together() -> ClusterPlan {
+    let (facts, date) = (facts(), "2026-11-24".parse().unwrap());
+    let names = ["n1", "n2", "n3"];
+    let servers: Vec<Server> = names.iter().map(|name| Server { name: (*name).into(), ssh: None }).collect();
+    let of_server = |name: &&str| {
+        let mut facts = facts.of_node("n1").unwrap();
+        facts.nodes[0].name = (*name).into();
+        let together = Together {
+            own: (*name).into(),
+            backup_of: "n1".into(),
+            servers: names.iter().map(|name| (*name).to_owned()).collect(),
+            revision: 7,
+        };
+        restore_plan(&facts, restore_request(Some(together))).unwrap()
+    };
+    let of_agent = |name: &&str| {
+        let RestoreRequest { to, source, soak, .. } = restore_request(None);
+        binary_restore_plan(&facts.of_node(name).unwrap(), BinaryRestoreRequest { to, source, ssh: None, soak, date })
+    };
+    let agents = AGENTS.iter().take(1).map(|name| of_agent(name).unwrap()).collect();
+    let plan = plan_whole_restore(servers, names.iter().map(of_server).collect(), agents, Vec::new(), date).unwrap();
+    assert_eq!(plan.lint(), []);
+    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    plan
+}
+
+fn restore_request(together: Option<Together>) -> RestoreRequest {
+    let source = RestoreSource {
+        what: CopyKind::Kept,
+        run: "2026-11-23-aaaa".into(),
+        taken_at: jiff::Timestamp::UNIX_EPOCH,
+        revision: 1,
+        path: "/copy".into(),
+        binary: "/binary".into(),
+        binary_digest: belay_facts::Digest::of(b"old"),
+        binary_size: 1,
+        together,
+    };
+    RestoreRequest {
+        to: "v1.34.1+k3s1".parse().unwrap(),
+        datastore: DatastoreKind::Sqlite,
+        source,
+        ssh: None,
+        backup_to: None,
+        soak: Span::seconds(20),
+        date: "2026-11-24".parse().unwrap(),
+        unread: None,
+    }
+}
+
+/// The run of one node, with a host that does nothing but answer.
+struct NodeRun {
+    plan: Plan,
+    driver: Driver,
+    answer: Answer,
+    is_down: bool,
+    finished: bool,
+    fails_at: &'static [StepKind],
+}
+
+impl NodeRun {
+    fn record(&self, state: &mut RunState, event: Event) {
+        let at = jiff::Timestamp::UNIX_EPOCH;
+        let record = Record { run: self.plan.id.clone(), generation: 1, at, up: 0, boot: "b".into(), event };
+        state.apply(&self.plan, &record).unwrap_or_else(|why| panic!("{record:?}: {why}"));
+    }
+
+    /// Does the next act. Returns the step, if it is one that changes the node.
+    fn proceed(&mut self, state: &mut RunState, permit: &Permit, fails: bool) -> Option<StepKind> {
+        let halt = if let Permit::GoBack { why } = permit { Some(why.as_str()) } else { None };
+        let now = Circumstances { halt, must_wait: *permit == Permit::Wait, ..Circumstances::default() };
+        let null = serde_json::Value::Null;
+        let mut taken = None;
+        self.answer = match self.driver.next(&self.plan, state, now, std::mem::replace(&mut self.answer, Answer::Done))
+        {
+            Act::Journal(event) => {
+                self.record(state, event);
+                Answer::Done
+            }
+            Act::Take(step) | Act::Confirm(step) => {
+                taken = Some(step.kind);
+                let is_back = state.turn().is_some();
+                let may_fail = !is_back && self.fails_at.contains(&step.kind);
+                let fault = Fault { kind: FaultKind::Failed, message: "test".into(), hint: None };
+                let result = if fails && may_fail { Err(fault) } else { Ok(null) };
+                match step.kind {
+                    StepKind::Stop => self.is_down = true,
+                    // Where nothing was exchanged, the release of a server that is restored starts K3s.
+                    StepKind::Start | StepKind::Release => self.is_down = false,
+                    _ => {}
+                }
+                Answer::Taken { result, took: Span::ZERO }
+            }
+            Act::FindOut(_) => Answer::Found(Ok((ProbeState::NotDone, null, String::new()))),
+            Act::TellTurn { .. } => Answer::Told(Ok(())),
+            Act::CleanUp => Answer::Notes(Vec::new()),
+            Act::Measure => Answer::Measured(Event::Measured {
+                outages: Vec::new(),
+                shots: 1,
+                seen: 0,
+                on_node: None,
+                load: None,
+                dns: None,
+            }),
+            Act::Finished { .. } => {
+                self.finished = true;
+                Answer::Done
+            }
+            Act::Begin(_) | Act::Wait | Act::NoteOnce(_) | Act::StandDown { .. } => Answer::Done,
+            other => panic!("{other:?}"),
+        };
+        taken
+    }
+}
+
+/// Plays one run. Each number chooses a node, and whether its next step fails.
+fn play(plan: &ClusterPlan, choices: &[u8]) -> (NodeStates, ClusterEnd) {
+    let mut runs: Vec<NodeRun> = Vec::new();
+    let mut states = NodeStates::new();
+    for node in &plan.nodes {
+        let run = NodeRun {
+            plan: node.clone(),
+            driver: Driver::default(),
+            answer: Answer::Done,
+            is_down: false,
+            finished: false,
+            fails_at: if node.is_restored_together() {
+                &[StepKind::Stage, StepKind::Rebuild, StepKind::Stop]
+            } else {
+                &[StepKind::Stage, StepKind::Swap, StepKind::Gate]
+            },
+        };
+        let mut state = RunState::default();
+        let (from, to) = (node.from.clone(), node.to.clone());
+        run.record(&mut state, Event::Open { plan: node.digest, from, to, by: "test".into(), belay: "0".into() });
+        states.insert(node.node().to_owned(), state);
+        runs.push(run);
+    }
+    let mut choices = choices.iter().copied();
+    for turn in 0..20_000_usize {
+        if let Some(end) = cluster_end(&states).filter(|_| runs.iter().all(|run| run.finished)) {
+            return (states, end);
+        }
+        let choice = choices.next();
+        let chosen = choice.map_or(turn, usize::from) % runs.len();
+        let run = &mut runs[chosen];
+        let node = run.plan.node().to_owned();
+        if run.finished {
+            continue;
+        }
+        let allowed = permit(plan, &states, &node);
+        let faults = states.values().filter_map(|state| state.turn()).filter(|(_, cause)| cause.fault.is_some());
+        let causes: Vec<&str> = faults.map(|(_, cause)| cause.why.as_str()).collect();
+        if let (Permit::GoBack { why }, false) = (&allowed, causes.is_empty()) {
+            assert!(causes.iter().any(|cause| why.ends_with(cause)), "{node} is told `{why}`, and not {causes:?}");
+        }
+        let mut state = states.remove(&node).unwrap();
+        let taken = run.proceed(&mut state, &allowed, choice.is_some_and(|choice| choice > 250));
+        let forward = state.turn().is_none();
+        states.insert(node.clone(), state);
+        if taken == Some(StepKind::Stop) && forward {
+            for other in &plan.nodes {
+                let state = &states[other.node()];
+                let staged = format!("{}.stage", other.node());
+                assert!(state.proof(&staged).is_some(), "{node} stops while {} is not prepared", other.node());
+            }
+            let before = plan.order.iter().take_while(|group| !group.nodes.contains(&node));
+            for other in before.flat_map(|group| &group.nodes) {
+                assert_eq!(states[other].end(), Some(EndState::Committed), "{node} goes before {other} has committed");
+            }
+        }
+        if taken == Some(StepKind::Restore) {
+            let servers = plan.nodes.iter().filter(|plan| plan.is_restored_together());
+            let stopped = |other: &Plan| states[other.node()].proof(&format!("{}.stop", other.node())).is_some();
+            assert!(servers.into_iter().all(stopped), "{node} gives up its data while another server still serves");
+        }
+        let down = runs.iter().filter(|run| run.is_down).count();
+        let at_once = plan.order.iter().map(|group| group.at_once).max().unwrap();
+        assert!(down <= at_once, "{down} nodes are down");
+    }
+    panic!("the run does not end: {states:#?}")
+}
+
+#[test]
+fn servers_that_are_restored_together_give_up_their_data_when_all_are_stopped() {
+    let plan = made_together();
+    assert_eq!(play(&plan, &[]).1, ClusterEnd::Whole(EndState::Committed));
+    let unchanged = std::cell::Cell::new(0);
+    proptest!(ProptestConfig::with_cases(300), |(choices in proptest::collection::vec(any::<u8>(), 0..300))| {
+        let (states, end) = play(&plan, &choices);
+        let committed = |name: &&&str| states[**name].end() == Some(EndState::Committed);
+        // A stop or a preparation that fails leaves all servers as they were.
+        match ["n1", "n2", "n3"].iter().filter(committed).count() {
+            3 => {}
+            0 => {
+                prop_assert_eq!(end, ClusterEnd::Whole(EndState::Unchanged));
+                unchanged.set(unchanged.get() + 1);
+            }
+            some => prop_assert!(false, "{} of 3 servers were restored", some),
+        }
+    });
+    assert!(unchanged.get() > 0, "no run of this test met a fault");
+}
+
+#[test]
+fn an_undisturbed_run_gives_every_node_the_new_version() {
+    for plan in [made(), made_back()] {
+        let (states, end) = play(&plan, &[]);
+        assert_eq!(end, ClusterEnd::Whole(EndState::Committed));
+        assert_eq!(states.len(), 4);
+    }
+}
+
+#[test]
+fn after_a_no_nobody_new_is_stopped_and_all_are_healthy() {
+    let (forward, back) = (made(), made_back());
+    let refused = std::cell::Cell::new(0);
+    proptest!(ProptestConfig::with_cases(300), |(goes_back: bool, choices in proptest::collection::vec(any::<u8>(), 0..900))| {
+        let (states, end) = play(if goes_back { &back } else { &forward }, &choices);
+        let committed = states.values().filter(|state| state.end() == Some(EndState::Committed)).count();
+        let expected = match committed {
+            4 => ClusterEnd::Whole(EndState::Committed),
+            0 if states.values().any(|state| state.end() == Some(EndState::Restored)) => {
+                ClusterEnd::Whole(EndState::Restored)
+            }
+            0 => ClusterEnd::Whole(EndState::Unchanged),
+            _ => ClusterEnd::Halted,
+        };
+        prop_assert_eq!(end, expected);
+        refused.set(refused.get() + usize::from(committed < 4));
+    });
+    assert!(refused.get() > 0, "no run of this test met a fault");
+}

@@ -1,0 +1,412 @@
+//! The nodes, the one coordinator of them all, and everything that can happen.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+
+use belay_engine::{NodeStates, Permit, permit};
+use belay_plan::{ClusterPlan, StepKind};
+use stateright::{Model, Property};
+
+use crate::protocol::law::{End, Fold, Heard, Law, Loop, Next, No, Tale, Todo, Wish};
+use crate::rollout::plans;
+
+const SERVERS: usize = 3;
+pub const ONE_DOWN: &str = "at most one server is down because of Belay";
+
+/// A rule that would be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// The next server goes as soon as the gates approved the one before, and all commit at the end.
+    CommitAtTheEnd,
+    /// Nobody waits for another node.
+    NoOrder,
+}
+
+/// What the guard of a node does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Guard {
+    Idle,
+    /// It has stopped K3s, and is about to start the old version.
+    AtWork,
+    Done,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Node {
+    up: bool,
+    /// Which version is at the path of the binary.
+    new: bool,
+    armed: bool,
+    stop_begun: bool,
+    started: bool,
+    vouched: bool,
+    turned: bool,
+    ended: bool,
+    guard: Guard,
+    /// Whether the guard has taken the node from the present coordinator.
+    taken: bool,
+}
+
+/// The part of the coordinator that works on one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Part {
+    fold: Fold,
+    driver: Loop,
+    heard: Heard,
+    cut_off: bool,
+    /// It can do nothing before the link is whole again.
+    needs_link: bool,
+    left: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct State {
+    nodes: Vec<Node>,
+    parts: Vec<Part>,
+    lives: bool,
+    asked_back: bool,
+    faults: u8,
+    guarded_while_alive: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Action {
+    Go(usize),
+    /// The gates say no, or the other servers were not well for too long.
+    Refuse(usize),
+    Cut(usize),
+    Heal(usize),
+    Kill,
+    Resume,
+    AskBack,
+    GuardBegins(usize),
+    GuardEnds(usize),
+}
+
+pub struct Rollout {
+    plan: ClusterPlan,
+    laws: Vec<Law>,
+    faults: u8,
+    flaw: Option<Flaw>,
+    permits: Mutex<HashMap<(Vec<Fold>, usize), Wish>>,
+}
+
+impl Rollout {
+    pub fn new(faults: u8, flaw: Option<Flaw>) -> Self {
+        let plan = plans::made(Vec::new());
+        let laws = plan.order.iter().flat_map(|group| &group.nodes).map(|node| plan.node(node).unwrap().clone());
+        Self { laws: laws.map(Law::of).collect(), plan, faults, flaw, permits: Mutex::default() }
+    }
+
+    fn name(&self, n: usize) -> &str {
+        self.plan.order.iter().flat_map(|group| &group.nodes).nth(n).unwrap()
+    }
+
+    /// What the product's own rule wants of the run on this node.
+    fn permitted(&self, state: &State, n: usize) -> Wish {
+        if state.asked_back {
+            return Wish::GoBack;
+        }
+        if self.flaw == Some(Flaw::NoOrder) {
+            return Wish::GoOn;
+        }
+        let approved = |other: usize| {
+            let node = &state.nodes[other];
+            node.vouched && !node.turned || self.ended(other, &state.parts[other]).is_some()
+        };
+        if self.flaw == Some(Flaw::CommitAtTheEnd) && (0..n).all(approved) {
+            return Wish::GoOn;
+        }
+        let key = (state.parts.iter().map(|part| part.fold).collect::<Vec<_>>(), n);
+        *self.permits.lock().unwrap().entry(key).or_insert_with(|| {
+            let states: NodeStates = (0..self.laws.len())
+                .map(|other| (self.name(other).to_owned(), self.laws[other].state(state.parts[other].fold)))
+                .collect();
+            match permit(&self.plan, &states, self.name(n)) {
+                Permit::Go => Wish::GoOn,
+                Permit::Wait => Wish::Wait,
+                Permit::GoBack { .. } => Wish::GoBack,
+            }
+        })
+    }
+
+    fn ended(&self, n: usize, part: &Part) -> Option<End> {
+        self.laws[n].standing(part.fold).ended
+    }
+
+    fn next_step(&self, n: usize, part: &Part) -> Option<StepKind> {
+        match self.laws[n].standing(part.fold).next {
+            Next::Do(step) | Next::Probe(step) => Some(self.laws[n].kind(step)),
+            _ => None,
+        }
+    }
+
+    /// Whether every other server is up and answers.
+    fn has_quorum(&self, state: &State, n: usize) -> bool {
+        (0..SERVERS).filter(|other| *other != n).all(|other| state.nodes[other].up && !state.parts[other].cut_off)
+    }
+
+    /// The preparation of a node does not depend on others, so one order of it is enough.
+    fn is_prepared(&self, state: &State, n: usize) -> bool {
+        let early = [StepKind::Fence, StepKind::Stage, StepKind::Backup, StepKind::ProveBackup, StepKind::CopyBackup];
+        self.next_step(n, &state.parts[n]).is_none_or(|kind| !early.contains(&kind))
+    }
+
+    /// Lets the loop of this node go on until it has changed or asked something, or has to wait.
+    fn go(&self, state: &mut State, n: usize, refuse: bool) {
+        let mut refuse = refuse;
+        loop {
+            let asked = self.permitted(state, n);
+            let part = &state.parts[n];
+            let (driver, todo) = self.laws[n].advance(part.driver, part.fold, asked, part.heard);
+            let part = &mut state.parts[n];
+            part.driver = driver;
+            let channel = part.cut_off.then_some(No::Channel);
+            let lost = channel.or(state.nodes[n].taken.then_some(No::Fenced));
+            part.heard = match todo {
+                Todo::Journal { fold, .. } => {
+                    part.fold = fold;
+                    part.heard = Heard::Done;
+                    continue;
+                }
+                Todo::Take(step) => {
+                    let kind = self.laws[n].kind(step);
+                    let answer = match lost {
+                        Some(lost) => Err(lost),
+                        None if refuse => Err(if kind == StepKind::Quorum { No::Refused } else { No::Gate }),
+                        None => {
+                            state.nodes[n].act(kind);
+                            Ok(())
+                        }
+                    };
+                    refuse = false;
+                    state.parts[n].heard = Heard::Taken(answer);
+                    // What changes nothing on the node needs no order of its own.
+                    if matches!(kind, StepKind::Stage | StepKind::Backup | StepKind::ProveBackup | StepKind::Baseline) {
+                        continue;
+                    }
+                    return;
+                }
+                Todo::FindOut(step) => Heard::Found(match lost {
+                    Some(lost) => Err(lost),
+                    None => Ok(state.nodes[n].is_done(self.laws[n].kind(step))),
+                }),
+                Todo::TellTurn => Heard::Told(match lost {
+                    Some(lost) => Err(lost),
+                    None => {
+                        state.nodes[n].turned = true;
+                        Ok(())
+                    }
+                }),
+                Todo::AskNode => Heard::Memory(match channel {
+                    Some(lost) => Err(lost),
+                    None => {
+                        state.nodes[n].taken = false;
+                        Ok(state.nodes[n].tale())
+                    }
+                }),
+                Todo::StandDown => {
+                    state.nodes[n].armed = false;
+                    Heard::Done
+                }
+                Todo::Leave => {
+                    part.left = true;
+                    Heard::Done
+                }
+                Todo::Reopen => {
+                    part.needs_link = part.cut_off;
+                    Heard::Done
+                }
+                Todo::Wait | Todo::Finished(_) => Heard::Done,
+            };
+            return;
+        }
+    }
+}
+
+impl Node {
+    fn act(&mut self, kind: StepKind) {
+        match kind {
+            StepKind::ArmGuard => self.armed = true,
+            StepKind::Stop => (self.up, self.stop_begun) = (false, true),
+            StepKind::Swap => self.new = true,
+            StepKind::Start => (self.up, self.started) = (true, self.started || self.new),
+            StepKind::Gate => self.vouched = !self.turned,
+            StepKind::SwapBack => self.new = false,
+            StepKind::Commit | StepKind::Release => (self.ended, self.armed) = (true, false),
+            _ => {}
+        }
+    }
+
+    fn is_done(&self, kind: StepKind) -> bool {
+        match kind {
+            StepKind::Fence | StepKind::ArmGuard => self.armed,
+            StepKind::Stop => !self.up,
+            StepKind::Swap => self.new,
+            StepKind::Start => self.up,
+            StepKind::SwapBack => !self.new,
+            StepKind::Commit | StepKind::Release => self.ended,
+            _ => false,
+        }
+    }
+
+    fn tale(&self) -> Tale {
+        let guarded = self.guard == Guard::Done;
+        Tale { turned: self.turned, stopped: self.stop_begun, started: self.started, guarded, ended: self.ended }
+    }
+
+    /// The guard acts when nobody was heard for the length of the lease, unless the gates have approved the new version.
+    fn is_due(&self) -> bool {
+        self.armed && !self.ended && self.guard == Guard::Idle && (!self.vouched || self.turned)
+    }
+}
+
+impl Model for Rollout {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        let node = Node {
+            up: true,
+            new: false,
+            armed: false,
+            stop_begun: false,
+            started: false,
+            vouched: false,
+            turned: false,
+            ended: false,
+            guard: Guard::Idle,
+            taken: false,
+        };
+        let part = Part {
+            fold: Law::START,
+            driver: Law::BEGINNING,
+            heard: Heard::Done,
+            cut_off: false,
+            needs_link: false,
+            left: false,
+        };
+        vec![State {
+            nodes: vec![node; self.laws.len()],
+            parts: vec![part; self.laws.len()],
+            lives: true,
+            asked_back: false,
+            faults: self.faults,
+            guarded_while_alive: false,
+        }]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        let fate = state.faults > 0;
+        let all_prepared = (0..self.laws.len()).position(|n| !self.is_prepared(state, n));
+        for (n, part) in state.parts.iter().enumerate() {
+            let node = &state.nodes[n];
+            let is_over = self.ended(n, part).is_some() && part.heard == Heard::Done || part.left;
+            let may_go = state.lives && !is_over && all_prepared.is_none_or(|first| first == n);
+            let step = self.next_step(n, part);
+            let held = step == Some(StepKind::Quorum) && n < SERVERS && !self.has_quorum(state, n)
+                || self.flaw == Some(Flaw::CommitAtTheEnd)
+                    && step == Some(StepKind::Commit)
+                    && !state.nodes.iter().take(SERVERS).all(|node| node.vouched || node.turned);
+            if may_go && !held && !part.needs_link {
+                actions.push(Action::Go(n));
+            }
+            if may_go && (held || fate) && matches!(step, Some(StepKind::Quorum | StepKind::Gate | StepKind::Soak)) {
+                actions.push(Action::Refuse(n));
+            }
+            if fate && state.lives && !part.cut_off && all_prepared.is_none() {
+                actions.push(Action::Cut(n));
+            }
+            if part.cut_off {
+                actions.push(Action::Heal(n));
+            }
+            if node.is_due() && (!state.lives || part.cut_off || part.left) {
+                actions.push(Action::GuardBegins(n));
+            }
+            if node.guard == Guard::AtWork {
+                actions.push(Action::GuardEnds(n));
+            }
+        }
+        match state.lives {
+            true if fate && all_prepared.is_none() => actions.extend([Action::Kill, Action::AskBack]),
+            false => actions.push(Action::Resume),
+            true if state.parts.iter().any(|part| part.left) => actions.push(Action::Resume),
+            true => {}
+        }
+    }
+
+    fn next_state(&self, last: &State, action: Action) -> Option<State> {
+        let mut state = last.clone();
+        match action {
+            Action::Go(n) => self.go(&mut state, n, false),
+            Action::Refuse(n) => {
+                let is_late = self.next_step(n, &state.parts[n]) == Some(StepKind::Quorum);
+                state.faults -= u8::from(state.faults > 0 && !is_late);
+                self.go(&mut state, n, true);
+            }
+            Action::Cut(n) => (state.parts[n].cut_off, state.faults) = (true, state.faults - 1),
+            Action::Heal(n) => (state.parts[n].cut_off, state.parts[n].needs_link) = (false, false),
+            Action::Kill => (state.lives, state.faults) = (false, state.faults - 1),
+            Action::AskBack => (state.asked_back, state.faults) = (true, state.faults - 1),
+            Action::Resume => {
+                (state.lives, state.asked_back) = (true, false);
+                for (n, part) in state.parts.iter_mut().enumerate() {
+                    (part.left, part.heard, part.driver) = (false, Heard::Done, Law::RESUMING);
+                    part.needs_link = false;
+                    let ended = self.laws[n].standing(part.fold).ended;
+                    if matches!(ended, None | Some(End::NeedsHuman)) {
+                        part.fold = self.laws[n].resumed(part.fold);
+                    }
+                }
+            }
+            Action::GuardBegins(n) => {
+                state.guarded_while_alive |= state.lives;
+                let node = &mut state.nodes[n];
+                node.taken = true;
+                if node.stop_begun {
+                    (node.turned, node.guard) = (true, Guard::AtWork);
+                    node.up &= !node.new;
+                } else {
+                    (node.ended, node.armed, node.guard) = (true, false, Guard::Done);
+                }
+            }
+            Action::GuardEnds(n) => {
+                let node = &mut state.nodes[n];
+                (node.new, node.up, node.guard) = (false, true, Guard::Done);
+            }
+        }
+        (state != *last).then_some(state)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![
+            Property::always(ONE_DOWN, |_, state: &State| {
+                state.nodes.iter().take(SERVERS).filter(|node| !node.up).count() <= 1
+            }),
+            Property::always("no agent is newer than a server", |_, state: &State| {
+                let old_server = state.nodes.iter().take(SERVERS).any(|node| !node.new);
+                !old_server || state.nodes.iter().skip(SERVERS).all(|node| !node.new)
+            }),
+            Property::always("a node that has committed stays new", |model, state: &State| {
+                let mut both = state.nodes.iter().zip(&state.parts).enumerate();
+                both.all(|(n, (node, part))| model.ended(n, part) != Some(End::Committed) || node.new && node.up)
+            }),
+            Property::sometimes("all nodes commit", |model, state: &State| {
+                state.parts.iter().enumerate().all(|(n, part)| model.ended(n, part) == Some(End::Committed))
+            }),
+            Property::sometimes("one server is new, and the others stay old", |model, state: &State| {
+                let ends: Vec<Option<End>> =
+                    state.parts.iter().enumerate().map(|(n, part)| model.ended(n, part)).collect();
+                ends[0] == Some(End::Committed)
+                    && ends[1..].iter().all(|end| end.is_some_and(|end| end != End::Committed))
+            }),
+            Property::sometimes(
+                "a guard acts while its coordinator lives, and the run ends",
+                |model, state: &State| {
+                    let ended = state.parts.iter().enumerate().all(|(n, part)| model.ended(n, part).is_some());
+                    state.guarded_while_alive && ended
+                },
+            ),
+        ]
+    }
+}

@@ -1,0 +1,12 @@
+//! Tests plans: their steps, previews and stored forms.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test stops where it fails")]
+
+mod add_ons;
+mod cluster;
+mod given;
+mod later;
+mod planner;
+mod preview;
+mod restore;
+mod servers;

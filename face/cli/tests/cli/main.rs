@@ -1,0 +1,12 @@
+//! Runs the program `belay` as a user does, without a cluster.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test stops where it fails")]
+
+mod bad_input;
+mod bundles;
+mod knowing;
+mod later;
+mod manifests;
+mod proofs;
+#[path = "../../../report/tests/report/story/mod.rs"]
+mod story;

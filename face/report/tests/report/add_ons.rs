@@ -1,0 +1,72 @@
+//! Tests what plans and reports say about add-ons, DNS and sites.
+
+use crate::story;
+
+use belay_engine::{DnsProbe, Event, Verdict};
+use belay_facts::Span;
+use belay_plan::AddOns;
+use belay_report::{Report, Style, html, markdown, plan_text, text};
+use serde_json::json;
+use story::Story;
+
+fn report(story: &Story) -> Report {
+    Report::from_journal(&story.plan, &story.records, None, None, &[])
+}
+
+fn words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn the_plan_names_the_add_ons_that_are_replaced_or_says_that_it_cannot() {
+    let base: serde_json::Value =
+        serde_json::from_str(include_str!("../../../../core/checks/fixtures/base.json")).unwrap();
+    let facts = belay_facts::Facts::from_json(&base["facts"].to_string()).unwrap();
+    let shown = |list: Option<&[String]>| {
+        let add_ons = AddOns::of(facts.cluster.as_ref().unwrap(), &facts.nodes[0], list, None);
+        words(&plan_text(&belay_plan::Plan { add_ons, ..Story::begin().plan }, Style::default()))
+    };
+    let known = shown(Some(&["docker.io/rancher/mirrored-coredns-coredns:1.14.4".to_owned()]));
+    assert!(
+        known.contains("add-ons K3s replaces coredns (1.14.2 → 1.14.4) images 1 image must be on the node"),
+        "{known}"
+    );
+    assert!(shown(None).contains("images pulled only after the stop; an add-on is away while its pull lasts"));
+}
+
+#[test]
+fn every_form_of_the_report_says_how_long_dns_was_away() {
+    let mut story = story::committed();
+    for record in &mut story.records {
+        if let Event::Measured { dns, .. } = &mut record.event {
+            *dns = Some(DnsProbe { asked: 483, failed: 12, away: Span::millis(2400) });
+        }
+    }
+    let report = report(&story);
+    let says = "DNS was away for 2.4 s: 12 of 483 questions failed";
+    assert!(words(&text(&report, Style::default(), None)).contains(says));
+    assert!(markdown(&report).contains(says));
+    assert!(html(&report).contains("12 of 483 questions failed"));
+    assert_eq!(serde_json::to_value(&report).unwrap()["dns"]["failed"], 12);
+}
+
+#[test]
+fn a_way_back_does_not_call_the_cluster_as_it_was_while_a_site_is_away_and_prints_no_json() {
+    let mut story = story::kubelet_no();
+    let site = json!({ "url": "https://shop.example/", "before": { "status": 200, "took": "5ms" },
+        "now": { "status": 503, "took": "5ms" }, "away": "200s" });
+    for record in &mut story.records {
+        match &mut record.event {
+            Event::Outcome { step, proof, .. } if step == "n1.back.gate" => *proof = json!({ "sites": [site] }),
+            Event::Gate { answer, .. } if answer.verdict == Verdict::No => {
+                answer.evidence = json!({ "now": [{ "ready": 0 }] })
+            }
+            _ => {}
+        }
+    }
+    let report = report(&story);
+    let shown = words(&text(&report, Style::default(), None));
+    assert!(shown.contains("The cluster is not well yet: https://shop.example/ is still away."), "{shown}");
+    assert!(!shown.contains("as it was") && !report.verdict.contains("as it was") && !shown.contains('{'), "{shown}");
+    assert!(report.next[0].starts_with("find out why https://shop.example/ is away"));
+}

@@ -1,0 +1,14 @@
+//! Tests every form in which Belay shows checks, plans and runs.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test stops where it fails")]
+
+mod add_ons;
+mod check;
+mod html;
+mod junit;
+mod model;
+mod preview;
+mod route;
+mod several_servers;
+mod story;
+mod text;

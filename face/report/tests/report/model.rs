@@ -1,0 +1,242 @@
+//! Tests the model of a report, independently of its output formats.
+
+use crate::story;
+
+use belay_engine::{ClusterEnd, EndState, Event, NodeProbe, Outage};
+use belay_facts::{Span, WayClass};
+use belay_report::{Direction, NodeReport, Report, StepOutcome, Style};
+use story::Story;
+
+fn report(story: &Story) -> Report {
+    Report::from_journal(&story.plan, &story.records, None, None, &[])
+}
+
+#[test]
+fn every_run_has_a_valid_journal_and_the_right_end() {
+    for (story, state, code) in [
+        (story::committed(), Some(EndState::Committed), Some(0)),
+        (story::kubelet_no(), Some(EndState::Restored), Some(3)),
+        (story::never_ready(), Some(EndState::Restored), Some(3)),
+        (story::asked_back(), Some(EndState::Restored), Some(0)),
+        (story::swapped_back(), Some(EndState::Restored), Some(3)),
+        (story::fell(), Some(EndState::Restored), Some(3)),
+        (story::unchanged(), Some(EndState::Unchanged), Some(3)),
+        (story::needs_human(), Some(EndState::NeedsHuman), Some(4)),
+        (story::resumed(), Some(EndState::Committed), Some(0)),
+        (story::open(), None, None),
+    ] {
+        let report = report(&story);
+        assert_eq!(report.journal.unsound, None);
+        assert_eq!((report.state(), report.exit_code), (state, code));
+        assert!(!report.next.is_empty());
+    }
+}
+
+/// The report must not advise to resume a run that is still active in another terminal.
+#[test]
+fn a_running_run_is_not_called_interrupted() {
+    let running = report(&story::open()).in_progress("process 4711 on n1");
+    assert_eq!(running.verdict, "This run is in progress: process 4711 on n1 is running it.");
+    assert!(running.next.iter().all(|next| next.contains("belay watch") && !next.contains("resume")));
+    let ended = report(&story::committed());
+    assert_eq!(ended.clone().in_progress("process 4711 on n1").verdict, ended.verdict);
+}
+
+#[test]
+fn the_class_of_the_way_back_and_the_failure_of_another_are_reported() {
+    let way_back = |story: &Story| {
+        let report = report(story);
+        (report.went_back_by, report.fall.and_then(|fall| fall.step), report.lost.is_some())
+    };
+    assert_eq!(way_back(&story::committed()), (None, None, false));
+    assert_eq!(way_back(&story::unchanged()), (None, None, false), "nothing could be lost");
+    assert_eq!(way_back(&story::kubelet_no()), (Some(WayClass::Keep), None, true));
+    assert_eq!(way_back(&story::swapped_back()), (Some(WayClass::Binary), None, false));
+    let fell = report(&story::fell());
+    assert_eq!(way_back(&story::fell()), (Some(WayClass::Keep), Some("n1.back.gate".into()), true));
+    assert!(fell.verdict.contains("the gate datastore said no, so the stopped copy was put back"), "{}", fell.verdict);
+    let ids: Vec<&str> = fell.steps.iter().filter(|step| step.back).map(|step| step.id.as_str()).collect();
+    assert_eq!(ids.len(), 10, "{ids:?}");
+    assert!(fell.steps.iter().all(|step| step.kind.is_some()), "the plan knows every step that the journal names");
+    let page = belay_report::html(&fell);
+    assert!(page.contains("Why the stopped copy was put back") && page.contains("because binary failed"));
+    assert!(belay_report::markdown(&fell).contains("restored by class keep"));
+}
+
+#[test]
+fn outages_are_assigned_to_the_way_forward_or_back() {
+    let both = report(&story::kubelet_no()).api;
+    assert_eq!((both.forward, both.back, both.through), (Some(Span::millis(8_120)), Some(Span::millis(7_910)), None));
+    assert!(both.complete);
+    let one = report(&story::never_ready()).api;
+    assert_eq!((one.forward, one.back, one.through), (None, None, Some(Span::millis(131_000))));
+    assert_eq!(one.outages[0].direction, Direction::Through);
+}
+
+#[test]
+fn a_process_that_measures_twice_is_not_counted_twice() {
+    let mut story = story::committed();
+    let measured = story.records.iter().position(|r| matches!(r.event, Event::Measured { .. })).unwrap();
+    story.records.insert(measured, story.records[measured].clone());
+    assert_eq!(report(&story).api.forward, Some(Span::millis(8_120)));
+}
+
+#[test]
+fn the_closed_time_of_the_port_is_shown_beside_the_gap_and_never_added() {
+    let mut story = story::kubelet_no();
+    let alone = report(&story).api;
+    assert_eq!(alone.on_node, None, "on this machine the prober itself runs on the node");
+    for record in &mut story.records {
+        if let Event::Measured { outages, on_node, .. } = &mut record.event {
+            // K3s opens the port before it is ready, here a second earlier.
+            let closed = outages.iter().map(|outage| Outage {
+                to: outage.to.map(|to| to - jiff::SignedDuration::from_secs(1)),
+                gap: Span::millis(outage.gap.as_millis() - 1_000),
+                causes: Default::default(),
+                ..outage.clone()
+            });
+            *on_node = Some(NodeProbe { port: 6443, looks: 900, closed: closed.collect(), whole: true });
+        }
+    }
+    let report = report(&story);
+    assert_eq!((report.api.forward, report.api.back), (alone.forward, alone.back));
+    let port = report.api.on_node.as_ref().unwrap();
+    assert_eq!((port.forward, port.back, port.complete), (Some(Span::millis(7_120)), Some(Span::millis(6_910)), true));
+    let sentence = "On the node, port 6443 was closed for 7.1 s + 6.9 s.";
+    let text = belay_report::text(&report, belay_report::Style { width: 400, ..Default::default() }, None);
+    assert!(text.contains(sentence), "{text}");
+    assert!(belay_report::html(&report).replace('\u{a0}', " ").contains(sentence));
+    assert_eq!(serde_json::to_value(&report).unwrap()["api"]["on-node"]["port"], 6443);
+}
+
+#[test]
+fn the_gap_of_an_interrupted_run_is_marked_as_incomplete() {
+    assert!(!report(&story::resumed()).api.complete);
+    assert!(!report(&story::open()).api.complete);
+    let api = report(&story::resumed()).api;
+    let at = |record: &belay_engine::Record| record.at;
+    let records = story::resumed().records;
+    let resumed_at = records.iter().find(|record| matches!(record.event, Event::Resumed { .. })).map(at);
+    let part = api.unmeasured[0];
+    assert_eq!((api.unmeasured.len(), Some(part.from), Some(part.until)), (1, records.first().map(at), resumed_at));
+    assert_eq!((part.killed, part.down), (true, true), "killed in the swap");
+    assert_eq!(api.sentence(), "none seen (not measured until the run was resumed, and K3s was down then)");
+    assert!(belay_report::html(&report(&story::resumed())).contains("; K3s was down at that time."));
+    let guarded = report(&story::guarded("the guard of n1 acted")).api;
+    assert_eq!(guarded.sentence(), "none seen (not measured until the run was resumed)");
+    assert_eq!(report(&story::open()).api.sentence(), "not measured");
+    assert!(!report(&story::needs_human()).api.complete, "the API was still down when the probe ended");
+}
+
+#[test]
+fn a_step_that_a_later_check_found_done_has_the_proof_of_that_check() {
+    let report = report(&story::resumed());
+    let swap = report.steps.iter().find(|step| step.id == "n1.swap").unwrap();
+    assert_eq!(swap.state, StepOutcome::Done);
+    assert_eq!(swap.proof().unwrap()["path"], "/usr/local/bin/k3s");
+    assert!(swap.says.contains("/usr/local/bin/k3s"), "{}", swap.says);
+}
+
+#[test]
+fn an_interrupted_run_warns_that_k3s_may_be_down() {
+    let next = report(&story::open()).next.join(" ");
+    assert!(
+        next.contains("belay resume") && next.contains("belay rollback") && next.contains("K3s may be down"),
+        "{next}"
+    );
+    let mut early = Story::begin();
+    early.intent("n1.fence");
+    assert!(!report(&early).next.join(" ").contains("down"));
+}
+
+#[test]
+fn every_incomplete_journal_gives_a_report() {
+    let all = [
+        story::kubelet_no(),
+        story::needs_human(),
+        story::resumed(),
+        story::unchanged(),
+        story::asked_back(),
+        story::swapped_back(),
+        story::fell(),
+    ];
+    for story in all {
+        for length in 0..=story.records.len() {
+            let report = Report::from_journal(&story.plan, &story.records[..length], None, None, &[]);
+            assert_eq!(report.state().is_some(), length == story.records.len());
+            assert!(!report.verdict.is_empty() && !report.next.is_empty());
+            let page = belay_report::html(&report);
+            assert!(!page.contains("NaN") && !page.contains("inf\""), "{length}");
+        }
+    }
+}
+
+#[test]
+fn an_invalid_journal_is_shown_and_marked() {
+    let mut story = story::committed();
+    story.records.remove(1);
+    let report = report(&story);
+    assert!(report.journal.unsound.is_some());
+    assert!(belay_report::html(&report).contains("The journal is not valid"));
+}
+
+#[test]
+fn changed_and_unchanged_facts_are_shown() {
+    let story = story::committed();
+    let (before, after) = (story::facts("v1.35.4+k3s1", 3), story::facts("v1.36.3+k3s1", 2));
+    let facts = Report::from_journal(&story.plan, &story.records, Some(&before), Some(&after), &[]).facts.unwrap();
+    let row = |what: &str| facts.rows.iter().find(|row| row.what == what).unwrap();
+    assert!(row("K3s version").changed && row("kubelet").changed && row("Deployment default/web").changed);
+    assert_eq!(row("Deployment default/web").after.as_deref(), Some("2 of 3 ready"));
+    assert!(!row("StatefulSet shop/db").changed && !row("identity").changed);
+    let alone = Report::from_journal(&story.plan, &story.records, Some(&before), None, &[]).facts.unwrap();
+    assert!(alone.rows.iter().all(|row| !row.changed), "without the later facts nothing can have changed");
+}
+
+#[test]
+fn an_unreadable_list_of_lost_objects_is_marked_as_incomplete() {
+    let mut story = story::kubelet_no();
+    for record in &mut story.records {
+        if let Event::Outcome { step, proof, .. } = &mut record.event
+            && step == "n1.back.put-back"
+        {
+            proof["lost"][0]["resource"] = serde_json::json!(7);
+        }
+    }
+    let report = report(&story);
+    assert!(!report.lost.as_ref().unwrap().complete);
+    let shown = belay_report::text(&report, belay_report::Style::default(), None);
+    assert!(shown.contains("is incomplete"), "{shown}");
+    assert!(belay_report::html(&report).contains("this list is incomplete"));
+}
+
+/// The nodes of a run in which the second one went back, and the report of all.
+fn halted() -> Report {
+    let (good, bad) = (story::committed(), story::kubelet_no());
+    let mut nodes = vec![NodeReport::from_journal(&good.plan, &good.records)];
+    nodes.push(NodeReport { node: "a1".into(), ..NodeReport::from_journal(&bad.plan, &bad.records) });
+    report(&good).with_nodes(nodes, Some(ClusterEnd::Halted))
+}
+
+#[test]
+fn a_halted_run_names_the_node_that_went_back_and_the_command_that_goes_on() {
+    let report = halted();
+    assert_eq!(report.exit_code, Some(3));
+    assert!(
+        report.verdict.starts_with("1 of 2 nodes run v1.36.3+k3s1. a1 stays on v1.35.4+k3s1: "),
+        "{}",
+        report.verdict
+    );
+    assert!(
+        matches!(report.next.as_slice(), [next] if next.ends_with("belay upgrade --to v1.36.3+k3s1")),
+        "{:?}",
+        report.next
+    );
+    let text = belay_report::text(&report, Style::default(), None);
+    assert!(text.contains("a1 v1.35.4+k3s1 → v1.36.3+k3s1 · restored"), "{text}");
+    let html = belay_report::html(&report);
+    assert!(
+        html.contains("halted") && html.contains("The sections below are about n1."),
+        "the page tells of all nodes"
+    );
+}

@@ -1,0 +1,228 @@
+//! Tests the exact texts for the screen and for tickets.
+
+use crate::story;
+
+use belay_checks::{Finding, Severity, Verdict};
+use belay_report::{Report, Style, findings_text, markdown, plan_text, text, versions_text};
+use story::Story;
+
+const HTML_PATH: &str = "/var/lib/belay/runs/2026-11-23-3fa9/report.html";
+
+fn report(story: &Story) -> Report {
+    Report::from_journal(&story.plan, &story.records, None, None, &[])
+}
+
+fn shown(story: &Story) -> String {
+    let text = text(&report(story), Style::default(), Some(HTML_PATH));
+    assert!(text.lines().count() <= 24, "one screen:\n{text}");
+    // The id contains a part of the plan's digest. Replace it, so that the snapshots do not change with the plan.
+    text.replace(&story.plan.id, "2026-11-23-3fa9")
+}
+
+#[test]
+fn committed() {
+    insta::assert_snapshot!(shown(&story::committed()));
+}
+
+#[test]
+fn restored_after_the_kubelet_gate_said_no() {
+    insta::assert_snapshot!(shown(&story::kubelet_no()));
+}
+
+#[test]
+fn restored_after_it_was_never_ready() {
+    insta::assert_snapshot!(shown(&story::never_ready()));
+}
+
+#[test]
+fn restored_because_a_person_asked() {
+    insta::assert_snapshot!(shown(&story::asked_back()));
+}
+
+/// The report must say who went back, when and why.
+#[test]
+fn restored_by_the_guard_of_the_node() {
+    let says =
+        "the guard of n1 acted at 2026-11-23 17:20:01 UTC: its coordinator was silent for 212s, and the lease is 210s";
+    let story = story::guarded(says);
+    let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains(says), "{text}");
+    let ticket = markdown(&report(&story));
+    assert!(ticket.contains("n1 is back on v1.35.4+k3s1: the guard of n1 acted"), "{ticket}");
+    assert!(!ticket.contains("failed on n1"), "the release was not tested: {ticket}");
+}
+
+/// After Ctrl-C the report must not advise to fix the release.
+#[test]
+fn after_a_halt_the_release_is_not_blamed() {
+    let by = "root on n1 (process 4711)".to_owned();
+    for halt in [belay_engine::Halt::CtrlC, belay_engine::Halt::Command { by }] {
+        let story = story::halted(&halt);
+        let report = report(&story);
+        assert_eq!(report.verdict, format!("n1 is back on v1.35.4+k3s1: it was {halt}. The cluster is as it was."));
+        assert_eq!((report.exit_code, report.journal.unsound), (Some(3), None), "the upgrade did not happen");
+        let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(text.contains(&format!("Next: nothing was at fault: it was {halt}.")), "{text}");
+        assert!(text.contains("you can run `belay upgrade --to v1.36.3+k3s1` again with the same options."), "{text}");
+        assert!(!text.contains("the cause is mended"), "{text}");
+    }
+    let guarded = report(&story::guarded("the guard of n1 acted")).next.join(" ");
+    assert!(guarded.contains("belay upgrade --to v1.36.3+k3s1") && !guarded.contains("fixing"), "{guarded}");
+}
+
+#[test]
+fn restored_by_class_binary() {
+    insta::assert_snapshot!(shown(&story::swapped_back()));
+}
+
+#[test]
+fn restored_by_class_keep_after_binary_did_not_hold() {
+    insta::assert_snapshot!(shown(&story::fell()));
+}
+
+#[test]
+fn unchanged_after_a_bad_artifact() {
+    insta::assert_snapshot!(shown(&story::unchanged()));
+}
+
+#[test]
+fn needs_human() {
+    insta::assert_snapshot!(shown(&story::needs_human()));
+}
+
+#[test]
+fn open() {
+    insta::assert_snapshot!(shown(&story::open()));
+}
+
+#[test]
+fn resumed_and_committed() {
+    insta::assert_snapshot!(shown(&story::resumed()));
+}
+
+#[test]
+fn ascii_on_a_narrow_console() {
+    let story = story::kubelet_no();
+    let shown = text(&report(&story), Style { ascii: true, color: false, width: 72 }, Some(HTML_PATH));
+    assert!(shown.is_ascii(), "{shown}");
+    insta::assert_snapshot!(shown.replace(&story.plan.id, "2026-11-23-3fa9"));
+}
+
+#[test]
+fn colours_do_not_change_the_words() {
+    let report = report(&story::kubelet_no());
+    let coloured = text(&report, Style { color: true, ..Style::default() }, None);
+    assert!(coloured.contains("\u{1b}["));
+    let mut plain = String::new();
+    let mut inside = false;
+    for c in coloured.chars() {
+        match c {
+            '\u{1b}' => inside = true,
+            'm' if inside => inside = false,
+            c if !inside => plain.push(c),
+            _ => {}
+        }
+    }
+    assert_eq!(plain, text(&report, Style::default(), None));
+}
+
+#[test]
+fn a_plan() {
+    let plan = story::plan();
+    let shown = plan_text(&plan, Style::default());
+    assert!(shown.lines().count() <= 24, "one screen:\n{shown}");
+    let shown = shown.replace(&plan.id, "2026-11-23-3fa9");
+    let digests = [plan.digest.short(12), plan.parent.short(12)];
+    insta::assert_snapshot!(digests.iter().fold(shown, |text, digest| text.replace(digest, "0123456789ab")));
+}
+
+#[test]
+fn the_plan_of_class_binary_explains_its_way_back() {
+    let shown = plan_text(&story::within_a_minor(), Style::default()).replace('\u{a0}', " ");
+    let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in [
+        "way back binary (only the binary is put back, the data stay), about 20 s.",
+        "Kubernetes 1.35, etcd 1.2, kine 1.2, containerd 1.2 are in both releases",
+        "put back (class keep) if a gate then says no",
+        "loses nothing;",
+        "possible until the commit",
+    ] {
+        assert!(shown.contains(part), "{part}:\n{shown}");
+    }
+}
+
+#[test]
+fn a_report_for_a_ticket() {
+    let story = story::kubelet_no();
+    insta::assert_snapshot!(markdown(&report(&story)).replace(&story.plan.id, "2026-11-23-3fa9"));
+}
+
+fn finding(rule: &str, severity: Severity, verdict: Verdict, evidence: &[&str]) -> Finding {
+    Finding {
+        rule: rule.to_owned(),
+        title: "The kubelet of 1.35 and later refuses to start on cgroup v1".to_owned(),
+        severity,
+        verdict,
+        node: Some("n1".to_owned()),
+        means: "After the restart the kubelet exits; the API stays green and pods keep running, but the node is lost.".to_owned(),
+        fix: "Move the host to cgroup v2, or add `kubelet-arg: fail-cgroupv1=false` to config.yaml on n1 before the upgrade.".to_owned(),
+        evidence: evidence.iter().map(|&text| text.to_owned()).collect(),
+        cases: vec!["F103".to_owned()],
+        sources: vec!["KEP-5573".to_owned()],
+        accepted: None,
+    }
+}
+
+#[test]
+fn findings() {
+    let mut accepted = finding("belay-unknown-release", Severity::Block, Verdict::Yes, &[]);
+    accepted.accepted = Some(story::plan().accepted[0].clone());
+    let findings = [
+        finding(
+            "belay-cgroup-v1-kubelet",
+            Severity::Block,
+            Verdict::Yes,
+            &["node.cgroup = v1", "no fail-cgroupv1", "a", "b", "c"],
+        ),
+        finding(
+            "belay-sqlite-integrity",
+            Severity::Block,
+            Verdict::Unknown,
+            &["node.datastore.integrity could not be read"],
+        ),
+        finding("belay-certificate-expiry", Severity::Warn, Verdict::Yes, &[]),
+        finding("belay-removed-api", Severity::Info, Verdict::Yes, &["x"]),
+        accepted,
+    ];
+    insta::assert_snapshot!(findings_text(&findings, false, Style::default()));
+    insta::assert_snapshot!("findings_none", findings_text(&[], false, Style::default()));
+}
+
+/// A single unreadable file affects many rules. It must not fill the screen with a finding for each.
+#[test]
+fn rules_affected_by_the_same_unreadable_file_are_one_finding() {
+    let why = "/etc/rancher/k3s/config.yaml: line 8 is not valid YAML";
+    let unknown = |rule: usize| {
+        let severity = [Severity::Block, Severity::Warn, Severity::Info][rule % 3];
+        let mut finding =
+            finding(&format!("belay-{rule}"), severity, Verdict::Unknown, &["not known: node.config", why]);
+        finding.fix = "Correct the file.".to_owned();
+        finding
+    };
+    let mut findings = vec![finding("belay-config-unreadable", Severity::Block, Verdict::Yes, &[why])];
+    findings.extend((0..60).map(unknown));
+    let text = findings_text(&findings, false, Style::default());
+    insta::assert_snapshot!(text);
+    assert!(!text.contains("belay-59"));
+    assert!(findings_text(&findings, true, Style::default()).contains("belay-59"));
+}
+
+#[test]
+fn versions() {
+    let tables = belay_checks::Knowledge::embedded().unwrap().releases;
+    let channel = |name: &str, tag: &str| belay_checks::Channel { name: name.to_owned(), latest: tag.parse().ok() };
+    let channels =
+        vec![channel("stable", "v1.35.9+k3s1"), channel("latest", "v1.37.2+k3s1"), channel("v1.36", "v1.36.5+k3s1")];
+    let survey = belay_checks::Survey::new(&tables, channels, jiff::civil::date(2026, 11, 23));
+    insta::assert_snapshot!(versions_text(&survey, Style::default()));
+}
