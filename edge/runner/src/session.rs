@@ -37,6 +37,7 @@ mod node_watch;
 mod peers;
 mod requests;
 mod server_link;
+pub mod short_deadlines;
 pub mod since_start;
 mod site_doors;
 

@@ -9,6 +9,7 @@ use belay_wire::Work;
 
 use crate::facts::work::work_progress;
 use crate::session::Session;
+use crate::session::short_deadlines::shortened_in_tests;
 
 // How often each source of progress is read. Each reading slows the start of a small server down a little.
 /// How often the node is asked what K3s is working on.
@@ -39,7 +40,7 @@ impl Waiting {
     pub fn begin(session: &Session, limit: Span) -> Self {
         let began = session.clock.since_boot();
         Self {
-            patience: Patience::new(limit, began),
+            patience: Patience::new(shortened_in_tests(limit), began),
             began,
             work_read_at: None,
             log_read_at: None,

@@ -5,10 +5,11 @@ use std::path::Path;
 use belay_engine::NodeTale;
 use belay_facts::Span;
 use belay_node::{Held, LinkError};
-use belay_plan::Step;
+use belay_plan::{Step, StepKind};
 use belay_wire::{LaterVersion, Mutation, Observation, Op, Progress as NodeProgress, Reply, Request, StartupWork, Way};
 
 use super::Session;
+use super::short_deadlines::shortened_in_tests;
 
 /// What a node remembers of a run, from its own journal.
 pub struct NodeMemory {
@@ -61,7 +62,8 @@ impl Session {
         op: Op,
         progress: impl FnMut(NodeProgress),
     ) -> Result<Reply, LinkError> {
-        let request = self.mutation(&step.id, way, step.deadline, op);
+        let deadline = if step.kind == StepKind::Start { shortened_in_tests(step.deadline) } else { step.deadline };
+        let request = self.mutation(&step.id, way, deadline, op);
         let what = match way {
             Way::Do => format!("do {}", step.id),
             Way::Probe => format!("tell whether {} was done", step.id),
