@@ -10,6 +10,7 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
+use crate::pods::has_ended;
 use crate::spare_dns::SERVES;
 use crate::{Api, ClusterError, Read, SpareOwner, canary_pod, node_room};
 
@@ -22,53 +23,69 @@ const FORMER_HASH: &str = "upgrade.belay/former-hash";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 impl Api {
-    /// Begins the exchange if CoreDNS has one pod with this image, and if that can harm nobody. The former pod goes on
-    /// serving, as a spare pod. If Belay dies at any point, the ReplicaSet makes a pod by itself.
-    pub async fn begin_dns_exchange(&self, image: &str, owner: &SpareOwner) -> Result<(), ClusterError> {
+    /// Begins the exchange if CoreDNS has one pod with this image. The former pod goes on serving, as a spare pod. If Belay
+    /// dies before it has made the twin, the ReplicaSet makes a pod by itself. Returns what stands in the way, if anything.
+    pub async fn begin_dns_exchange(
+        &self,
+        image: &str,
+        owner: &SpareOwner,
+    ) -> Result<Option<&'static str>, ClusterError> {
         let (pods, asking) = (self.pods_of_kube_system(), "exchanging the pod of CoreDNS");
         let serving = self.dns_pods().await?;
         let own: Vec<&Pod> = serving.iter().filter(|pod| !canary_pod::is_of_belay(pod)).collect();
-        let ([present], false) = (own.as_slice(), serving.iter().any(is_former)) else { return Ok(()) };
-        let Some(set) = present.owner_references().iter().find(|it| it.kind == "ReplicaSet") else { return Ok(()) };
+        let ([present], false) = (own.as_slice(), serving.iter().any(is_former)) else { return Ok(None) };
+        let Some(set) = present.owner_references().iter().find(|it| it.kind == "ReplicaSet") else { return Ok(None) };
         let sets = kube::Api::<ReplicaSet>::namespaced(self.client.clone(), "kube-system");
-        let Some(twin) = twin(present, self.ask(asking, sets.get(&set.name)).await?, image) else { return Ok(()) };
-        // Kubernetes before 1.30 drops the hook, and an admission policy may refuse the pod.
+        let Some(twin) = twin(present, self.ask(asking, sets.get(&set.name)).await?, image) else { return Ok(None) };
+        // An admission policy may refuse the pod, and Kubernetes before 1.30 drops the hook.
         let trial = PostParams { dry_run: true, ..PostParams::default() };
-        if !lingers(&self.ask(asking, pods.create(&trial, &twin)).await?) || !self.has_room_beside(present).await? {
-            return Ok(());
+        if !lingers(&self.ask(asking, pods.create(&trial, &twin)).await?) {
+            return Ok(Some("this Kubernetes cannot delay the end of a pod"));
+        }
+        if !self.has_room_beside(present).await? {
+            return Ok(Some("a node has no room for two more CoreDNS pods"));
         }
         let mut labels: Value = owner.labels().into_iter().collect();
         merge(&mut labels, [(HASH, Value::Null), (FORMER_HASH, json!(present.labels().get(HASH)))]);
         self.set_labels(present, labels).await?;
-        self.ask(asking, pods.create(&PostParams::default(), &twin)).await.map(drop)
+        self.ask(asking, pods.create(&PostParams::default(), &twin)).await.map(|_| None)
     }
 
     /// Removes the former pod once its successor is ready. Returns whether no exchange is open any more.
     pub async fn finish_dns_exchange(&self) -> Result<bool, ClusterError> {
         let serving = self.dns_pods().await?;
         let Some(former) = serving.iter().find(|pod| is_former(pod)) else { return Ok(true) };
-        if !serving.iter().any(|pod| !canary_pod::is_of_belay(pod) && canary_pod::progress(pod).ready) {
+        if !serving.iter().any(is_successor) {
             return Ok(false);
         }
         self.retire_spare_dns(&former.name_any()).await?;
         self.remove_canary(&former.name_any()).await.map(|_| true)
     }
 
-    /// Gives the former pod back to its ReplicaSet, which then ends the successor that is not ready.
-    pub async fn undo_dns_exchange(&self, owner: &SpareOwner) -> Result<(), ClusterError> {
-        for former in self.dns_pods().await?.iter().filter(|pod| is_former(pod)) {
-            let mut labels: Value = owner.labels().into_iter().map(|(label, _)| (label, Value::Null)).collect();
+    /// Gives the former pod back to its ReplicaSet, unless a successor is ready. The ReplicaSet then ends the successor.
+    pub async fn undo_dns_exchange(&self) -> Result<(), ClusterError> {
+        let serving = self.dns_pods().await?;
+        for former in serving.iter().filter(|pod| is_former(pod) && !serving.iter().any(is_successor)) {
+            let mut labels: Value = SpareOwner::LABELS.into_iter().map(|label| (label, Value::Null)).collect();
             merge(&mut labels, [(HASH, json!(former.labels().get(FORMER_HASH))), (FORMER_HASH, Value::Null)]);
             self.set_labels(former, labels).await?;
         }
         Ok(())
     }
 
+    /// Takes a former pod out of the Service, if an exchange has left one. Returns whether there was one.
+    pub async fn retire_former_dns(&self) -> Result<bool, ClusterError> {
+        match self.dns_pods().await?.iter().find(|pod| is_former(pod)) {
+            Some(former) => self.retire_spare_dns(&former.name_any()).await,
+            None => Ok(false),
+        }
+    }
+
     /// Reads past the cache, which may not yet have what the last call has changed.
     async fn dns_pods(&self) -> Result<Vec<Pod>, ClusterError> {
         let serving = ListParams::default().labels(&format!("{SERVES}=kube-dns"));
         let listed = self.ask("listing the pods of CoreDNS", self.pods_of_kube_system().list(&serving)).await?;
-        Ok(listed.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect())
+        Ok(listed.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && !has_ended(pod)).collect())
     }
 
     async fn set_labels(&self, pod: &Pod, labels: Value) -> Result<(), ClusterError> {
@@ -93,8 +110,12 @@ fn merge(labels: &mut Value, more: [(&str, Value); 2]) {
     }
 }
 
-fn is_former(pod: &Pod) -> bool {
+pub(crate) fn is_former(pod: &Pod) -> bool {
     pod.labels().contains_key(FORMER_HASH)
+}
+
+fn is_successor(pod: &Pod) -> bool {
+    !canary_pod::is_of_belay(pod) && canary_pod::progress(pod).ready
 }
 
 fn lingers(pod: &Pod) -> bool {

@@ -6,6 +6,8 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt as _;
 
+use crate::pods::has_ended;
+
 const SUFFIXES: [(&str, f64); 10] = [
     ("Ki", 1024.0),
     ("Mi", 1_048_576.0),
@@ -23,8 +25,7 @@ const SUFFIXES: [(&str, f64); 10] = [
 pub(crate) fn all_can_take(nodes: &[Node], pods: &[Pod], more: &[&Pod]) -> bool {
     let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
     for pod in pods {
-        let has_ended = matches!(pod.status.as_ref().and_then(|it| it.phase.as_deref()), Some("Succeeded" | "Failed"));
-        if let Some(node) = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).filter(|_| !has_ended) {
+        if let Some(node) = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).filter(|_| !has_ended(pod)) {
             by_node.entry(node).or_default().push(pod);
         }
     }

@@ -6,6 +6,7 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, PostParams};
 use tokio::task::JoinSet;
 
+use crate::lingering_dns::is_former;
 use crate::{Api, ClusterError, canary_pod};
 
 const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "spare");
@@ -23,6 +24,8 @@ pub struct SpareOwner {
 }
 
 impl SpareOwner {
+    pub(crate) const LABELS: [&str; 4] = [canary_pod::MANAGED_BY, COMPONENT.0, RUN, TURN];
+
     pub(crate) fn labels(&self) -> [(&'static str, &str); 4] {
         [(canary_pod::MANAGED_BY, "belay"), COMPONENT, (RUN, &self.run), (TURN, &self.turn)]
     }
@@ -60,13 +63,21 @@ impl Api {
     /// Removes the spare pods that are wanted no more, and returns their names. `is_wanted` gets the run and the turn of each.
     pub async fn remove_spares(&self, is_wanted: impl Fn(&str, &str) -> bool) -> Result<Vec<String>, ClusterError> {
         let (label, value) = COMPONENT;
-        let spares = ListParams::default().labels(&format!("{label}={value}")).match_any();
+        let of_belay = ListParams::default().labels(&format!("{label}={value}"));
+        let spares = of_belay.clone().match_any();
         let found = self.ask_for("listing the spare pods", self.pods_of_kube_system().list(&spares)).await?;
         let is_unwanted = |pod: &Pod| {
             pod.labels().get(RUN).zip(pod.labels().get(TURN)).is_some_and(|(run, turn)| !is_wanted(run, turn))
         };
+        let mut unwanted: Vec<Pod> = found.into_iter().flatten().filter(is_unwanted).collect();
+        if unwanted.iter().any(is_former) {
+            // CoreDNS' former pod may be the only one that works. If it goes back to its ReplicaSet, it is no spare any more.
+            self.undo_dns_exchange().await?;
+            let left = self.ask("listing the spare pods", self.pods_of_kube_system().list(&of_belay)).await?;
+            unwanted = left.into_iter().filter(is_unwanted).collect();
+        }
         let mut removals = JoinSet::new();
-        for name in found.into_iter().flatten().filter(is_unwanted).map(|pod| pod.name_any()) {
+        for name in unwanted.iter().map(Pod::name_any) {
             let api = self.clone();
             removals.spawn(async move {
                 api.retire_spare_dns(&name).await?;

@@ -58,6 +58,7 @@ impl Session {
             return Ok(false);
         }
         let name = spare_dns_name(&self.name_in_cluster());
-        self.cluster.api().await?.retire_spare_dns(&name).await
+        let api = self.cluster.api().await?;
+        Ok(api.retire_spare_dns(&name).await? | api.retire_former_dns().await?)
     }
 }

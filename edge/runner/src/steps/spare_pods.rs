@@ -53,31 +53,39 @@ pub async fn take_spare_pods(session: &mut Session, step: &Step, book: &mut Book
             })?;
         }
     }
-    if dns == [SpareState::Ready]
-        && let Err(why) = exchange_dns(session, &owner, book).await
-    {
-        let says = format!("CoreDNS keeps its pod: {why}. A question to it may be lost when K3s ends it");
+    if let Err(why) = exchange_dns(session, &owner, dns == [SpareState::Ready], book).await {
+        let says = format!("CoreDNS may lose a question when K3s ends its pod: {why}");
         book.record(Event::Note { says })?;
     }
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
     Ok(json!({ "dns": dns, "balancers": balancers, "says": format!("{dns} for DNS, {balancers} for load balancers") }))
 }
 
-/// Gives CoreDNS a pod that loses no question when it ends. It takes seconds, and a halt waits for it.
-async fn exchange_dns(session: &mut Session, owner: &SpareOwner, book: &mut Book) -> Result<(), String> {
+/// Gives CoreDNS a pod that loses no question when it ends. It takes seconds, and a halt waits for it. Without `may_begin`
+/// it only ends an exchange that a kill has left open.
+async fn exchange_dns(
+    session: &mut Session,
+    owner: &SpareOwner,
+    may_begin: bool,
+    book: &mut Book,
+) -> Result<(), String> {
     let Some(image) = session.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else { return Ok(()) };
     let api = session.cluster.api().await.map_err(|error| error.to_string())?;
-    let (began, begun) = (Instant::now(), api.begin_dns_exchange(&image, owner).await);
     book.set_activity("exchanging the pod of CoreDNS");
+    let begun = if may_begin { api.begin_dns_exchange(&image, owner).await } else { Ok(None) };
+    let began = Instant::now();
     // A failed beginning may have come half way, and the ReplicaSet then makes the successor.
-    while began.elapsed() < EXCHANGE {
-        if api.finish_dns_exchange().await.unwrap_or(false) {
-            return begun.map_err(|error| error.to_string());
+    while began.elapsed() < 2 * EXCHANGE {
+        let is_late = began.elapsed() >= EXCHANGE;
+        if is_late && api.undo_dns_exchange().await.is_err() || !api.finish_dns_exchange().await.unwrap_or(false) {
+            tokio::time::sleep(POLL).await;
+        } else if is_late {
+            break;
+        } else {
+            return begun.map_err(|error| error.to_string())?.map_or(Ok(()), |obstacle| Err(obstacle.to_owned()));
         }
-        tokio::time::sleep(POLL).await;
     }
-    api.undo_dns_exchange(owner).await.map_err(|error| error.to_string())?;
-    Err(format!("its successor was not ready after {} s", EXCHANGE.as_secs()))
+    Err(format!("a successor of that pod was not ready after {} s", EXCHANGE.as_secs()))
 }
 
 fn states(started: Result<Vec<SpareState>, ClusterError>) -> Vec<SpareState> {
