@@ -54,6 +54,8 @@ impl Api {
             if let Ok((status, text)) = self.get("reading the log of a job", &path, 64 * 1024).await
                 && status.is_success()
                 && let Some(line) = text.lines().rev().find(|line| !line.trim().is_empty())
+                // The kubelet answers this with 200 if the container has been removed.
+                && !line.starts_with("unable to retrieve container logs")
             {
                 return line.trim().to_owned();
             }

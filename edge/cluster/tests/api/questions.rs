@@ -314,4 +314,8 @@ async fn failing_chart_jobs_are_reported_with_their_last_log_line() {
     let [job] = jobs.as_slice() else { panic!("{jobs:?}") };
     assert_eq!((job.name.as_str(), job.failures), ("kube-system/helm-install-traefik", 4));
     assert!(api.last_log_line(job).await.starts_with("Error: UPGRADE FAILED: values don't meet"));
+
+    let removed = "unable to retrieve container logs for containerd://e5b7d40b";
+    cluster.answer_with(&format!("{PODS}/helm-install-traefik-x/log"), 200, removed);
+    assert_eq!(api.last_log_line(job).await, "", "the kubelet said this, and not the job");
 }
