@@ -37,3 +37,14 @@ const USUAL: &[&str] = &[
 pub(crate) fn is_usual(kind: &str) -> bool {
     USUAL.iter().any(|part| kind.contains(part))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_helm_controllers_wait_for_a_job_is_usual() {
+        let line = r#"time="2026-12-26T01:19:00Z" level=error msg="error syncing 'kube-system/traefik-crd': handler helm-controller-chart-registration: failed to update kube-system/helm-install-traefik-crd batch/v1, Kind=Job for helm-controller-chart-registration kube-system/traefik-crd: wait for Job to settle before replacing, requeuing""#;
+        assert!(is_usual(&crate::error_kind(line).unwrap()));
+    }
+}

@@ -9,6 +9,7 @@ use crate::facts::admin_api::open_api;
 pub async fn remove_leftover_pods(server: &str, destination: Option<&Destination>) -> Vec<String> {
     let Ok((mut link, api)) = open_api(server, destination).await else { return Vec::new() };
     let Ok(held) = link.held().await else { return Vec::new() };
-    let at_work = held.filter(|held| held.life != Life::Gone).map(|held| held.run);
+    // The guard leaves no identity when it takes the node over.
+    let at_work = held.filter(|held| !matches!(held.life, Life::Gone | Life::Unknown)).map(|held| held.run);
     api.remove_spares(|run, _| at_work.as_deref() == Some(run)).await.unwrap_or_default()
 }

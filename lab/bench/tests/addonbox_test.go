@@ -121,9 +121,9 @@ func (x *addOnBox) spareDNS(args ...string) (string, error) {
 // noSpareDNS gives a pod that was deleted the time to go.
 func (x *addOnBox) noSpareDNS() {
 	x.t.Helper()
-	labtest.Until(x.t, 45*time.Second, "the second DNS pod to be gone", func() bool {
-		pods, err := x.spareDNS()
-		return err == nil && pods == ""
+	labtest.Until(x.t, 45*time.Second, "the spare pods to be gone", func() bool {
+		pods, err := k3s.Kubectl(x.t.Context(), x.n, "get", "pods", "-n", "kube-system", "-l", "app.kubernetes.io/component=spare", "-o", "name")
+		return err == nil && strings.TrimSpace(pods) == ""
 	})
 }
 

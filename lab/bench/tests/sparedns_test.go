@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/dns"
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
@@ -32,6 +33,49 @@ func TestSpareDNSIsNotLeftBehind(t *testing.T) {
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
 	x.resumesWithoutSpareDNS(now, next)
+}
+
+// TestKillInTheExchangeOfDNS: Belay dies while CoreDNS' former pod is outside its ReplicaSet.
+func TestKillInTheExchangeOfDNS(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+	stop := dns.Visitor(t.Context(), x.n)
+	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	if err != nil {
+		t.Fatal(err)
+	}
+	labtest.Until(t, 3*time.Minute, "the exchange to begin", func() bool {
+		return x.kubectl("get", "pods", "-n", "kube-system", "-l", "upgrade.belay/former-hash", "-o", "name") != ""
+	})
+	if err := p.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
+	x.resumesWithoutSpareDNS(labtest.From, labtest.To)
+	if visit := stop(); visit.Failed > 0 {
+		t.Errorf("the visitor was not served: %s", visit)
+	}
+}
+
+// TestTendRemovesSparePods: nobody resumes, so the guard goes back. It has no API, and leaves the pods.
+func TestTendRemovesSparePods(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+	p := x.runsWithSpareDNS(labtest.To, "outcome", "n1.start")
+	if err := p.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
+	labtest.Until(t, 8*time.Minute, "the guard to be done", func() bool {
+		_, err := x.n.Must(t.Context(), "sh", "-c", "grep -q guard-done "+belay.NodeState+"/runs/*/journal")
+		return err == nil
+	})
+	x.soonHasAddOns(labtest.From)
+	if pods, err := x.spareDNS(); pods == "" {
+		t.Fatalf("the stopped copy should have brought the pod back: %v", err)
+	}
+	x.run(0, "tend")
+	x.noSpareDNS()
 }
 
 // runsWithSpareDNS begins an upgrade, and returns when it has this record and the second DNS pod runs.
