@@ -62,7 +62,11 @@ impl Session {
         op: Op,
         progress: impl FnMut(NodeProgress),
     ) -> Result<Reply, LinkError> {
-        let deadline = if step.kind == StepKind::Start { shortened_in_tests(step.deadline) } else { step.deadline };
+        let deadline = if step.kind == StepKind::Start && !step.id.contains(".back.") {
+            shortened_in_tests(step.deadline)
+        } else {
+            step.deadline
+        };
         let request = self.mutation(&step.id, way, deadline, op);
         let what = match way {
             Way::Do => format!("do {}", step.id),
