@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"belay.dev/lab/bench/oracle"
+	"belay.dev/lab/bench/oracle/loss"
 )
 
 const reportFormat = "report/v1"
@@ -178,7 +178,7 @@ func readable(span string) string {
 type LostReport struct {
 	Abandoned         string `json:"abandoned"`
 	Complete          bool   `json:"complete"`
-	Objects           []oracle.Loss
+	Objects           []loss.Object
 	Revision          int64  `json:"revision"`
 	KeptRevision      int64  `json:"kept-revision"`
 	AbandonedRevision *int64 `json:"abandoned-revision"`

@@ -6,17 +6,12 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"belay.dev/lab/bench/oracle/loss"
 )
 
 // Loss is one entry of Belay's list of what a way back set aside.
-type Loss struct {
-	Resource  string `json:"resource"`
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	// Change is what the abandoned version had done: created, changed,
-	// deleted, or came-and-went (made and deleted again), which may be left out.
-	Change string `json:"change"`
-}
+type Loss = loss.Object
 
 // ReadLosses reads the JSON list.
 func ReadLosses(b []byte) ([]Loss, error) {

@@ -46,8 +46,8 @@ func TestJudge(t *testing.T) {
 			add(15, Delete, "w-2", "", "u2", 0, Acknowledged).
 			add(16, Create, "w-4", "6", "u4", 120, Acknowledged)
 	}
-	all := []Loss{{"configmaps", "oracle-a", "w-3", "created"}, {"v1/configmaps", "oracle-a", "w-1", "changed"},
-		{"ConfigMap", "oracle-a", "w-2", "deleted"}, {"configmaps", "oracle-a", "w-4", "created"}}
+	all := []Loss{{Resource: "configmaps", Namespace: "oracle-a", Name: "w-3", Change: "created"}, {Resource: "v1/configmaps", Namespace: "oracle-a", Name: "w-1", Change: "changed"},
+		{Resource: "ConfigMap", Namespace: "oracle-a", Name: "w-2", Change: "deleted"}, {Resource: "configmaps", Namespace: "oracle-a", Name: "w-4", Change: "created"}}
 	kept := there("w-1=u1=1", "w-2=u2=3")
 	soft := Cut{Stop: at(10), Stopped: at(12), Back: at(20)}
 	for _, c := range []struct {
@@ -66,9 +66,9 @@ func TestJudge(t *testing.T) {
 		{"a later write is still there", base(), sharp, there("w-1=u1=5", "w-2=u2=3"), all, "w-1: is value 5"},
 		{"a loss is not reported", base(), sharp, kept, all[1:], "w-3: was created after the stop"},
 		{"a delete is not reported", base(), sharp, kept, []Loss{all[0], all[1], all[3]}, "w-2: was deleted after the stop"},
-		{"a loss is misnamed", base(), sharp, kept, append([]Loss{{"configmaps", "oracle-a", "w-3", "changed"}}, all[1:]...), "lists it as changed"},
+		{"a loss is misnamed", base(), sharp, kept, append([]Loss{{Resource: "configmaps", Namespace: "oracle-a", Name: "w-3", Change: "changed"}}, all[1:]...), "lists it as changed"},
 		{"a false loss", base().add(2.5, Create, "w-5", "7", "u5", 65, Acknowledged), sharp,
-			there("w-1=u1=1", "w-2=u2=3", "w-5=u5=7"), append([]Loss{{"configmaps", "oracle-a", "w-5", "changed"}}, all...), "nothing of it was lost"},
+			there("w-1=u1=1", "w-2=u2=3", "w-5=u5=7"), append([]Loss{{Resource: "configmaps", Namespace: "oracle-a", Name: "w-5", Change: "changed"}}, all...), "nothing of it was lost"},
 		{"an object from nowhere", base(), sharp, there("w-1=u1=1", "w-2=u2=3", "w-9=u9=9"), all, "w-9: nobody wrote it"},
 		{"no cut: all must be there", base(), Cut{}, there("w-1=u1=5", "w-3=u3=4", "w-4=u4=6"), nil, ""},
 		{"no cut: one is missing", base(), Cut{}, there("w-1=u1=5", "w-3=u3=4"), nil, "w-4: is absent"},
@@ -89,17 +89,17 @@ func TestJudge(t *testing.T) {
 		{"between stop and proof, kept", base().add(11, Create, "w-8", "9", "u8", 0, Acknowledged), soft,
 			there("w-1=u1=1", "w-2=u2=3", "w-8=u8=9"), all, ""},
 		{"between stop and proof, reported", base().add(11, Create, "w-8", "9", "u8", 0, Acknowledged), soft,
-			kept, append([]Loss{{"configmaps", "oracle-a", "w-8", "created"}}, all...), ""},
+			kept, append([]Loss{{Resource: "configmaps", Namespace: "oracle-a", Name: "w-8", Change: "created"}}, all...), ""},
 		{"between stop and proof, on neither side", base().add(11, Create, "w-8", "9", "u8", 0, Acknowledged), soft,
 			kept, all, "w-8: "},
 		{"made and deleted by the abandoned version", base().add(17, Create, "w-8", "9", "u8", 130, Acknowledged).
 			add(18, Delete, "w-8", "", "u8", 0, Acknowledged), sharp, kept, all, ""},
 		{"made and deleted by the abandoned version, and said", base().add(17, Create, "w-8", "9", "u8", 130, Acknowledged).
-			add(18, Delete, "w-8", "", "u8", 0, Acknowledged), sharp, kept, append([]Loss{{"configmaps", "oracle-a", "w-8", "came-and-went"}}, all...), ""},
+			add(18, Delete, "w-8", "", "u8", 0, Acknowledged), sharp, kept, append([]Loss{{Resource: "configmaps", Namespace: "oracle-a", Name: "w-8", Change: "came-and-went"}}, all...), ""},
 		{"a deleted object passed off as one that came and went", base(), sharp, kept,
-			[]Loss{all[0], all[1], {"configmaps", "oracle-a", "w-2", "came-and-went"}, all[3]}, "lists it as came-and-went, it was deleted"},
+			[]Loss{all[0], all[1], {Resource: "configmaps", Namespace: "oracle-a", Name: "w-2", Change: "came-and-went"}, all[3]}, "lists it as came-and-went, it was deleted"},
 		{"a kept object said to have come and gone", base().add(2.5, Create, "w-5", "7", "u5", 65, Acknowledged), sharp,
-			there("w-1=u1=1", "w-2=u2=3", "w-5=u5=7"), append([]Loss{{"configmaps", "oracle-a", "w-5", "came-and-went"}}, all...), "nothing of it was lost"},
+			there("w-1=u1=1", "w-2=u2=3", "w-5=u5=7"), append([]Loss{{Resource: "configmaps", Namespace: "oracle-a", Name: "w-5", Change: "came-and-went"}}, all...), "nothing of it was lost"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			slices.SortStableFunc(c.story.list, func(a, b Attempt) int { return a.Start.Compare(b.Start) })

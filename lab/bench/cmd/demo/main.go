@@ -9,19 +9,25 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"belay.dev/lab/bench/lab"
 )
 
 const usage = `usage: ./dev demo [--real] [--keep]
 
-A server with K3s, a workload and two agents; Belay upgrades them, then meets a
-release whose kubelet never comes, and goes back by itself. The two reports are left in the
-present directory.
+Belay upgrades a test server while a visitor asks its DNS. Then it meets a bad
+release, and goes back by itself. The two reports stay in the present directory.
 
   --real    two real releases, downloaded from K3s (needs the internet)
-  --keep    leave the node for a look: ./dev lab sh demo/n1
+  --keep    leave the server for a look: ./dev lab sh demo/n1
+`
+
+const onYourServer = `
+On your own server, with the package from ./dev dist:
+  dpkg --install belay_*.deb
+  belay versions             # what you can upgrade to
+  belay check --to VERSION   # lists the risks; changes nothing
+  belay upgrade --to VERSION # shows its plan, and asks first
 `
 
 func main() {
@@ -31,6 +37,7 @@ func main() {
 	f.Usage = func() { fmt.Fprint(os.Stderr, usage) }
 	real := f.Bool("real", false, "")
 	keep := f.Bool("keep", false, "")
+	fetch := f.Bool("fetch", false, "") // ./dev downloads while it builds
 	if err := f.Parse(os.Args[1:]); errors.Is(err, flag.ErrHelp) {
 		return
 	} else if err != nil || f.NArg() > 0 {
@@ -39,7 +46,13 @@ func main() {
 		}
 		os.Exit(2)
 	}
-	if err := demo(ctx, *real, *keep); err != nil {
+	var err error
+	if *fetch {
+		_, err = download(ctx)
+	} else {
+		err = demo(ctx, *real, *keep)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 		os.Exit(1)
 	}
@@ -48,7 +61,6 @@ func main() {
 const labName = "demo"
 
 func demo(ctx context.Context, real, keep bool) error {
-	begin := time.Now()
 	cast := bench()
 	if real {
 		var err error
@@ -67,12 +79,12 @@ func demo(ctx context.Context, real, keep bool) error {
 	l.Progress = say
 	shown := show(ctx, l, cast)
 	if keep {
-		say("the node stays: ./dev lab sh demo/n1; ./dev lab down --lab demo takes it away")
+		say("the server stays: ./dev lab sh demo/n1. To remove it: ./dev lab down --lab demo")
 	} else if err := l.Down(context.WithoutCancel(ctx)); err != nil {
 		return errors.Join(shown, fmt.Errorf("take the node away: %w", err))
 	}
 	if shown == nil {
-		say(fmt.Sprintf("done in %s; nothing is left but the reports", time.Since(begin).Round(time.Second)))
+		fmt.Print(onYourServer)
 	}
 	return shown
 }

@@ -48,7 +48,7 @@ func fetchRelease(ctx context.Context, dir release.Dir, tag string) error {
 	if err := os.MkdirAll(dir.Folder(tag), 0o755); err != nil {
 		return err
 	}
-	for _, name := range []string{release.Sums, "k3s", images} {
+	for _, name := range []string{release.Sums, "k3s", images, release.ImageList} {
 		path := filepath.Join(dir.Folder(tag), name)
 		if _, err := os.Stat(path); err == nil {
 			continue

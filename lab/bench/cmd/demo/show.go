@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"belay.dev/lab/bench/bad"
 	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/dns"
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/node"
@@ -22,14 +23,16 @@ type cast struct {
 	releases release.Dir
 	from, to string
 	// broken is the tag under which a release comes that carries this very
-	// release and never lets its kubelet come.
+	// release and crashes.
 	broken string
 }
 
-// bench is the bench's own three releases; with BELAY_LAB_RELEASES those of
-// that directory, which may lack the third.
+// bench is the lab's own releases of one minor version, or those in BELAY_LAB_RELEASES, which may lack the third.
 func bench() cast {
-	c := cast{releases: release.Default(), from: "v1.35.4+k3s1", to: "v1.36.3+k3s1", broken: "v1.36.3+k3s2"}
+	c := cast{releases: release.Default(), from: "v1.36.2+k3s1", to: "v1.36.3+k3s1", broken: "v1.36.3+k3s2"}
+	if release.Real() {
+		c.from = "v1.35.4+k3s1"
+	}
 	for variable, tag := range map[string]*string{"BELAY_LAB_FROM": &c.from, "BELAY_LAB_TO": &c.to, "BELAY_LAB_BROKEN": &c.broken} {
 		if v := os.Getenv(variable); v != "" {
 			*tag = v
@@ -45,7 +48,7 @@ const workload = `apiVersion: apps/v1
 kind: Deployment
 metadata: {name: till, namespace: default}
 spec:
-  replicas: 6
+  replicas: 2
   selector: {matchLabels: {app: till}}
   template:
     metadata: {labels: {app: till}}
@@ -60,8 +63,17 @@ type act struct {
 	report string
 }
 
+// scene is the server on which the acts play.
+type scene struct {
+	cast
+	n *node.Node
+	b *belay.Belay
+	// hasDNS is false for real releases without their archive of images.
+	hasDNS bool
+}
+
 func show(ctx context.Context, l *lab.Lab, c cast) error {
-	n, b, err := stage(ctx, l, c)
+	s, err := setUp(ctx, l, c)
 	if err != nil {
 		return err
 	}
@@ -72,125 +84,126 @@ func show(ctx context.Context, l *lab.Lab, c cast) error {
 		// Two releases only: what fails has to come before what succeeds.
 		acts = []act{broken, good}
 	}
-	var gaps []string
+	// The releases stay mounted as long as the server runs.
+	mirrors, err := os.MkdirTemp("", "belay-demo-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(mirrors)
 	for _, a := range acts {
-		line, err := play(ctx, n, b, c, a)
+		if err := s.play(ctx, a, release.Dir(filepath.Join(mirrors, a.report))); err != nil {
+			return err
+		}
+	}
+	here, err := os.Getwd()
+	fmt.Printf("\nOpen the reports in a browser:\n  %s\n  %s\n", filepath.Join(here, good.report), filepath.Join(here, broken.report))
+	return err
+}
+
+func setUp(ctx context.Context, l *lab.Lab, c cast) (s scene, err error) {
+	say(fmt.Sprintf("starting a test server with K3s %s and a workload", c.from))
+	s = scene{cast: c, hasDNS: !release.Real() || c.releases.Images(c.from) != ""}
+	// Its own disk keeps the host's out of Belay's question for room.
+	if s.n, err = l.Up(ctx, "n1", lab.Options{DiskMB: 8192}); err != nil {
+		return s, err
+	}
+	if err := k3s.Up(ctx, s.n, c.releases, c.from, k3s.Options{AddOns: k3s.AddOns{DNS: s.hasDNS}}); err != nil {
+		return s, err
+	}
+	if err := s.n.PutString(ctx, "/root/workload.yaml", 0o600, workload); err != nil {
+		return s, err
+	}
+	commands := [][]string{{"apply", "-f", "/root/workload.yaml"}, {"rollout", "status", "deployment/till", "--timeout=120s"}}
+	if s.hasDNS {
+		commands = append(commands, []string{"wait", "-n", "kube-system", "--for=create", "deployment/coredns", "--timeout=120s"},
+			[]string{"rollout", "status", "-n", "kube-system", "deployment/coredns", "--timeout=120s"})
+	}
+	for _, args := range commands {
+		if _, err := k3s.Kubectl(ctx, s.n, args...); err != nil {
+			return s, err
+		}
+	}
+	s.b, err = belay.Install(ctx, s.n)
+	return s, err
+}
+
+// offer gives the server a mirror with the release of this act.
+func (s scene) offer(ctx context.Context, a act, mirror release.Dir) error {
+	switch {
+	case a.broken:
+		good, err := s.releases.Binary(a.tag)
 		if err != nil {
 			return err
 		}
-		gaps = append(gaps, line)
+		if err := bad.Make(ctx, bad.Spec{Kind: bad.DiesAfter, After: 8 * time.Second, Tag: a.tag}, good, mirror); err != nil {
+			return err
+		}
+	case release.Real():
+		mirror = s.releases
+	default:
+		if err := s.releases.WithLists(mirror, a.tag); err != nil {
+			return err
+		}
 	}
-	fmt.Println()
-	for _, line := range gaps {
-		fmt.Println(line)
+	return s.b.Offer(ctx, mirror)
+}
+
+// play runs one upgrade, shows its steps, and says what came of it.
+func (s scene) play(ctx context.Context, a act, mirror release.Dir) error {
+	title, soak, wanted := "A good release.", "5s", 0
+	if a.broken {
+		title, soak, wanted = "A bad release: it starts well, and crashes some seconds later.", "60s", 3
+	}
+	if err := s.offer(ctx, a, mirror); err != nil {
+		return err
+	}
+	args := []string{"upgrade", "--to", a.tag, "--soak", soak, "--yes"}
+	fmt.Printf("\n%s The demo shows only the steps.\nroot@n1:~# belay %s\n", title, strings.Join(args, " "))
+	cmd, err := s.n.Command(ctx, append([]string{"env", "BELAY_MIRROR=" + s.b.Mirror, belay.Program}, args...)...)
+	if err != nil {
+		return err
+	}
+	screen := &stepsOnly{to: os.Stdout}
+	cmd.Stdout, cmd.Stderr = screen, screen
+	leave := dns.Visitor(ctx, s.n)
+	err = cmd.Run()
+	visit := leave()
+	if ctx.Err() != nil {
+		return errors.New("interrupted")
+	}
+	if cmd.ProcessState == nil {
+		return err
+	}
+	if code := cmd.ProcessState.ExitCode(); code != wanted {
+		return fmt.Errorf("%s\nbelay upgrade --to %s ended with %d, not %d", &screen.whole, a.tag, code, wanted)
+	}
+	if err := s.fetchReport(ctx, a); err != nil {
+		return err
+	}
+	if s.hasDNS {
+		fmt.Printf("A visitor asked the cluster's DNS all the time: %d of %d questions failed.\n", visit.Failed, visit.Asked)
 	}
 	return nil
 }
 
-func stage(ctx context.Context, l *lab.Lab, c cast) (*node.Node, *belay.Belay, error) {
-	begin := time.Now()
-	defer goesOn(time.Minute)()
-	n, err := l.Up(ctx, "n1", lab.Options{})
+// fetchReport brings the report out of the node before the node goes.
+func (s scene) fetchReport(ctx context.Context, a act) error {
+	run, err := s.b.LastRun(ctx)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	say(fmt.Sprintf("a node booted at %s; now K3s %s, a workload and two agents", n.Address, c.from))
-	if err := k3s.Up(ctx, n, c.releases, c.from, k3s.Options{}); err != nil {
-		return nil, nil, err
-	}
-	if err := n.PutString(ctx, "/root/workload.yaml", 0o600, workload); err != nil {
-		return nil, nil, err
-	}
-	for _, args := range [][]string{{"apply", "-f", "/root/workload.yaml"}, {"rollout", "status", "deployment/till", "--timeout=120s"}} {
-		if _, err := k3s.Kubectl(ctx, n, args...); err != nil {
-			return nil, nil, err
-		}
-	}
-	agents, err := l.Join(ctx, n, c.releases, c.from, lab.Options{Agents: 2})
+	report, err := s.b.StoredReport(ctx, run)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	b, err := belay.Install(ctx, n)
+	html, err := s.n.Get(ctx, belay.RunDir(run)+"/report.html")
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	if err := b.Meet(ctx, agents...); err != nil {
-		return nil, nil, err
-	}
-	say(fmt.Sprintf("ready after %s", time.Since(begin).Round(time.Second)))
-	return n, b, nil
-}
-
-// play runs one upgrade on the screen and says in a line what came of it.
-func play(ctx context.Context, n *node.Node, b *belay.Belay, c cast, a act) (string, error) {
-	releases, wanted := c.releases, 0
-	if a.broken {
-		dir, err := os.MkdirTemp("", "belay-demo-")
-		if err != nil {
-			return "", err
-		}
-		defer os.RemoveAll(dir)
-		good, err := c.releases.Binary(a.tag)
-		if err != nil {
-			return "", err
-		}
-		releases, wanted = release.Dir(dir), 3
-		if err := bad.Make(ctx, bad.Spec{Kind: bad.KubeletNever, Tag: a.tag}, good, releases); err != nil {
-			return "", err
-		}
-		say(fmt.Sprintf("and now a release that looks like %s and whose kubelet never comes", a.tag))
-	}
-	if err := b.Offer(ctx, releases); err != nil {
-		return "", err
-	}
-	args := []string{"upgrade", "--to", a.tag, "--soak", "10s", "--yes"}
-	fmt.Printf("\nroot@n1:~# belay %s\n", strings.Join(args, " "))
-	cmd, err := n.Command(ctx, append([]string{"env", "BELAY_MIRROR=" + b.Mirror, belay.Program}, args...)...)
+	version, err := k3s.Kubectl(ctx, s.n, "get", "node", s.n.Name, "-o", "jsonpath={.status.nodeInfo.kubeletVersion}")
 	if err != nil {
-		return "", err
+		return err
 	}
-	// Our own terminal, if we have one: then the display is the live one.
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	code := 0
-	var exit *exec.ExitError
-	if err := cmd.Run(); errors.As(err, &exit) {
-		code = exit.ExitCode()
-	} else if err != nil {
-		return "", err
-	}
-	if err := ctx.Err(); err != nil {
-		return "", errors.New("interrupted")
-	}
-	if code != wanted {
-		return "", fmt.Errorf("belay upgrade --to %s ended with %d, not %d", a.tag, code, wanted)
-	}
-	return curtain(ctx, n, b, a, code)
-}
-
-// curtain brings the report out of the node before the node goes.
-func curtain(ctx context.Context, n *node.Node, b *belay.Belay, a act, code int) (string, error) {
-	run, err := b.LastRun(ctx)
-	if err != nil {
-		return "", err
-	}
-	report, err := b.StoredReport(ctx, run)
-	if err != nil {
-		return "", err
-	}
-	html, err := n.Get(ctx, belay.RunDir(run)+"/report.html")
-	if err != nil {
-		return "", err
-	}
-	if err := os.WriteFile(a.report, html, 0o644); err != nil {
-		return "", err
-	}
-	version, err := k3s.Kubectl(ctx, n, "get", "node", n.Name, "-o", "jsonpath={.status.nodeInfo.kubeletVersion}")
-	if err != nil {
-		return "", err
-	}
-	what := "upgraded"
-	if a.broken {
-		what = "went back by itself"
-	}
-	return fmt.Sprintf("%-19s exit %d, serves %s, API gap %s, report ./%s", what, code, version, report.API.Sentence(), a.report), nil
+	fmt.Printf("The server runs %s. API gap: %s.\n", version, report.API.Sentence())
+	return os.WriteFile(a.report, html, 0o644)
 }
