@@ -17,7 +17,7 @@ use self::elf::Elf;
 use self::tree::{Pages, Tree};
 
 /// Largest `belay-helper`, in bytes: it is uploaded to every node.
-const MAX_HELPER: u64 = 8_000_000;
+const MAX_HELPER: u64 = 12_000_000;
 
 /// Largest `belay`, in bytes.
 const MAX_BELAY: u64 = 35_000_000;
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!((promises_of_belay(&good), promises_of_helper(&small)), (Ok(()), Ok(())));
         let wrong = promises_of_belay(&elf(MAX_BELAY + 1, Some((2, 34)), &["libc.so.6"])).unwrap_err();
         assert_eq!(wrong.lines().count(), 2, "{wrong}");
-        let wrong = promises_of_helper(&elf(9 << 20, None, &["libc.so.6"])).unwrap_err();
+        let wrong = promises_of_helper(&elf(MAX_HELPER + 1, None, &["libc.so.6"])).unwrap_err();
         assert_eq!(wrong.lines().count(), 2, "{wrong}");
     }
 

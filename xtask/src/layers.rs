@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 21] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 22] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -39,6 +39,7 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 21] = [
     ("belay-report", &[]),
     ("belay", &["belay-report"]),
     ("xtask", &[]),
+    ("stages", &[]),
 ];
 
 /// Crates that may use nothing but these crates, although they are on a higher floor.

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -165,13 +164,12 @@ var building sync.Mutex
 func launcher(ctx context.Context) (string, error) {
 	building.Lock()
 	defer building.Unlock()
-	_, here, _, _ := runtime.Caller(0)
 	if err := os.MkdirAll(cache.Launchers(), 0o755); err != nil {
 		return "", err
 	}
 	path := filepath.Join(cache.Launchers(), fmt.Sprintf("launcher-%d", os.Getpid()))
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, "./launcher")
-	cmd.Dir = filepath.Dir(here)
+	cmd.Dir = filepath.Join(cache.Source(), "bad")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the launcher in %s: %w\n%s", cmd.Dir, err, text)

@@ -37,3 +37,14 @@ func Releases() string {
 	}
 	return filepath.Join(Dir(), "releases")
 }
+
+// Source is the folder lab/bench of the clone that holds the present directory.
+func Source() string {
+	here, _ := os.Getwd()
+	for dir := here; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "lab/bench/go.mod")); err == nil {
+			return filepath.Join(dir, "lab/bench")
+		}
+	}
+	return here
+}

@@ -8,8 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"time"
+
+	"belay.dev/lab/bench/cache"
 )
 
 // Clock is in the environment of a dynamically linked program of the host.
@@ -17,9 +18,8 @@ type Clock struct{ dir string }
 
 // New makes one that is right.
 func New(ctx context.Context, dir string) (*Clock, error) {
-	_, here, _, _ := runtime.Caller(0)
 	c := &Clock{dir}
-	build := exec.CommandContext(ctx, "gcc", "-shared", "-fPIC", "-O1", "-o", c.Library(), filepath.Join(filepath.Dir(here), "preload", "clock.c"))
+	build := exec.CommandContext(ctx, "gcc", "-shared", "-fPIC", "-O1", "-o", c.Library(), filepath.Join(cache.Source(), "clock/preload/clock.c"))
 	if text, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the clock: %w\n%s", err, text)
 	}

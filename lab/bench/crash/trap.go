@@ -231,5 +231,6 @@ func (s *Suite) Trap() (bool, error) {
 		ok = false
 		fmt.Fprintf(s.Out, "FAILED %s; out by %s: %s\n%s\n", t.Name, way, strings.Join(r.Wrong, "\n       "), strings.Join(r.Log, "\n"))
 	}
+	fmt.Fprintf(s.Out, "%d schedules\n", len(results))
 	return ok, nil
 }

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,7 +37,30 @@ func tag(name, fallback string) string {
 	return fallback
 }
 
-var labs atomic.Int64
+// labs counts those of this process. Its lock is never given back after a signal, so that no new one is made.
+var labs struct {
+	sync.Mutex
+	made int
+}
+
+func labName(number int) string { return fmt.Sprintf("t%dn%d", os.Getpid(), number) }
+
+// RemoveLabsAtSignal keeps Ctrl-C and SIGTERM from leaving the nodes of the tests running.
+func RemoveLabsAtSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		<-signals
+		fmt.Println("\nINTERRUPTED: what fails from here on has lost its nodes")
+		labs.Lock()
+		for number := 1; number <= labs.made; number++ {
+			if err := lab.Remove(context.Background(), labName(number)); err != nil {
+				fmt.Fprintf(os.Stderr, "%v; type: ./dev lab down --all\n", err)
+			}
+		}
+		os.Exit(130)
+	}()
+}
 
 // Lab makes a lab of its own for a test. At the end it goes, and the test
 // fails if anything of it is left on the host.
@@ -44,12 +69,16 @@ func Lab(t testing.TB) *lab.Lab {
 	if os.Geteuid() != 0 {
 		t.Skip("a lab needs root")
 	}
-	name := fmt.Sprintf("t%dn%d", os.Getpid(), labs.Add(1))
+	labs.Lock()
+	labs.made++
+	name := labName(labs.made)
 	l, err := lab.Open(t.Context(), name)
+	labs.Unlock()
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.Progress = func(line string) { t.Log(line) }
+	TellFailure(t)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
@@ -63,6 +92,15 @@ func Lab(t testing.TB) *lab.Lab {
 		NothingLeft(t, name)
 	})
 	return l
+}
+
+// TellFailure names a failed row at its end. Go does that only when the whole test ends, which an interrupted one never does.
+func TellFailure(t testing.TB) {
+	t.Cleanup(func() {
+		if t.Failed() {
+			fmt.Println("FAILED", t.Name())
+		}
+	})
 }
 
 // NothingLeft fails the test if the host still shows anything of the lab.

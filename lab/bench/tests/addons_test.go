@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -13,23 +14,24 @@ import (
 // to go back.
 func TestServersWithChangedCharts(t *testing.T) {
 	t.Parallel()
-	tags := []string{labtest.From, labtest.To}
-	if all() {
-		tags = append(tags, labtest.Next, labtest.Unknown)
-	}
+	tags := []string{labtest.From, labtest.To, labtest.Next, labtest.Unknown}
 	opt := lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 1}
 	x := newAddOnBox(t, k3s.AddOns{DNS: true, Chart: true}, opt, overSSH, tags...)
-	for _, tag := range tags[1:] {
-		client := x.steadyClient()
-		x.commitsUnnoticed(tag)
-		x.expectServed(client)
+	for i, tag := range tags[1:] {
+		if !t.Run(fmt.Sprintf("upgrade %d", i+1), func(t *testing.T) {
+			y := &addOnBox{x.on(t), x.has, x.mirror}
+			client := y.steadyClient()
+			y.commitsUnnoticed(tag)
+			y.expectServed(client)
+		}) {
+			return
+		}
 	}
 }
 
 // TestServersWithABrokenChart: the chart still fails when all servers have it. The last server goes back.
 func TestServersWithABrokenChart(t *testing.T) {
-	long(t)
-	for _, fault := range []k3s.Fault{k3s.JobFails, k3s.RecordFails} {
+	for _, fault := range some(1, []k3s.Fault{k3s.JobFails, k3s.RecordFails}) {
 		t.Run(string(fault), func(t *testing.T) {
 			x := brokenBy(t, fault, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 			versions := map[string]int{}
@@ -48,9 +50,6 @@ func TestBrokenAddOn(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []k3s.Fault{k3s.PodFails, k3s.RecordFails, k3s.JobFails} {
 		t.Run(string(fault), func(t *testing.T) {
-			if fault == k3s.JobFails {
-				long(t) // without --all TestChartThatFails has a job that fails
-			}
 			t.Parallel()
 			x := brokenBy(t, fault, lab.Options{}, local)
 			x.runsVersion(labtest.From)
@@ -64,6 +63,9 @@ func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addO
 	t.Helper()
 	has := k3s.AddOns{Chart: true, Faults: map[string]k3s.Fault{labtest.To: fault}}
 	x := newAddOnBox(t, has, opt, link, labtest.From, labtest.To)
+	if fault == k3s.PodFails {
+		x.hasShortDeadlines()
+	}
 	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	expectWords(t, causeOf(r), "traefik")
 	return x
@@ -72,7 +74,6 @@ func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addO
 // TestPolicyBeyondTheTables: a policy on etcd follows its channel over three releases that Belay does not know. For the
 // minor version that it does not know, it waits for an approval.
 func TestPolicyBeyondTheTables(t *testing.T) {
-	long(t)
 	t.Parallel()
 	const patch, minor = "v1.37.40+k3s1", "v1.38.0+k3s1"
 	need(t, labtest.Unknown, patch, minor)

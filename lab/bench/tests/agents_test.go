@@ -25,7 +25,6 @@ spec:
 // TestAgentsJoin: agents come up, come back, and wait for a server that is away.
 func TestAgentsJoin(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestClusterUpgrade has agents
 	server, agents := labtest.Cluster(t, labtest.From, lab.Options{Agents: 2})
 	a1, a2 := agents[0], agents[1]
 	if names := labtest.Must(t, server, "k3s", "kubectl", "get", "nodes", "-o", "name"); names != "node/a1\nnode/a2\nnode/n1" {
@@ -105,7 +104,6 @@ func podOf(t *testing.T, server *node.Node, field string) string {
 // server is well.
 func TestBadReleasesOnAnAgent(t *testing.T) {
 	t.Parallel()
-	long(t)
 	_, agents := labtest.Cluster(t, labtest.From, lab.Options{Agents: 1})
 	agent := agents[0]
 	good, err := release.Default().Binary(labtest.From)

@@ -44,7 +44,6 @@ func TestAnsible(t *testing.T) {
 
 // TestAnsibleWithAnAgent: Belay runs on the control machine, and the nodes need no Python.
 func TestAnsibleWithAnAgent(t *testing.T) {
-	long(t)
 	t.Parallel()
 	c := newControl(newBoxOver(t, lab.Options{Agents: 1}, overSSH))
 	c.wants("v1.33.1+k3s1")

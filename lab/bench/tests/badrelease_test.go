@@ -47,8 +47,6 @@ type badRelease struct {
 	green bool
 	// leaves is a command in the node that shows that the fault was there.
 	leaves string
-
-	shown place // without --all; none: another row has this fault in it
 }
 
 // lost shows, after the way back, what the bad release had put below its
@@ -59,20 +57,20 @@ func lost(name string) string {
 
 var badReleases = []badRelease{
 	// It takes as long as Belay gives a start.
-	{spec: bad.Spec{Kind: bad.NeverReady}, step: "n1.start", words: "not ready when the deadline passed", shown: etcdSSH},
+	{spec: bad.Spec{Kind: bad.NeverReady}, step: "n1.start", words: "not ready when the deadline passed"},
 	// Killed some seconds after it was ready, before the soak is over.
 	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, soak: "60s", step: "n1.soak", gate: "invocation", words: "k3s.service"},
-	{spec: bad.Spec{Kind: bad.KubeletNever}, step: "n1.gate", gate: "kubelet", words: "lease", green: true, shown: sqliteLocal},
+	{spec: bad.Spec{Kind: bad.KubeletNever}, step: "n1.gate", gate: "kubelet", words: "lease", green: true},
 	// It ends at once, again and again.
-	{spec: bad.Spec{Kind: bad.NoStart}, step: "n1.start", words: "this release does not start", shown: etcdLocal},
+	{spec: bad.Spec{Kind: bad.NoStart}, step: "n1.start", words: "this release does not start"},
 	// The box's own config.yaml has a key that the target knows no longer.
-	{spec: bad.Spec{Kind: bad.RefusesKey, Key: "disable-helm-controller"}, step: "n1.start", words: "-disable-helm-controller", shown: sqliteSSH},
+	{spec: bad.Spec{Kind: bad.RefusesKey, Key: "disable-helm-controller"}, step: "n1.start", words: "-disable-helm-controller"},
 	// Green in everything; only who the cluster is gives it away.
-	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "the UID of kube-system was", leaves: lost("db.lost"), shown: etcdLocal},
+	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "the UID of kube-system was", leaves: lost("db.lost")},
 	// The old release cannot read what the new one wrote: a way back that left
 	// the data in place would leave K3s down.
 	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second, Newer: true}, before: bad.RefusesNewer, soak: "60s",
-		step: "n1.soak", gate: "invocation", words: "k3s.service", leaves: lost("db/lab-newer"), shown: sqliteLocal},
+		step: "n1.soak", gate: "invocation", words: "k3s.service", leaves: lost("db/lab-newer")},
 	// The datastore lies on another disk, and comes back there.
 	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, over: layout.Linked, soak: "60s", step: "n1.soak", gate: "invocation",
 		words: "k3s.service"},
@@ -105,6 +103,9 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 			t.Fatal(err)
 		}
 		x.settle()
+	}
+	if row.spec.Kind == bad.NeverReady {
+		x.hasShortDeadlines()
 	}
 	row.spec.Tag = to
 	x.offer(badReleaseOf(t, row.spec))

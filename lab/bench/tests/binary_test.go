@@ -54,7 +54,6 @@ func TestWayBackBinary(t *testing.T) {
 
 func TestWayBackBinaryOnEtcd(t *testing.T) {
 	t.Parallel()
-	long(t)
 	need(t, patchFrom, patchTo)
 	newBoxOf(t, patchFrom, lab.Options{Datastore: k3s.Etcd}, "").rolledBackByBinary()
 }
@@ -86,10 +85,10 @@ func (x *box) rolledBackByBinary() {
 // that do not ask may write; what they wrote stays.
 func TestWayBackBinaryByItself(t *testing.T) {
 	t.Parallel()
-	long(t)
 	need(t, patchFrom, patchTo)
 	x := newBoxOf(t, patchFrom, lab.Options{}, "")
 	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.NeverReady, Tag: patchTo}))
+	x.hasShortDeadlines()
 	x.witness()
 	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "5s", "--yes", "--way-back", "binary")
 	x.wentBackBy(r.Report, "binary", "started")
@@ -104,7 +103,6 @@ func TestWayBackBinaryByItself(t *testing.T) {
 // K3s on it has written; `resume` asks the gates.
 func TestPowerCutOfBinary(t *testing.T) {
 	t.Parallel()
-	long(t)
 	need(t, patchFrom, patchTo)
 	x := newBoxOf(t, patchFrom, lab.Options{}, "")
 	x.needCrash()
@@ -139,7 +137,6 @@ func TestPowerCutOfBinary(t *testing.T) {
 // left. The stopped copy follows in the same run, and the report lists what
 // that lost.
 func TestKeepFollowsBinary(t *testing.T) {
-	long(t)
 	t.Parallel()
 	need(t, patchFrom, patchTo)
 	x := newBoxOf(t, patchFrom, lab.Options{}, "")

@@ -82,7 +82,6 @@ func TestBootsABackup(t *testing.T) {
 // the copy of the backup has the receipt that says so.
 func TestBootsABackupOfEtcd(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{Datastore: "etcd", DiskMB: cloneDisk}, overSSH)
 	x.bootsItsBackup()
 	x.hasCopy(x.journal()[0].Run)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -122,6 +121,7 @@ func (x *box) settle() {
 func (x *box) on(t *testing.T) *box {
 	y := *x
 	y.t = t
+	labtest.TellFailure(t)
 	t.Cleanup(y.dismiss)
 	return &y
 }
@@ -361,17 +361,6 @@ func (x *box) tidy() {
 	}
 }
 
-// long is for what another test shows as well, in another mixture: only with
-// --all.
-func long(t *testing.T) {
-	t.Helper()
-	if !all() {
-		t.Skip("takes long: ./dev test --all")
-	}
-}
-
-func all() bool { return os.Getenv("BELAY_TEST_ALL") != "" }
-
 // needCrash gives the box the build that can be killed at its own records.
 func (x *box) needCrash() {
 	x.t.Helper()
@@ -381,3 +370,6 @@ func (x *box) needCrash() {
 		x.t.Fatal(err)
 	}
 }
+
+// hasShortDeadlines is for a test that waits until a gate or a start gives up. Only a test build of Belay heeds it.
+func (x *box) hasShortDeadlines() { x.b.Env = append(x.b.Env, "BELAY_SHORT_DEADLINES=1") }

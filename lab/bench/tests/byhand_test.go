@@ -16,7 +16,6 @@ import (
 // what an impatient administrator let clients write. It is not used, neither
 // by the upgrade nor by the way back from it.
 func TestK3sStartedByHandBetweenKeepAndSwap(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBox(t, lab.Options{})
 	x.needCrash()
@@ -103,7 +102,6 @@ func (x *box) untilSoak() {
 // TestAReportThatCannotBeWritten: the exit code is that of the run.
 func TestAReportThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, lab.Options{})
 	p := x.soaking()
 	run, err := x.b.LastRun(t.Context())
@@ -123,7 +121,6 @@ func TestAReportThatCannotBeWritten(t *testing.T) {
 // TestDiskFullDuringBackup: the room that was there when the plan was made is
 // gone before the backup. K3s is not touched.
 func TestDiskFullDuringBackup(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBox(t, lab.Options{DiskMB: 1200})
 	x.needCrash()
@@ -161,7 +158,6 @@ func TestDiskFullDuringBackup(t *testing.T) {
 // away while Belay is dead. K3s must not stay down for it.
 func TestDiskFullDuringKeep(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestLabCrash does it
 	x := newBox(t, lab.Options{DiskMB: 1200})
 	x.needCrash()
 	script, _ := x.scripts()

@@ -13,7 +13,6 @@ import (
 // restore leads back to the state before the second one.
 func TestSeveralMinors(t *testing.T) {
 	t.Parallel()
-	long(t)
 	const first, second, to = "v1.33.13+k3s1", "v1.34.12+k3s1", "v1.37.1+k3s1"
 	need(t, first, second, "v1.35.9+k3s1", "v1.36.5+k3s1", to)
 	x := newBoxOf(t, first, lab.Options{}, local)

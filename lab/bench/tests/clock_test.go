@@ -15,7 +15,6 @@ import (
 // Far enough back nothing is trusted and nothing begun; in the middle of a run
 // it changes the times that are told, and nothing else.
 func TestClockSetBack(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{}, overSSH)
 	c, err := clock.New(t.Context(), t.TempDir())
@@ -43,7 +42,6 @@ func TestClockSetBack(t *testing.T) {
 	})
 	// Not by more than the cluster's age: its certificates would not hold yet.
 	t.Run("by 45 s, in the soak", func(t *testing.T) {
-		long(t)
 		y := x.on(t)
 		set(0)
 		y.witness()

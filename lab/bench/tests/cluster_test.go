@@ -38,7 +38,6 @@ func TestClusterUpgrade(t *testing.T) {
 // the agents over SSH.
 func TestClusterUpgradeFromTheServer(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{Agents: 3}, "")
 	x.meets()
 	x.upgradesAll()
@@ -79,7 +78,6 @@ func (x *box) upgradesAll() {
 // ends like an undisturbed run.
 func TestClusterResume(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := killedAt(t, 3, "a2.stop", "a3.stop")
 	x.run(0, "resume")
 	x.allRun(labtest.To, labtest.To)
@@ -89,7 +87,6 @@ func TestClusterResume(t *testing.T) {
 // itself back, and is well with one of the two versions.
 func TestClusterWithoutResume(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := killedAt(t, 3, "a2.stop", "a3.stop")
 	for _, agent := range x.agents {
 		// Its guard waits until the lease of the coordinator is over.
@@ -112,7 +109,6 @@ func TestClusterWithoutResume(t *testing.T) {
 // committed, stays.
 func TestClusterRollbackOfAKilledRun(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := killedAt(t, 2, "a1.stop")
 	x.run(3, "rollback")
 	x.allRun(labtest.To, labtest.From)
@@ -162,12 +158,9 @@ func killedAt(t *testing.T, agents int, steps ...string) *box {
 // back, the others are never stopped, and a good release finishes the rest.
 func TestBadReleaseOnTheFirstAgent(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []bad.Kind{bad.NoStart, bad.DiesAfter, bad.KubeletNever, bad.RefusesKey} {
+	for _, kind := range some(1, []bad.Kind{bad.NoStart, bad.DiesAfter, bad.KubeletNever, bad.RefusesKey}) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			if kind != bad.NoStart {
-				long(t)
-			}
 			goesBackOnTheFirstAgent(t, kind)
 		})
 	}

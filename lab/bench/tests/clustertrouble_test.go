@@ -14,7 +14,6 @@ import (
 // what to type, and nothing is touched. What a person wants, the run respects.
 func TestClusterTroubles(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{Agents: 2}, overSSH)
 	_, others := labtest.Cluster(t, labtest.From, lab.Options{Agents: 1})
 	if err := x.b.Meet(t.Context(), append(others, x.agents...)...); err != nil {

@@ -99,16 +99,6 @@ func crashTable() []crashRow {
 	return table
 }
 
-// crashAlways are the rows of every `./dev test`: each datastore, each kind of
-// run and each kind of fault, at the places that are most likely to hurt.
-var crashAlways = []crashRow{
-	{k3s.SQLite, aPutBack, "back.put-back", inside, powerCut},
-	{k3s.SQLite, anUpgrade, "keep", begun, diskTaken},
-	{k3s.SQLite, aRollback, "restore", inside, powerCut},
-	{k3s.Etcd, aRestore, "restore", inside, powerCut},
-	{k3s.Etcd, anUpgrade, "backup", begun, diskFull},
-}
-
 // crashSample draws n rows. Each next one shows as much as possible that none
 // before it has shown: every step of every kind of run comes before the second
 // look at any. What a table of that size cannot give begins again.
@@ -195,7 +185,7 @@ func crashLanes(rows []crashRow, lanes int) [][]crashRow {
 // each kind of run, whatever its seed; and nothing that was drawn is dropped.
 func TestTheCrashTableIsWhole(t *testing.T) {
 	table := crashTable()
-	whole := func(what string, rows []crashRow, steps bool) {
+	whole := func(what string, rows []crashRow) {
 		t.Helper()
 		met := map[any]bool{}
 		for _, r := range rows {
@@ -214,12 +204,12 @@ func TestTheCrashTableIsWhole(t *testing.T) {
 					}
 				}
 				for _, step := range crashSteps[kind] {
-					if steps && !met[fmt.Sprint(kind, step)] {
+					if !met[fmt.Sprint(kind, step)] {
 						t.Errorf("%s lacks %s of %s", what, step, kind)
 					}
 				}
 				for _, step := range fullAt[kind] {
-					if steps && !met[fmt.Sprint(true, step)] {
+					if !met[fmt.Sprint(true, step)] {
 						t.Errorf("%s fills no disk at %s", what, step)
 					}
 				}
@@ -232,9 +222,8 @@ func TestTheCrashTableIsWhole(t *testing.T) {
 			}
 		}
 	}
-	whole("./dev test", crashAlways, false)
 	for seed := range uint64(12) {
-		whole(fmt.Sprintf("sixty of seed %d", seed), crashSample(table, 60, seed), true)
+		whole(fmt.Sprintf("sixty of seed %d", seed), crashSample(table, 60, seed))
 	}
 	if n := len(crashSample(table, len(table)+5, 1)); n != len(table)+5 {
 		t.Errorf("%d rows drawn, not %d", n, len(table)+5)

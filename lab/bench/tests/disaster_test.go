@@ -17,17 +17,15 @@ import (
 // is down. DB stands for the file of its datastore, STORE for the directory.
 type disaster struct {
 	name, does string
-	// always: also without --all, for each datastore.
-	always map[k3s.Datastore]bool
 }
 
 var disasters = []disaster{
-	{"the datastore is damaged", `rm -f DB-wal; dd if=/dev/urandom of=DB bs=4096 count=8 conv=notrunc status=none`, map[k3s.Datastore]bool{k3s.SQLite: true}},
-	{"the datastore is deleted", `rm -f DB DB-wal DB-shm`, nil},
-	{"the datastore is replaced by an empty one", `rm -f DB-wal DB-shm; : > DB`, nil},
-	{"server is deleted", `rm -rf ` + k3s.DataDir + `/server`, map[k3s.Datastore]bool{k3s.Etcd: true}},
-	{"K3s has begun a new cluster in its place", `rm -rf STORE/*; systemctl start k3s`, map[k3s.Datastore]bool{k3s.SQLite: true}},
-	{"K3s is down, and the datastore is whole", `true`, nil},
+	{"the datastore is damaged", `rm -f DB-wal; dd if=/dev/urandom of=DB bs=4096 count=8 conv=notrunc status=none`},
+	{"the datastore is deleted", `rm -f DB DB-wal DB-shm`},
+	{"the datastore is replaced by an empty one", `rm -f DB-wal DB-shm; : > DB`},
+	{"server is deleted", `rm -rf ` + k3s.DataDir + `/server`},
+	{"K3s has begun a new cluster in its place", `rm -rf STORE/*; systemctl start k3s`},
+	{"K3s is down, and the datastore is whole", `true`},
 }
 
 // share is where a copy of each backup lies: nothing of K3s or Belay.
@@ -43,22 +41,18 @@ func TestDisasters(t *testing.T) {
 			x := newBox(t, lab.Options{Datastore: d})
 			backup := x.run(0, "backup", "--backup-to", share).Report.Run
 			x.before = take(t, x.c)
-			for _, disaster := range disasters {
-				if all() || disaster.always[d] {
-					t.Run(disaster.name, func(t *testing.T) {
-						y := x.on(t)
-						y.hit(disaster.does)
-						y.comesBack("restore", backup)
-					})
-				}
-			}
-			if all() || d == k3s.SQLite {
-				t.Run("the disk is empty", func(t *testing.T) {
+			for _, disaster := range some(2, disasters) {
+				t.Run(disaster.name, func(t *testing.T) {
 					y := x.on(t)
-					y.newDisk()
-					y.comesBack("restore", "--from", share)
+					y.hit(disaster.does)
+					y.comesBack("restore", backup)
 				})
 			}
+			t.Run("the disk is empty", func(t *testing.T) {
+				y := x.on(t)
+				y.newDisk()
+				y.comesBack("restore", "--from", share)
+			})
 		})
 	}
 }

@@ -67,9 +67,6 @@ func TestRehearsalFromACopy(t *testing.T) {
 	t.Parallel()
 	for _, datastore := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
 		t.Run(datastore.String(), func(t *testing.T) {
-			if datastore == k3s.Etcd {
-				long(t)
-			}
 			pc := pcWithACopy(t, datastore)
 			pc.rehearsalHolds("rehearse", "--to", labtest.To, "--soak", "1s", "--backup", "/root/copies")
 			if left := labtest.Must(t, pc.n, "sh", "-c", "ls -d /etc/rancher /var/lib/rancher /srv/policy "+belay.NodeState+"/backups 2>/dev/null; true"); left != "" {

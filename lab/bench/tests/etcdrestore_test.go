@@ -33,7 +33,6 @@ func save(t *testing.T, n *node.Node, name string, more ...string) string {
 // client of the running server.
 func TestEtcdSnapshots(t *testing.T) {
 	t.Parallel()
-	long(t) // it proves the bench, not Belay
 	n := labtest.K3s(t, labtest.From, lab.Options{Datastore: k3s.Etcd})
 	first := save(t, n, "belay-x")
 	if !regexp.MustCompile(`^belay-x-` + n.Name + `-\d{10}$`).MatchString(first) {
@@ -80,7 +79,6 @@ func TestEtcdSnapshots(t *testing.T) {
 // renames the datastore and then extracts the snapshot, and the restore itself.
 func TestAnInterruptedRestoreIsDangerous(t *testing.T) {
 	t.Parallel()
-	long(t)
 	n := labtest.K3s(t, labtest.From, lab.Options{Datastore: k3s.Etcd})
 	labtest.Must(t, n, "k3s", "kubectl", "create", "configmap", "written")
 	uid := clusterUID(t, n)

@@ -23,7 +23,6 @@ const leaseIsOver = 330 * time.Second
 // and is refused; `resume` reads what was done and ends the run.
 func TestCoordinatorPausedForLongerThanItsLease(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, lab.Options{})
 	x.witness()
 	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
@@ -76,7 +75,6 @@ func TestCoordinatorPausedForLongerThanItsLease(t *testing.T) {
 // never ran.
 func TestCoordinatorGoneForGood(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, lab.Options{})
 	x.needCrash()
 	script, _ := x.scripts()
@@ -103,7 +101,6 @@ func TestCoordinatorGoneForGood(t *testing.T) {
 // back when the lease that the boot began is over.
 func TestNodeThatBootsInTheMiddleAndStaysAlone(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, lab.Options{})
 	x.needCrash()
 	script, _ := x.scripts()

@@ -18,7 +18,6 @@ import (
 // command, and a client that knows all servers does not notice.
 func TestServersUpgrade(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestBadReleaseOnAServer ends with such an upgrade
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 2}, overSSH)
 	x.meets()
 	x.upgradesUnnoticed(labtest.To)

@@ -30,17 +30,14 @@ type badServer struct {
 // on. In each case the others serve all the time.
 func TestBadReleaseOnAServer(t *testing.T) {
 	t.Parallel()
-	for _, c := range []badServer{
+	for _, c := range some(1, []badServer{
 		{"first", bad.NoStart, 0, false, 3},
 		{"middle", bad.KubeletNever, 1, false, 3},
 		{"last", bad.DiesAfter, 2, false, 3},
 		{"last-new-etcd", bad.KubeletNever, 2, true, 4},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			if c.name != "middle" {
-				long(t)
-			}
 			c.goesBack(t)
 		})
 	}
@@ -85,7 +82,6 @@ func (c badServer) goesBack(t *testing.T) {
 // is ready and healthy, in a cluster of its own. Nobody else is touched.
 func TestServerThatComesUpAlone(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 	x.meets()
 	// n1 has no `server:` in its configuration, so it asks nobody. It is not to be the last one.

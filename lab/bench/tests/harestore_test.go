@@ -18,12 +18,14 @@ func TestRestoreOfServers(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 2}, overSSH)
 	x.meets()
-	if all() {
-		x.restoresAllServers()
-		x.restoresAfterAKill()
+	for _, restores := range some(1, [][]func(){
+		{x.restoresAllServers, x.restoresAfterAKill},
+		{x.restoresWithoutTheDead, x.restoresTheLastServer},
+	}) {
+		for _, restore := range restores {
+			restore()
+		}
 	}
-	x.restoresWithoutTheDead()
-	x.restoresTheLastServer()
 }
 
 // restoresAllServers demands what the backup has, and nothing that was written since.

@@ -17,7 +17,6 @@ import (
 // the wrong moment, Belay never makes it two that are down.
 func TestServersTroubles(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 	x.meets()
 	t.Run("a person stops another server", func(t *testing.T) { x.on(t).personStopsAnother() })
@@ -122,8 +121,7 @@ func (x *box) killedBetweenServers() {
 // comes back by itself, also where the other one has no majority without it.
 func TestServersWithoutCoordinator(t *testing.T) {
 	t.Parallel()
-	long(t)
-	for _, servers := range []int{2, 3} {
+	for _, servers := range some(1, []int{2, 3}) {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
 			x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: servers}, overSSH)
 			x.meets()

@@ -40,7 +40,6 @@ func take(t *testing.T, c *oracle.Cluster) oracle.Inventory {
 // TestTheInstallIsTheInstallers compares with what install.sh leaves.
 func TestTheInstallIsTheInstallers(t *testing.T) {
 	t.Parallel()
-	long(t) // it proves the bench, not Belay
 	n := labtest.K3s(t, labtest.From, lab.Options{})
 	got := labtest.Must(t, n, "sh", "-c", `cd /usr/local/bin; stat -c '%a %n' k3s /etc/systemd/system/k3s.service.env /etc/rancher/k3s/config.yaml
 		for l in kubectl crictl ctr; do readlink $l; done; systemctl is-enabled k3s; systemctl is-active k3s`)
@@ -66,7 +65,6 @@ func TestTheInstallIsTheInstallers(t *testing.T) {
 // bare restart and a power cut lose and change nothing that counts.
 func TestTheOracleAcceptsRestarts(t *testing.T) {
 	t.Parallel()
-	long(t)
 	n := labtest.K3s(t, labtest.From, lab.Options{})
 	c := connect(t, n)
 	log := filepath.Join(t.TempDir(), "writes")
@@ -136,7 +134,6 @@ func attemptsGrow(t *testing.T, log string, outcome oracle.Outcome) {
 // revisions that run backwards for a client.
 func TestTheOracleSeesALoss(t *testing.T) {
 	t.Parallel()
-	long(t)
 	n := labtest.K3s(t, labtest.From, lab.Options{})
 	c := connect(t, n)
 	log := filepath.Join(t.TempDir(), "writes")

@@ -28,7 +28,6 @@ const (
 // show nothing.
 func TestK3sOwnRestoreKilled(t *testing.T) {
 	t.Parallel()
-	long(t)
 	opt := imaged
 	opt.Datastore = k3s.Etcd
 	n := labtest.K3s(t, labtest.From, opt)

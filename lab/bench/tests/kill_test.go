@@ -18,17 +18,15 @@ import (
 // the target or the old version, nothing lost, nothing done by halves.
 func TestKillAtRecordsOfAnUpgrade(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestLabCrash kills the whole node
 	x := newBox(t, lab.Options{})
 	script, _ := x.scripts()
-	x.killedAndResumed(script, script.places(t, "intent n1.swap"))
+	x.killedAndResumed(script, script.places())
 }
 
 // TestKillAtRecordsOfAnUpgradeOverSSH: the coordinator is killed, the node and
 // its helper go on by themselves.
 func TestKillAtRecordsOfAnUpgradeOverSSH(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{}, overSSH)
 	script, _ := x.scripts()
 	x.killedAndResumed(script, script.named(t, "outcome n1.fence", "intent n1.stage", "intent n1.stop", "outcome n1.stop",
@@ -40,7 +38,7 @@ func (x *box) killedAndResumed(script script, places []int) {
 	x.needCrash()
 	x.before = take(t, x.c)
 	x.save("base")
-	for _, record := range places {
+	for _, record := range some(3, places) {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("base")
@@ -142,15 +140,13 @@ var imaged = lab.Options{DiskMB: 2500}
 // TestKillAtRecordsOfAPutBack: the same on the way back.
 func TestKillAtRecordsOfAPutBack(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestLabCrash kills the whole node
 	x := newBox(t, imaged)
 	_, script := x.scripts()
-	x.killedOnTheWayBack(script, script.places(t, "intent n1.back.put-back", "outcome n1.back.put-back"))
+	x.killedOnTheWayBack(script, script.places())
 }
 
 func TestKillAtRecordsOfAPutBackOverSSH(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, imaged, overSSH)
 	_, script := x.scripts()
 	x.killedOnTheWayBack(script, script.named(t, "resumed", "turn", "intent n1.back.put-back", "outcome n1.back.put-back", "intent n1.back.start", "end"))
@@ -160,7 +156,7 @@ func (x *box) killedOnTheWayBack(script script, places []int) {
 	t := x.t
 	x.needCrash()
 	x.soakSaved()
-	for _, record := range places {
+	for _, record := range some(3, places) {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("soak")
@@ -200,12 +196,11 @@ func (x *box) finishedBy(command string) {
 // the run is ended by hand.
 func TestPowerCutAtRecordsOfAPutBack(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestLabCrash does it
 	x := newBox(t, imaged)
 	x.needCrash()
 	_, script := x.scripts()
 	x.soakSaved()
-	for _, record := range script.places(t, "outcome n1.back.put-back") {
+	for _, record := range some(2, script.places()) {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("soak")
@@ -218,14 +213,11 @@ func TestPowerCutAtRecordsOfAPutBack(t *testing.T) {
 	}
 	// And in the middle of the exchange itself, where no record is written:
 	// the marker is there from before the first exchange until after the last.
-	delays := []time.Duration{10 * time.Millisecond}
-	if all() {
-		delays = append(delays, 0)
-		for d := 2 * time.Millisecond; d < 80*time.Millisecond; d += 4 * time.Millisecond {
-			delays = append(delays, d)
-		}
+	delays := []time.Duration{0}
+	for d := 2 * time.Millisecond; d < 80*time.Millisecond; d += 4 * time.Millisecond {
+		delays = append(delays, d)
 	}
-	for _, delay := range delays {
+	for _, delay := range some(2, delays) {
 		t.Run(fmt.Sprintf("marker and %s", delay), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("soak")

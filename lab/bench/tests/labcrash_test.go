@@ -19,25 +19,25 @@ import (
 )
 
 // TestLabCrash: real nodes, a whole run of Belay with one fault in it, and what
-// comes of it when the node boots and somebody types the next command. Without
-// BELAY_LAB_CRASH_RUNS (`./dev lab-crash`) it takes the rows of crashAlways.
+// comes of it when the node boots and somebody types the next command.
+// `./dev lab-crash` says by two variables how many rows are drawn, and which.
 func TestLabCrash(t *testing.T) {
 	t.Parallel()
-	rows, seed := crashAlways, uint64(1)
-	if asked := os.Getenv("BELAY_LAB_CRASH_RUNS"); asked != "" || all() {
-		runs := 60
-		for variable, read := range map[string]func(string) error{
-			"BELAY_LAB_CRASH_RUNS": func(s string) (err error) { runs, err = strconv.Atoi(s); return },
-			"BELAY_LAB_CRASH_SEED": func(s string) (err error) { seed, err = strconv.ParseUint(s, 10, 64); return },
-		} {
-			if s := os.Getenv(variable); s != "" {
-				if err := read(s); err != nil {
-					t.Fatalf("%s: %v", variable, err)
-				}
+	runs, seed := 60, uint64(1)
+	if drawn, isSample := sampleSeed(); isSample {
+		runs, seed = 3, drawn
+	}
+	for variable, read := range map[string]func(string) error{
+		"BELAY_LAB_CRASH_RUNS": func(s string) (err error) { runs, err = strconv.Atoi(s); return },
+		"BELAY_LAB_CRASH_SEED": func(s string) (err error) { seed, err = strconv.ParseUint(s, 10, 64); return },
+	} {
+		if s := os.Getenv(variable); s != "" {
+			if err := read(s); err != nil {
+				t.Fatalf("%s: %v", variable, err)
 			}
 		}
-		rows = crashSample(crashTable(), runs, seed)
 	}
+	rows := crashSample(crashTable(), runs, seed)
 	totals := crashTotals{ended: map[string]int{}}
 	t.Run("rows", func(t *testing.T) {
 		for i, lane := range crashLanes(rows, min(3, (len(rows)+3)/4)) {
@@ -54,6 +54,16 @@ func TestLabCrash(t *testing.T) {
 		}
 	})
 	totals.print(t, rows, seed)
+}
+
+// TestPowerCutInAPutBack is the row that matters most: the power fails while the data is exchanged.
+func TestPowerCutInAPutBack(t *testing.T) {
+	t.Parallel()
+	lane := &crashLane{t: t, seed: 1, totals: &crashTotals{ended: map[string]int{}}}
+	lane.take(crashRow{k3s.SQLite, aPutBack, "back.put-back", inside, powerCut})
+	if lane.totals.good != 1 {
+		t.Error("the row did not end as it has to")
+	}
 }
 
 // crashTotals counts what was run, for all lanes.

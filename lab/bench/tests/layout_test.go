@@ -15,7 +15,6 @@ import (
 // TestTheDatastoreLiesWhereItWasPut shows the bench: K3s has the file open that
 // the layout names, on another file system, also after a boot.
 func TestTheDatastoreLiesWhereItWasPut(t *testing.T) {
-	long(t)
 	for l, file := range map[layout.Layout]string{
 		layout.Linked:   layout.Directory + "/state.db",
 		layout.Mounted:  k3s.DataDir + "/server/db/state.db",
@@ -55,7 +54,6 @@ func TestTheDatastoreLiesWhereItWasPut(t *testing.T) {
 // TestReadySaysNothingOfTheKubelet shows the bench: with `log:` systemd hears
 // READY at once, and the kubelet comes when only the last archive is left.
 func TestReadySaysNothingOfTheKubelet(t *testing.T) {
-	long(t)
 	const log = "/var/log/k3s.log"
 	opt := k3s.Options{Log: log, Images: k3s.Images{Archives: 3, KB: 256, Each: 4 * time.Second}}
 	n := labtest.K3s(t, labtest.From, lab.Options{K3s: opt})

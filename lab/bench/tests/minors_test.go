@@ -41,7 +41,6 @@ func need(t *testing.T, tags ...string) {
 // nothing on the way.
 func TestAlongTheMinors(t *testing.T) {
 	t.Parallel()
-	long(t)
 	for _, datastore := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
 		t.Run(datastore.String(), func(t *testing.T) {
 			t.Parallel()
@@ -109,7 +108,6 @@ func (x *box) etcdIs(minor string) {
 // files, which the old one refuses, and dies. The old one is back on its own.
 func TestBadReleaseOverAnotherMinorOfEtcd(t *testing.T) {
 	t.Parallel()
-	long(t)
 	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: 20 * time.Second}, soak: "90s", step: "n1.soak", gate: "invocation", words: "k3s.service"}
 	for i, step := range way[1:] {
 		if from := way[i]; from.etcd != step.etcd {

@@ -31,10 +31,9 @@ type lyingMirror struct {
 
 // lie is a row of the matrix: what a mirror does to a release.
 type lie struct {
-	name  string
-	tell  func(m lyingMirror)
-	says  string
-	shown place // without --all
+	name string
+	tell func(m lyingMirror)
+	says string
 	// https: the lie is one only to who came over TLS.
 	https bool
 	// staged: only the node can see it, so there is a run that ends unchanged.
@@ -42,24 +41,24 @@ type lie struct {
 }
 
 var lies = []lie{
-	{name: "no such release", says: "404", shown: sqliteLocal,
+	{name: "no such release", says: "404",
 		tell: func(m lyingMirror) { m.Tell(sums(), mirror.Missing) }},
-	{name: "no binary beside the sums", says: "404", shown: etcdSSH,
+	{name: "no binary beside the sums", says: "404",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Missing) }},
-	{name: "cut short, as if it were whole", says: "does not match its sum", shown: sqliteLocal,
+	{name: "cut short, as if it were whole", says: "does not match its sum",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.ShortButWhole(0.5)) }},
-	{name: "cut short by a broken connection", says: "is incomplete", shown: etcdSSH,
+	{name: "cut short by a broken connection", says: "is incomplete",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Truncated(0.5)) }},
-	{name: "another hash", says: "does not match its sum", shown: etcdSSH,
+	{name: "another hash", says: "does not match its sum",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Flipped) }},
-	{name: "HTML with 200 for the binary", says: "does not match its sum", shown: sqliteLocal,
+	{name: "HTML with 200 for the binary", says: "does not match its sum",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.HTML) }},
-	{name: "HTML with 200 for the sums", says: "is not a list of SHA-256 sums", shown: etcdSSH,
+	{name: "HTML with 200 for the sums", says: "is not a list of SHA-256 sums",
 		tell: func(m lyingMirror) { m.Tell(sums(), mirror.HTML) }},
-	{name: "a redirect to plain http", says: "from https to plain http", shown: sqliteLocal, https: true,
+	{name: "a redirect to plain http", says: "from https to plain http", https: true,
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Redirect(m.plain)) }},
 	// The last: what it brought is in the cache of releases when the good one comes.
-	{name: "another release with matching sums", says: other(), shown: etcdSSH, staged: true,
+	{name: "another release with matching sums", says: other(), staged: true,
 		tell: func(m lyingMirror) { m.Swap(labtest.To, other()) }},
 }
 
@@ -76,16 +75,6 @@ func other() string {
 		}
 	}
 	return labtest.From
-}
-
-func liesAt(p place) []lie {
-	var here []lie
-	for _, l := range lies {
-		if p.shows(l.shown) {
-			here = append(here, l)
-		}
-	}
-	return here
 }
 
 // listen makes the box reach a mirror of the good releases.
@@ -131,10 +120,10 @@ func (x *box) placed(content []byte) (string, error) {
 
 // upgradesAfterLies hears every lie first: K3s is not touched, the same process
 // goes on. Then the mirror is honest, and slow, and the upgrade is made.
-func upgradesAfterLies(t *testing.T, p place, lies []lie) {
+func upgradesAfterLies(t *testing.T, p place) {
 	x := newBoxOver(t, lab.Options{Datastore: p.datastore}, p.link)
 	m := x.listen()
-	for _, l := range lies {
+	for _, l := range some(3, lies) {
 		t.Run(l.name, func(t *testing.T) {
 			y := x.on(t)
 			y.refuses(m, l)

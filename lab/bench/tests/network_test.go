@@ -40,6 +40,7 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 	x.kubectl("wait", "--for=condition=Ready", "pod/listener", "-n", "shop", "--timeout=60s")
 	address := x.kubectl("get", "pod", "listener", "-n", "shop", "-o", "jsonpath={.status.podIP}")
 
+	x.hasShortDeadlines()
 	x.soaking()
 	for _, r := range x.journal() {
 		if r.Name == "network" && r.Step == "n1.baseline" && !strings.Contains(r.Says, "reaches 1 of") {

@@ -59,7 +59,6 @@ func TestErrorsThatTheOldVersionNeverLogged(t *testing.T) {
 // TestQuietUpgrades: ten upgrades within one Kubernetes, after which nothing
 // new goes on.
 func TestQuietUpgrades(t *testing.T) {
-	long(t)
 	t.Parallel()
 	if release.Real() {
 		t.Skip("needs two releases with one Kubernetes")

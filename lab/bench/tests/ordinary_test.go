@@ -16,8 +16,6 @@ type ordinary struct {
 	name string
 	// does changes the server, while K3s is down.
 	does string
-	// rare ones come with --all only.
-	rare bool
 }
 
 // elsewhere is another directory for the data, on the disk that takes overlays.
@@ -40,13 +38,13 @@ END
 }
 
 var ordinaryServers = []ordinary{
-	{name: "the unit is a link", rare: true,
+	{name: "the unit is a link",
 		does: `mv /etc/systemd/system/k3s.service /opt/k3s.service; systemctl enable --quiet /opt/k3s.service`},
-	{name: "systemd takes it for up before it is", rare: true,
+	{name: "systemd takes it for up before it is",
 		does: `mkdir -p /etc/systemd/system/k3s.service.d; printf '[Service]\nType=exec\n' > /etc/systemd/system/k3s.service.d/type.conf`},
-	{name: "a shell starts K3s, and asks for its name", rare: true,
+	{name: "a shell starts K3s, and asks for its name",
 		does: started(`/bin/sh -c 'exec /usr/local/bin/k3s server --node-label=where=$$(hostname)'`)},
-	{name: "the flags are in a variable, the data elsewhere", rare: true,
+	{name: "the flags are in a variable, the data elsewhere",
 		does: `mv /var/lib/rancher/k3s ` + elsewhere + "\n" + rewritten + started(`/usr/local/bin/k3s server $K3S_ARGS`) +
 			`echo 'K3S_ARGS=--data-dir=` + elsewhere + ` --debug' >> /etc/systemd/system/k3s.service.env`},
 	{name: "another configuration file names the directory of the data",
@@ -68,15 +66,11 @@ func (x *box) runsVersion(tag string) {
 
 // TestOrdinaryServers: each is found, taken back in the soak, and upgraded.
 func TestOrdinaryServers(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBox(t, lab.Options{})
 	x.save("base")
-	for _, row := range ordinaryServers {
+	for _, row := range some(2, ordinaryServers) {
 		t.Run(row.name, func(t *testing.T) {
-			if row.rare {
-				long(t)
-			}
 			y := x.on(t)
 			y.reset("base")
 			if err := k3s.Stop(t.Context(), y.n); err != nil {

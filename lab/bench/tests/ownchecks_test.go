@@ -107,10 +107,7 @@ func TestOwnChecks(t *testing.T) {
 		t.Fatalf("K3s was touched: %s, and now %s", life, now)
 	}
 
-	for i, c := range checks {
-		if i > 0 && !all() {
-			break
-		}
+	for _, c := range some(1, checks) {
 		x.offer(release.Default())
 		r := x.run(3, append(upgrade, x.asks(c.later))...)
 		if r.Report.State() != "restored" {

@@ -21,7 +21,6 @@ func slowImport(archives int, each time.Duration) lab.Options {
 // TestSlowImageImport: eight archives, more than a minute. A good upgrade went
 // back after 30 seconds, and the old version failed the same gate.
 func TestSlowImageImport(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBox(t, slowImport(8, 9*time.Second))
 	x.witness()
@@ -49,7 +48,6 @@ func (x *box) kubeletWaited(least time.Duration) {
 // old one imports as long, and is waited for.
 func TestSlowImageImportOnTheWayBack(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, slowImport(8, 9*time.Second))
 	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.DiesAfter, After: 20 * time.Second, Tag: labtest.To}))
 	x.witness()
@@ -64,7 +62,6 @@ func TestSlowImageImportOnTheWayBack(t *testing.T) {
 
 // TestOwnLogOfK3s: READY means nothing, in both directions.
 func TestOwnLogOfK3s(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBox(t, lab.Options{K3s: k3s.Options{Log: "/var/log/k3s.log"}})
 	x.witness()

@@ -87,7 +87,6 @@ func TestPolicyFile(t *testing.T) {
 
 // TestServersFollowAPolicy: one of three servers upgrades all of them, itself too.
 func TestServersFollowAPolicy(t *testing.T) {
-	long(t)
 	u := newUnattended(t, labtest.From, lab.Options{Servers: 3, Datastore: k3s.Etcd})
 	u.meets()
 	u.follows("version: " + labtest.To)
@@ -97,7 +96,6 @@ func TestServersFollowAPolicy(t *testing.T) {
 
 // TestPolicyByTheTimer: nobody types anything after `belay auto enable`, although the power fails in the middle of the run.
 func TestPolicyByTheTimer(t *testing.T) {
-	long(t)
 	t.Parallel()
 	for _, step := range []string{"n1.stop", "n1.start", "n1.soak"} {
 		t.Run(step, func(t *testing.T) {
@@ -129,7 +127,6 @@ func TestPolicyByTheTimer(t *testing.T) {
 
 // TestPolicyWithAnAgent: the window closes while the server is upgraded. The agent waits for the next one.
 func TestPolicyWithAnAgent(t *testing.T) {
-	long(t)
 	t.Parallel()
 	u := newUnattended(t, labtest.From, lab.Options{Agents: 1})
 	u.takesOver()
@@ -156,7 +153,6 @@ func TestPolicyWithAnAgent(t *testing.T) {
 
 // TestPolicyClimbs: over two minor versions, each window has one rung. A release that a user takes back stays away.
 func TestPolicyClimbs(t *testing.T) {
-	long(t)
 	t.Parallel()
 	u := newUnattended(t, "v1.34.12+k3s1", lab.Options{})
 	u.follows("version: v1.36.5+k3s1", atNight)

@@ -24,23 +24,21 @@ type reboot struct {
 	after time.Duration
 	// alone: nobody does, until the node has decided by itself.
 	alone bool
-	// rare ones come with --all only.
-	rare bool
 }
 
 var reboots = []reboot{
-	{event: "intent", step: "n1.soak", rare: true},
+	{event: "intent", step: "n1.soak"},
 	{event: "intent", step: "n1.start"},
-	{event: "outcome", step: "n1.stop", rare: true},
-	{event: "intent", step: "n1.soak", after: time.Minute, rare: true},
-	{event: "intent", step: "n1.backup", rare: true},
-	{event: "intent", step: "n1.stop", rare: true},
-	{event: "outcome", step: "n1.keep", rare: true},
-	{event: "outcome", step: "n1.swap", rare: true},
-	{event: "outcome", step: "n1.swap", after: time.Minute, rare: true},
-	{event: "intent", step: "n1.gate", rare: true},
-	{event: "intent", step: "n1.soak", alone: true, rare: true},
-	{event: "outcome", step: "n1.start", alone: true, rare: true},
+	{event: "outcome", step: "n1.stop"},
+	{event: "intent", step: "n1.soak", after: time.Minute},
+	{event: "intent", step: "n1.backup"},
+	{event: "intent", step: "n1.stop"},
+	{event: "outcome", step: "n1.keep"},
+	{event: "outcome", step: "n1.swap"},
+	{event: "outcome", step: "n1.swap", after: time.Minute},
+	{event: "intent", step: "n1.gate"},
+	{event: "intent", step: "n1.soak", alone: true},
+	{event: "outcome", step: "n1.start", alone: true},
 }
 
 func (r reboot) name() string {
@@ -58,15 +56,11 @@ func (r reboot) name() string {
 // start of a K3s that was just starting.
 func TestRebootInAnUpgrade(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestLabCrash cuts the power, and each boot follows
 	x := newBox(t, lab.Options{})
 	x.before = take(t, x.c)
 	x.save("base")
-	for _, row := range reboots {
+	for _, row := range some(1, reboots) {
 		t.Run(row.name(), func(t *testing.T) {
-			if row.rare {
-				long(t)
-			}
 			y := x.on(t)
 			y.reset("base")
 			y.rebooted(row)
@@ -143,7 +137,6 @@ func (x *box) decidedAlone(row reboot, run string) {
 // TestCommandsInTheFirstMinuteAfterABoot: each gives the answer that it would
 // give a minute later.
 func TestCommandsInTheFirstMinuteAfterABoot(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBox(t, lab.Options{})
 	for _, row := range []struct {
@@ -173,7 +166,6 @@ func TestCommandsInTheFirstMinuteAfterABoot(t *testing.T) {
 // TestRebootOfTheNodeOverSSH: the coordinator sits elsewhere, waits for the
 // node to boot, and goes on by itself.
 func TestRebootOfTheNodeOverSSH(t *testing.T) {
-	long(t)
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{}, overSSH)
 	x.witness()

@@ -187,7 +187,7 @@ func (x *box) baits() ([]string, *atomic.Int32) {
 	}, &arrived
 }
 
-// TestRehearsalOfEtcd: over SSH, to the next build of a release. With --all the
+// TestRehearsalOfEtcd: over SSH, to the next build of a release. The
 // server is also drilled.
 func TestRehearsalOfEtcd(t *testing.T) {
 	t.Parallel()
@@ -202,9 +202,7 @@ func TestRehearsalOfEtcd(t *testing.T) {
 	if notes := x.rehearsalHolds("rehearse", "--to", to, "--soak", "1s").Rehearsal.Notes; len(notes) > 0 {
 		t.Errorf("every kind can be compared: %q", notes)
 	}
-	if all() {
-		x.rehearsalHolds("drill")
-	}
+	x.rehearsalHolds("drill")
 	if x.life() != life {
 		t.Error("the clone restarted the live K3s")
 	}
@@ -213,7 +211,6 @@ func TestRehearsalOfEtcd(t *testing.T) {
 
 // TestServersRehearse: one of three members goes on alone in the clone.
 func TestServersRehearse(t *testing.T) {
-	long(t)
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, DiskMB: cloneDisk}, local)
 	x.rehearsalHolds("rehearse", "--to", labtest.To, "--soak", "1s")
 }
@@ -226,7 +223,7 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 	x.hasAWidget()
 	life := x.life()
 	onlyOld := `{name: stock, clone: true, within: 15s, command: [sh, -c, "k3s kubectl get --raw /version | grep -F ` + labtest.From + `"]}`
-	for i, row := range []struct {
+	for _, row := range some(2, []struct {
 		spec         bad.Spec
 		words, check string
 	}{
@@ -238,11 +235,8 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 		{spec: bad.Spec{Kind: bad.EmptyDatastore}, words: "the UID of kube-system was"},
 		{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, words: "result signal"},
 		{spec: bad.Spec{Kind: bad.NeverReady}, words: "not ready when the deadline passed"},
-	} {
+	}) {
 		t.Run(string(row.spec.Kind), func(t *testing.T) {
-			if i > 0 {
-				long(t)
-			}
 			y := x.on(t)
 			row.spec.Tag = labtest.To
 			y.offer(badReleaseOf(x.t, row.spec)) // it stays mounted as long as the node runs
@@ -274,7 +268,6 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 // TestRehearsalStays: the clone is a staging API until it is halted. A machine has one clone at a time.
 func TestRehearsalStays(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk}, local)
 	// The live data directory has the programs of the target already, as after an upgrade that went back.
 	labtest.Must(t, x.n, "sh", "-ec", `K3S_DATA_DIR=/root/unpacked "$0" kubectl version --client

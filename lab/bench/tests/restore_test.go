@@ -20,7 +20,6 @@ func TestRestoreOfABackup(t *testing.T) {
 	for _, d := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
-			long(t) // without --all TestDisasters and TestLabCrash restore backups
 			restoresABackup(t, d)
 		})
 	}

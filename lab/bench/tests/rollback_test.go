@@ -67,13 +67,11 @@ func (x *box) followed() int64 {
 // the new version is told to list again, instead of hanging in silence.
 func TestRollbackOfAKilledRun(t *testing.T) {
 	t.Parallel()
-	long(t)
 	newBox(t, lab.Options{}).goesBackWhenKilled()
 }
 
 func TestRollbackOfAKilledRunOnEtcd(t *testing.T) {
 	t.Parallel()
-	long(t)
 	newBox(t, lab.Options{Datastore: k3s.Etcd}).goesBackWhenKilled()
 }
 
@@ -125,7 +123,6 @@ func (x *box) gone(revisions ...int64) {
 // happen, so the exit code is that of a way back by itself.
 func TestCtrlCGoesBack(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, lab.Options{})
 	x.witness()
 	p := x.soaking()

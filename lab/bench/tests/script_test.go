@@ -24,17 +24,13 @@ func (s script) at(t *testing.T, record string) int {
 	return 0
 }
 
-// places are all records, or those that are named.
-func (s script) places(t *testing.T, sample ...string) []int {
-	t.Helper()
-	var places []int
-	if all() {
-		for i := range s {
-			places = append(places, i+1)
-		}
-		return places
+// places are the numbers of all records.
+func (s script) places() []int {
+	places := make([]int, len(s))
+	for i := range s {
+		places[i] = i + 1
 	}
-	return s.named(t, sample...)
+	return places
 }
 
 // named are the records that are named.

@@ -15,7 +15,6 @@ import (
 // a power cut of all at once.
 func TestServersJoin(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all TestBadReleaseOnAServer has three servers
 	servers, _ := labtest.Servers(t, labtest.From, lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 1})
 	for _, n := range servers {
 		if names := labtest.Must(t, n, "k3s", "kubectl", "get", "nodes", "-o", "name"); names != "node/a1\nnode/n1\nnode/n2\nnode/n3" {

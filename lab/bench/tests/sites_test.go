@@ -111,6 +111,7 @@ func TestSitesThatAreForgotten(t *testing.T) {
 	}
 	web := &ingress{forgets: newRuns}
 	x.publishes(web)
+	x.hasShortDeadlines()
 
 	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	if r.Report.State() != "restored" {
@@ -130,6 +131,7 @@ func TestSitesThatAreForgotten(t *testing.T) {
 
 	// The site that was broken before changes nothing.
 	web.forgets = func() bool { return false }
+	x.b.Env = nil
 	x.offer(release.Default())
 	r = x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	if len(r.Report.Sites) != 2 {

@@ -74,7 +74,6 @@ func (x *box) disconnected() {
 // itself.
 func TestRollbackOfAKilledRunOverSSH(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{}, overSSH)
 	x.goesBackWhenKilled()
 	x.disconnected()
@@ -157,7 +156,6 @@ func TestSSHRefuses(t *testing.T) {
 // left, and ends as if nothing had been.
 func TestResumeAfterACutConnection(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBoxOver(t, lab.Options{}, overSSH)
 	x.witness()
 	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "30s", "--yes")
@@ -191,7 +189,6 @@ func TestResumeAfterACutConnection(t *testing.T) {
 // neither case is it taken for an outage of the API.
 func TestConnectionCutInARun(t *testing.T) {
 	t.Parallel()
-	long(t) // without --all the tests of the coordinator break links
 	x := newBoxOver(t, lab.Options{}, overSSH)
 	x.witness()
 	x.soaking()

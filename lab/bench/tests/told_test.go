@@ -41,7 +41,6 @@ var written = map[string]map[string]string{
 // its Node. Belay, which reads the files, has the same.
 func TestK3sTellsWhatBelayReads(t *testing.T) {
 	t.Parallel()
-	long(t)
 	x := newBox(t, lab.Options{})
 	x.save("base")
 	for name, files := range written {

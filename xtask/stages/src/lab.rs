@@ -1,0 +1,105 @@
+//! The stages that run tests on lab nodes (`lab/bench/tests`).
+
+use std::path::Path;
+
+use crate::stage::{Lane, Proof, Stage, When};
+
+/// The scenarios of every `./dev test`, each with its test.
+const SCENARIOS: [(&str, &str); 8] = [
+    ("upgrade", "TestMatrix/sqlite_local/good/rollback_after_the_commit"),
+    ("rehearsal", "TestRehearsal"),
+    ("power-cut", "TestPowerCutInAPutBack"),
+    ("add-ons", "TestSlowLine"),
+    ("way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
+    ("policy", "TestPolicyFile"),
+    ("etcd-over-ssh", "TestMatrix/etcd_ssh/empty-datastore"),
+    ("three-servers", "TestServersWithChangedCharts/upgrade_1"),
+];
+
+/// How the tests with several servers begin.
+const SEVERAL_SERVERS: [&str; 3] = ["TestServer", "TestBadReleaseOnAServer", "TestRestoreOfServers"];
+
+/// The builds that only some tests need.
+const ALSO_NEEDED: [(&str, &[&str]); 5] = [
+    ("ansible", &["TestAnsible", "TestAnsibleWithAnAgent"]),
+    ("monitoring", &["TestAlertRules", "TestPrometheus"]),
+    ("packages", &["TestInstalledPackage"]),
+    ("cargo-install", &["TestInstalledByCargo"]),
+    (
+        "releases-of-all-minors",
+        &[
+            "TestAlongTheMinors",
+            "TestBadReleaseOnAServer",
+            "TestBadReleaseOverAnotherMinorOfEtcd",
+            "TestPolicyClimbs",
+            "TestServersUpgrade",
+            "TestSeveralMinors",
+        ],
+    ),
+];
+
+/// The scenarios upgrade within one minor version, so that one build of Kubernetes is enough.
+pub fn scenarios() -> Vec<Stage> {
+    let within_a_minor = r#"[ -n "${BELAY_LAB_RELEASES:-}" ] || export BELAY_LAB_FROM=v1.36.2+k3s1; "#;
+    let scenario = |(name, test): (&str, &str)| {
+        let mut stage = stage(When::Always, name, test);
+        stage.command.insert_str(0, within_a_minor);
+        stage
+    };
+    SCENARIOS.into_iter().map(scenario).collect()
+}
+
+/// A test, or one of its subtests, across a minor version.
+pub fn whole_test(test: &str) -> Stage {
+    let function = test.split('/').next().unwrap_or(test);
+    let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&function)).map(|(need, _)| *need);
+    stage(When::All, test, test).after(&["releases-of-two-minors"]).after(&more.collect::<Vec<_>>())
+}
+
+fn stage(when: When, name: &str, test: &str) -> Stage {
+    let lane = if SEVERAL_SERVERS.iter().any(|begin| test.starts_with(begin)) { Lane::Alone } else { Lane::Lab };
+    let pattern: Vec<String> = test.split('/').map(|part| format!(r"^\Q{}\E$", part.replace('\'', r"'\''"))).collect();
+    let command = format!(
+        r#"cd lab/bench/tests; exec "$BIN/lab-tests" -test.v -test.parallel 1 -test.timeout 3h -test.run '{}'"#,
+        pattern.join("/")
+    );
+    Stage::new(when, name, lane, Proof::Named(test.to_owned()), &command).after(&[
+        "programs",
+        "root",
+        "releases",
+        "lab-tests",
+    ])
+}
+
+/// Reads the names of all tests from their source, so that a new one is a stage at once.
+pub fn test_names(root: &Path) -> Result<Vec<String>, String> {
+    let folder = root.join("lab/bench/tests");
+    let unread = |error: std::io::Error| format!("could not read {}: {error}", folder.display());
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(&folder).map_err(unread)? {
+        let path = entry.map_err(unread)?.path();
+        if path.to_string_lossy().ends_with("_test.go") {
+            let source = std::fs::read_to_string(path).map_err(unread)?;
+            let functions = source.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
+            let tests = functions.filter(|(name, rest)| name.starts_with("Test") && rest.contains("*testing.T"));
+            names.extend(tests.map(|(name, _)| name.to_owned()));
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_test_that_a_table_names_exists() {
+        let names = test_names(&crate::root()).unwrap();
+        let named = ALSO_NEEDED.iter().flat_map(|(_, tests)| *tests).chain(SCENARIOS.iter().map(|(_, test)| test));
+        for test in named {
+            assert!(names.iter().any(|name| test.split('/').next() == Some(name)), "{test}");
+        }
+        assert!(!names.contains(&"TestMain".to_owned()));
+    }
+}

@@ -1,0 +1,109 @@
+//! Runs stages side by side, each with a log of its own.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use crate::schedule::{self, Next, State};
+use crate::stage::{Lane, Proof, Stage};
+use crate::verdict::{self, Tally, Verdict};
+
+/// How long a share runs at most, and for how much of that time it still begins stages.
+const SHARE: Duration = Duration::from_secs(15 * 60);
+const SHARE_BEGINS: Duration = Duration::from_secs(8 * 60);
+/// How long a stage has to remove its nodes when it is cut off.
+const GRACE: Duration = Duration::from_secs(30);
+const SILENCE: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    pub name: String,
+    pub verdict: Verdict,
+    pub tally: Tally,
+    pub took: Duration,
+    pub log: PathBuf,
+}
+
+pub enum Event<'a> {
+    Ended(&'a Outcome),
+    /// These stages run, and none has ended for a while.
+    Running(Vec<&'a str>),
+}
+
+/// Returns the outcomes in the order of their ends. In a share, stages that never got their turn have none.
+pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut(Event)) -> Vec<Outcome> {
+    let mut stages: Vec<(Stage, State)> = stages.into_iter().map(|stage| (stage, State::Waiting)).collect();
+    let (began, (ends, ended), mut outcomes) = (Instant::now(), mpsc::channel(), Vec::new());
+    let mut pending = 0;
+    loop {
+        while let Some(next) = schedule::next(&stages, is_share).filter(|_| !is_share || began.elapsed() < SHARE_BEGINS)
+        {
+            let (Next::Begin(place) | Next::GiveUp(place)) = next;
+            let Some((stage, state)) = stages.get_mut(place) else { break };
+            *state = State::Running;
+            pending += 1;
+            let (stage, ends) = (stage.clone(), ends.clone());
+            let log = logs.join(format!("{}.log", stage.name.replace('/', "-")));
+            let limit = is_share.then(|| SHARE.saturating_sub(began.elapsed() + GRACE));
+            std::thread::spawn(move || {
+                let begun = Instant::now();
+                let (verdict, tally) = match next {
+                    Next::Begin(_) => run_one(&stage, &log, limit),
+                    Next::GiveUp(_) => (Verdict::NotRun, Tally::default()),
+                };
+                ends.send((place, Outcome { name: stage.name, verdict, tally, took: begun.elapsed(), log }))
+            });
+        }
+        if pending == 0 {
+            return outcomes;
+        }
+        let Ok((place, outcome)) = ended.recv_timeout(SILENCE) else {
+            let running = stages.iter().filter(|(_, state)| *state == State::Running);
+            tell(Event::Running(running.map(|(stage, _)| stage.name.as_str()).collect()));
+            continue;
+        };
+        pending -= 1;
+        if let Some((_, state)) = stages.get_mut(place) {
+            *state = State::Ended(outcome.verdict);
+        }
+        tell(Event::Ended(&outcome));
+        outcomes.push(outcome);
+    }
+}
+
+fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>) -> (Verdict, Tally) {
+    // The lab's tests have real deadlines, and wait for builds. Other stages take the time that these leave.
+    let is_urgent = matches!(stage.lane, Lane::Lab | Lane::Alone) || stage.proof == Proof::Build;
+    let mut command = Command::new("nice");
+    command.args(["-n", if is_urgent { "0" } else { "10" }]);
+    if let Some(limit) = limit {
+        command.args(["timeout", &format!("--kill-after={}", GRACE.as_secs()), &limit.as_secs().to_string()]);
+    }
+    command.args(["bash", "-euo", "pipefail", "-c", &stage.command]).current_dir(crate::root()).stdin(Stdio::null());
+    let status = File::create(log).and_then(|file| command.stdout(file.try_clone()?).stderr(file).status());
+    let output = std::fs::read(log).unwrap_or_default();
+    let code = status.ok().and_then(|status| status.code());
+    verdict::judge(&stage.proof, code, limit.is_some(), &String::from_utf8_lossy(&output))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_fails_in_the_middle_fails_its_stage_and_what_needs_it() {
+        let logs = std::env::temp_dir().join(format!("belay-stages-{}", std::process::id()));
+        std::fs::create_dir_all(&logs).unwrap();
+        let stages = vec![
+            Stage::build("build", Lane::Cargo, "false | cat; echo installed"),
+            Stage::build("test", Lane::Lab, "true").after(&["build"]),
+            Stage::build("other", Lane::Alone, "true"),
+        ];
+        let outcomes = run(stages, &logs, false, |_| ());
+        std::fs::remove_dir_all(logs).unwrap();
+        let verdicts: Vec<_> = outcomes.iter().map(|outcome| (outcome.name.as_str(), outcome.verdict)).collect();
+        assert_eq!(verdicts, [("build", Verdict::Failed), ("test", Verdict::NotRun), ("other", Verdict::Passed)]);
+    }
+}

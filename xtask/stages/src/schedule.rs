@@ -1,0 +1,77 @@
+//! Decides which stage begins next.
+
+use crate::stage::{Lane, Stage};
+use crate::verdict::Verdict;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    Waiting,
+    Running,
+    Ended(Verdict),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Next {
+    Begin(usize),
+    /// A build that this stage needs has not succeeded.
+    GiveUp(usize),
+}
+
+/// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
+pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
+    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage.lane);
+    if running().any(|lane| lane == Lane::Alone) {
+        return None;
+    }
+    for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
+        let needs = || stages.iter().filter(|(it, _)| stage.needs.contains(&it.name.as_str())).map(|(_, state)| *state);
+        if needs().any(|state| matches!(state, State::Ended(verdict) if verdict != Verdict::Passed)) {
+            return Some(Next::GiveUp(place));
+        }
+        let has_room =
+            running().filter(|lane| *lane == stage.lane || stage.lane == Lane::Alone).count() < stage.lane.width();
+        if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
+            return Some(Next::Begin(place));
+        }
+        if in_order {
+            break;
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::State::{Ended, Running, Waiting};
+    use super::*;
+
+    fn with(states: [State; 4], in_order: bool) -> Option<Next> {
+        let stages = [
+            Stage::build("build", Lane::Cargo, ""),
+            Stage::build("test", Lane::Lab, "").after(&["build"]),
+            Stage::build("servers", Lane::Alone, ""),
+            Stage::build("vet", Lane::Go, ""),
+        ];
+        next(&stages.into_iter().zip(states).collect::<Vec<_>>(), in_order)
+    }
+
+    #[test]
+    fn nothing_tests_the_programs_of_a_failed_build() {
+        assert_eq!(with([Ended(Verdict::Failed), Waiting, Waiting, Waiting], false), Some(Next::GiveUp(1)));
+        assert_eq!(with([Ended(Verdict::Passed), Waiting, Waiting, Waiting], false), Some(Next::Begin(1)));
+    }
+
+    #[test]
+    fn another_lane_overtakes_unless_the_order_counts() {
+        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), Some(Next::Begin(3)));
+        assert_eq!(with([Running, Waiting, Waiting, Waiting], true), None);
+    }
+
+    #[test]
+    fn several_servers_have_the_machine_to_themselves() {
+        let done = Ended(Verdict::Passed);
+        assert_eq!(with([done, done, Waiting, Running], false), None);
+        assert_eq!(with([done, done, Running, Waiting], false), None);
+        assert_eq!(with([done, done, Waiting, done], false), Some(Next::Begin(2)));
+    }
+}

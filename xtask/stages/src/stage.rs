@@ -1,0 +1,80 @@
+//! What a stage is.
+
+/// One build, check or test.
+#[derive(Clone, Debug)]
+pub struct Stage {
+    pub name: String,
+    pub when: When,
+    pub lane: Lane,
+    /// The builds that must have succeeded before it begins. They stand before it in the table.
+    pub needs: Vec<&'static str>,
+    /// For bash, in the root of the repository. `./dev` sets its variables.
+    pub command: String,
+    pub proof: Proof,
+}
+
+/// Which call runs a stage without naming it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// Only if another stage needs it.
+    Needed,
+    /// `./dev test`
+    Always,
+    /// `./dev test --all`, and in its turn `./dev test --share`.
+    All,
+}
+
+/// Stages of different lanes run at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// Cargo locks its directory, so its calls take turns anyway.
+    Cargo,
+    Go,
+    /// Downloads, which need no processor.
+    Fetch,
+    /// Tests on lab nodes, which wait much of their time.
+    Lab,
+    /// Nothing else runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
+    Alone,
+}
+
+impl Lane {
+    /// How many of its stages run at once.
+    pub fn width(self) -> usize {
+        match self {
+            Self::Cargo | Self::Go | Self::Alone => 1,
+            Self::Fetch | Self::Lab => 3,
+        }
+    }
+}
+
+/// What a stage's output must show, besides an exit code of 0.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proof {
+    /// Nothing, and it counts as no test.
+    Build,
+    /// Nothing, and it counts as one test.
+    Check,
+    /// At least one test of cargo or go.
+    Tests,
+    /// At least one schedule of the simulation or of the kill tests. Together they count as one test.
+    Schedules,
+    /// The lab test or subtest of this name.
+    Named(String),
+}
+
+impl Stage {
+    pub fn build(name: &str, lane: Lane, command: &str) -> Self {
+        Self::new(When::Needed, name, lane, Proof::Build, command)
+    }
+
+    pub fn new(when: When, name: &str, lane: Lane, proof: Proof, command: &str) -> Self {
+        Self { name: name.to_owned(), when, lane, needs: Vec::new(), command: command.to_owned(), proof }
+    }
+
+    #[must_use]
+    pub fn after(mut self, needs: &[&'static str]) -> Self {
+        self.needs.extend(needs);
+        self
+    }
+}
