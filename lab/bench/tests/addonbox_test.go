@@ -104,7 +104,8 @@ func (x *addOnBox) commitsUnnoticed(tag string) {
 	visit := stop()
 	x.t.Logf("the visitor: %s", visit)
 	if visit.Failed > 0 || visit.Asked < 25 {
-		x.t.Errorf("the visitor was not served: %s", visit)
+		x.t.Errorf("the visitor was not served: %s\n%s\n%s", visit, labtest.Must(x.t, nodes[len(nodes)-1], "journalctl", "-u", "lab-dns", "-n", "20"),
+			x.kubectl("get", "events", "-A", "--sort-by=.lastTimestamp", "-o", "custom-columns=:.lastTimestamp,:.involvedObject.name,:.reason"))
 	}
 	if said := r.Report.DNS; said == nil || said.Asked == 0 || said.Failed > 0 {
 		x.t.Errorf("the report says of DNS: %+v", said)

@@ -16,8 +16,16 @@ const SCENARIOS: [(&str, &str); 8] = [
     ("three-servers", "TestServersWithChangedCharts/upgrade_1"),
 ];
 
-/// How the tests with several servers begin.
-const SEVERAL_SERVERS: [&str; 3] = ["TestServer", "TestBadReleaseOnAServer", "TestRestoreOfServers"];
+/// How the names of tests begin that need the machine for themselves: those with several servers, and those whose visitor must
+/// not lose one question.
+const ALONE: [&str; 6] = [
+    "TestServer",
+    "TestBadReleaseOnAServer",
+    "TestRestoreOfServers",
+    "TestSlowLine",
+    "TestImagesThat",
+    "TestKillInTheExchange",
+];
 
 /// The builds that only some tests need.
 const ALSO_NEEDED: [(&str, &[&str]); 5] = [
@@ -57,7 +65,7 @@ pub fn whole_test(test: &str) -> Stage {
 }
 
 fn stage(when: When, name: &str, test: &str) -> Stage {
-    let lane = if SEVERAL_SERVERS.iter().any(|begin| test.starts_with(begin)) { Lane::Alone } else { Lane::Lab };
+    let lane = if ALONE.iter().any(|begin| test.starts_with(begin)) { Lane::Alone } else { Lane::Lab };
     let pattern: Vec<String> = test.split('/').map(|part| format!(r"^\Q{}\E$", part.replace('\'', r"'\''"))).collect();
     let command = format!(
         r#"cd lab/bench/tests; exec "$BIN/lab-tests" -test.v -test.parallel 1 -test.timeout 3h -test.run '{}'"#,
