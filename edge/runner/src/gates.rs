@@ -230,17 +230,13 @@ async fn ask_until_settled(
         session.renew_lease().await?;
         let ended = if checks_invocation { ended_invocation(session, step, expected).await } else { None };
         checks_invocation = true;
+        let name = if ended.is_some() { GateName::Invocation } else { gate };
         let answer = match ended {
             Some(answer) => answer,
             None => ask_once(gate, session, expected).await,
         };
-        let settled = |verdict, says, evidence| GateAnswer {
-            name: gate,
-            verdict,
-            says,
-            evidence,
-            after: Span::from(asked.elapsed()),
-        };
+        let settled =
+            |verdict, says, evidence| GateAnswer { name, verdict, says, evidence, after: Span::from(asked.elapsed()) };
         match answer {
             Answer::Yes { says, evidence } => {
                 waiting.note_yes(session, gate);
