@@ -19,7 +19,7 @@ const LINGERS_SECONDS: i64 = 5;
 const HASH: &str = "pod-template-hash";
 /// Holds that label's value while the former pod is outside its ReplicaSet.
 const FORMER_HASH: &str = "upgrade.belay/former-hash";
-/// Of two pods that have come equally far, a ReplicaSet ends the one that costs less.
+/// A ReplicaSet ends the pod that costs less, if two pods have come equally far.
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 impl Api {
