@@ -8,15 +8,20 @@ package main
 import (
 	"context"
 	"flag"
+	"fmt"
+	"net"
 	"os"
 	"os/signal"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/k3s-io/kine/pkg/drivers"
 	_ "github.com/k3s-io/kine/pkg/drivers/sqlite" // registers the default driver
-	"github.com/k3s-io/kine/pkg/endpoint"
+	"github.com/k3s-io/kine/pkg/server"
 	"github.com/sirupsen/logrus"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
 )
 
 // socket is relative to server/, as on K3s, because the absolute path of a deep
@@ -28,36 +33,65 @@ func main() {
 	from := flag.String("endpoint", "", "what to serve, as K3s' datastore-endpoint has it")
 	flag.Parse()
 	logrus.SetFormatter(&logrus.TextFormatter{DisableColors: true, FullTimestamp: true})
-	os.Exit(serve(*emulated, *from))
+	if err := serve(*emulated, *from); err != nil {
+		logrus.Errorf("kine: %v", err)
+		os.Exit(1)
+	}
 }
 
-// serve ends with SIGTERM. Numbers are those of kine's CLI; it refuses zero
-// values. Without an endpoint the database is kine's own default.
-func serve(emulated, from string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+// serve ends with SIGTERM. Numbers are those of kine's CLI and of its package
+// endpoint, which is left out because it compiles a whole NATS server. Without
+// an endpoint the database is kine's own default.
+func serve(emulated, from string) error {
+	asked, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	var wg sync.WaitGroup
-	_, err := endpoint.Listen(ctx, endpoint.Config{
-		WaitGroup:             &wg,
-		Listener:              "unix://" + socket,
-		Endpoint:              from,
-		NotifyInterval:        5 * time.Second,
-		EmulatedETCDVersion:   emulated,
-		CompactInterval:       5 * time.Minute,
-		CompactIntervalJitter: 0,
-		CompactTimeout:        5 * time.Second,
-		CompactMinRetain:      1000,
-		CompactBatchSize:      1000,
-		PollBatchSize:         500,
+	// The database closes after the last request.
+	var database sync.WaitGroup
+	open, closeDatabase := context.WithCancel(context.Background())
+	defer closeDatabase()
+	_, backend, err := drivers.New(open, &database, &drivers.Config{
+		Endpoint:         from,
+		CompactInterval:  5 * time.Minute,
+		CompactTimeout:   5 * time.Second,
+		CompactMinRetain: 1000,
+		CompactBatchSize: 1000,
+		PollBatchSize:    500,
 	})
 	if err != nil {
-		logrus.Errorf("kine: %v", err)
-		return 1
+		return fmt.Errorf("failed to create driver: %w", err)
 	}
-	<-ctx.Done()
-	wg.Wait()
+	if err := backend.Start(open); err != nil {
+		return fmt.Errorf("starting kine backend: %w", err)
+	}
+	listener, err := listen()
+	if err != nil {
+		return fmt.Errorf("creating listener: %w", err)
+	}
+	requests := grpc.NewServer(grpc.MaxRecvMsgSize(2<<20),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}))
+	server.New(backend, "unix", 5*time.Second, emulated).Register(requests)
+	logrus.Infof("Kine available at unix://%s", socket)
+	go func() {
+		<-asked.Done()
+		time.AfterFunc(2*time.Second, requests.Stop)
+		requests.GracefulStop()
+	}()
+	if err := requests.Serve(listener); err != nil && asked.Err() == nil {
+		return err
+	}
+	closeDatabase()
+	database.Wait()
+	return nil
+}
+
+// listen replaces the socket that a killed kine has left.
+func listen() (net.Listener, error) {
 	if err := os.Remove(socket); err != nil && !os.IsNotExist(err) {
-		logrus.Warnf("kine: %v", err)
+		return nil, err
 	}
-	return 0
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		return nil, err
+	}
+	return listener, os.Chmod(socket, 0o600)
 }
