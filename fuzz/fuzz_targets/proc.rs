@@ -48,8 +48,7 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(facts.data_hash, fuzzing::version_of(Path::new(DATA), EXE));
     }
     assert!(seen.listeners.iter().all(|(port, _)| *port == 6443));
-    // One reads the tables whole, the other line by line: who finds a listener is not contradicted.
-    assert!(seen.listeners.is_empty() || seen.listened_on != Some(false));
+    assert_eq!(seen.listeners.is_empty(), seen.listened_on != Some(true));
     let of = Coordinator {
         user: "root".into(),
         host: "n1".into(),

@@ -18,6 +18,7 @@ pub(crate) mod labels;
 pub(crate) mod launch;
 pub(crate) mod layers;
 pub(crate) mod links;
+pub(crate) mod listeners;
 pub(crate) mod log;
 pub(crate) mod memory;
 pub(crate) mod named_files;

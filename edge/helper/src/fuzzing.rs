@@ -12,14 +12,14 @@ use crate::backups::manifest::Manifest;
 use crate::datastore::etcd;
 use crate::datastore::etcd::{Store, StoreError};
 use crate::datastore::lost::Lost;
-use crate::facts::process;
 use crate::facts::process::{K3sRole, data_root};
 use crate::facts::unit::Unit;
+use crate::facts::{listeners, process};
 use crate::files::clock::Now;
 use crate::files::places::Places;
 use crate::node::holder::Holder;
 use crate::node::lease::Lease;
-use crate::requests::{inspect, port_watch, resolve};
+use crate::requests::{inspect, resolve};
 
 /// Key and line of each entry of a `config.yaml`; `None` when K3s does not start with it.
 #[must_use]
@@ -119,15 +119,14 @@ pub struct Seen {
 /// Reads all of `/proc` that the helper does, of the process `pid` and of the port 6443.
 #[must_use]
 pub fn seen(places: &Places, data_dir: &Path, pid: u32) -> Seen {
-    let tables = ["net/tcp", "net/tcp6"].map(|name| places.proc.join(name));
     let k3s =
         process::k3s_processes(&process::processes(places).unwrap_or_default(), data_dir, "/system.slice/k3s.service");
     Seen {
         processes: process::processes(places).map_or(0, |found| found.len()),
         k3s: k3s.into_iter().map(|(_, role)| role).collect(),
         facts: process::process_facts(places, pid),
-        listeners: process::listeners(places, &[6443]),
-        listened_on: port_watch::is_listened_on(&tables, 6443).ok(),
+        listeners: listeners::listeners(&places.proc, &[6443]),
+        listened_on: listeners::is_listened_on(&places.proc, 6443).ok(),
         memory: crate::facts::memory::memory(places),
         now: Now::read(places),
     }

@@ -5,7 +5,8 @@ use std::fs::{self, OpenOptions};
 use crate::datastore::locks;
 use crate::facts::credentials::api_port;
 use crate::facts::discovery::Installation;
-use crate::facts::process::{K3sRole, Process, holds_socket, k3s_processes, listeners, processes};
+use crate::facts::listeners::listeners;
+use crate::facts::process::{K3sRole, Process, holds_socket, k3s_processes, processes};
 use crate::facts::unit::Unit;
 use crate::files::fault::{Attempt as _, refused};
 use crate::node::step::Step;
@@ -52,7 +53,7 @@ impl Down {
         // To answer this, the kernel searches its table of all connections. That takes milliseconds in which the API is
         // down, so ask only if a process exists that could listen.
         let ports: &[u16] = if of_k3s.is_empty() { &[] } else { &[api_port(&found), 6443, 2379, 2380] };
-        for (port, inode) in listeners(places, ports) {
+        for (port, inode) in listeners(&places.proc, ports) {
             if let Some(owner) = of_k3s.iter().find(|process| holds_socket(places, process.pid, inode)) {
                 blockers.push(format!("process {} listens on port {port}", owner.pid));
             }

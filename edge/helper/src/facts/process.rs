@@ -139,24 +139,6 @@ pub fn is_hash(name: &str) -> bool {
     name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// The TCP sockets that listen on one of `ports`: port and inode.
-pub(crate) fn listeners(places: &Places, ports: &[u16]) -> Vec<(u16, u64)> {
-    if ports.is_empty() {
-        return Vec::new();
-    }
-    let tables = ["net/tcp", "net/tcp6"].map(|name| fs::read_to_string(places.proc.join(name)).unwrap_or_default());
-    let lines = tables.iter().flat_map(|table| table.lines().skip(1));
-    let listening = lines.filter_map(|line| {
-        let mut fields = line.split_whitespace();
-        let port = fields.nth(1)?.rsplit_once(':')?.1;
-        let port = u16::from_str_radix(port, 16).ok()?;
-        let state = fields.nth(1)?;
-        let inode = fields.nth(5)?.parse().ok()?;
-        (state == "0A" && ports.contains(&port)).then_some((port, inode))
-    });
-    listening.collect()
-}
-
 /// Whether the process has this socket open.
 pub(crate) fn holds_socket(places: &Places, pid: u32, inode: u64) -> bool {
     let dir: PathBuf = places.proc.join(pid.to_string()).join("fd");

@@ -4,9 +4,7 @@
 //! It reads the kernel's tables and does not connect. The helper speaks no TLS, and K3s would log a line for each
 //! connection that ends without a handshake.
 
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -15,9 +13,9 @@ use std::time::{Duration, Instant};
 use belay_facts::Span;
 use belay_wire::{PortClosed, PortHistory};
 
+use crate::facts::listeners::is_listened_on;
+
 const PERIOD: Duration = Duration::from_millis(100);
-/// The kernel's code for the state LISTEN.
-const LISTEN: &str = "0A";
 
 /// Watches the port from its creation until it is dropped.
 pub(crate) struct PortWatch {
@@ -31,14 +29,14 @@ impl PortWatch {
     pub(crate) fn start(proc: &Path, port: u16) -> Self {
         let record = Arc::new(Mutex::new(Record::default()));
         let halt = Arc::new(AtomicBool::new(false));
-        let tables = [proc.join("net/tcp"), proc.join("net/tcp6")];
+        let proc = proc.to_owned();
         let (seen, halted) = (Arc::clone(&record), Arc::clone(&halt));
         let origin = Instant::now();
         thread::spawn(move || {
             while !halted.load(Ordering::SeqCst) {
                 let began = Instant::now();
                 // If the tables cannot be read, this check does not count.
-                if let Ok(open) = is_listened_on(&tables, port) {
+                if let Ok(open) = is_listened_on(&proc, port) {
                     lock(&seen).add(began.duration_since(origin), open);
                 }
                 thread::sleep(PERIOD.saturating_sub(began.elapsed()));
@@ -91,65 +89,9 @@ impl Record {
     }
 }
 
-/// Whether the kernel's tables (`/proc/net/tcp` and `tcp6`) have a listener on the port. One of the tables may be
-/// missing.
-pub(crate) fn is_listened_on(tables: &[PathBuf], port: u16) -> io::Result<bool> {
-    let mut read = Err(io::Error::from(io::ErrorKind::NotFound));
-    for table in tables {
-        match File::open(table) {
-            Ok(file) => {
-                for line in BufReader::new(file).lines() {
-                    if listener(&line?) == Some(port) {
-                        return Ok(true);
-                    }
-                }
-                read = Ok(false);
-            }
-            Err(error) if read.is_err() => read = Err(error),
-            Err(_) => {}
-        }
-    }
-    read
-}
-
-/// The port in a line of the table, if its socket listens: `   0: 0100007F:192B 00000000:0000 0A …`.
-fn listener(line: &str) -> Option<u16> {
-    let mut words = line.split_ascii_whitespace();
-    let (_, local, _, state) = (words.next()?, words.next()?, words.next()?, words.next()?);
-    let (_, port) = local.rsplit_once(':')?;
-    (state == LISTEN).then(|| u16::from_str_radix(port, 16).ok())?
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const HEAD: &str =
-        "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n";
-
-    #[test]
-    fn only_a_listener_on_the_port_counts() {
-        let line =
-            |local: &str, state: &str| format!("   0: {local} 00000000:0000 {state} 00000000:00000000 00:00000000");
-        assert_eq!(listener(&line("0100007F:192B", "0A")), Some(6443));
-        assert_eq!(listener(&line("00000000000000000000000000000000:192B", "0A")), Some(6443));
-        assert_eq!(listener(&line("0100007F:192B", "01")), None, "a connection");
-        for other in [HEAD, "", "  1:", "x x x 0A", "  0: 0100007F:zz 0 0A"] {
-            assert_eq!(listener(other), None, "{other}");
-        }
-    }
-
-    #[test]
-    fn both_tables_are_looked_at_and_one_may_be_missing() {
-        let dir = tempfile::tempdir().unwrap();
-        let tables = [dir.path().join("tcp"), dir.path().join("tcp6")];
-        assert!(is_listened_on(&tables, 6443).is_err(), "nothing is known without a table");
-        std::fs::write(&tables[0], HEAD).unwrap();
-        assert!(!is_listened_on(&tables, 6443).unwrap());
-        std::fs::write(&tables[1], format!("{HEAD}   0: 0:192B 0:0 0A 0:0\n")).unwrap();
-        assert!(is_listened_on(&tables, 6443).unwrap());
-        assert!(!is_listened_on(&tables, 6444).unwrap());
-    }
 
     #[test]
     fn a_gap_reaches_from_the_last_listener_to_the_next() {

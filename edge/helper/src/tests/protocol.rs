@@ -47,7 +47,7 @@ fn the_port_of_the_api_is_watched_until_the_channel_closes() {
     let table = node.path("proc/net/tcp");
     std::fs::create_dir_all(table.parent().unwrap()).unwrap();
     let write = |listens: bool| {
-        let line = if listens { "   0: 0100007F:192B 00000000:0000 0A\n" } else { "" };
+        let line = if listens { "sl\n   0: 0100007F:192B 00000000:0000 0A 0:0 0:0 0 0 0 77\n" } else { "sl\n" };
         // Replace the table as a whole, because a check of a half-written one would find no listener.
         std::fs::write(table.with_extension("new"), line).unwrap();
         std::fs::rename(table.with_extension("new"), &table).unwrap();
