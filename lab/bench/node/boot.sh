@@ -9,12 +9,14 @@ for c in "$@"; do
 done
 # Whatever is mounted from here on is seen by this node only and goes with it.
 mount -t overlay "$group" -o "lowerdir=$lower,upperdir=$dir/disk/upper,workdir=$dir/work" "$dir/root"
+# A power cut keeps the host's page cache, so barriers would prove nothing. With them, each fsync of etcd would wait until
+# the host has written all that was staged into the image.
 if [ -n "$image" ]; then
-	mount -o loop "$image" "$dir/disk/data"
+	mount -o loop,nobarrier "$image" "$dir/disk/data"
 fi
 set -- # what is there only sometimes
 if [ -n "$second" ]; then
-	mount -o loop "$second" "$dir/disk/second"
+	mount -o loop,nobarrier "$second" "$dir/disk/second"
 	set -- "$@" --bind="$dir/disk/second:/srv"
 fi
 if [ -c /dev/kmsg ]; then
