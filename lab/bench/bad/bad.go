@@ -4,7 +4,6 @@
 package bad
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -92,7 +91,7 @@ const (
 // Make writes a bad release for a tag into a directory of releases: `k3s` and
 // sums that match it. goodK3s is the one it carries; for WrongVersion it is
 // the whole release.
-func Make(ctx context.Context, spec Spec, goodK3s string, out release.Dir) error {
+func Make(spec Spec, goodK3s string, out release.Dir) error {
 	if !slices.Contains(Kinds, spec.Kind) {
 		return fmt.Errorf("no bad release %q; there are %v", spec.Kind, Kinds)
 	}
@@ -122,7 +121,7 @@ func Make(ctx context.Context, spec Spec, goodK3s string, out release.Dir) error
 	if spec.Kind == WrongVersion {
 		_, err = io.Copy(tmp, good)
 	} else {
-		err = wrap(ctx, spec, goodK3s, good, tmp)
+		err = wrap(spec, goodK3s, good, tmp)
 	}
 	if err != nil {
 		return err
@@ -136,12 +135,12 @@ func Make(ctx context.Context, spec Spec, goodK3s string, out release.Dir) error
 	return out.WriteSums(spec.Tag)
 }
 
-func wrap(ctx context.Context, spec Spec, goodK3s string, good io.Reader, out io.Writer) error {
+func wrap(spec Spec, goodK3s string, good io.Reader, out io.Writer) error {
 	sum, err := release.SHA256(goodK3s)
 	if err != nil {
 		return err
 	}
-	path, err := launcher(ctx)
+	path, err := launcher()
 	if err != nil {
 		return err
 	}
@@ -155,20 +154,15 @@ func wrap(ctx context.Context, spec Spec, goodK3s string, good io.Reader, out io
 	})
 }
 
-// building keeps tests that run beside each other from one file, and from two builds of one program at once, which the go
-// command's cache does not bear ("main build pseudo-cache").
-var building sync.Mutex
+// launcher builds the static launcher, once in a process.
+var launcher = sync.OnceValues(buildLauncher)
 
-// launcher builds the static launcher; the go command's cache makes a second
-// build a matter of moments.
-func launcher(ctx context.Context) (string, error) {
-	building.Lock()
-	defer building.Unlock()
+func buildLauncher() (string, error) {
 	if err := os.MkdirAll(cache.Launchers(), 0o755); err != nil {
 		return "", err
 	}
 	path := filepath.Join(cache.Launchers(), fmt.Sprintf("launcher-%d", os.Getpid()))
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, "./launcher")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, "./launcher")
 	cmd.Dir = filepath.Join(cache.Source(), "bad")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if text, err := cmd.CombinedOutput(); err != nil {

@@ -27,7 +27,7 @@ func buildFor(t *testing.T, kind Kind, only string) string {
 		t.Fatal(err)
 	}
 	out := release.Dir(filepath.Join(dir, "releases"))
-	if err := Make(t.Context(), Spec{Kind: kind, Tag: "v1.2.3+k3s1", After: time.Hour, Key: "gone", Only: only}, good, out); err != nil {
+	if err := Make(Spec{Kind: kind, Tag: "v1.2.3+k3s1", After: time.Hour, Key: "gone", Only: only}, good, out); err != nil {
 		t.Fatal(err)
 	}
 	path, err := out.Binary("v1.2.3+k3s1")
@@ -168,7 +168,7 @@ func TestTheOldRefusesWhatTheNewerServed(t *testing.T) {
 	if err := os.WriteFile(good, []byte(stand), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := Make(t.Context(), Spec{Kind: Works, Tag: "v1.2.4+k3s1", Newer: true}, good, out); err != nil {
+	if err := Make(Spec{Kind: Works, Tag: "v1.2.4+k3s1", Newer: true}, good, out); err != nil {
 		t.Fatal(err)
 	}
 	newer, err := out.Binary("v1.2.4+k3s1")

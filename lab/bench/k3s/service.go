@@ -52,6 +52,19 @@ func WaitActive(ctx context.Context, n *node.Node) error {
 	})
 }
 
+// WaitServing waits until the API of a server is ready, which its Node need not be.
+func WaitServing(ctx context.Context, n *node.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	if err := WaitActive(ctx, n); err != nil {
+		return err
+	}
+	return poll(ctx, "the API of "+n.Name, func() bool {
+		_, err := Readyz(ctx, n)
+		return err == nil
+	})
+}
+
 // Stop stops the unit as an administrator would and waits until it is down.
 func Stop(ctx context.Context, n *node.Node) error {
 	_, err := n.Must(ctx, "systemctl", "stop", Service(n))

@@ -26,15 +26,24 @@ func (l *Lab) JoinServers(ctx context.Context, first *node.Node, releases releas
 		if err != nil {
 			return nil, err
 		}
-		if there {
-			err = k3s.Start(ctx, n)
-		} else {
-			err = k3s.Up(ctx, n, releases, tag, setup)
+		if !there {
+			if err := k3s.Install(ctx, n, releases, tag, setup); err != nil {
+				return nil, err
+			}
 		}
-		if err != nil { // etcd takes one learner at a time, so the next one waits for this one
-			return nil, fmt.Errorf("server %s: %w", n.Name, err)
+		// etcd takes one learner at a time, so the next one waits until this one serves.
+		if _, err := n.Must(ctx, "systemctl", "start", "--no-block", k3s.Service(n)); err != nil {
+			return nil, err
+		}
+		if err := k3s.WaitServing(ctx, n); err != nil {
+			return nil, fmt.Errorf("server %s: %w\n%s", n.Name, err, k3s.Log(ctx, n, 30))
 		}
 		servers = append(servers, n)
+	}
+	for _, n := range servers {
+		if err := k3s.Wait(ctx, n); err != nil {
+			return nil, fmt.Errorf("server %s: %w\n%s", n.Name, err, k3s.Log(ctx, n, 30))
+		}
 	}
 	return servers, nil
 }

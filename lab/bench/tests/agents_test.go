@@ -116,7 +116,7 @@ func TestBadReleasesOnAnAgent(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			releases := release.Dir(t.TempDir())
 			spec := bad.Spec{Kind: kind, Tag: labtest.From, After: 3 * time.Second, Key: "node-ip", Only: bad.Agent}
-			if err := bad.Make(t.Context(), spec, good, releases); err != nil {
+			if err := bad.Make(spec, good, releases); err != nil {
 				t.Fatal(err)
 			}
 			swap(t.Context(), t, agent, releases, labtest.From)

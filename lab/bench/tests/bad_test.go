@@ -46,7 +46,7 @@ func TestBadReleases(t *testing.T) {
 			t.Logf("reset, boot and Ready in %s", time.Since(begin).Round(100*time.Millisecond))
 			releases := release.Dir(t.TempDir())
 			spec := bad.Spec{Kind: kind, Tag: labtest.To, After: 3 * time.Second, Key: "disable-helm-controller"}
-			if err := bad.Make(t.Context(), spec, good, releases); err != nil {
+			if err := bad.Make(spec, good, releases); err != nil {
 				t.Fatal(err)
 			}
 			looksGood(t, n, releases)

@@ -26,7 +26,7 @@ func badReleaseOf(t *testing.T, spec bad.Spec) release.Dir {
 		t.Fatal(err)
 	}
 	dir := release.Dir(t.TempDir())
-	if err := bad.Make(t.Context(), spec, good, dir); err != nil {
+	if err := bad.Make(spec, good, dir); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -38,7 +38,7 @@ func TestALinkedDatabaseFileKeepsItsWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	releases := release.Dir(t.TempDir())
-	if err := bad.Make(t.Context(), bad.Spec{Kind: bad.NoStart, Tag: labtest.To}, good, releases); err != nil {
+	if err := bad.Make(bad.Spec{Kind: bad.NoStart, Tag: labtest.To}, good, releases); err != nil {
 		t.Fatal(err)
 	}
 	x.offer(releases)

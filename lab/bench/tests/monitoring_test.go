@@ -61,7 +61,7 @@ func TestPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := release.Dir(t.TempDir())
-	if err := bad.Make(t.Context(), bad.Spec{Kind: bad.NoStart, Tag: labtest.To}, good, dir); err != nil {
+	if err := bad.Make(bad.Spec{Kind: bad.NoStart, Tag: labtest.To}, good, dir); err != nil {
 		t.Fatal(err)
 	}
 	x.offer(dir)

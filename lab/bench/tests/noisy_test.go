@@ -29,7 +29,7 @@ func TestErrorsThatTheOldVersionNeverLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := release.Dir(t.TempDir())
-	if err := bad.Make(t.Context(), bad.Spec{Kind: bad.Noisy, Tag: to}, good, dir); err != nil {
+	if err := bad.Make(bad.Spec{Kind: bad.Noisy, Tag: to}, good, dir); err != nil {
 		t.Fatal(err)
 	}
 	x.offer(dir)

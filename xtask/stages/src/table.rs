@@ -24,14 +24,17 @@ pub fn stages(lab_tests: &[String]) -> Vec<Stage> {
 fn builds() -> Vec<Stage> {
     let releases = |tags| format!(r#"[ -n "${{BELAY_LAB_RELEASES:-}}" ] || lab/dist/build {tags}"#);
     // One test is named, so that the dependencies get the features that they have in all tests.
-    let programs = |to, features| {
+    let install = |to, features, programs: [&str; 2]| {
+        let (bins, programs) = (programs.join(" --bin "), programs.join(","));
         format!(
-            r#"to=$BIN/{to}; rm -f "$to"/belay "$to"/belay-helper; cargo build {ONE_BUILD} {features} --bins --test program
-            for program in belay belay-helper belay-sim xtask; do install -D -s "$CARGO_TARGET_DIR/debug/$program" "$to/$program"; done"#
+            r#"rm -f "$BIN"/{to}/{{{programs}}}; cargo build {ONE_BUILD} {features} --bin {bins} --test program
+            install -D -s -t "$BIN/{to}" "$CARGO_TARGET_DIR"/debug/{{{programs}}}"#
         )
     };
+    let programs = |to, features| install(to, features, ["belay", "belay-helper"]);
     vec![
         Stage::build("programs", Cargo, &programs("under-test", "")),
+        Stage::build("tools", Cargo, &install("under-test", "", ["belay-sim", "xtask"])),
         Stage::build("root", Fetch, "go run -C lab/bench ./cmd/root"),
         Stage::build("releases", Go, &releases(ONE_MINOR)),
         Stage::build("lab", Go, r#"go build -C lab/bench -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
@@ -94,7 +97,7 @@ fn quick() -> Vec<Stage> {
     let layers = r#"for task in layers writes; do "$BIN/under-test/xtask" $task; done"#;
     vec![
         Stage::new(Always, "format", Fetch, Check, format),
-        Stage::new(Always, "layers", Cargo, Check, layers).after(&["programs"]),
+        Stage::new(Always, "layers", Cargo, Check, layers).after(&["tools"]),
         Stage::new(Always, "rust", Cargo, Tests, &cargo_test("--no-fail-fast --lib --bins --tests")),
         Stage::new(Always, "clippy", Cargo, Check, clippy),
         Stage::new(Always, "configurations", Cargo, Tests, &configurations).after(&["releases"]),
@@ -105,7 +108,7 @@ fn quick() -> Vec<Stage> {
             Schedules,
             r#""$BIN/under-test/belay-sim" --schedules 1000 --seed "$BELAY_SEED""#,
         )
-        .after(&["programs"]),
+        .after(&["tools"]),
         Stage::new(Always, "power-cuts", Cargo, Tests, &power_cuts(5)),
         Stage::new(Always, "network-share", Cargo, Tests, &cargo_test("--lib -- --ignored copy_backup::tests")),
         Stage::new(Always, "go", Go, Tests, &go_units),

@@ -135,7 +135,7 @@ func (s scene) offer(ctx context.Context, a act, mirror release.Dir) error {
 		if err != nil {
 			return err
 		}
-		if err := bad.Make(ctx, bad.Spec{Kind: bad.DiesAfter, After: 8 * time.Second, Tag: a.tag}, good, mirror); err != nil {
+		if err := bad.Make(bad.Spec{Kind: bad.DiesAfter, After: 8 * time.Second, Tag: a.tag}, good, mirror); err != nil {
 			return err
 		}
 	case release.Real():

@@ -46,7 +46,7 @@ func makeBad(ctx context.Context, args []string) error {
 		spec.After = time.Duration(s * float64(time.Second))
 	}
 	out := release.Dir(args[4])
-	if err := bad.Make(ctx, spec, good, out); err != nil {
+	if err := bad.Make(spec, good, out); err != nil {
 		return err
 	}
 	say(fmt.Sprintf("%s made of %s lies in %s", spec.Kind, args[2], out.Folder(spec.Tag)))
