@@ -55,11 +55,12 @@ fn builds() -> Vec<Stage> {
         Stage::build("simulator", Cargo, "cargo build --locked --release -p belay-sim --features mutants"),
         Stage::build("optimised-programs", Cargo, "./dev build"),
         Stage::build("packages", Cargo, "./dev dist"),
+        // Unoptimised, so that it fits into a share. The packages have the optimised programs.
         Stage::build(
             "cargo-install",
             Cargo,
             r#"rm -rf "$BELAY_CACHE/installed"; clone=$PWD; cd /
-            cargo install --locked --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
+            cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),
         Stage::build("ansible", Fetch, "./dev install ansible"),
         Stage::build("monitoring", Fetch, "./dev install monitoring"),
