@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/node"
 	"belay.dev/lab/bench/release"
@@ -153,28 +152,12 @@ func Servers(t testing.TB, tag string, opt lab.Options) (servers, agents []*node
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers = []*node.Node{server}
 	begin := time.Now()
-	if err := k3s.Up(t.Context(), server, release.Default(), tag, opt.Install()); err != nil {
+	if servers, agents, err = l.StartCluster(t.Context(), server, release.Default(), tag, opt); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("K3s %s with %s up on %s after %s", tag, opt.Datastore, server.Name, time.Since(begin).Round(100*time.Millisecond))
-	begin = time.Now()
-	joined, err := l.JoinServers(t.Context(), server, release.Default(), tag, opt)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(joined) > 0 {
-		servers = append(servers, joined...)
-		t.Logf("%d more servers Ready after %s", len(joined), time.Since(begin).Round(100*time.Millisecond))
-	}
-	begin = time.Now()
-	if agents, err = l.Join(t.Context(), server, release.Default(), tag, opt); err != nil {
-		t.Fatal(err)
-	}
-	if len(agents) > 0 {
-		t.Logf("%d agents Ready after %s", len(agents), time.Since(begin).Round(100*time.Millisecond))
-	}
+	t.Logf("K3s %s with %s is up after %s; servers: %d, agents: %d", tag, opt.Datastore,
+		time.Since(begin).Round(100*time.Millisecond), len(servers), len(agents))
 	return servers, agents
 }
 

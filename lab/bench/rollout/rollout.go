@@ -103,15 +103,7 @@ func Prepare(ctx context.Context, l *lab.Lab, dir, from, to string, shape Shape)
 	if err != nil {
 		return nil, err
 	}
-	if err := k3s.Up(ctx, first, b.Releases, from, opt.Install()); err != nil {
-		return nil, err
-	}
-	others, err := l.JoinServers(ctx, first, b.Releases, from, opt)
-	if err != nil {
-		return nil, err
-	}
-	b.Servers = append([]*node.Node{first}, others...)
-	if b.Agents, err = l.Join(ctx, first, b.Releases, from, opt); err != nil {
+	if b.Servers, b.Agents, err = l.StartCluster(ctx, first, b.Releases, from, opt); err != nil {
 		return nil, err
 	}
 	if b.Belay, err = belay.OverSSH(ctx, first, dir); err != nil {

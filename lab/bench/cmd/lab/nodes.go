@@ -91,32 +91,16 @@ func up(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	begin = time.Now()
 	if there {
 		say("K3s is installed already; waiting for it")
-		err = k3s.Start(ctx, n)
 	} else {
 		say("installing K3s " + *tag)
-		err = k3s.Up(ctx, n, release.Default(), *tag, setup)
 	}
-	if err != nil {
+	begin = time.Now()
+	if _, _, err := l.StartCluster(ctx, n, release.Default(), *tag, opt); err != nil {
 		return err
 	}
-	say(fmt.Sprintf("K3s is READY and the node is Ready after %s", time.Since(begin).Round(100*time.Millisecond)))
-	if *servers > 1 {
-		begin = time.Now()
-		if _, err := l.JoinServers(ctx, n, release.Default(), *tag, opt); err != nil {
-			return err
-		}
-		say(fmt.Sprintf("%d servers are voters after %s", *servers, time.Since(begin).Round(100*time.Millisecond)))
-	}
-	if *agents > 0 {
-		begin = time.Now()
-		if _, err := l.Join(ctx, n, release.Default(), *tag, opt); err != nil {
-			return err
-		}
-		say(fmt.Sprintf("%d agents are Ready after %s", *agents, time.Since(begin).Round(100*time.Millisecond)))
-	}
+	say(fmt.Sprintf("K3s is READY and all nodes are Ready after %s", time.Since(begin).Round(100*time.Millisecond)))
 	fmt.Printf("./dev lab sh %s k3s kubectl get nodes\n", label(l.Name, n.Name))
 	return nil
 }
