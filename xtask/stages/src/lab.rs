@@ -4,28 +4,20 @@ use std::path::Path;
 
 use crate::stage::{Lane, Proof, Stage, When};
 
-/// The scenarios of every `./dev test`, each with its test.
+/// The scenarios of every `./dev test`, each with its test. The longest come first, so that all end at about the same time.
 const SCENARIOS: [(&str, &str); 8] = [
+    ("three-servers", "TestServersWithChangedCharts/upgrade_1"),
     ("upgrade", "TestMatrix/sqlite_local/good/rollback_after_the_commit"),
     ("rehearsal", "TestRehearsal"),
-    ("power-cut", "TestPowerCutInAPutBack"),
-    ("add-ons", "TestSlowLine"),
-    ("way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
     ("policy", "TestPolicyFile"),
+    ("power-cut", "TestPowerCutInAPutBack"),
+    ("way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
     ("etcd-over-ssh", "TestMatrix/etcd_ssh/empty-datastore"),
-    ("three-servers", "TestServersWithChangedCharts/upgrade_1"),
+    ("add-ons", "TestSlowLine"),
 ];
 
-/// How the names of tests begin that need the machine for themselves: those with several servers, and those whose visitor must
-/// not lose one question.
-const ALONE: [&str; 6] = [
-    "TestServer",
-    "TestBadReleaseOnAServer",
-    "TestRestoreOfServers",
-    "TestSlowLine",
-    "TestImagesThat",
-    "TestKillInTheExchange",
-];
+/// How the names of tests with several servers begin.
+const ALONE: [&str; 3] = ["TestServer", "TestBadReleaseOnAServer", "TestRestoreOfServers"];
 
 /// The builds that only some tests need.
 const ALSO_NEEDED: [(&str, &[&str]); 5] = [

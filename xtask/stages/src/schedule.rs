@@ -1,6 +1,6 @@
 //! Decides which stage begins next.
 
-use crate::stage::{Lane, Stage};
+use crate::stage::Stage;
 use crate::verdict::Verdict;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,16 +20,13 @@ pub enum Next {
 /// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
 pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
     let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage.lane);
-    if running().any(|lane| lane == Lane::Alone) {
-        return None;
-    }
     for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
         let needs = || stages.iter().filter(|(it, _)| stage.needs.contains(&it.name.as_str())).map(|(_, state)| *state);
         if needs().any(|state| matches!(state, State::Ended(verdict) if verdict != Verdict::Passed)) {
             return Some(Next::GiveUp(place));
         }
-        let has_room =
-            running().filter(|lane| *lane == stage.lane || stage.lane == Lane::Alone).count() < stage.lane.width();
+        let has_room = running().filter(|lane| *lane == stage.lane).count() < stage.lane.width()
+            && !running().any(|lane| lane != stage.lane && lane.is_lab() && stage.lane.is_lab());
         if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
             return Some(Next::Begin(place));
         }
@@ -44,6 +41,7 @@ pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
 mod tests {
     use super::State::{Ended, Running, Waiting};
     use super::*;
+    use crate::stage::Lane;
 
     fn with(states: [State; 4], in_order: bool) -> Option<Next> {
         let stages = [
@@ -63,15 +61,16 @@ mod tests {
 
     #[test]
     fn another_lane_overtakes_unless_the_order_counts() {
-        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), Some(Next::Begin(3)));
+        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), Some(Next::Begin(2)));
         assert_eq!(with([Running, Waiting, Waiting, Waiting], true), None);
     }
 
     #[test]
-    fn several_servers_have_the_machine_to_themselves() {
+    fn no_other_lab_runs_beside_several_servers() {
         let done = Ended(Verdict::Passed);
-        assert_eq!(with([done, done, Waiting, Running], false), None);
-        assert_eq!(with([done, done, Running, Waiting], false), None);
-        assert_eq!(with([done, done, Waiting, done], false), Some(Next::Begin(2)));
+        assert_eq!(with([done, Running, Waiting, done], false), None);
+        assert_eq!(with([done, Waiting, Running, done], false), None);
+        assert_eq!(with([done, done, Waiting, Running], false), Some(Next::Begin(2)));
+        assert_eq!(with([done, done, Running, Waiting], false), Some(Next::Begin(3)));
     }
 }

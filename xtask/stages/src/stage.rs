@@ -34,16 +34,20 @@ pub enum Lane {
     Fetch,
     /// Tests on lab nodes, which wait much of their time.
     Lab,
-    /// Nothing else runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
+    /// No other lab runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
     Alone,
 }
 
 impl Lane {
+    pub fn is_lab(self) -> bool {
+        matches!(self, Self::Lab | Self::Alone)
+    }
+
     /// How many of its stages run at once.
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Fetch | Self::Lab => 3,
+            Self::Fetch | Self::Lab => 4,
         }
     }
 }
