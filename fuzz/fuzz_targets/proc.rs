@@ -48,7 +48,7 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(facts.data_hash, fuzzing::version_of(Path::new(DATA), EXE));
     }
     assert!(seen.listeners.iter().all(|(port, _)| *port == 6443));
-    assert_eq!(seen.listeners.is_empty(), seen.listened_on != Some(true));
+    assert!(seen.listened_on.is_none_or(|open| open != seen.listeners.is_empty()));
     let of = Coordinator {
         user: "root".into(),
         host: "n1".into(),

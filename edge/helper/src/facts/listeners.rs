@@ -8,39 +8,60 @@ use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
 /// The kernel's code for the state LISTEN.
-const LISTEN: &str = "0A";
+const LISTEN: u8 = 0x0A;
 /// The kernel makes as many lines as a read has room for. This is about one.
 const LINE: usize = 128;
+/// One may be missing. That of IPv6 comes first, because Go listens there for both families.
+const TABLES: [&str; 2] = ["net/tcp6", "net/tcp"];
+
+struct Socket {
+    port: u16,
+    state: u8,
+    inode: u64,
+}
 
 /// The sockets that listen on one of `ports`: port and inode.
 pub(crate) fn listeners(proc: &Path, ports: &[u16]) -> Vec<(u16, u64)> {
     if ports.is_empty() {
         return Vec::new();
     }
-    all_listeners(proc).into_iter().flatten().filter(|(port, _)| ports.contains(port)).collect()
+    let all = tables(proc).flat_map(|table| listening(table).map_while(Result::ok));
+    all.filter(|socket| ports.contains(&socket.port)).map(|socket| (socket.port, socket.inode)).collect()
 }
 
-/// Fails if there is no table.
+/// Fails if there is no table, or if one cannot be read.
 pub(crate) fn is_listened_on(proc: &Path, port: u16) -> io::Result<bool> {
-    Ok(all_listeners(proc)?.any(|(it, _)| it == port))
+    let mut answer = Err(io::ErrorKind::NotFound.into());
+    for table in tables(proc) {
+        for socket in listening(table) {
+            if socket?.port == port {
+                return Ok(true);
+            }
+        }
+        answer = Ok(false);
+    }
+    answer
 }
 
-/// One table may be missing. That of IPv6 comes first, because Go listens there for both families.
-fn all_listeners(proc: &Path) -> io::Result<impl Iterator<Item = (u16, u64)>> {
-    let tables = match ["net/tcp6", "net/tcp"].map(|name| File::open(proc.join(name))) {
-        [Err(_), Err(error)] => return Err(error),
-        tables => tables,
-    };
-    let rows = |table| BufReader::with_capacity(LINE, table).lines().skip(1);
-    Ok(tables.into_iter().flatten().flat_map(move |table| rows(table).map_while(|row| listener(&row.ok()?))))
+fn tables(proc: &Path) -> impl Iterator<Item = File> {
+    TABLES.into_iter().filter_map(|name| File::open(proc.join(name)).ok())
 }
 
-/// Port and inode of a row, if its socket listens: `   0: 0100007F:192B 00000000:0000 0A …`.
-fn listener(row: &str) -> Option<(u16, u64)> {
+fn listening(table: File) -> impl Iterator<Item = io::Result<Socket>> {
+    let sockets =
+        BufReader::with_capacity(LINE, table).lines().filter_map(|row| row.map(|row| socket(&row)).transpose());
+    sockets.take_while(|socket| !socket.as_ref().is_ok_and(|socket| socket.state != LISTEN))
+}
+
+/// Reads a row such as `   0: 0100007F:192B 00000000:0000 0A …`.
+fn socket(row: &str) -> Option<Socket> {
     let mut words = row.split_ascii_whitespace();
     let (local, state, inode) = (words.nth(1)?, words.nth(1)?, words.nth(5)?);
-    let port = u16::from_str_radix(local.rsplit_once(':')?.1, 16).ok()?;
-    (state == LISTEN).then_some((port, inode.parse().ok()?))
+    Some(Socket {
+        port: u16::from_str_radix(local.rsplit_once(':')?.1, 16).ok()?,
+        state: u8::from_str_radix(state, 16).ok()?,
+        inode: inode.parse().ok()?,
+    })
 }
 
 #[cfg(test)]
@@ -56,28 +77,41 @@ mod tests {
         format!("   0: {local} 00000000:0000 {state} 00000000:00000000 00:00000000 00000000 0 0 77 1\n")
     }
 
-    #[test]
-    fn only_a_listener_counts() {
-        assert_eq!(listener(&row("0100007F:192B", "0A")), Some((6443, 77)));
-        assert_eq!(listener(&row("00000000000000000000000000000000:192B", "0A")), Some((6443, 77)));
-        assert_eq!(listener(&row("0100007F:192B", "01")), None, "a connection");
-        for other in [HEAD, "", "  1:", "x x x 0A", &row("0100007F:zz", "0A")] {
-            assert_eq!(listener(other), None, "{other}");
+    fn proc_with(tables: &[(&str, &[&str])]) -> tempfile::TempDir {
+        let proc = tempfile::tempdir().unwrap();
+        std::fs::create_dir(proc.path().join("net")).unwrap();
+        for (name, rows) in tables {
+            std::fs::write(proc.path().join(name), [HEAD, &rows.concat()].concat()).unwrap();
         }
+        proc
     }
 
     #[test]
-    fn both_tables_are_read_and_one_may_be_missing() {
-        let dir = tempfile::tempdir().unwrap();
-        let proc = dir.path();
-        std::fs::create_dir(proc.join("net")).unwrap();
-        assert!(is_listened_on(proc, 6443).is_err(), "nothing is known without a table");
-        std::fs::write(proc.join("net/tcp6"), [HEAD, &row("0:192B", "01")].concat()).unwrap();
-        assert!(!is_listened_on(proc, 6443).unwrap());
-        std::fs::write(proc.join("net/tcp"), [HEAD, &row("0:16", "0A"), &row("0:192B", "0A")].concat()).unwrap();
-        assert!(is_listened_on(proc, 6443).unwrap());
-        assert!(!is_listened_on(proc, 6444).unwrap());
-        assert_eq!(listeners(proc, &[6443, 6444]), [(6443, 77)]);
+    fn a_listener_counts_in_either_table_and_a_connection_in_none() {
+        let (listener, connection) = (row("0100007F:192B", "0A"), row("0100007F:192C", "01"));
+        for name in TABLES {
+            let proc = proc_with(&[(name, &[&row("0:16", "0A"), &listener, &connection])]);
+            assert!(is_listened_on(proc.path(), 6443).unwrap());
+            assert!(!is_listened_on(proc.path(), 6444).unwrap());
+            assert_eq!(listeners(proc.path(), &[6443, 6444]), [(6443, 77)]);
+        }
+        let proc = proc_with(&[("net/tcp6", &[&connection]), ("net/tcp", &[&listener])]);
+        assert!(is_listened_on(proc.path(), 6443).unwrap());
+    }
+
+    #[test]
+    fn an_odd_row_hides_no_listener() {
+        let proc = proc_with(&[("net/tcp", &["\n", "x x x 01\n", &row("0:zz", "01"), &row("0:192B", "0A")])]);
+        assert_eq!(listeners(proc.path(), &[6443]), [(6443, 77)]);
+    }
+
+    #[test]
+    fn a_table_that_cannot_be_read_is_no_closed_port() {
+        assert!(is_listened_on(proc_with(&[]).path(), 6443).is_err());
+        let proc = proc_with(&[("net/tcp", &[&row("0:192B", "0A")])]);
+        std::fs::create_dir(proc.path().join("net/tcp6")).unwrap();
+        assert!(is_listened_on(proc.path(), 6443).is_err());
+        assert_eq!(listeners(proc.path(), &[6443]), [(6443, 77)]);
     }
 
     #[test]
