@@ -186,11 +186,10 @@ func Number(t testing.TB, n *node.Node, args ...string) int {
 func Until(t testing.TB, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
 	end := time.Now().Add(limit)
-	for begin := time.Now(); !ok(); begin = time.Now() {
+	for !ok() {
 		if time.Now().After(end) || t.Context().Err() != nil {
 			t.Fatalf("waited %s for %s", limit, what)
 		}
-		// A look that starts a kubectl must leave the processors to what it waits for.
-		time.Sleep(min(max(100*time.Millisecond, 2*time.Since(begin)), time.Second))
+		time.Sleep(100 * time.Millisecond)
 	}
 }

@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use crate::schedule::{self, Next, State};
-use crate::stage::Stage;
+use crate::stage::{Proof, Stage};
 use crate::verdict::{self, Tally, Verdict};
 
 /// How long a share runs at most, and for how much of that time it still begins stages.
@@ -74,9 +74,10 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
 }
 
 fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>) -> (Verdict, Tally) {
-    // The lab's tests have real deadlines. Other stages take the time that these leave.
+    // The lab's tests have real deadlines, and a share waits for each build. Other stages take the time that these leave.
+    let is_urgent = stage.lane.is_lab() || limit.is_some() && stage.proof == Proof::Build;
     let mut command = Command::new("nice");
-    command.args(["-n", if stage.lane.is_lab() { "0" } else { "19" }]);
+    command.args(["-n", if is_urgent { "0" } else { "19" }]);
     if let Some(limit) = limit {
         command.args(["timeout", &format!("--kill-after={}", GRACE.as_secs()), &limit.as_secs().to_string()]);
     }

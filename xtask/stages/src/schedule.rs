@@ -1,6 +1,6 @@
 //! Decides which stage begins next.
 
-use crate::stage::Stage;
+use crate::stage::{Lane, Stage, When};
 use crate::verdict::Verdict;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,14 +19,18 @@ pub enum Next {
 
 /// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
 pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
-    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage.lane);
+    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage);
+    // In a share, builds have a high priority, because all stages after them wait.
+    let disturbs = |stage: &Stage, other: &Stage| {
+        other.lane == Lane::Alone && (stage.lane.is_lab() || stage.when == When::All || in_order)
+    };
     for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
         let needs = || stages.iter().filter(|(it, _)| stage.needs.contains(&it.name.as_str())).map(|(_, state)| *state);
         if needs().any(|state| matches!(state, State::Ended(verdict) if verdict != Verdict::Passed)) {
             return Some(Next::GiveUp(place));
         }
-        let has_room = running().filter(|lane| *lane == stage.lane).count() < stage.lane.width()
-            && !running().any(|lane| lane != stage.lane && lane.is_lab() && stage.lane.is_lab());
+        let has_room = running().filter(|it| it.lane == stage.lane).count() < stage.lane.width()
+            && !running().any(|it| disturbs(it, stage) || disturbs(stage, it));
         if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
             return Some(Next::Begin(place));
         }
@@ -41,7 +45,6 @@ pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
 mod tests {
     use super::State::{Ended, Running, Waiting};
     use super::*;
-    use crate::stage::Lane;
 
     fn with(states: [State; 4], in_order: bool) -> Option<Next> {
         let stages = [
@@ -72,5 +75,6 @@ mod tests {
         assert_eq!(with([done, Waiting, Running, done], false), None);
         assert_eq!(with([done, done, Waiting, Running], false), Some(Next::Begin(2)));
         assert_eq!(with([done, done, Running, Waiting], false), Some(Next::Begin(3)));
+        assert_eq!(with([done, done, Running, Waiting], true), None);
     }
 }

@@ -34,7 +34,7 @@ pub enum Lane {
     Fetch,
     /// Tests on lab nodes, which wait much of their time.
     Lab,
-    /// No other lab runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
+    /// No other lab and no long stage runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
     Alone,
 }
 
