@@ -164,7 +164,7 @@ func plainPodNetwork(ctx context.Context, n *node.Node) error {
 	return err
 }
 
-// Up is Install, start and wait: what `./dev lab up` does.
+// Up is Install, start and wait.
 func Up(ctx context.Context, n *node.Node, releases release.Dir, tag string, opt Options) error {
 	if err := Install(ctx, n, releases, tag, opt); err != nil {
 		return err
