@@ -4,20 +4,29 @@ use std::path::Path;
 
 use crate::stage::{Lane, Proof, Stage, When};
 
-/// The scenarios of every `./dev test`, each with its test. The longest come first, so that all end at about the same time.
-const SCENARIOS: [(&str, &str); 8] = [
-    ("three-servers", "TestServersWithChangedCharts/upgrade_1"),
-    ("upgrade", "TestMatrix/sqlite_local/good/rollback_after_the_commit"),
-    ("rehearsal", "TestRehearsal"),
-    ("policy", "TestPolicyFile"),
-    ("power-cut", "TestPowerCutInAPutBack"),
-    ("way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
-    ("etcd-over-ssh", "TestMatrix/etcd_ssh/empty-datastore"),
-    ("add-ons", "TestSlowLine"),
+/// The scenarios, each with its test. The longest come first, so that all end at about the same time. The last two need the
+/// machine for themselves, which takes too long before a commit, so `.ci/run` names them.
+const SCENARIOS: [(When, &str, &str); 8] = [
+    (When::Always, "upgrade", "TestMatrix/sqlite_local/good/rollback_after_the_commit"),
+    (When::Always, "rehearsal", "TestRehearsal"),
+    (When::Always, "power-cut", "TestPowerCutInAPutBack"),
+    (When::Always, "policy", "TestPolicyFile"),
+    (When::Always, "way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
+    (When::Always, "etcd-over-ssh", "TestMatrix/etcd_ssh/empty-datastore"),
+    (When::Named, "add-ons", "TestSlowLine"),
+    (When::Named, "three-servers", "TestServersWithChangedCharts/upgrade_1"),
 ];
 
-/// How the names of tests with several servers begin.
-const ALONE: [&str; 3] = ["TestServer", "TestBadReleaseOnAServer", "TestRestoreOfServers"];
+/// How the names of tests begin that need the machine for themselves: those with several servers, and those whose visitor must
+/// not lose one question.
+const ALONE: [&str; 6] = [
+    "TestServer",
+    "TestBadReleaseOnAServer",
+    "TestRestoreOfServers",
+    "TestSlowLine",
+    "TestImagesThat",
+    "TestKillInTheExchange",
+];
 
 /// The builds that only some tests need.
 const ALSO_NEEDED: [(&str, &[&str]); 5] = [
@@ -41,8 +50,8 @@ const ALSO_NEEDED: [(&str, &[&str]); 5] = [
 /// The scenarios upgrade within one minor version, so that one build of Kubernetes is enough.
 pub fn scenarios() -> Vec<Stage> {
     let within_a_minor = r#"[ -n "${BELAY_LAB_RELEASES:-}" ] || export BELAY_LAB_FROM=v1.36.2+k3s1; "#;
-    let scenario = |(name, test): (&str, &str)| {
-        let mut stage = stage(When::Always, name, test);
+    let scenario = |(when, name, test): (When, &str, &str)| {
+        let mut stage = stage(when, name, test);
         stage.command.insert_str(0, within_a_minor);
         stage
     };
@@ -96,10 +105,17 @@ mod tests {
     #[test]
     fn every_test_that_a_table_names_exists() {
         let names = test_names(&crate::root()).unwrap();
-        let named = ALSO_NEEDED.iter().flat_map(|(_, tests)| *tests).chain(SCENARIOS.iter().map(|(_, test)| test));
+        let named = ALSO_NEEDED.iter().flat_map(|(_, tests)| *tests).chain(SCENARIOS.iter().map(|(.., test)| test));
         for test in named {
             assert!(names.iter().any(|name| test.split('/').next() == Some(name)), "{test}");
         }
         assert!(!names.contains(&"TestMain".to_owned()));
+    }
+
+    #[test]
+    fn ci_names_the_scenarios_that_the_default_leaves_out() {
+        let named: Vec<&str> = SCENARIOS.iter().filter(|it| it.0 == When::Named).map(|it| it.1).collect();
+        let ci = std::fs::read_to_string(crate::root().join(".ci/run")).unwrap();
+        assert!(ci.lines().any(|line| line == format!("./dev test {}", named.join(" "))), "{ci}");
     }
 }

@@ -73,6 +73,7 @@ fn list(stage: &Stage) {
     let when = match stage.when {
         When::Needed => "build",
         When::Always => "always",
+        When::Named => "by name",
         When::All => "--all",
     };
     println!("{when:<7} {}", stage.name);

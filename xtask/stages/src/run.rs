@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use crate::schedule::{self, Next, State};
-use crate::stage::{Proof, Stage};
+use crate::stage::{Lane, Proof, Stage};
 use crate::verdict::{self, Tally, Verdict};
 
 /// How long a share runs at most, and for how much of that time it still begins stages.
@@ -74,10 +74,10 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
 }
 
 fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>) -> (Verdict, Tally) {
-    // The lab's tests have real deadlines, and a share waits for each build. Other stages take the time that these leave.
-    let is_urgent = stage.lane.is_lab() || limit.is_some() && stage.proof == Proof::Build;
+    // The lab's tests have real deadlines, and wait for builds. Other stages take the time that these leave.
+    let is_urgent = matches!(stage.lane, Lane::Lab | Lane::Alone) || stage.proof == Proof::Build;
     let mut command = Command::new("nice");
-    command.args(["-n", if is_urgent { "0" } else { "19" }]);
+    command.args(["-n", if is_urgent { "0" } else { "10" }]);
     if let Some(limit) = limit {
         command.args(["timeout", &format!("--kill-after={}", GRACE.as_secs()), &limit.as_secs().to_string()]);
     }
@@ -91,7 +91,6 @@ fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>) -> (Verdict, Tall
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stage::Lane;
 
     #[test]
     fn a_command_that_fails_in_the_middle_fails_its_stage_and_what_needs_it() {
@@ -100,12 +99,11 @@ mod tests {
         let stages = vec![
             Stage::build("build", Lane::Cargo, "false | cat; echo installed"),
             Stage::build("test", Lane::Lab, "true").after(&["build"]),
-            Stage::build("other", Lane::Cargo, "true"),
+            Stage::build("other", Lane::Alone, "true"),
         ];
         let outcomes = run(stages, &logs, false, |_| ());
         std::fs::remove_dir_all(logs).unwrap();
-        let mut verdicts: Vec<_> = outcomes.iter().map(|outcome| (outcome.name.as_str(), outcome.verdict)).collect();
-        verdicts.sort_by_key(|(name, _)| *name);
-        assert_eq!(verdicts, [("build", Verdict::Failed), ("other", Verdict::Passed), ("test", Verdict::NotRun)]);
+        let verdicts: Vec<_> = outcomes.iter().map(|outcome| (outcome.name.as_str(), outcome.verdict)).collect();
+        assert_eq!(verdicts, [("build", Verdict::Failed), ("test", Verdict::NotRun), ("other", Verdict::Passed)]);
     }
 }

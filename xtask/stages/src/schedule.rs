@@ -1,6 +1,6 @@
 //! Decides which stage begins next.
 
-use crate::stage::{Lane, Stage, When};
+use crate::stage::{Lane, Stage};
 use crate::verdict::Verdict;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,18 +19,17 @@ pub enum Next {
 
 /// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
 pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
-    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage);
-    // In a share, builds have a high priority, because all stages after them wait.
-    let disturbs = |stage: &Stage, other: &Stage| {
-        other.lane == Lane::Alone && (stage.lane.is_lab() || stage.when == When::All || in_order)
-    };
+    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage.lane);
+    if running().any(|lane| lane == Lane::Alone) {
+        return None;
+    }
     for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
         let needs = || stages.iter().filter(|(it, _)| stage.needs.contains(&it.name.as_str())).map(|(_, state)| *state);
         if needs().any(|state| matches!(state, State::Ended(verdict) if verdict != Verdict::Passed)) {
             return Some(Next::GiveUp(place));
         }
-        let has_room = running().filter(|it| it.lane == stage.lane).count() < stage.lane.width()
-            && !running().any(|it| disturbs(it, stage) || disturbs(stage, it));
+        let has_room =
+            running().filter(|lane| *lane == stage.lane || stage.lane == Lane::Alone).count() < stage.lane.width();
         if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
             return Some(Next::Begin(place));
         }
@@ -64,17 +63,15 @@ mod tests {
 
     #[test]
     fn another_lane_overtakes_unless_the_order_counts() {
-        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), Some(Next::Begin(2)));
+        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), Some(Next::Begin(3)));
         assert_eq!(with([Running, Waiting, Waiting, Waiting], true), None);
     }
 
     #[test]
-    fn no_other_lab_runs_beside_several_servers() {
+    fn several_servers_have_the_machine_to_themselves() {
         let done = Ended(Verdict::Passed);
-        assert_eq!(with([done, Running, Waiting, done], false), None);
-        assert_eq!(with([done, Waiting, Running, done], false), None);
-        assert_eq!(with([done, done, Waiting, Running], false), Some(Next::Begin(2)));
-        assert_eq!(with([done, done, Running, Waiting], false), Some(Next::Begin(3)));
-        assert_eq!(with([done, done, Running, Waiting], true), None);
+        assert_eq!(with([done, done, Waiting, Running], false), None);
+        assert_eq!(with([done, done, Running, Waiting], false), None);
+        assert_eq!(with([done, done, Waiting, done], false), Some(Next::Begin(2)));
     }
 }

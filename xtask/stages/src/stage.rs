@@ -20,6 +20,8 @@ pub enum When {
     Needed,
     /// `./dev test`
     Always,
+    /// None. It is a part of a test of `--all`.
+    Named,
     /// `./dev test --all`, and in its turn `./dev test --share`.
     All,
 }
@@ -32,22 +34,19 @@ pub enum Lane {
     Go,
     /// Downloads, which need no processor.
     Fetch,
-    /// Tests on lab nodes, which wait much of their time.
+    /// Tests on lab nodes, which wait much of their time. Their writers and probes never pause, so a fourth lab on two
+    /// processors makes all of them many times slower.
     Lab,
-    /// No other lab and no long stage runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
+    /// Nothing else runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
     Alone,
 }
 
 impl Lane {
-    pub fn is_lab(self) -> bool {
-        matches!(self, Self::Lab | Self::Alone)
-    }
-
     /// How many of its stages run at once.
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Fetch | Self::Lab => 4,
+            Self::Fetch | Self::Lab => 3,
         }
     }
 }
