@@ -38,7 +38,6 @@ type badRelease struct {
 	spec   bad.Spec      // of the target, but for its tag
 	before bad.Kind      // what it comes from; empty: a good release
 	over   layout.Layout // where the datastore lies
-	soak   string
 
 	step  string // where it turns
 	gate  string // the gate that says no; empty: the step itself fails
@@ -55,11 +54,15 @@ func lost(name string) string {
 	return "ls -d " + k3s.DataDir + "/server.*/" + name + "; test ! -e " + k3s.DataDir + "/server/" + name
 }
 
+// whenKilled is longer than any test. A time that ends in the soak on a quiet machine ends before it on a busy one, so the test
+// kills such a release itself.
+const whenKilled = time.Hour
+
 var badReleases = []badRelease{
 	// It takes as long as Belay gives a start.
 	{spec: bad.Spec{Kind: bad.NeverReady}, step: "n1.start", words: "not ready when the deadline passed"},
-	// Killed some seconds after it was ready, before the soak is over.
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, soak: "60s", step: "n1.soak", gate: "invocation", words: "k3s.service"},
+	// Killed in the soak.
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: "k3s.service"},
 	{spec: bad.Spec{Kind: bad.KubeletNever}, step: "n1.gate", gate: "kubelet", words: "lease", green: true},
 	// It ends at once, again and again.
 	{spec: bad.Spec{Kind: bad.NoStart}, step: "n1.start", words: "this release does not start"},
@@ -69,12 +72,12 @@ var badReleases = []badRelease{
 	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "the UID of kube-system was", leaves: lost("db.lost")},
 	// The old release cannot read what the new one wrote: a way back that left
 	// the data in place would leave K3s down.
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second, Newer: true}, before: bad.RefusesNewer, soak: "60s",
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled, Newer: true}, before: bad.RefusesNewer,
 		step: "n1.soak", gate: "invocation", words: "k3s.service", leaves: lost("db/lab-newer")},
 	// The datastore lies on another disk, and comes back there.
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, over: layout.Linked, soak: "60s", step: "n1.soak", gate: "invocation",
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Linked, step: "n1.soak", gate: "invocation",
 		words: "k3s.service"},
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, over: layout.Mounted, soak: "60s", step: "n1.soak", gate: "invocation",
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Mounted, step: "n1.soak", gate: "invocation",
 		words: "k3s.service"},
 }
 
@@ -118,11 +121,7 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	if row.green {
 		look = watchLights(t.Context(), x.n)
 	}
-	soak := row.soak
-	if soak == "" {
-		soak = "5s"
-	}
-	r := x.run(3, "upgrade", "--to", to, "--soak", soak, "--yes")
+	r := row.failsOn(x, to)
 	if r.Report.State() != "restored" || r.Report.Turn == nil || r.Report.Turn.Asked {
 		t.Fatalf("the report of a way back by itself: %s", clip(r.Stdout, 4000))
 	}
@@ -141,6 +140,20 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	if row.leaves != "" {
 		labtest.Must(t, x.n, "sh", "-ec", row.leaves)
 	}
+}
+
+// failsOn upgrades to the bad release, and demands the exit code of a way back.
+func (row badRelease) failsOn(x *box, to string) belay.Result {
+	x.t.Helper()
+	if row.spec.After != whenKilled {
+		return x.run(3, "upgrade", "--to", to, "--soak", "5s", "--yes")
+	}
+	x.soakingTo(to)
+	x.followed()
+	labtest.Must(x.t, x.n, "systemctl", "kill", "--signal=KILL", "--kill-whom=main", "k3s")
+	r := x.end(5 * time.Minute)
+	x.check(r, 3, "upgrade", "(K3s is killed in the soak)")
+	return r
 }
 
 // named demands that the report names the cause, and no other.

@@ -108,7 +108,7 @@ func (x *box) etcdIs(minor string) {
 // files, which the old one refuses, and dies. The old one is back on its own.
 func TestBadReleaseOverAnotherMinorOfEtcd(t *testing.T) {
 	t.Parallel()
-	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: 20 * time.Second}, soak: "90s", step: "n1.soak", gate: "invocation", words: "k3s.service"}
+	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: "k3s.service"}
 	for i, step := range way[1:] {
 		if from := way[i]; from.etcd != step.etcd {
 			t.Run(from.etcd+" to "+step.etcd, func(t *testing.T) {
