@@ -34,8 +34,8 @@ pub enum Lane {
     Go,
     /// Downloads, which need no processor.
     Fetch,
-    /// Tests on lab nodes, which wait much of their time. Their writers and probes never pause, so a fourth lab on two
-    /// processors makes all of them many times slower.
+    /// Tests on lab nodes, which wait much of their time. Their writers and probes never pause, so more labs than
+    /// processors make all of them slower.
     Lab,
     /// Nothing else runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
     Alone,
@@ -46,7 +46,8 @@ impl Lane {
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Fetch | Self::Lab => 3,
+            Self::Lab => 2,
+            Self::Fetch => 3,
         }
     }
 }
