@@ -20,7 +20,7 @@ pub enum When {
     Needed,
     /// `./dev test`
     Always,
-    /// None. It is a part of a test of `--all`.
+    /// Only `./dev test NAME`. `--all` has it already, as one row of a larger test.
     Named,
     /// `./dev test --all`, and in its turn `./dev test --share`.
     All,

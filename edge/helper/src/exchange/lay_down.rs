@@ -32,31 +32,37 @@ pub(crate) fn missing_files(step: &Step<'_>) -> Result<Vec<String>, Fault> {
     let names = crate::files::digests::digests_below(&files)?.into_keys();
     let paths = names.map(|name| Path::new("/").join(name));
     let wanted = |path: &PathBuf| !path.starts_with(data_dir.join("server")) && *path != step.binary();
-    let links = links_on_node(&files)?.into_keys().map(|name| Path::new("/").join(name));
+    let links = links_without_content(&files)?.into_keys();
     let missing: BTreeSet<PathBuf> =
         paths.chain(links).filter(wanted).filter(|path| path.symlink_metadata().is_err()).collect();
     Ok(missing.iter().map(|path| path.to_string_lossy().into_owned()).collect())
 }
 
-/// The path and target of each file that was a link on the node. Most of them have their content stored in the backup;
-/// the link to the binary has not.
-fn links_on_node(files: &Path) -> Result<BTreeMap<String, String>, Fault> {
+/// The path on the node and the target of each link whose content the backup does not store, such as the link to the
+/// binary. The content of any other link is written in its place, because its target may be gone too.
+fn links_without_content(files: &Path) -> Result<BTreeMap<PathBuf, String>, Fault> {
     let what = || format!("the manifest beside {} could not be read", files.display());
     let manifest = fs::read(files.with_file_name(MANIFEST)).attempt(what)?;
-    Ok(serde_json::from_slice::<Manifest>(&manifest).attempt(what)?.links)
+    let links = serde_json::from_slice::<Manifest>(&manifest).attempt(what)?.links.into_iter();
+    let names = links.filter_map(|(name, target)| Some((name.strip_prefix("files/")?.to_owned(), target)));
+    let without_content = names.filter(|(name, _)| !files.join(name).exists());
+    Ok(without_content.map(|(name, target)| (Path::new("/").join(name), target)).collect())
 }
 
 /// Writes these files from the backup, makes systemd reload its units, and enables K3s' unit.
 pub(crate) fn write_missing_files(step: &Step<'_>, paths: &[String]) -> Result<(), Fault> {
     let Some(files) = backup_files_dir(step).filter(|_| !paths.is_empty()) else { return Ok(()) };
-    let links = links_on_node(&files)?;
+    let links = links_without_content(&files)?;
     for path in paths.iter().map(Path::new) {
-        let name = path.strip_prefix("/").unwrap_or(path);
-        let from = files.join(name);
+        let from = files.join(path.strip_prefix("/").unwrap_or(path));
+        // A restore that 6013cfd3 began lists each link below `/files`, where the node never had it.
+        if path.starts_with("/files") && !from.exists() && !links.contains_key(path) {
+            continue;
+        }
         let what = || format!("{} could not be written from the backup", path.display());
         let dir = path.parent().ok_or_else(|| failed(what()))?;
         durable::create_dir(dir, 0o755).attempt(what)?;
-        if let Some(target) = links.get(&*name.to_string_lossy()).filter(|_| !from.exists()) {
+        if let Some(target) = links.get(path) {
             durable::replace_link(path, Path::new(target)).attempt(what)?;
             continue;
         }

@@ -2,7 +2,7 @@
 //! gone, K3s is down, or the machine is new.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::time::Duration;
 
@@ -174,6 +174,31 @@ fn a_copy_from_a_share_makes_an_empty_machine_the_server_that_it_was() {
     assert_eq!(node.folded().ended.as_deref(), Some("committed"));
     // A second transfer finds the backup in place.
     assert_eq!(bring(&node, share.path()), one);
+}
+
+/// Regression: the links were made below `/files`, so a unit that names a link to the binary could not start.
+#[test]
+fn a_restore_makes_lost_links_where_they_were() {
+    let mut node = Node::new();
+    let [drop_ins, registries] =
+        ["config.yaml.d", "registries.yaml"].map(|name| node.path("etc/rancher/k3s").join(name));
+    fs::create_dir(node.path("checkout")).unwrap();
+    fs::write(node.path("checkout/10.yaml"), "selinux: false\n").unwrap();
+    symlink(node.path("checkout"), &drop_ins).unwrap();
+    symlink("/no/such", &registries).unwrap();
+    node.forward(4);
+    node.act(Op::Release(Release { keep_way_back: false }));
+    for gone in ["etc/rancher", "checkout"] {
+        fs::remove_dir_all(node.path(gone)).unwrap();
+    }
+    let one = earlier_state(&node, CopyKind::Backup);
+    forward_only(&mut node, &one);
+    up_to_the_restore(&node, &one);
+    node.act(Op::Restore(Restore { seen: 0 }));
+    assert_eq!(fs::read_link(&registries).unwrap(), Path::new("/no/such"));
+    assert_eq!(fs::read_to_string(drop_ins.join("10.yaml")).unwrap(), "selinux: false\n");
+    let stray = Path::new("/files").join(node.root.path().strip_prefix("/").unwrap());
+    assert!(!stray.exists(), "{}", stray.display());
 }
 
 #[test]
