@@ -29,7 +29,7 @@ pub use line::{Damage, MAX_RECORD};
 pub use lock::{Lock, LockError};
 pub use process::{life, this_process};
 pub use reader::{
-    Record, Tail, Verified, holder, is_held, read, read_bytes, read_bytes_by, read_on, verify, verify_on,
+    Record, Tail, Verified, holder, is_held, read, read_bytes, read_bytes_by, read_first, read_on, verify, verify_on,
 };
 #[cfg(feature = "recorder")]
 pub use recorder::record_writes;

@@ -1,3 +1,5 @@
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
 use belay_facts::{Coordinator, Life, Mutant, mutated};
@@ -43,6 +45,14 @@ pub struct Verified {
 /// If the file cannot be read, or a record is damaged or not a `T`. The error names the record.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<(Vec<Record<T>>, Tail), JournalError> {
     read_on(&Kernel, path)
+}
+
+/// Reads only the first record. `None` if there is none, or if it cannot be read.
+#[must_use]
+pub fn read_first<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    let mut line = Vec::new();
+    BufReader::new(File::open(path).ok()?).read_until(b'\n', &mut line).ok()?;
+    read_bytes(path, &line).ok()?.0.pop().map(|record| record.body)
 }
 
 /// Like [`read`], on any disk.

@@ -15,4 +15,5 @@ mod rehearsals;
 pub(crate) mod run_dir;
 pub(crate) mod run_journal;
 pub(crate) mod sink;
+pub(crate) mod state_dir;
 pub(crate) mod story;

@@ -9,7 +9,7 @@ use belay_facts::Span;
 use belay_journal::durable;
 use belay_wire::TEND_UNIT;
 
-use crate::records::run_dir::StateDir;
+use crate::records::state_dir::StateDir;
 
 const UNITS: &str = "/etc/systemd/system";
 const TIMER: &str = "belay.timer";

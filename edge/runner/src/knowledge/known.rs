@@ -3,7 +3,7 @@ use jiff::civil::Date;
 
 use super::store::clash_note;
 use super::{BundleError, KnowledgeStore};
-use crate::records::run_dir::StateDir;
+use crate::records::state_dir::StateDir;
 
 /// All knowledge on this machine: that of the build, with the installed bundles.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::{BundleError, Installed, SignedBundle, TrustedKey};
-use crate::records::run_dir::StateDir;
+use crate::records::state_dir::StateDir;
 
 /// The format of an installed bundle. It is the value of `belay`, its first field.
 const FORMAT: &str = "installed-knowledge/v1";

@@ -1,6 +1,6 @@
 use belay_journal::durable;
 
-use crate::records::run_dir::StateDir;
+use crate::records::state_dir::StateDir;
 
 /// How many texts are remembered.
 const REMEMBERED: usize = 50;

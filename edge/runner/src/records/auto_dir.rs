@@ -10,7 +10,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::records::error::RunError;
-use crate::records::run_dir::{ALLOWANCE, RunDir, StateDir, file_error};
+use crate::records::run_dir::{ALLOWANCE, RunDir, file_error};
+use crate::records::state_dir::StateDir;
 
 const SWITCH: &str = "switch.json";
 const MEMORY: &str = "memory.json";

@@ -48,7 +48,7 @@ impl RunDir {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::run_dir::StateDir;
+    use crate::records::state_dir::StateDir;
 
     #[test]
     fn a_request_to_halt_is_for_one_process_only() {

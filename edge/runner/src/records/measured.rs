@@ -2,7 +2,7 @@ use belay_engine::{Event, Record, Verdict};
 use belay_facts::Span;
 use belay_plan::GateName;
 
-use crate::records::run_dir::StateDir;
+use crate::records::state_dir::StateDir;
 
 /// How many of the last runs are searched.
 const SEARCHED_RUNS: usize = 10;

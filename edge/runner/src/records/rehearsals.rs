@@ -6,7 +6,8 @@ use belay_journal::durable;
 use belay_rehearsal::WeeklyDrill;
 
 use crate::records::error::RunError;
-use crate::records::run_dir::{RunDir, StateDir, file_error};
+use crate::records::run_dir::{RunDir, file_error};
+use crate::records::state_dir::StateDir;
 
 /// The file of a run with its result.
 const RESULT: &str = "rehearsal.json";

@@ -1,103 +1,19 @@
-//! Where the coordinator keeps its files: [`StateDir`] for all of them, [`RunDir`] for those of one run.
+//! Where the coordinator keeps the files of one run.
 //!
 //! This file owns their names, their modes, and the order in which they are made. What the plan and the journal mean
 //! together is in `story.rs`, and [`crate::records::book`] writes the records.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use belay_engine::{FollowUps, Record};
 use belay_facts::Facts;
 use belay_journal::{Journal, durable};
 use belay_plan::{ClusterPlan, Outline, Plan, PlanError};
+use jiff::Timestamp;
 
 use crate::records::error::RunError;
 use crate::records::run_journal::NodeRecord;
-
-/// The directory of runs, releases and knowledge: `/var/lib/belay` for root, else `$XDG_STATE_HOME/belay`.
-#[derive(Clone, Debug)]
-pub struct StateDir(PathBuf);
-
-impl StateDir {
-    #[must_use]
-    pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self(path.into())
-    }
-
-    /// The state directory of this user.
-    #[must_use]
-    pub fn of_this_user() -> Self {
-        if rustix::process::geteuid().is_root() {
-            return Self(PathBuf::from("/var/lib/belay"));
-        }
-        let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".local/state"));
-        let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).or_else(home);
-        Self(state.unwrap_or_else(|| PathBuf::from("/tmp")).join("belay"))
-    }
-
-    #[must_use]
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-
-    #[must_use]
-    pub fn releases(&self) -> PathBuf {
-        self.0.join("releases")
-    }
-
-    /// Where a backup lies while Belay copies it from one server to the others.
-    #[must_use]
-    pub fn backup_in_transit(&self) -> PathBuf {
-        self.0.join("transit")
-    }
-
-    /// The directory of the installed knowledge bundles.
-    #[must_use]
-    pub fn knowledge(&self) -> PathBuf {
-        self.0.join("knowledge")
-    }
-
-    #[must_use]
-    pub fn run(&self, id: &str) -> RunDir {
-        RunDir(self.0.join("runs").join(id))
-    }
-
-    /// All runs, the oldest first.
-    ///
-    /// # Errors
-    /// If the directory of runs cannot be read.
-    pub fn runs(&self) -> Result<Vec<RunDir>, RunError> {
-        let path = self.0.join("runs");
-        let entries = match std::fs::read_dir(&path) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(source) => return Err(file_error("could not read", &path)(source)),
-        };
-        let mut runs: Vec<(std::time::SystemTime, PathBuf)> = entries
-            .flatten()
-            .filter(|entry| entry.path().join("plan.yaml").is_file())
-            .map(|entry| {
-                let made = entry.path().join("plan.yaml").metadata().and_then(|meta| meta.modified());
-                (made.unwrap_or(std::time::SystemTime::UNIX_EPOCH), entry.path())
-            })
-            .collect();
-        runs.sort();
-        Ok(runs.into_iter().map(|(_, path)| RunDir(path)).collect())
-    }
-
-    /// The run with this ID, or the last run if `id` is `None`.
-    ///
-    /// # Errors
-    /// If there is no such run.
-    pub fn find(&self, id: Option<&str>) -> Result<RunDir, RunError> {
-        let Some(id) = id else { return self.runs()?.pop().ok_or(RunError::NoRuns) };
-        // Any other character may lead out of the directory of runs.
-        let named = id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-').then(|| self.run(id));
-        match named.filter(|run| run.plan_path().is_file()) {
-            Some(run) => Ok(run),
-            None => Err(RunError::NoRun { run: id.to_owned(), last: self.runs()?.pop().map(|run| run.id()) }),
-        }
-    }
-}
 
 /// How many bytes are reserved for the journal, which usually has some 100 KiB.
 const RESERVE: u64 = 4 * 1024 * 1024;
@@ -110,7 +26,7 @@ pub(super) const ALLOWANCE: &str = "allowance.json";
 /// The directory of one run, with `plan.yaml`, `facts.json`, `facts-after.json`, `journal` and `report.*`. Its mode is
 /// 0700, and that of its files is 0600.
 #[derive(Clone, Debug)]
-pub struct RunDir(PathBuf);
+pub struct RunDir(pub(super) PathBuf);
 
 impl RunDir {
     #[must_use]
@@ -324,6 +240,24 @@ impl RunDir {
     pub fn records_of(&self, node: Option<&str>) -> Result<Vec<Record>, RunError> {
         let records = self.records_of_all()?.into_iter().filter(|record| record.node.as_deref() == node);
         Ok(records.map(|record| record.record).collect())
+    }
+
+    /// The records of each node of the plan, in the order of its nodes. This reads the journal once.
+    ///
+    /// # Errors
+    /// If the journal cannot be read or is damaged.
+    pub fn records_by_node(&self, plan: &ClusterPlan) -> Result<Vec<Vec<Record>>, RunError> {
+        let mut by_name: BTreeMap<String, Vec<Record>> = BTreeMap::new();
+        for record in self.records_of_all()? {
+            by_name.entry(record.node_in(plan).to_owned()).or_default().push(record.record);
+        }
+        Ok(plan.nodes.iter().map(|node| by_name.remove(node.node()).unwrap_or_default()).collect())
+    }
+
+    /// The time of the first record. A copy changes the times of files, so they count only for a run without records.
+    pub(super) fn began(&self) -> Option<Timestamp> {
+        let first = belay_journal::read_first::<NodeRecord>(&self.journal_path()).map(|first| first.record.at);
+        first.or_else(|| self.plan_path().metadata().ok()?.modified().ok()?.try_into().ok())
     }
 
     /// The records of all nodes, in order.

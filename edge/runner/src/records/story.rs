@@ -62,8 +62,8 @@ impl RunDir {
     /// If plan or journal cannot be read, or the records of a node cannot follow each other.
     pub fn states(&self) -> Result<NodeStates, RunError> {
         let mut states = NodeStates::new();
-        for (position, node) in self.cluster_plan()?.nodes.iter().enumerate() {
-            let records = self.records_of((position > 0).then(|| node.node()))?;
+        let plan = self.cluster_plan()?;
+        for (node, records) in plan.nodes.iter().zip(self.records_by_node(&plan)?) {
             let state =
                 RunState::replay(node, &records).map_err(|source| RunError::Story { run: self.id(), source })?;
             states.insert(node.node().to_owned(), state);

@@ -111,8 +111,7 @@ impl Runner {
         };
         let fleet = Fleet::new(plan.clone());
         let mut open = Vec::new();
-        for (position, node) in plan.nodes.iter().enumerate() {
-            let records = dir.records_of((position > 0).then(|| node.node()))?;
+        for (position, (node, records)) in plan.nodes.iter().zip(dir.records_by_node(&plan)?).enumerate() {
             let state =
                 RunState::replay(node, &records).map_err(|source| RunError::Story { run: node.id.clone(), source })?;
             fleet.set_state(node.node(), &state);

@@ -1,0 +1,86 @@
+//! Where the coordinator keeps its files.
+
+use std::path::{Path, PathBuf};
+
+use crate::records::error::RunError;
+use crate::records::run_dir::{RunDir, file_error};
+
+/// The directory of runs, releases and knowledge: `/var/lib/belay` for root, else `$XDG_STATE_HOME/belay`.
+#[derive(Clone, Debug)]
+pub struct StateDir(PathBuf);
+
+impl StateDir {
+    #[must_use]
+    pub fn new(path: impl Into<PathBuf>) -> Self {
+        Self(path.into())
+    }
+
+    /// The state directory of this user.
+    #[must_use]
+    pub fn of_this_user() -> Self {
+        if rustix::process::geteuid().is_root() {
+            return Self(PathBuf::from("/var/lib/belay"));
+        }
+        let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".local/state"));
+        let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).or_else(home);
+        Self(state.unwrap_or_else(|| PathBuf::from("/tmp")).join("belay"))
+    }
+
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    #[must_use]
+    pub fn releases(&self) -> PathBuf {
+        self.0.join("releases")
+    }
+
+    /// Where a backup lies while Belay copies it from one server to the others.
+    #[must_use]
+    pub fn backup_in_transit(&self) -> PathBuf {
+        self.0.join("transit")
+    }
+
+    /// The directory of the installed knowledge bundles.
+    #[must_use]
+    pub fn knowledge(&self) -> PathBuf {
+        self.0.join("knowledge")
+    }
+
+    #[must_use]
+    pub fn run(&self, id: &str) -> RunDir {
+        RunDir(self.0.join("runs").join(id))
+    }
+
+    /// All runs, the oldest first.
+    ///
+    /// # Errors
+    /// If the directory of runs cannot be read.
+    pub fn runs(&self) -> Result<Vec<RunDir>, RunError> {
+        let path = self.0.join("runs");
+        let entries = match std::fs::read_dir(&path) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(source) => return Err(file_error("could not read", &path)(source)),
+        };
+        let mut runs: Vec<RunDir> =
+            entries.flatten().map(|entry| RunDir(entry.path())).filter(|run| run.plan_path().is_file()).collect();
+        runs.sort_by_cached_key(|run| (run.began(), run.id()));
+        Ok(runs)
+    }
+
+    /// The run with this ID, or the last run if `id` is `None`.
+    ///
+    /// # Errors
+    /// If there is no such run.
+    pub fn find(&self, id: Option<&str>) -> Result<RunDir, RunError> {
+        let Some(id) = id else { return self.runs()?.pop().ok_or(RunError::NoRuns) };
+        // Any other character may lead out of the directory of runs.
+        let named = id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-').then(|| self.run(id));
+        match named.filter(|run| run.plan_path().is_file()) {
+            Some(run) => Ok(run),
+            None => Err(RunError::NoRun { run: id.to_owned(), last: self.runs()?.pop().map(|run| run.id()) }),
+        }
+    }
+}
