@@ -15,7 +15,7 @@ pub struct Site {
 }
 
 /// How a site answered one request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SiteAnswer {
     /// The HTTP status; `None` if there was no answer.
@@ -25,6 +25,12 @@ pub struct SiteAnswer {
     /// Why there was no answer.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
+    /// Whether the site's certificate is for its name. `None` without TLS, and for a site without a name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_fits: Option<bool>,
+    /// It redirects to another host, as a login portal does, or from http to https.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leads_away: bool,
 }
 
 impl SiteAnswer {
@@ -34,11 +40,30 @@ impl SiteAnswer {
     pub fn is_good(&self) -> bool {
         self.status.is_some_and(|status| status != 404 && status < 500)
     }
+
+    /// Whether visitors have lost something: the site, their access, its login or its certificate.
+    #[must_use]
+    pub fn is_worse_than(&self, before: &Self) -> bool {
+        let has_changed = match (before.status, self.status) {
+            // Belay's own requests may have used up a rate limit.
+            (_, Some(429)) => false,
+            (Some(200..400), Some(400..)) | (Some(401 | 403), Some(200..300)) => true,
+            // Visitors could log in, and now nobody gets in.
+            (Some(401), Some(403)) => true,
+            (_, Some(200..300)) => before.leads_away,
+            _ => false,
+        };
+        let has_lost_certificate = (before.certificate_fits, self.certificate_fits) == (Some(true), Some(false));
+        !self.is_good() || has_changed || has_lost_certificate
+    }
 }
 
 impl fmt::Display for SiteAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.status {
+            Some(status) if self.certificate_fits == Some(false) => {
+                write!(f, "{status} with a certificate for another name")
+            }
             Some(status) => write!(f, "{status}"),
             None => write!(f, "nothing ({})", self.why),
         }
@@ -50,6 +75,9 @@ impl fmt::Display for SiteAnswer {
 #[serde(rename_all = "kebab-case")]
 pub struct WatchedSite {
     pub url: String,
+    /// It was asked at an IPv6 address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ipv6: bool,
     pub before: SiteAnswer,
     /// The last answer, with the median time of all good answers since K3s was last started. `None` if the site was not asked
     /// again.
@@ -58,13 +86,34 @@ pub struct WatchedSite {
     pub away: Span,
 }
 
+impl WatchedSite {
+    /// Whether its last answer was worse than before the upgrade.
+    #[must_use]
+    pub fn is_worse(&self) -> bool {
+        self.now.as_ref().is_some_and(|now| now.is_worse_than(&self.before))
+    }
+
+    /// Says how it answered before, and how it answers now.
+    #[must_use]
+    pub fn describe_change(&self) -> String {
+        let now = self.now.as_ref().map_or_else(|| "nothing".to_owned(), SiteAnswer::to_string);
+        format!("{self} answered {} before, and answers {now} now", self.before)
+    }
+}
+
+impl fmt::Display for WatchedSite {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.url, if self.ipv6 { " over IPv6" } else { "" })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn only_404_and_errors_of_the_server_and_silence_are_bad_answers() {
-        let answer = |status| SiteAnswer { status, took: Span::ZERO, why: "connection refused".into() };
+        let answer = |status| SiteAnswer { status, why: "connection refused".into(), ..SiteAnswer::default() };
         for status in [200, 204, 301, 302, 400, 401, 403, 405, 418, 429] {
             assert!(answer(Some(status)).is_good(), "{status}");
         }
@@ -74,6 +123,38 @@ mod tests {
         assert_eq!(
             (answer(Some(404)).to_string(), answer(None).to_string()),
             ("404".to_owned(), "nothing (connection refused)".to_owned())
+        );
+    }
+
+    fn answer(status: u16) -> SiteAnswer {
+        SiteAnswer { status: Some(status), ..SiteAnswer::default() }
+    }
+
+    #[test]
+    fn a_new_refusal_and_a_lost_login_are_worse() {
+        for (before, now) in [(200, 403), (200, 401), (301, 400), (401, 200), (403, 204), (401, 403), (401, 404)] {
+            assert!(answer(now).is_worse_than(&answer(before)), "{before} to {now}");
+        }
+        for (before, now) in [(200, 204), (200, 302), (302, 200), (401, 401), (403, 403), (401, 302), (200, 429)] {
+            assert!(!answer(now).is_worse_than(&answer(before)), "{before} to {now}");
+        }
+        assert!(answer(200).is_worse_than(&SiteAnswer { leads_away: true, ..answer(302) }), "a login portal is gone");
+    }
+
+    #[test]
+    fn a_wrong_certificate_is_worse_only_if_it_was_right() {
+        let with = |certificate_fits| SiteAnswer { certificate_fits, ..answer(200) };
+        let site = |before| WatchedSite {
+            url: "https://shop.example/".into(),
+            ipv6: true,
+            before: with(before),
+            now: Some(with(Some(false))),
+            away: Span::ZERO,
+        };
+        assert!(site(Some(true)).is_worse() && !site(Some(false)).is_worse() && !site(None).is_worse());
+        assert_eq!(
+            site(Some(true)).describe_change(),
+            "https://shop.example/ over IPv6 answered 200 before, and answers 200 with a certificate for another name now"
         );
     }
 }

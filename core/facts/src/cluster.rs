@@ -38,6 +38,9 @@ pub struct ClusterFacts {
     /// The pods of the node that is checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<NodePods>,
+    /// What the gate `routes` cannot see as visitors do, each as a sentence. Only read for a plan.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched: Vec<String>,
 }
 
 /// What `/readyz?verbose` reports, with the names of the checks that failed. Which checks exist depends on the
@@ -57,6 +60,9 @@ pub struct KubeNode {
     /// The address at which the other nodes reach it: its first `InternalIP`, else its `Hostname`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
+    /// Its further addresses: that of the other family, and external ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_addresses: Vec<String>,
     pub kubelet: String,
     /// The container runtime, such as `containerd://2.2.0-k3s1`; empty until the kubelet has reported it.
     #[serde(default)]
@@ -80,6 +86,13 @@ pub struct KubeNode {
     /// node that is checked, whose certificate files are read instead ([`crate::NodeFacts::certificates`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Vec<CertificateFacts>>,
+}
+
+impl KubeNode {
+    /// All its addresses, the usual one first.
+    pub fn addresses(&self) -> impl Iterator<Item = &String> {
+        self.address.iter().chain(&self.other_addresses)
+    }
 }
 
 /// A Deployment, StatefulSet or DaemonSet, with the numbers that a gate compares.

@@ -54,6 +54,7 @@ impl Draft {
             accepted: self.accepted,
             checks: self.own_checks.0,
             skipped_checks: self.own_checks.1,
+            unwatched: facts.cluster.as_ref().map(|cluster| cluster.unwatched.clone()).unwrap_or_default(),
             waves: vec![Wave { name: self.wave.to_owned(), nodes: vec![node.name.clone()], steps: self.steps }],
             material,
             digest: Digest::of(b""),

@@ -61,6 +61,9 @@ pub struct Plan {
     /// The names of those that the user left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_checks: Vec<String>,
+    /// What the gate `routes` cannot see as visitors do, each as a sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched: Vec<String>,
     pub waves: Vec<Wave>,
     pub material: Material,
     /// SHA-256 of the canonical JSON of this plan without `id` and `digest`.

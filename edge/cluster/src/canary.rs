@@ -79,21 +79,18 @@ impl Api {
     async fn watch_canary(&self, name: &str, node: &str, image: &str, outcome: &mut CanaryOutcome) {
         let pods = self.pods_of_kube_system();
         let asking = format!("creating the Pod kube-system/{name}");
-        let manifest = match canary_pod::manifest(name, node, image) {
-            Ok(manifest) => manifest,
-            Err(error) => {
-                outcome.message = format!("{asking}: {error}");
-                return;
-            }
-        };
         "the API has not answered the request to create it".clone_into(&mut outcome.message);
         // Try again after a refusal: in a cluster that has just started, the default service account may not exist yet.
-        while let Err(error) = self.ask(&asking, pods.create(&PostParams::default(), &manifest)).await {
-            // The pod exists already: an earlier attempt succeeded, but its answer was lost.
-            if matches!(error, ClusterError::Status { status: 409, .. }) {
-                break;
+        for resources in canary_pod::resources().iter().cycle() {
+            let manifest = match canary_pod::manifest(name, node, image, resources) {
+                Ok(manifest) => manifest,
+                Err(error) => return outcome.message = format!("{asking}: {error}"),
+            };
+            match self.ask(&asking, pods.create(&PostParams::default(), &manifest)).await {
+                // With 409 the pod exists already: an earlier attempt succeeded, but its answer was lost.
+                Ok(_) | Err(ClusterError::Status { status: 409, .. }) => break,
+                Err(error) => outcome.message = error.to_string(),
             }
-            outcome.message = error.to_string();
             sleep(POLL).await;
         }
         "its state has not been read yet".clone_into(&mut outcome.message);

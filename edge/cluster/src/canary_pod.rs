@@ -1,5 +1,5 @@
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// The label that says who created the pod.
 pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
@@ -25,10 +25,21 @@ pub(crate) fn name((run, when): (&str, CanaryTime)) -> String {
     }
 }
 
+/// The resources that the pod asks for, one after the other until the cluster admits it. A quota may demand limits, and a
+/// LimitRange larger requests, which it fills in itself if there are none.
+pub(crate) fn resources() -> [Value; 3] {
+    let least = json!({ "cpu": "1m", "memory": "4Mi" });
+    [
+        json!({ "requests": least }),
+        json!({ "requests": least, "limits": { "cpu": "100m", "memory": "32Mi" } }),
+        json!({}),
+    ]
+}
+
 /// The pod. The scheduler must place it on this node, whatever taints the node has. It uses an image that is on the
 /// node, has no rights and needs almost no resources. It meets the restricted pod security standard, so that admission
 /// policies accept it.
-pub(crate) fn manifest(name: &str, node: &str, image: &str) -> serde_json::Result<Pod> {
+pub(crate) fn manifest(name: &str, node: &str, image: &str, resources: &Value) -> serde_json::Result<Pod> {
     serde_json::from_value(json!({
         "metadata": {
             "name": name,
@@ -49,7 +60,7 @@ pub(crate) fn manifest(name: &str, node: &str, image: &str) -> serde_json::Resul
                 "name": "canary",
                 "image": image,
                 "imagePullPolicy": "Never",
-                "resources": { "requests": { "cpu": "1m", "memory": "4Mi" } },
+                "resources": resources,
                 "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
             }],
         },
@@ -125,7 +136,8 @@ mod tests {
 
     #[test]
     fn the_scheduler_must_place_the_pod_and_no_image_is_pulled() {
-        let pod = manifest(&name(("2026-11-23-3fa9", CanaryTime::AfterStart)), "n1", "pause:3.6").unwrap();
+        let pod =
+            manifest(&name(("2026-11-23-3fa9", CanaryTime::AfterStart, &resources()[0])), "n1", "pause:3.6").unwrap();
         let spec = pod.spec.unwrap();
         assert_eq!(pod.metadata.name.as_deref(), Some("belay-canary-2026-11-23-3fa9-after"));
         assert_eq!(spec.node_name, None);

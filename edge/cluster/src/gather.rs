@@ -95,6 +95,7 @@ impl Api {
                 missing.notes.extend(notes);
                 pods
             }),
+            unwatched: Vec::new(),
         };
         Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served })
     }

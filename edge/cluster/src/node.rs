@@ -121,6 +121,7 @@ pub(crate) fn node_facts(node: &Node) -> KubeNode {
         uid: node.metadata.uid.clone().unwrap_or_default(),
         roles,
         address: address(node),
+        other_addresses: other_addresses(node),
         kubelet: info.map(|info| info.kubelet_version.clone()).unwrap_or_default(),
         runtime: info.map(|info| info.container_runtime_version.clone()).unwrap_or_default(),
         encryption: Some(annotations.and_then(|all| all.get(ENCRYPTION)).cloned().unwrap_or_default()),
@@ -138,6 +139,13 @@ fn address(node: &Node) -> Option<String> {
     let addresses = node.status.as_ref()?.addresses.as_ref()?;
     let of_type = |kind: &str| addresses.iter().find(|one| one.type_ == kind && !one.address.is_empty());
     of_type("InternalIP").or_else(|| of_type("Hostname")).map(|one| one.address.clone())
+}
+
+fn other_addresses(node: &Node) -> Vec<String> {
+    let first = address(node);
+    let all = node.status.iter().flat_map(|status| status.addresses.iter().flatten());
+    let others = all.filter(|one| one.type_.ends_with("IP") && Some(&one.address) != first.as_ref());
+    others.map(|one| one.address.clone()).collect()
 }
 
 /// The settings with which K3s was started, if it has written them into the annotations.
@@ -185,6 +193,7 @@ mod tests {
             uid: "u1".into(),
             roles: vec!["control-plane".into(), "etcd".into()],
             address: Some("192.0.2.1".into()),
+            other_addresses: vec!["2001:db8::1".into()],
             kubelet: "v1.36.1+k3s1".into(),
             runtime: "containerd://2.2.0-k3s1".into(),
             encryption: Some("start-ab12".into()),

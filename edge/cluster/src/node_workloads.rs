@@ -6,9 +6,14 @@ use std::collections::BTreeMap;
 use belay_facts::{NodePod, Workload};
 use belay_vitals::PodLife;
 use k8s_openapi::api::core::v1::Pod;
+use kube::core::DynamicObject;
 
 use crate::pods::{has_ended, on_node, pod_facts};
 use crate::{Api, ClusterError, Read, canary_pod};
+
+/// Owners that say themselves how many pods are ready, and those whose pods end and are not ready on their way there.
+const NOT_OF_OPERATORS: [&str; 8] =
+    ["Deployment", "StatefulSet", "DaemonSet", "Pod", "Job", "Workflow", "TaskRun", "EphemeralRunner"];
 
 impl Api {
     /// The workloads that have pods on `node`, as [`workloads_of_pods`] counts them.
@@ -18,6 +23,18 @@ impl Api {
     pub async fn node_workloads(&self, node: &str) -> Result<Vec<Workload>, ClusterError> {
         let pods = self.users_pods(node).await?;
         Ok(workloads_of_pods(&pods.iter().map(|pod| pod_facts(pod, &BTreeMap::new())).collect::<Vec<_>>()))
+    }
+
+    /// What [`Api::workloads`] does not count: the pods on `node` that an operator owns, and Longhorn's volumes.
+    ///
+    /// # Errors
+    /// If one of them could not be listed.
+    pub async fn operated_workloads(&self, node: &str) -> Result<Vec<Workload>, ClusterError> {
+        let (mut workloads, volumes) =
+            tokio::try_join!(self.node_workloads(node), self.custom_objects("longhorn.io", "v1beta2", "Volume"))?;
+        workloads.retain(|workload| !NOT_OF_OPERATORS.contains(&workload.kind.as_str()));
+        workloads.extend(volumes.iter().filter_map(attached_volume));
+        Ok(workloads)
     }
 
     /// The pods on `node`, so that a later list shows which of them were restarted or replaced.
@@ -36,6 +53,19 @@ impl Api {
         });
         Ok(pods)
     }
+}
+
+/// A volume of Longhorn that is in use. It is ready if it has all its replicas.
+fn attached_volume(volume: &DynamicObject) -> Option<Workload> {
+    let status = volume.data.get("status").filter(|status| status.get("state").is_some_and(|it| it == "attached"))?;
+    Some(Workload {
+        kind: "Volume".to_owned(),
+        namespace: volume.metadata.namespace.clone()?,
+        name: volume.metadata.name.clone()?,
+        desired: 1,
+        ready: u32::from(status.get("robustness")? == "healthy"),
+        images: Vec::new(),
+    })
 }
 
 fn life(pod: &Pod) -> PodLife {

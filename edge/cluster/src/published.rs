@@ -1,69 +1,119 @@
-//! The sites that ingress controllers publish: the hosts and paths of every Ingress and of Traefik's IngressRoutes, and the
-//! load balancers at which the controllers listen.
+//! The sites that a cluster publishes, and where Belay can ask for them.
+//!
+//! `places` finds the hosts and paths of Ingresses, IngressRoutes and HTTPRoutes. `doors` finds the web ports of Services.
+
+mod doors;
+mod places;
+mod traefik_rule;
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
-use serde_json::Value;
 
+pub use self::doors::{Door, Entrance};
+pub use self::places::Place;
+use self::places::Routes;
 use crate::{Api, ClusterError};
 
-/// The API groups of IngressRoutes: that of Traefik 3, and that of Traefik 2, which Traefik 3 no longer reads.
-const TRAEFIK: [&str; 2] = ["traefik.io", "traefik.containo.us"];
-/// The usual names of ports at which ingress controllers serve HTTP. Other load balancers, such as those of databases and
-/// games, must not get HTTP requests.
-const WEB_PORTS: [&str; 4] = ["web", "websecure", "http", "https"];
+/// How many hosts and paths are asked for. A small server also has its users to answer.
+const MAX_PLACES: usize = 100;
+const GATEWAY_API: &str = "gateway.networking.k8s.io";
 
-/// What the ingress controllers of a cluster publish.
+/// What a cluster publishes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Published {
     /// Sorted, without duplicates.
     pub places: Vec<Place>,
     pub doors: Vec<Door>,
+    /// The rules that name no host literally, so that nobody can ask for them.
+    patterns: Vec<String>,
 }
 
-/// A host with a path.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
-    /// Empty if the site answers for every host.
-    pub host: String,
-    /// Begins with `/`.
-    pub path: String,
+impl Published {
+    fn new(services: &[Service], routes: &Routes) -> Self {
+        let (places, patterns) = routes.places();
+        Self { places, doors: doors::doors(services, routes), patterns }
+    }
+
+    /// The places to ask for at a door.
+    #[must_use]
+    pub fn places_at(&self, door: &Door) -> Vec<Place> {
+        if door.is_controller { self.places.iter().take(MAX_PLACES).cloned().collect() } else { vec![Place::root()] }
+    }
+
+    /// Says what Belay cannot see as visitors do, a sentence for each cause. `of_nodes` are the addresses of all nodes.
+    #[must_use]
+    pub fn unwatched(&self, of_nodes: &BTreeSet<String>) -> Vec<String> {
+        let listed = |places: &[Place]| first_of(places.iter().map(Place::to_string).collect());
+        let mut says = Vec::new();
+        let controllers = || self.doors.iter().filter(|door| door.is_controller);
+        if controllers().next().is_none() && !self.places.is_empty() {
+            says.push(format!("{}: no Service of an ingress controller has a web port", listed(&self.places)));
+        } else if let Some(rest @ [_, ..]) = self.places.get(MAX_PLACES..) {
+            says.push(format!("{}: Belay asks for the first {MAX_PLACES} hosts and paths", listed(rest)));
+        }
+        if !self.patterns.is_empty() {
+            says.push(format!("{}: the host is a pattern", first_of(self.patterns.clone())));
+        }
+        if controllers().any(|door| matches!(door.entrance, Entrance::Inside(_))) && !self.places.is_empty() {
+            let way = "the tunnel or host port in front of them; Belay asks the controller inside the cluster";
+            says.push(format!("{}: {way}", listed(&self.places)));
+        }
+        let of_balancers = self.doors.iter().flat_map(|door| match &door.entrance {
+            Entrance::Addresses(addresses) => addresses.as_slice(),
+            _ => &[],
+        });
+        let floating: BTreeSet<String> =
+            of_balancers.map(ToString::to_string).filter(|it| !of_nodes.contains(it)).collect();
+        if !floating.is_empty() {
+            let addresses = first_of(floating.into_iter().collect());
+            says.push(format!("whether {addresses} is announced in your network: Belay asks from the node"));
+        }
+        says
+    }
 }
 
-/// A TCP port of a load balancer.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Door {
-    /// All addresses of the load balancer. K3s' own has one for each node.
-    pub addresses: Vec<IpAddr>,
-    pub port: u16,
+fn first_of(mut names: Vec<String>) -> String {
+    const MOST: usize = 10;
+    let more = names.len().saturating_sub(MOST);
+    names.truncate(MOST);
+    if more == 0 { names.join(", ") } else { format!("{} and {more} more", names.join(", ")) }
 }
 
 impl Api {
-    /// Reads what the ingress controllers publish. This needs an administrator's rights, so a check does not read it.
+    /// Reads what the cluster publishes. This needs an administrator's rights, so a check does not read it.
     pub async fn published(&self) -> Result<Published, ClusterError> {
         let services = kube::Api::<Service>::all(self.client.clone());
         let ingresses = kube::Api::<Ingress>::all(self.client.clone());
-        let (services, ingresses, new, old) = tokio::try_join!(
+        let (services, ingresses, mut of_traefik, of_traefik_2, http_routes, gateways) = tokio::try_join!(
             self.all_from_cache("listing the Services", &services),
             self.all_from_cache("listing the Ingresses", &ingresses),
-            self.ingress_routes(TRAEFIK[0]),
-            self.ingress_routes(TRAEFIK[1]),
+            self.custom_objects("traefik.io", "v1alpha1", "IngressRoute"),
+            self.custom_objects("traefik.containo.us", "v1alpha1", "IngressRoute"),
+            self.custom_objects(GATEWAY_API, "v1", "HTTPRoute"),
+            self.custom_objects(GATEWAY_API, "v1", "Gateway"),
         )?;
-        let doors: BTreeSet<Door> = services.iter().flat_map(doors).collect();
-        let mut places: BTreeSet<Place> = ingresses.iter().flat_map(places_of_ingress).collect();
-        places.extend(new.iter().chain(&old).flat_map(places_of_route));
-        Ok(Published { places: places.into_iter().collect(), doors: doors.into_iter().collect() })
+        of_traefik.extend(of_traefik_2);
+        Ok(Published::new(&services, &Routes { ingresses, of_traefik, http_routes, gateways }))
     }
 
-    async fn ingress_routes(&self, group: &str) -> Result<Vec<DynamicObject>, ClusterError> {
-        let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1alpha1", "IngressRoute"));
-        let routes = kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind);
-        self.all_from_cache("listing the IngressRoutes", &routes).await
+    /// All objects of a kind whose plural ends in a plain `s`; none if the cluster does not know the kind.
+    pub(crate) async fn custom_objects(
+        &self,
+        group: &str,
+        version: &str,
+        kind: &str,
+    ) -> Result<Vec<DynamicObject>, ClusterError> {
+        let plural = format!("{}s", kind.to_lowercase());
+        let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), &plural);
+        let objects = kube::Api::<DynamicObject>::all_with(self.client.clone(), &resource);
+        self.all_from_cache(&format!("listing the {kind}s"), &objects).await
     }
 
     /// All objects of a kind, from the API server's cache; none if the cluster does not know the kind.
@@ -73,151 +123,5 @@ impl Api {
     {
         let listed = self.ask_for(asking, objects.list(&ListParams::default().match_any())).await?;
         Ok(listed.map(|list| list.items).unwrap_or_default())
-    }
-}
-
-/// The ports of a load balancer at which an ingress controller listens; none for every other Service.
-fn doors(service: &Service) -> Vec<Door> {
-    let Some(spec) = service.spec.as_ref().filter(|spec| spec.type_.as_deref() == Some("LoadBalancer")) else {
-        return Vec::new();
-    };
-    let ports = || spec.ports.iter().flatten().filter(|port| port.protocol.as_deref().is_none_or(|it| it == "TCP"));
-    let is_web = ports().any(|port| {
-        [80, 443].contains(&port.port) || port.name.as_deref().is_some_and(|name| WEB_PORTS.contains(&name))
-    });
-    let balancer = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
-    let ingress = balancer.and_then(|balancer| balancer.ingress.as_ref()).into_iter().flatten();
-    let addresses: Vec<IpAddr> = ingress.filter_map(|ingress| ingress.ip.as_ref()?.parse().ok()).collect();
-    if !is_web || addresses.is_empty() {
-        return Vec::new();
-    }
-    let numbers = ports().filter_map(|port| u16::try_from(port.port).ok());
-    numbers.map(|port| Door { addresses: addresses.clone(), port }).collect()
-}
-
-fn places_of_ingress(ingress: &Ingress) -> Vec<Place> {
-    let rules = ingress.spec.iter().flat_map(|spec| spec.rules.iter().flatten());
-    let mut places: Vec<Place> = rules
-        .flat_map(|rule| {
-            let host = rule.host.clone().unwrap_or_default();
-            let paths = rule.http.iter().flat_map(|http| &http.paths);
-            paths.map(move |path| place(&host, path.path.as_deref().unwrap_or("/")))
-        })
-        .collect();
-    if ingress.spec.as_ref().is_some_and(|spec| spec.default_backend.is_some()) {
-        places.push(place("", "/"));
-    }
-    places
-}
-
-/// The places of an IngressRoute whose rules name a host literally.
-fn places_of_route(route: &DynamicObject) -> Vec<Place> {
-    let routes = route.data.pointer("/spec/routes").and_then(Value::as_array).into_iter().flatten();
-    let rules = routes.filter_map(|route| route.get("match")?.as_str());
-    rules.flat_map(|rule| rule.split("||").flat_map(places_of_rule)).collect()
-}
-
-/// The places of one alternative of a rule, such as ``Host(`shop.example`) && PathPrefix(`/api`)``.
-fn places_of_rule(rule: &str) -> Vec<Place> {
-    let paths = ["PathPrefix", "Path"].map(|matcher| arguments(rule, matcher)).concat();
-    let paths = if paths.is_empty() { vec!["/"] } else { paths };
-    let hosts = arguments(rule, "Host");
-    hosts.iter().flat_map(|host| paths.iter().map(|path| place(host, path))).collect()
-}
-
-/// The quoted arguments of a matcher. Traefik 2 allows several.
-fn arguments<'a>(rule: &'a str, matcher: &str) -> Vec<&'a str> {
-    let mut found = Vec::new();
-    for (at, _) in rule.match_indices(matcher) {
-        let before = rule.get(..at).unwrap_or_default().chars().next_back();
-        let rest = rule.get(at + matcher.len()..).unwrap_or_default();
-        let Some(rest) = rest.strip_prefix('(').filter(|_| !before.is_some_and(|c| c.is_alphanumeric() || c == '!'))
-        else {
-            continue;
-        };
-        let inside = rest.split(')').next().unwrap_or_default();
-        found.extend(inside.split(',').map(|argument| argument.trim().trim_matches(['`', '"', '\''])));
-    }
-    found
-}
-
-/// A place that can be requested: a wildcard gets a name, and a pattern is cut where it stops to be literal.
-fn place(host: &str, path: &str) -> Place {
-    let literal = path.find(['(', '[', '{', '*', '?', '^', '$', '|', '\\', '#', ' ']).unwrap_or(path.len());
-    let path = path.get(..literal).unwrap_or_default();
-    Place {
-        host: host.strip_prefix("*.").map_or_else(|| host.to_owned(), |domain| format!("belay.{domain}")),
-        path: format!("/{}", path.trim_start_matches('/')),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn written(places: &[Place]) -> Vec<String> {
-        places.iter().map(|place| format!("{}{}", place.host, place.path)).collect()
-    }
-
-    #[test]
-    fn the_hosts_and_paths_of_an_ingress_are_found() {
-        let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
-        let path = |path: &str| json!({ "path": path, "pathType": "Prefix", "backend": backend });
-        let ingress: Ingress = serde_json::from_value(json!({ "spec": { "rules": [
-            { "host": "shop.example", "http": { "paths": [path("/"), path("/api(/|$)(.*)")] } },
-            { "host": "*.farm.example", "http": { "paths": [path("")] } },
-            { "http": { "paths": [path("/status")] } },
-            { "host": "bare.example" },
-        ] } }))
-        .unwrap();
-        assert_eq!(
-            written(&places_of_ingress(&ingress)),
-            ["shop.example/", "shop.example/api", "belay.farm.example/", "/status"]
-        );
-        let any: Ingress = serde_json::from_value(json!({ "spec": { "defaultBackend": backend } })).unwrap();
-        assert_eq!(written(&places_of_ingress(&any)), ["/"]);
-    }
-
-    #[test]
-    fn the_literal_hosts_and_paths_of_a_rule_are_found() {
-        let places = |rule: &str| {
-            let route: DynamicObject = serde_json::from_value(json!({ "apiVersion": "traefik.io/v1alpha1",
-                "kind": "IngressRoute", "metadata": { "name": "r" }, "spec": { "routes": [{ "match": rule }] } }))
-            .unwrap();
-            written(&places_of_route(&route))
-        };
-        for (rule, expected) in [
-            ("Host(`shop.example`)", &["shop.example/"][..]),
-            ("Host(`a.example`) && PathPrefix(`/api`)", &["a.example/api"]),
-            ("PathPrefix(`/x`) && Host(`a.example`, `b.example`)", &["a.example/x", "b.example/x"]),
-            ("Host(`a.example`) || Host(`b.example`) && Path(`/x`)", &["a.example/", "b.example/x"]),
-            ("Host(\"a.example\")", &["a.example/"]),
-            ("HostRegexp(`.+`)", &[]),
-            ("!Host(`a.example`) && PathPrefix(`/x`)", &[]),
-            ("PathPrefix(`/dashboard`)", &[]),
-            ("Host(`a.example", &["a.example/"]),
-        ] {
-            assert_eq!(places(rule), expected, "{rule}");
-        }
-    }
-
-    #[test]
-    fn only_load_balancers_that_serve_the_web_are_asked() {
-        let service = |kind: &str, ports: Value, ip: &str| -> Vec<u16> {
-            let service: Service = serde_json::from_value(json!({ "spec": { "type": kind, "ports": ports },
-                "status": { "loadBalancer": { "ingress": [{ "ip": ip }] } } }))
-            .unwrap();
-            doors(&service).iter().map(|door| door.port).collect()
-        };
-        let web = json!([{ "name": "web", "port": 8080, "protocol": "TCP" }, { "name": "secure", "port": 8443 },
-            { "name": "quic", "port": 8443, "protocol": "UDP" }]);
-        assert_eq!(service("LoadBalancer", web.clone(), "192.0.2.1"), [8080, 8443]);
-        assert_eq!(service("ClusterIP", web.clone(), "192.0.2.1"), [0; 0]);
-        assert_eq!(service("LoadBalancer", web, ""), [0; 0], "the load balancer has no address yet");
-        assert_eq!(service("LoadBalancer", json!([{ "port": 443 }]), "192.0.2.1"), [443]);
-        let database = json!([{ "name": "postgres", "port": 5432, "protocol": "TCP" }]);
-        assert_eq!(service("LoadBalancer", database, "192.0.2.1"), [0; 0]);
     }
 }

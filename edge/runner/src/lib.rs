@@ -54,5 +54,5 @@ pub use run::runner::{Host, Hosts, Outcome, Runner};
 pub use run::shutdown::shuts_down;
 pub use session::ServerNode;
 pub use since::{gather_since, publish_worse};
-pub use sites::own_cluster::leads_into_cluster;
+pub use sites::own_cluster::{add_unwatched, leads_into_cluster};
 pub use stored_copy::StoredCopy;

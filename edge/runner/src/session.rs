@@ -30,6 +30,7 @@ pub mod clone;
 mod cluster;
 mod dns;
 mod helper;
+mod kubelets;
 mod lease;
 mod link_fault;
 mod load;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use belay_cluster::Api;
-use belay_engine::{Event, Record, SiteAnswer};
+use belay_engine::{Event, Record};
 use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Workload};
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, Plan, StepKind};
@@ -90,8 +90,8 @@ pub async fn gather_since(
     gathered: &mut Gathered,
 ) -> Result<(), RunError> {
     let mut earlier = Vec::new();
-    for (position, plan) in run.cluster_plan()?.nodes.into_iter().enumerate() {
-        let records = run.records_of((position > 0).then(|| plan.node()))?;
+    let cluster = run.cluster_plan()?;
+    for (records, plan) in run.records_by_node(&cluster)?.into_iter().zip(cluster.nodes) {
         earlier.extend(Earlier::read(plan, &records));
     }
     let records = run.records_of_all()?;
@@ -150,15 +150,13 @@ async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
         let Ok(client) = site_client(link, doors_of(&known)).await else { return };
         for site in &known {
             let mut answer = client.ask(&site.site).await;
-            if !answer.as_ref().is_some_and(SiteAnswer::is_good) {
+            if answer.as_ref().is_none_or(|answer| answer.is_worse_than(&site.answer)) {
                 tokio::time::sleep(SECOND_LOOK).await;
                 answer = client.ask(&site.site).await;
             }
             // Without an answer, the way to the load balancer was lost, which says nothing about the site.
-            let bad = answer.filter(|answer| !answer.is_good());
-            lost.extend(
-                bad.map(|now| format!("{} answered {} before, and answers {now} now", site.site.url, site.answer)),
-            );
+            let now = site.with_answer(answer, Span::ZERO);
+            lost.extend(now.is_worse().then(|| now.describe_change()));
         }
     }
     since.lost_sites = Some(lost);

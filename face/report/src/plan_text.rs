@@ -54,6 +54,9 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
         };
         sheet.row("not asked", &format!("{}: {why}", not_asked.join(", ")));
     }
+    for (index, says) in plan.unwatched.iter().enumerate() {
+        sheet.row(if index == 0 { "unwatched" } else { "" }, says);
+    }
     for artifact in &plan.artifacts {
         let what = format!(
             "{} {}, {}, {}",

@@ -319,3 +319,35 @@ async fn failing_chart_jobs_are_reported_with_their_last_log_line() {
     cluster.answer_with(&format!("{PODS}/helm-install-traefik-x/log"), 200, removed);
     assert_eq!(api.last_log_line(job).await, "", "the kubelet said this, and not the job");
 }
+
+#[tokio::test]
+async fn pods_of_operators_and_volumes_in_use_count_as_workloads() {
+    let cluster = cluster();
+    let pod = |kind: &str| {
+        let owner = json!({ "apiVersion": "v1", "kind": kind, "name": "own", "uid": "u", "controller": true });
+        json!({ "metadata": { "name": kind, "namespace": "n", "ownerReferences": [owner] }, "status": { "phase": "Running" } })
+    };
+    let list = |items: Vec<serde_json::Value>| json!({ "metadata": {}, "items": items }).to_string();
+    cluster.answer_with("/api/v1/pods", 200, list(["InstanceManager", "DaemonSet", "Job"].map(pod).into()));
+    let volume = |name, state, robustness| json!({ "metadata": { "name": name, "namespace": "n" }, "status": { "state": state, "robustness": robustness } });
+    let volumes = vec![
+        volume("a", "attached", "healthy"),
+        volume("b", "attached", "degraded"),
+        volume("c", "detached", "unknown"),
+    ];
+    cluster.answer_with("/apis/longhorn.io/v1beta2/volumes", 200, list(volumes));
+    let (_server, api) = cluster.serve().await;
+    let found = api.operated_workloads("n1").await.unwrap();
+    let found: Vec<String> = found.iter().map(|it| format!("{} {} {}", it.kind, it.name, it.ready)).collect();
+    assert_eq!(found, ["InstanceManager own 0", "Volume a 1", "Volume b 0"]);
+}
+
+#[tokio::test]
+async fn a_kubelet_behind_a_broken_tunnel_is_named() {
+    let cluster = cluster();
+    cluster.answer_with("/api/v1/nodes/a1/proxy/healthz", 200, "ok");
+    cluster.answer_with("/api/v1/nodes/a2/proxy/healthz", 503, "no tunnel");
+    let (_server, api) = cluster.serve().await;
+    let answers = api.reach_kubelets(vec!["a1".into(), "a2".into()]).await;
+    assert_eq!(answers, [("a1".to_owned(), None), ("a2".to_owned(), Some("status 503".to_owned()))]);
+}

@@ -1,4 +1,4 @@
-//! Does the node reach pods, services and external databases as before?
+//! Does the node reach pods, services and external databases as before, and do servers reach kubelets?
 //!
 //! The helper opens the connections on the node, so they cross the same network as those of its pods. What did not answer
 //! before the stop does not count.
@@ -16,19 +16,26 @@ use crate::session::Session;
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
 
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+    let kubelets = match session.reach_kubelets().await {
+        Ok(kubelets) => kubelets,
+        Err(why) => return Answer::not_yet(why),
+    };
     if expected.start_begun.is_none() {
         return match reach_all(session, None).await {
-            Ok((reached, _)) => {
+            Ok((mut reached, _)) => {
+                reached.extend(kubelets.into_iter().filter(|(_, why)| why.is_none()).map(|(name, _)| name));
                 let says = format!("{} reaches {} of the cluster's addresses", session.node(), reached.len());
                 Answer::Yes { says, evidence: json!({ "reached": reached }) }
             }
             Err(why) => Answer::not_yet(why),
         };
     }
-    let missing = match missing_targets(session, &expected.reached).await {
+    let mut missing = match missing_targets(session, &expected.reached).await {
         Ok(missing) => missing,
         Err(why) => return Answer::not_yet(why),
     };
+    let known = kubelets.into_iter().filter(|(name, _)| expected.reached.contains(name));
+    missing.extend(known.filter_map(|(name, why)| Some(format!("{name} ({})", why?))));
     if missing.is_empty() {
         let says = format!("{} reaches everything that it reached before", session.node());
         return Answer::Yes { says, evidence: json!({}) };

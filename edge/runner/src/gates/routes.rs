@@ -12,11 +12,8 @@ use serde_json::json;
 
 use super::{Answer, Expectation};
 use crate::session::Session;
-use crate::sites::doors::site_client;
+use crate::sites::doors::{nearest_addresses, site_client};
 use crate::sites::watch::KnownSite;
-
-/// How many hosts and paths are asked for.
-const MAX_PLACES: usize = 100;
 
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     if expected.start_begun.is_none() {
@@ -37,19 +34,12 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         return Answer::Working { says: format!("asking {} sites", seen.len()), late: false };
     }
     let reports = watch.report();
-    let failing: Vec<&WatchedSite> =
-        reports.iter().filter(|site| !site.now.as_ref().is_some_and(SiteAnswer::is_good)).collect();
+    let failing: Vec<&WatchedSite> = reports.iter().filter(|site| site.is_worse()).collect();
     if failing.is_empty() {
         return Answer::Yes { says: format!("{} sites answer as before", seen.len()), evidence: json!({}) };
     }
-    let says = failing.iter().map(|site| describe(site)).collect::<Vec<_>>().join("; ");
+    let says = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
     Answer::NotYet { says, evidence: json!({ "lost": failing }) }
-}
-
-/// How a site answered before, and how it answers now.
-fn describe(site: &WatchedSite) -> String {
-    let now = site.now.as_ref().map_or_else(|| "nothing".to_owned(), SiteAnswer::to_string);
-    format!("{} answered {} before, and answers {now} now", site.url, site.before)
 }
 
 /// Asks for every published site twice, and remembers those that answered both times.
@@ -64,7 +54,11 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
     };
     let candidates = candidates(session, &published);
     if candidates.is_empty() {
-        return Answer::Yes { says: "the cluster publishes no site".to_owned(), evidence: json!({ "sites": [] }) };
+        let says = match published.places.len() {
+            0 => "the cluster publishes no site",
+            _ => "no site is watched, because no Service of an ingress controller has a web port",
+        };
+        return Answer::Yes { says: says.to_owned(), evidence: json!({ "sites": [] }) };
     }
     match ask_twice(session, &candidates).await {
         Ok((known, failing)) => {
@@ -79,33 +73,35 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
     }
 }
 
-/// Every place at every port of a load balancer.
+/// The places of every door, at each of its addresses that this node asks.
 fn candidates(session: &Session, published: &Published) -> Vec<Candidate> {
-    let nearest = |door: &Door| session.nearest_address(door);
-    let doors: Vec<std::net::SocketAddr> = published.doors.iter().filter_map(nearest).collect();
-    let places = published.places.iter().take(MAX_PLACES);
-    places.flat_map(|place| doors.iter().map(|door| Candidate { place: place.clone(), door: *door })).collect()
+    let own = session.own_addresses();
+    let at_door = |door: &Door| {
+        let places = published.places_at(door);
+        let at = |door: String| places.iter().map(move |place| Candidate { place: place.clone(), door: door.clone() });
+        nearest_addresses(door, &own).into_iter().flat_map(at).collect::<Vec<_>>()
+    };
+    published.doors.iter().flat_map(at_door).collect()
 }
 
 #[derive(Clone, Debug)]
 struct Candidate {
     place: Place,
-    door: std::net::SocketAddr,
+    /// The host and the port.
+    door: String,
 }
 
 impl Candidate {
     /// The site by this scheme, with the address that users type.
     fn site(&self, scheme: &str) -> Site {
-        let address = match self.door {
-            std::net::SocketAddr::V4(door) => door.ip().to_string(),
-            std::net::SocketAddr::V6(door) => format!("[{}]", door.ip()),
+        let (address, port) = self.door.rsplit_once(':').unwrap_or_default();
+        let host = if self.place.host.is_empty() { address } else { &self.place.host };
+        let port = if matches!((scheme, port), ("http", "80") | ("https", "443")) {
+            String::new()
+        } else {
+            format!(":{port}")
         };
-        let host = if self.place.host.is_empty() { &address } else { &self.place.host };
-        let port = match (scheme, self.door.port()) {
-            ("http", 80) | ("https", 443) => String::new(),
-            (_, port) => format!(":{port}"),
-        };
-        Site { url: format!("{scheme}://{host}{port}{}", self.place.path), door: self.door.to_string() }
+        Site { url: format!("{scheme}://{host}{port}{}", self.place.path), door: self.door.clone() }
     }
 }
 
@@ -119,12 +115,12 @@ fn uses_https(by_https: Option<&SiteAnswer>, by_http: Option<&SiteAnswer>) -> bo
     is_good(by_https) || has_status && (is_misled || !is_good(by_http))
 }
 
-/// The sites that gave a good answer twice, and the others with their answers. Each is asked by https or by http at a port.
+/// The sites that gave the same kind of good answer twice, and the others with their answers. Each is asked by https or by http at a port.
 async fn ask_twice(
     session: &Session,
     candidates: &[Candidate],
 ) -> Result<(Vec<KnownSite>, Vec<(String, SiteAnswer)>), String> {
-    let doors = candidates.iter().map(|candidate| candidate.door.to_string()).collect();
+    let doors = candidates.iter().map(|candidate| candidate.door.clone()).collect();
     let client = Arc::new(site_client(&session.helper.link, doors).await?);
     let secure: Vec<Site> = candidates.iter().map(|candidate| candidate.site("https")).collect();
     let plain: Vec<Site> = candidates.iter().map(|candidate| candidate.site("http")).collect();
@@ -140,7 +136,7 @@ async fn ask_twice(
     let (mut known, mut failing) = (Vec::new(), Vec::new());
     for (site, answers) in sites.into_iter().zip(first.into_iter().zip(second)) {
         match answers {
-            (Some(first), Some(answer)) if first.is_good() && answer.is_good() => {
+            (Some(first), Some(answer)) if !first.is_worse_than(&answer) && !answer.is_worse_than(&first) => {
                 known.push(KnownSite { site, answer })
             }
             (first, second) => failing.extend(second.or(first).map(|answer| (site.url, answer))),
@@ -155,7 +151,7 @@ mod tests {
 
     #[test]
     fn each_port_is_asked_by_the_scheme_that_it_serves() {
-        let answer = |status| Some(SiteAnswer { status, took: belay_facts::Span::ZERO, why: String::new() });
+        let answer = |status| Some(SiteAnswer { status, ..SiteAnswer::default() });
         let https = |by_https, by_http| uses_https(answer(by_https).as_ref(), answer(by_http).as_ref());
         assert!(https(Some(200), Some(400)) && https(Some(200), Some(301)));
         assert!(!https(Some(404), Some(200)), "Traefik's port for http");
@@ -168,23 +164,11 @@ mod tests {
     fn a_site_has_the_address_that_users_type() {
         let url = |host: &str, door: &str, scheme| {
             let place = Place { host: host.to_owned(), path: "/a".to_owned() };
-            Candidate { place, door: door.parse().unwrap() }.site(scheme).url
+            Candidate { place, door: door.to_owned() }.site(scheme).url
         };
         assert_eq!(url("shop.example", "192.0.2.1:443", "https"), "https://shop.example/a");
         assert_eq!(url("shop.example", "192.0.2.1:80", "https"), "https://shop.example:80/a");
         assert_eq!(url("", "192.0.2.1:8080", "http"), "http://192.0.2.1:8080/a");
         assert_eq!(url("", "[2001:db8::1]:443", "https"), "https://[2001:db8::1]/a");
-    }
-
-    #[test]
-    fn a_lost_site_is_named_with_both_answers() {
-        let answer = |status| SiteAnswer { status: Some(status), took: belay_facts::Span::ZERO, why: String::new() };
-        let site = WatchedSite {
-            url: "https://shop.example/".into(),
-            before: answer(200),
-            now: Some(answer(404)),
-            away: belay_facts::Span::seconds(70),
-        };
-        assert_eq!(describe(&site), "https://shop.example/ answered 200 before, and answers 404 now");
     }
 }

@@ -36,15 +36,16 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
 /// The workloads that the gate compares.
 pub async fn list(session: &mut Session) -> Result<Vec<Workload>, ClusterError> {
     let api = session.cluster.api().await?;
-    list_from(api, session.is_agent().then(|| session.node().to_owned())).await
+    list_from(api, session.node().to_owned(), session.is_agent()).await
 }
 
-/// The same, for a task that outlives the borrow of the session. `agent` is the name of the node if it is an agent.
-pub async fn list_from(api: Api, agent: Option<String>) -> Result<Vec<Workload>, ClusterError> {
-    match agent {
-        Some(node) => api.node_workloads(&node).await,
-        None => api.workloads().await,
+/// The same, for a task that outlives the borrow of the session.
+pub async fn list_from(api: Api, node: String, is_agent: bool) -> Result<Vec<Workload>, ClusterError> {
+    if is_agent {
+        return api.node_workloads(&node).await;
     }
+    let (usual, operated) = tokio::try_join!(api.workloads(), api.operated_workloads(&node))?;
+    Ok([usual, operated].concat())
 }
 
 /// The workloads that the facts from before the run have. They have the pods of one node only, which may be another one

@@ -14,7 +14,7 @@ pub struct ServerNode {
 pub(super) struct ServerLink {
     pub link: Link,
     /// All servers that have the API. The present one is the first.
-    servers: Vec<ServerNode>,
+    pub servers: Vec<ServerNode>,
 }
 
 impl ServerLink {

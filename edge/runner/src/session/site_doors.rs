@@ -1,20 +1,17 @@
-use std::net::SocketAddr;
+use std::net::IpAddr;
 
-use belay_cluster::Door;
+use belay_facts::KubeNode;
 
 use super::Session;
 use crate::sites::doors::{doors_of, site_client};
 use crate::sites::watch::{KnownSite, SiteWatch};
 
 impl Session {
-    /// The address and port at which Belay asks a load balancer: that of this node if it has one, because this node is about to
-    /// be upgraded.
-    pub fn nearest_address(&self, door: &Door) -> Option<SocketAddr> {
-        let cluster = self.cluster.before.cluster.as_ref();
-        let nodes = cluster.into_iter().flat_map(|cluster| &cluster.nodes);
-        let own = nodes.filter(|node| node.name == self.node()).find_map(|node| node.address.as_ref()?.parse().ok());
-        let address = own.filter(|own| door.addresses.contains(own)).or_else(|| door.addresses.first().copied())?;
-        Some(SocketAddr::new(address, door.port))
+    /// The addresses of this node, as the cluster knew them before the run.
+    pub fn own_addresses(&self) -> Vec<IpAddr> {
+        let nodes = self.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+        let own = nodes.filter(|node| node.name == self.node()).flat_map(KubeNode::addresses);
+        own.filter_map(|address| address.parse().ok()).collect()
     }
 
     /// Begins to request these sites again and again.

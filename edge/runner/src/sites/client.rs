@@ -4,10 +4,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use belay_engine::{Site, SiteAnswer};
+use reqwest::Response;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::HOST;
+use reqwest::header::{HOST, LOCATION};
 use reqwest::redirect::Policy;
+use reqwest::tls::TlsInfo;
+use rustls::client::verify_server_name;
 use rustls::crypto::aws_lc_rs;
+use rustls::server::ParsedCertificate;
+use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use url::Url;
@@ -61,7 +66,8 @@ impl SiteClient {
                 .dns_resolver(Always(reached.at))
                 .no_proxy()
                 .redirect(Policy::none())
-                // Many small servers have certificates of their own. Belay sends no secret and only reads the status.
+                // Many small servers have certificates of their own. Belay sends no secret, and compares only their names.
+                .tls_info(true)
                 .tls_danger_accept_invalid_certs(true)
                 .http1_only()
                 // A new connection each time also tests the way to the load balancer.
@@ -76,17 +82,23 @@ impl SiteClient {
 
     /// Requests a site once. `None` if the request never left this machine.
     pub async fn ask(&self, site: &Site) -> Option<SiteAnswer> {
-        let door = self.doors.get(&site.door)?;
+        let Some(door) = self.doors.get(&site.door) else {
+            return Some(SiteAnswer { why: format!("{} does not resolve", site.door), ..SiteAnswer::default() });
+        };
         let (url, host) = request_of(site)?;
         let began = Instant::now();
-        match door.http.get(url).header(HOST, host).send().await {
+        let answer = door.http.get(url).header(HOST, host).send().await;
+        let took = began.elapsed().into();
+        match answer {
             Ok(answer) => Some(SiteAnswer {
                 status: Some(answer.status().as_u16()),
-                took: began.elapsed().into(),
+                took,
                 why: String::new(),
+                certificate_fits: certificate_fits(&answer),
+                leads_away: leads_away(site, &answer).unwrap_or(false),
             }),
             Err(error) if door.forwarded && is_refused(&error) => None,
-            Err(error) => Some(SiteAnswer { status: None, took: began.elapsed().into(), why: cause(&error) }),
+            Err(error) => Some(SiteAnswer { took, why: cause(&error), ..SiteAnswer::default() }),
         }
     }
 
@@ -118,6 +130,20 @@ fn request_of(site: &Site) -> Option<(Url, String)> {
         url.set_host(Some(NAMELESS)).ok()?;
     }
     Some((url, header))
+}
+
+/// An ingress controller that has lost the certificate of a site serves its own default.
+fn certificate_fits(answer: &Response) -> Option<bool> {
+    let name = answer.url().domain().filter(|name| *name != NAMELESS)?;
+    let certificate = CertificateDer::from(answer.extensions().get::<TlsInfo>()?.peer_certificate()?);
+    let certificate = ParsedCertificate::try_from(&certificate).ok()?;
+    Some(verify_server_name(&certificate, &ServerName::try_from(name).ok()?).is_ok())
+}
+
+fn leads_away(site: &Site, answer: &Response) -> Option<bool> {
+    let from = Url::parse(&site.url).ok()?;
+    let to = from.join(answer.headers().get(LOCATION)?.to_str().ok()?).ok()?;
+    Some(answer.status().is_redirection() && (to.host(), to.scheme()) != (from.host(), from.scheme()))
 }
 
 fn is_refused(error: &reqwest::Error) -> bool {
@@ -199,12 +225,38 @@ mod tests {
             answers.push(client.ask(&site).await.unwrap());
         }
         assert_eq!(answers.iter().map(|answer| answer.status).collect::<Vec<_>>(), [Some(301), Some(404), None]);
-        assert!(!answers[2].why.is_empty());
+        assert!(answers[0].leads_away && !answers[1].leads_away && !answers[2].why.is_empty());
         let asked = served.await.unwrap();
         assert!(
             asked[0].starts_with("GET /api HTTP/1.1\r\n") && asked[0].contains("host: shop.example\r\n"),
             "{asked:?}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_certificate_is_compared_with_the_name_of_the_site() {
+        let _ = aws_lc_rs::default_provider().install_default();
+        let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
+        let key = rustls_pki_types::PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let config = rustls::ServerConfig::builder().with_no_client_auth();
+        let config = Arc::new(config.with_single_cert(vec![made.cert.der().clone()], key).unwrap());
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let doors =
+            BTreeMap::from([("d".to_owned(), Reached { at: listener.local_addr().unwrap(), forwarded: false })]);
+        std::thread::spawn(move || {
+            use std::io::{Read as _, Write as _};
+            for stream in listener.incoming().take(2) {
+                let connection = rustls::ServerConnection::new(Arc::clone(&config)).unwrap();
+                let mut tls = rustls::StreamOwned::new(connection, stream.unwrap());
+                assert!(tls.read(&mut [0; 4096]).unwrap() > 0);
+                tls.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").unwrap();
+            }
+        });
+        let client = SiteClient::new(&doors).unwrap();
+        for (url, fits) in [("https://shop.example/", true), ("https://farm.example/", false)] {
+            let answer = client.ask(&Site { url: url.into(), door: "d".into() }).await.unwrap();
+            assert_eq!((answer.status, answer.certificate_fits), (Some(200), Some(fits)), "{url}");
+        }
     }
 
     #[tokio::test]

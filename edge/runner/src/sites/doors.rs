@@ -1,6 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
+use belay_cluster::{Door, Entrance};
 use belay_node::{Link, LinkError};
 
 use super::client::{Reached, SiteClient};
@@ -19,13 +20,51 @@ pub async fn site_client(link: &Link, doors: BTreeSet<String>) -> Result<SiteCli
     let mut reached = BTreeMap::new();
     for door in doors {
         let to = reach_door(link, &door).await.map_err(|error| error.to_string())?;
-        reached.insert(door, to.ok_or("a load balancer has no usable address")?);
+        reached.extend(to.map(|to| (door, to)));
     }
     SiteClient::new(&reached).map_err(|error| error.to_string())
 }
 
 async fn reach_door(link: &Link, door: &str) -> Result<Option<Reached>, LinkError> {
     let forward = link.api_route(door).await?.forward;
-    let here = forward.map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-    Ok(here.or_else(|| door.parse().ok()).map(|at| Reached { at, forwarded: forward.is_some() }))
+    let at = match forward {
+        Some(port) => Some(SocketAddr::from(([127, 0, 0, 1], port))),
+        None => tokio::net::lookup_host(door).await.ok().and_then(|mut found| found.next()),
+    };
+    Ok(at.map(|at| Reached { at, forwarded: forward.is_some() }))
+}
+
+/// The hosts and ports at which a node with these addresses asks a door: one for each address family. It takes its own
+/// address where it can, because it is the one that is about to be upgraded.
+pub fn nearest_addresses(door: &Door, own: &[IpAddr]) -> Vec<String> {
+    let addresses = match &door.entrance {
+        Entrance::Named(name) => return vec![format!("{name}:{}", door.port)],
+        Entrance::Addresses(addresses) | Entrance::Inside(addresses) => addresses.as_slice(),
+        Entrance::EveryNode => own,
+    };
+    let nearest = |is_ipv6| {
+        let of_family = || addresses.iter().filter(move |address| address.is_ipv6() == is_ipv6);
+        of_family().find(|address| own.contains(address)).or_else(|| of_family().next())
+    };
+    [false, true]
+        .into_iter()
+        .filter_map(nearest)
+        .map(|address| SocketAddr::new(*address, door.port).to_string())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_family_is_asked_at_the_node_s_own_address() {
+        let addresses = |texts: &[&str]| texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<IpAddr>>();
+        let asked =
+            |entrance| nearest_addresses(&Door { entrance, port: 80, is_controller: true }, &addresses(&["192.0.2.2"]));
+        let all = Entrance::Addresses(addresses(&["2001:db8::1", "192.0.2.1", "192.0.2.2"]));
+        assert_eq!(asked(all), ["192.0.2.2:80", "[2001:db8::1]:80"]);
+        assert_eq!(asked(Entrance::EveryNode), ["192.0.2.2:80"]);
+        assert_eq!(asked(Entrance::Named("lb.example".into())), ["lb.example:80"]);
+    }
 }

@@ -1,7 +1,7 @@
 use std::net::IpAddr;
 
-use belay_cluster::Published;
-use belay_facts::Destination;
+use belay_cluster::{Entrance, Published};
+use belay_facts::{ClusterFacts, Destination, KubeNode};
 use url::Host;
 
 use crate::facts::admin_api::open_api;
@@ -23,11 +23,28 @@ pub async fn leads_into_cluster(node: Option<&Destination>, hosts: &[String]) ->
     inside
 }
 
+/// Adds to the facts of a cluster what the gate `routes` will not see. `node` is its server.
+pub async fn add_unwatched(node: Option<&Destination>, cluster: &mut ClusterFacts) {
+    let read = async {
+        let (_link, api) = open_api("the server", node).await?;
+        api.published().await.map_err(|error| error.to_string())
+    };
+    let of_nodes = cluster.nodes.iter().flat_map(KubeNode::addresses).cloned().collect();
+    cluster.unwatched = match read.await {
+        Ok(published) => published.unwatched(&of_nodes),
+        Err(why) => vec![format!("not known, because the sites could not be listed: {why}")],
+    };
+}
+
 fn is_inside(host: &str, addresses: &[IpAddr], published: &Published) -> bool {
     let is_service = [".svc", ".cluster.local"].iter().any(|end| host.ends_with(end));
     let is_name = matches!(Host::parse(host), Ok(Host::Domain(_)));
     let is_site = is_name && published.places.iter().any(|place| place.host.eq_ignore_ascii_case(host));
-    let is_door = published.doors.iter().any(|door| door.addresses.iter().any(|address| addresses.contains(address)));
+    let is_door = published.doors.iter().any(|door| match &door.entrance {
+        Entrance::Addresses(own) | Entrance::Inside(own) => own.iter().any(|address| addresses.contains(address)),
+        Entrance::Named(name) => name.eq_ignore_ascii_case(host),
+        Entrance::EveryNode => false,
+    });
     is_service || is_site || is_door
 }
 
@@ -39,10 +56,10 @@ mod tests {
 
     #[test]
     fn sites_and_load_balancers_of_the_cluster_are_inside() {
-        let published = Published {
-            places: vec![Place { host: "ntfy.home".into(), path: "/".into() }],
-            doors: vec![Door { addresses: vec!["192.0.2.10".parse().unwrap()], port: 443 }],
-        };
+        let mut published = Published::default();
+        published.places = vec![Place { host: "ntfy.home".into(), path: "/".into() }];
+        let entrance = Entrance::Addresses(vec!["192.0.2.10".parse().unwrap()]);
+        published.doors = vec![Door { entrance, port: 443, is_controller: true }];
         let inside = |host: &str, address: &str| is_inside(host, &[address.parse().unwrap()], &published);
         assert!(inside("ntfy.home", "192.0.2.99") && inside("mail.home", "192.0.2.10"));
         assert!(inside("ntfy.tools.svc", "192.0.2.99") && !inside("ntfy.sh", "192.0.2.99"));

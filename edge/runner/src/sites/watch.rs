@@ -23,6 +23,15 @@ pub struct KnownSite {
     pub answer: SiteAnswer,
 }
 
+impl KnownSite {
+    /// The site with its answer of now, and how long it was away.
+    #[must_use]
+    pub fn with_answer(&self, now: Option<SiteAnswer>, away: Span) -> WatchedSite {
+        let ipv6 = self.site.door.starts_with('[');
+        WatchedSite { url: self.site.url.clone(), ipv6, before: self.answer.clone(), now, away }
+    }
+}
+
 /// Requests sites again and again until it is dropped.
 pub struct SiteWatch {
     known: Vec<KnownSite>,
@@ -50,8 +59,8 @@ impl Seen {
         Self { last_good: now, bad_since: None, last: None, away: Duration::ZERO, times: Vec::new() }
     }
 
-    fn add(&mut self, now: Instant, answer: SiteAnswer) {
-        if answer.is_good() {
+    fn add(&mut self, now: Instant, answer: SiteAnswer, known: &KnownSite) {
+        if !answer.is_worse_than(&known.answer) {
             if self.bad_since.take().is_some() {
                 self.away += now.duration_since(self.last_good);
                 // What came before the outage says nothing about the version that serves now.
@@ -72,15 +81,12 @@ impl Seen {
         times.sort();
         let median = times.get(times.len() / 2).copied();
         let last = self.last.as_ref().map(|(_, answer)| answer.clone());
-        WatchedSite {
-            url: known.site.url.clone(),
-            before: known.answer.clone(),
-            now: last.map(|answer| match median {
-                Some(took) if answer.is_good() => SiteAnswer { took, ..answer },
-                _ => answer,
-            }),
-            away: (self.away + self.bad_since.map_or(Duration::ZERO, |_| now.duration_since(self.last_good))).into(),
-        }
+        let last = last.map(|answer| match median {
+            Some(took) if self.bad_since.is_none() => SiteAnswer { took, ..answer },
+            _ => answer,
+        });
+        let away = self.away + self.bad_since.map_or(Duration::ZERO, |_| now.duration_since(self.last_good));
+        known.with_answer(last, away.into())
     }
 }
 
@@ -90,9 +96,8 @@ impl SiteWatch {
         let now = Instant::now();
         let seen = Arc::new(Mutex::new(vec![Seen::new(now); known.len()]));
         let (client, clients) = watch::channel(Arc::new(client));
-        let sites = known.iter().map(|known| known.site.clone()).collect();
         let mut task = JoinSet::new();
-        task.spawn(repeat(sites, Arc::clone(&seen), clients));
+        task.spawn(repeat(known.clone(), Arc::clone(&seen), clients));
         Self { known, seen, client, _task: task }
     }
 
@@ -116,15 +121,16 @@ impl SiteWatch {
     }
 }
 
-async fn repeat(sites: Vec<Site>, seen: Arc<Mutex<Vec<Seen>>>, clients: watch::Receiver<Arc<SiteClient>>) {
+async fn repeat(known: Vec<KnownSite>, seen: Arc<Mutex<Vec<Seen>>>, clients: watch::Receiver<Arc<SiteClient>>) {
+    let sites: Vec<Site> = known.iter().map(|known| known.site.clone()).collect();
     let round = INTERVAL.max(PER_SITE * u32::try_from(sites.len()).unwrap_or(u32::MAX));
     loop {
         let began = Instant::now();
         let client = Arc::clone(&clients.borrow());
         let answers = client.ask_all(&sites).await;
         let now = Instant::now();
-        for (seen, answer) in lock(&seen).iter_mut().zip(answers) {
-            answer.into_iter().for_each(|answer| seen.add(now, answer));
+        for ((seen, answer), known) in lock(&seen).iter_mut().zip(answers).zip(&known) {
+            answer.into_iter().for_each(|answer| seen.add(now, answer, known));
         }
         tokio::time::sleep(round.saturating_sub(began.elapsed())).await;
     }
@@ -139,7 +145,7 @@ mod tests {
     use super::*;
 
     fn answer(status: u16, millis: u64) -> SiteAnswer {
-        SiteAnswer { status: Some(status), took: Span::millis(millis), why: String::new() }
+        SiteAnswer { status: Some(status), took: Span::millis(millis), ..SiteAnswer::default() }
     }
 
     #[test]
@@ -152,13 +158,13 @@ mod tests {
         for (second, status, took) in
             [(2, 200, 500), (4, 502, 1), (6, 404, 1), (8, 200, 30), (10, 200, 10), (12, 302, 20)]
         {
-            seen.add(at(second), answer(status, took));
+            seen.add(at(second), answer(status, took), &known);
         }
         let report = seen.report(&known, at(13));
         assert_eq!((report.away, report.now), (Span::seconds(6), Some(answer(302, 20))), "the median of 30, 10 and 20");
-        seen.add(at(14), answer(404, 1));
+        seen.add(at(14), answer(403, 1), &known);
         let report = seen.report(&known, at(20));
-        assert_eq!((report.away, report.now), (Span::seconds(14), Some(answer(404, 1))), "it is still away");
+        assert_eq!((report.away, report.now), (Span::seconds(14), Some(answer(403, 1))), "it is still away");
         assert_eq!(seen.bad_since, Some(at(14)));
     }
 }

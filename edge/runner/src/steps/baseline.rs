@@ -39,8 +39,8 @@ pub async fn take_baseline(
         let _ = session.renew_credentials().await;
     }
     // List them while the gates are asked, because K3s' API server may take a second for a consistent list.
-    let agent = session.is_agent().then(|| session.node().to_owned());
-    let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, agent))).ok();
+    let (node, is_agent) = (session.node().to_owned(), session.is_agent());
+    let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
     let mut proof = match gates::ask_all(session, step, expected, book).await? {
         Ok(proof) => proof,
         Err(fault) => return Ok(Err(fault)),

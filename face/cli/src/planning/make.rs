@@ -7,7 +7,7 @@ use belay_checks::{Finding, Knowledge, ReleaseGraph, Releases, Standing};
 use belay_facts::{Facts, K3sVersion};
 use belay_plan::{Artifact, ClusterPlan, ClusterRequest, PlanRequest, Preview, Refusal, plan_cluster};
 use belay_runner::vault::Release;
-use belay_runner::{Gathered, measured_start};
+use belay_runner::{Gathered, add_unwatched, measured_start};
 
 use crate::args::{AcceptArgs, OutputFormat, PlanArgs};
 use crate::context::{Context, today};
@@ -119,7 +119,7 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
         }
         // Text has shown the findings. JSON has only this error, so it must say where to look.
         let seen = if context.format == OutputFormat::Text { Vec::new() } else { where_to_look(&findings) };
-        Err(seen.into_iter().fold(blocked_error(findings, &facts, &to, knowledge), CommandError::with_hint))
+        Err(seen.into_iter().fold(blocked_error(findings, &judged, &to, knowledge), CommandError::with_hint))
     };
     let before_download = judge_or_refuse(knowledge)?;
     show_warnings(context, &before_download);
@@ -129,6 +129,9 @@ pub async fn make_plan_from(context: &Context, args: &PlanArgs, start: Start) ->
     }
     let own_checks = read_wanted_checks(&args.own_checks)?;
     ensure_checks_say_yes(context, &own_checks.0).await?;
+    if let Some(cluster) = &mut facts.cluster {
+        add_unwatched(context.node(), cluster).await;
+    }
     let mut releases = Vec::new();
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
         releases.push(download_release(context, &to, arch, &args.source).await?);

@@ -108,6 +108,7 @@ fn unknown_cluster() -> ClusterFacts {
         storage_classes: None,
         gateway_api: None,
         pods: None,
+        unwatched: Vec::new(),
     }
 }
 
@@ -117,6 +118,7 @@ fn unknown_node(name: &str) -> KubeNode {
         uid: String::new(),
         roles: Vec::new(),
         address: None,
+        other_addresses: Vec::new(),
         kubelet: String::new(),
         runtime: String::new(),
         encryption: None,

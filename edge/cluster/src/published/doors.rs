@@ -1,0 +1,105 @@
+//! The ports at which visitors come into the cluster by HTTP. No other port must get a request.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
+use kube::ResourceExt as _;
+
+use super::places::Routes;
+
+const WEB_NAMES: [&str; 5] = ["web", "websecure", "http", "https", "http2"];
+const WEB_NUMBERS: [i32; 4] = [80, 443, 8080, 8443];
+/// Ports with these words in their names serve something else, whatever their number.
+const OTHER_NAMES: [&str; 7] = ["mqtt", "ssh", "grpc", "vpn", "metrics", "webhook", "admin"];
+/// The Service of an ingress controller has one of these words in its name, or in that of its application.
+const CONTROLLERS: [&str; 9] =
+    ["traefik", "ingress", "gateway", "haproxy", "envoy", "contour", "kong", "caddy", "ambassador"];
+
+/// A web port of a Service.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Door {
+    pub entrance: Entrance,
+    pub port: u16,
+    /// It belongs to an ingress controller, so it serves all places. Any other door leads to one application.
+    pub is_controller: bool,
+}
+
+/// Where a door is.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Entrance {
+    /// All addresses of a load balancer. K3s' own has one for each node.
+    Addresses(Vec<IpAddr>),
+    /// A load balancer that has only a name.
+    Named(String),
+    /// A NodePort.
+    EveryNode,
+    /// The addresses of a Service that only the cluster reaches. Visitors come through a tunnel or a port of the host.
+    Inside(Vec<IpAddr>),
+}
+
+pub(super) fn doors(services: &[Service], routes: &Routes) -> Vec<Door> {
+    let (entry_points, gateway_ports) = (routes.entry_points(), routes.gateway_ports());
+    let mut doors = BTreeSet::new();
+    for service in services {
+        let Some(spec) = &service.spec else { continue };
+        let is_controller = is_controller(service);
+        let is_named_by_route = |port: &ServicePort| {
+            port.name.as_deref().is_some_and(|name| entry_points.contains(name))
+                || gateway_ports.contains(&port.port.into())
+        };
+        let is_tcp = |port: &&ServicePort| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP");
+        let ports = spec.ports.iter().flatten().filter(is_tcp);
+        let web = ports.filter(|port| is_web(port) || is_controller && is_named_by_route(port));
+        doors.extend(web.filter_map(|port| {
+            let (entrance, number) = entrance(service, spec, port)?;
+            Some(Door { entrance, port: u16::try_from(number).ok()?, is_controller })
+        }));
+    }
+    let (mut outside, mut inside): (Vec<Door>, Vec<Door>) =
+        doors.into_iter().partition(|door| !matches!(door.entrance, Entrance::Inside(_)));
+    inside.retain(|door| door.is_controller);
+    let has_places = !(routes.ingresses.is_empty() && routes.of_traefik.is_empty() && routes.http_routes.is_empty());
+    if has_places && !outside.iter().any(|door| door.is_controller) {
+        if inside.is_empty() {
+            // The controller has a name that Belay does not know, so every door may be its own.
+            outside.iter_mut().for_each(|door| door.is_controller = true);
+        }
+        outside.append(&mut inside);
+    }
+    outside
+}
+
+fn is_controller(service: &Service) -> bool {
+    let labels = service.labels();
+    let names = [service.metadata.name.as_ref(), labels.get("app.kubernetes.io/name")];
+    labels.contains_key("gateway.networking.k8s.io/gateway-name")
+        || names
+            .into_iter()
+            .flatten()
+            .flat_map(|name| name.split('-'))
+            .any(|word| CONTROLLERS.contains(&word) || word == "ingressgateway")
+}
+
+fn is_web(port: &ServicePort) -> bool {
+    let name = port.name.as_deref().unwrap_or_default();
+    let is_named_web = name.split('-').any(|word| WEB_NAMES.contains(&word));
+    let is_declared = port.app_protocol.as_deref().is_some_and(|protocol| WEB_NAMES.contains(&protocol));
+    !OTHER_NAMES.iter().any(|other| name.contains(other))
+        && (is_named_web || is_declared || WEB_NUMBERS.contains(&port.port))
+}
+
+/// The outermost way to a port, and its number there.
+fn entrance(service: &Service, spec: &ServiceSpec, port: &ServicePort) -> Option<(Entrance, i32)> {
+    let balancer = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
+    let balancer = || balancer.into_iter().flatten();
+    let outer = balancer().filter_map(|one| one.ip.as_ref()).chain(spec.external_ips.iter().flatten());
+    let outer: Vec<IpAddr> = outer.filter_map(|address| address.parse().ok()).collect();
+    let inner: Vec<IpAddr> = spec.cluster_ips.iter().flatten().filter_map(|address| address.parse().ok()).collect();
+    match (balancer().find_map(|one| one.hostname.clone()), port.node_port) {
+        _ if !outer.is_empty() => Some((Entrance::Addresses(outer), port.port)),
+        (Some(name), _) => Some((Entrance::Named(name), port.port)),
+        (None, Some(number)) => Some((Entrance::EveryNode, number)),
+        (None, None) => (!inner.is_empty()).then_some((Entrance::Inside(inner), port.port)),
+    }
+}

@@ -1,0 +1,135 @@
+//! The hosts and paths of Ingresses, of Traefik's IngressRoutes and of HTTPRoutes.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use k8s_openapi::api::networking::v1::Ingress;
+use kube::ResourceExt as _;
+use kube::core::DynamicObject;
+use serde_json::Value;
+
+use super::traefik_rule::alternatives;
+
+/// A host with a path.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    /// Empty if the site answers for every host.
+    pub host: String,
+    /// Begins with `/`.
+    pub path: String,
+}
+
+impl Place {
+    /// A place that can be requested: a wildcard gets a name, and a pattern is cut where it stops to be literal.
+    fn new(host: &str, path: &str) -> Self {
+        let path = path.trim_start_matches('^');
+        let literal = path.split(['(', '[', '{', '*', '?', '^', '$', '|', '\\', '#', ' ']).next().unwrap_or_default();
+        let literal = if literal.len() < path.len() { literal.trim_end_matches('.') } else { literal };
+        Self {
+            host: host.strip_prefix("*.").map_or_else(|| host.to_owned(), |domain| format!("belay.{domain}")),
+            path: format!("/{}", literal.trim_start_matches('/')),
+        }
+    }
+
+    pub(super) fn root() -> Self {
+        Self::new("", "/")
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.host, self.path)
+    }
+}
+
+/// The objects that publish sites.
+#[derive(Default)]
+pub(super) struct Routes {
+    pub ingresses: Vec<Ingress>,
+    pub of_traefik: Vec<DynamicObject>,
+    pub http_routes: Vec<DynamicObject>,
+    pub gateways: Vec<DynamicObject>,
+}
+
+impl Routes {
+    /// All places in order, and the names of the IngressRoutes that have a pattern for a host.
+    pub fn places(&self) -> (Vec<Place>, Vec<String>) {
+        let mut places: BTreeSet<Place> = self.ingresses.iter().flat_map(places_of_ingress).collect();
+        places.extend(self.http_routes.iter().flat_map(|route| self.places_of_http_route(route)));
+        let mut patterns = BTreeSet::new();
+        for route in &self.of_traefik {
+            let rules = items(&route.data, "/spec/routes").filter_map(|route| route.get("match")?.as_str());
+            for one in rules.flat_map(alternatives) {
+                if one.has_host_pattern && one.host.is_none() {
+                    patterns.insert(format!(
+                        "IngressRoute {}/{}",
+                        route.namespace().unwrap_or_default(),
+                        route.name_any()
+                    ));
+                } else {
+                    places.insert(Place::new(one.host.unwrap_or_default(), one.path.unwrap_or_default()));
+                }
+            }
+        }
+        (places.into_iter().collect(), patterns.into_iter().collect())
+    }
+
+    /// A route without hosts has those of its Gateways.
+    fn places_of_http_route(&self, route: &DynamicObject) -> Vec<Place> {
+        let mut hosts: Vec<&str> = items(&route.data, "/spec/hostnames").filter_map(Value::as_str).collect();
+        if hosts.is_empty() {
+            let is_parent = |gateway: &&DynamicObject| {
+                items(&route.data, "/spec/parentRefs").any(|parent| text(parent, "/name") == gateway.name_any())
+            };
+            let listeners = self.gateways.iter().filter(is_parent).flat_map(web_listeners);
+            hosts.extend(listeners.map(|listener| text(listener, "/hostname")));
+        }
+        let mut paths = Vec::new();
+        for rule in items(&route.data, "/spec/rules") {
+            let before = paths.len();
+            paths.extend(items(rule, "/matches").map(|one| text(one, "/path/value")));
+            if paths.len() == before {
+                paths.push("/");
+            }
+        }
+        hosts.iter().flat_map(|host| paths.iter().map(|path| Place::new(host, path))).collect()
+    }
+
+    /// The names of Traefik's ports at which somebody publishes a site.
+    pub fn entry_points(&self) -> BTreeSet<&str> {
+        let annotated = self
+            .ingresses
+            .iter()
+            .filter_map(|ingress| ingress.annotations().get("traefik.ingress.kubernetes.io/router.entrypoints"));
+        let named = self.of_traefik.iter().flat_map(|route| items(&route.data, "/spec/entryPoints"));
+        annotated.flat_map(|names| names.split(',')).map(str::trim).chain(named.filter_map(Value::as_str)).collect()
+    }
+
+    /// The ports at which Gateways serve the web.
+    pub fn gateway_ports(&self) -> BTreeSet<i64> {
+        self.gateways.iter().flat_map(web_listeners).filter_map(|listener| listener.get("port")?.as_i64()).collect()
+    }
+}
+
+fn places_of_ingress(ingress: &Ingress) -> Vec<Place> {
+    let rules = ingress.spec.iter().flat_map(|spec| spec.rules.iter().flatten());
+    let of_rules = rules.flat_map(|rule| {
+        let paths = rule.http.iter().flat_map(|http| &http.paths);
+        paths.map(|path| Place::new(rule.host.as_deref().unwrap_or_default(), path.path.as_deref().unwrap_or_default()))
+    });
+    of_rules
+        .chain(ingress.spec.as_ref().and_then(|spec| spec.default_backend.as_ref()).map(|_| Place::root()))
+        .collect()
+}
+
+fn web_listeners(gateway: &DynamicObject) -> impl Iterator<Item = &Value> {
+    items(&gateway.data, "/spec/listeners").filter(|listener| matches!(text(listener, "/protocol"), "HTTP" | "HTTPS"))
+}
+
+fn items<'a>(value: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    value.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
+}
+
+fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
+    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+}
