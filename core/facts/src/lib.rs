@@ -5,6 +5,7 @@
 
 mod architecture;
 mod bootstrap;
+mod chat;
 mod cluster;
 mod coordinator;
 mod copy_kind;
@@ -34,6 +35,7 @@ mod way_class;
 
 pub use architecture::Architecture;
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
+pub use chat::defused;
 pub use cluster::{
     Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, KubeNode, Readiness,
     StorageClassFacts, UpgradeTool, Workload,

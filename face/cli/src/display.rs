@@ -1,7 +1,8 @@
 //! Shows a run on standard error while it is active. The report goes to standard output.
 //!
 //! Results on the screen come only from journal records. On a terminal, each finished step has a line; below them are
-//! the current step with its progress, and the state of the API. Elsewhere, each record is one plain line.
+//! the current step with its progress, and the state of the API. With several nodes, each has one line that changes, and
+//! only trouble is printed above them. Elsewhere, each record is one plain line.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -28,6 +29,9 @@ use told::RecordLines;
 
 /// How long the plain screen stays quiet in a long step before it says what the step is doing.
 const QUIET: Duration = Duration::from_secs(30);
+
+/// Up to this many nodes keep their line while they wait and after their end. More do not fit on a terminal.
+const MAX_IDLE_LINES: usize = 20;
 
 /// The sink that shows the records and the progress of a run.
 pub struct Display {
@@ -67,7 +71,31 @@ impl Display {
             style.color = anstream::AutoStream::choice(&std::io::stderr()) != anstream::ColorChoice::Never;
         }
         let began = Instant::now();
-        Self { lines: lines_of_nodes(plan, style), screen, api: ApiWatch::default(), began, written: began }
+        let mut display =
+            Self { lines: lines_of_nodes(plan, style), screen, api: ApiWatch::default(), began, written: began };
+        if plan.nodes.len() > 1 {
+            if let Screen::Live(live) = &display.screen {
+                let title = format!("{} nodes to {}", plan.nodes.len(), plan.to);
+                live.print(&[
+                    format!("{}{}", style.bold(&title), style.dim(&format!(" · run {}", plan.id))),
+                    String::new(),
+                ]);
+            }
+            plan.nodes.iter().for_each(|node| display.show_node(node.node(), None));
+        }
+        display
+    }
+
+    /// Shows the line of a node on a terminal.
+    fn show_node(&mut self, node: &str, progress: Option<&Progress>) {
+        let (Screen::Live(live), Some(lines)) = (&mut self.screen, self.lines.get(node)) else { return };
+        match (lines.current_line(progress), self.lines.len()) {
+            (Some(line), _) => live.show_step(node, line),
+            // The line stays between two steps, so that the one below it does not move.
+            (None, 1) => live.show_step(node, String::new()),
+            (None, ..=MAX_IDLE_LINES) => live.show_idle(node, lines.idle_line()),
+            (None, _) => live.hide(node),
+        }
     }
 
     fn show_status(&self) {
@@ -107,13 +135,9 @@ pub fn journal_lines(plan: &ClusterPlan, records: &[NodeRecord], style: belay_re
 
 impl Sink for Display {
     fn event(&mut self, node: &str, record: &Record) {
-        let is_only = self.lines.len() == 1;
         let Some(lines) = self.lines.get_mut(node) else { return };
         match &mut self.screen {
-            Screen::Live(live) => {
-                live.print(&lines.live(record));
-                live.show_step(node, lines.current_line(None), is_only);
-            }
+            Screen::Live(live) => live.print(&lines.live(record)),
             Screen::Plain(output) => {
                 for line in lines.plain(record) {
                     // If standard error is closed, the run continues without a display.
@@ -123,18 +147,17 @@ impl Sink for Display {
                 self.written = Instant::now();
             }
         }
+        self.show_node(node, None);
         self.show_status();
     }
 
     fn progress(&mut self, progress: &Progress) {
-        if let Some(up) = progress.api {
-            self.api.record_probe(up, Span::from(self.began.elapsed()));
-        }
-        let has_step = |lines: &RecordLines| lines.current_step() == Some(progress.step.as_str());
-        if let Screen::Live(live) = &mut self.screen
-            && let Some((node, lines)) = self.lines.iter().find(|(_, lines)| has_step(lines))
-        {
-            live.show_step(node, lines.current_line(Some(progress)), true);
+        let at_work = self.lines.iter().find(|(_, lines)| lines.current_step() == Some(progress.step.as_str()));
+        if let Some((node, is_the_api)) = at_work.map(|(node, lines)| (node.clone(), lines.is_the_api)) {
+            if let Some(up) = progress.api.filter(|_| is_the_api) {
+                self.api.record_probe(up, Span::from(self.began.elapsed()));
+            }
+            self.show_node(&node, Some(progress));
         }
         if let Screen::Plain(to) = &mut self.screen
             && !progress.doing.is_empty()

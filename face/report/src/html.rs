@@ -45,28 +45,41 @@ pub fn html(report: &Report) -> String {
             body {
                 main {
                     (head(report))
-                    (nodes::nodes(report))
-                    (rehearsal::rehearsal(report))
-                    (timeline::timeline(report))
-                    (gates::turn(report))
-                    (steps::steps(report))
-                    (gates::gates(report))
+                    @if report.per_node.is_empty() {
+                        (rehearsal::rehearsal(report))
+                        (course(report))
+                    } @else {
+                        (nodes::table(report))
+                        (timeline::lanes(report))
+                        (nodes::details(report))
+                    }
                     (sites::sites(report))
-                    (changes::changes(report))
                     (changes::follow_ups(report))
-                    (way_back::lost(report))
-                    (way_back::receipt(report))
                     (facts::facts(report))
                     (preview::preview(report))
                     (risks::artifacts(report))
                     (risks::risks(report))
-                    (journal::journal(report))
+                    @if report.per_node.is_empty() { (journal::journal(report)) } @else { (nodes::later_notes(report)) }
                     footer { "Made by Belay from the plan, the journal and the facts of this run. All times are UTC." }
                 }
             }
         }
     };
     page.into_string()
+}
+
+/// The sections about what happened on one node.
+fn course(report: &Report) -> Markup {
+    markup! {
+        (timeline::timeline(report))
+        (gates::turn(report))
+        (steps::steps(report))
+        (gates::gates(report))
+        (changes::changes(report))
+        (way_back::lost(report))
+        (way_back::receipt(report))
+        (journal::log(report))
+    }
 }
 
 /// The CSS class for the colour of the page, and the name of the state.
@@ -89,9 +102,12 @@ fn head(report: &Report) -> Markup {
             h1 { (report.from) " " span.arrow { "→" } " " (report.to) " " span.on { "on " (report.subject()) } }
             p.verdict { span.pill { (word) } " " (report.verdict) }
             dl.figures {
-                @let (gaps, remark) = report.api.parts();
-                @let alone = report.way_back.class.is_of_member();
-                @if !report.goal.is_on_clone() {
+                @if let Some(gap) = &report.client_gap {
+                    @let note = if report.way_back.class.is_of_member() { "for a client that knows all servers" } else { "of the server" };
+                    (figure("API gap", &gap.figure(), note))
+                } @else if report.per_node.is_empty() && !report.goal.is_on_clone() {
+                    @let (gaps, remark) = report.api.parts();
+                    @let alone = report.way_back.class.is_of_member();
                     (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(report.expect.api_gap))))
                 }
                 @if let Some(dns) = report.dns {
@@ -99,7 +115,8 @@ fn head(report: &Report) -> Markup {
                     (figure("DNS away", &away, &format!("{} of {} questions failed", dns.failed, dns.asked)))
                 }
                 @if let Some(took) = report.took {
-                    (figure("Took", &duration(took), &format!("expected about {}", planned_duration(report.expect.duration))))
+                    @let expected = format!("expected about {}", planned_duration(report.expect.duration));
+                    (figure("Took", &duration(took), if report.per_node.is_empty() { &expected } else { "the whole run" }))
                 }
                 @if let Some(lost) = &report.lost {
                     @if lost.given_up {

@@ -14,9 +14,13 @@ use crate::model::{GateReport, Report, StepOutcome, StepReport};
 /// time is a failure of type `inconclusive`. A step with an unknown outcome is an `error`.
 #[must_use]
 pub fn junit(report: &Report) -> String {
+    let mut nodes: Vec<&Report> = report.per_node.iter().map(|node| &node.report).collect();
+    if nodes.is_empty() {
+        nodes.push(report);
+    }
     let suites = [
-        Suite { name: "steps", cases: report.steps.iter().map(step_case).collect() },
-        Suite { name: "gates", cases: gates(report) },
+        Suite { name: "steps", cases: nodes.iter().flat_map(|own| &own.steps).map(step_case).collect() },
+        Suite { name: "gates", cases: nodes.iter().flat_map(|own| gates(own)).collect() },
         Suite { name: "run", cases: vec![end_case(report)] },
     ];
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
@@ -151,10 +155,7 @@ fn gates(report: &Report) -> Vec<Case> {
 /// The case for the end of the run. A run that went back by itself has failed, even if every step of the way back
 /// succeeded.
 fn end_case(report: &Report) -> Case {
-    let asked = match report.rehearsal {
-        Some(_) => report.exit_code == Some(0),
-        None => report.turn.as_ref().is_some_and(|turn| turn.asked),
-    };
+    let asked = report.exit_code == Some(0);
     let result = match report.state() {
         Some(EndState::Committed) => CaseResult::Passed,
         Some(EndState::Restored | EndState::Unchanged) if asked => CaseResult::Passed,

@@ -8,6 +8,7 @@ mod api_users_text;
 mod changes_text;
 mod check;
 mod cluster_text;
+mod cluster_verdict;
 mod config_fix_text;
 mod config_text;
 mod dns_text;
@@ -19,6 +20,7 @@ mod knowledge_text;
 mod markdown;
 mod measured_run;
 mod model;
+mod nodes_text;
 mod objects_text;
 mod plan_text;
 mod preview_text;
@@ -49,15 +51,15 @@ pub use knowledge_text::knowledge_text;
 pub use markdown::markdown;
 pub use measured_run::measured_run;
 pub use model::{
-    ApiGap, Attempt, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport, JournalReport,
-    LaterReport, Lost, LostObject, NodeReport, Noted, OutageReport, Receipt, Report, ResumeReport, StepOutcome,
-    StepReport, TurnReport, sorted_by_author,
+    ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
+    JournalReport, LaterReport, Lost, LostObject, NodeReport, Noted, OutageReport, Receipt, Report, ResumeReport,
+    StepOutcome, StepReport, TurnReport, sorted_by_author,
 };
 pub use objects_text::objects_text;
 pub use plan_text::plan_text;
 pub use preview_text::preview_text;
 pub use proof::proof_summary;
-pub use quantity::{clock, count, date_and_time, duration, planned_duration, size, title};
+pub use quantity::{clock, count, date_and_time, duration, names, planned_duration, size, title};
 pub use rehearsal_text::past_rehearsals_text;
 pub use route_dot::route_dot;
 pub use route_text::{no_route_text, route_text};

@@ -1,7 +1,9 @@
 use std::fmt::Write as _;
 
+use belay_facts::defused;
+
 use crate::model::{Report, StepOutcome};
-use crate::{date_and_time, duration};
+use crate::{date_and_time, duration, nodes_text};
 
 /// How many lost objects are named. The HTML and JSON reports have all.
 const MAX_OBJECTS: usize = 20;
@@ -13,20 +15,22 @@ pub fn markdown(report: &Report) -> String {
     // Writing to a String cannot fail.
     let _ = writeln!(out, "## {}\n", cell(&report.title()));
     let _ = writeln!(out, "{}\n", cell(&report.verdict));
-    let state = report.state().map_or("open", |state| state.name());
+    let state = report.result.unwrap_or("open");
     let at = report.started.map(date_and_time).unwrap_or_default();
-    let _ = writeln!(
-        out,
-        "Run `{}` · {state}{} · {at} · API gap {}\n",
-        report.run,
-        report.went_back_by.map(|class| format!(" by class {class}")).unwrap_or_default(),
-        report.api.sentence().replace('\u{a0}', " ")
-    );
+    let (by, figures) = if report.per_node.is_empty() {
+        let by = report.went_back_by.map(|class| format!(" by class {class}"));
+        (by.unwrap_or_default(), format!("API gap {}", report.api.sentence().replace('\u{a0}', " ")))
+    } else {
+        let figures = [report.took.map(|took| format!("took {}", duration(took))), nodes_text::gap_sentence(report)];
+        (String::new(), figures.into_iter().flatten().collect::<Vec<_>>().join(" · "))
+    };
+    let _ = writeln!(out, "Run `{}` · {state}{by} · {at} · {figures}\n", report.run);
     out.extend(crate::dns_text::dns_sentence(report).map(|says| format!("{}.\n\n", says.replace('\u{a0}', " "))));
-    let _ = writeln!(out, "| step | state | took | |\n|---|---|--:|---|");
-    for step in report.steps.iter().filter(|step| step.state != StepOutcome::NotReached) {
-        let took = step.took.map(duration).unwrap_or_default();
-        let _ = writeln!(out, "| {} | {} | {took} | {} |", cell(&step.id), step.state.name(), cell(&step.says));
+    if report.per_node.is_empty() {
+        out.push_str(&steps(report));
+    } else {
+        out.push_str(&nodes(report));
+        out.extend(nodes_text::with_trouble(report).map(|own| format!("\n{}", steps(own))));
     }
     if let Some(lost) = &report.lost {
         let (named, more) = lost.first(MAX_OBJECTS);
@@ -47,7 +51,23 @@ pub fn markdown(report: &Report) -> String {
     out
 }
 
-/// Makes any text safe inside a Markdown table: on one line, and without table cells or HTML of its own.
+fn steps(report: &Report) -> String {
+    let rows = report.steps.iter().filter(|step| step.state != StepOutcome::NotReached).map(|step| {
+        let took = step.took.map(duration).unwrap_or_default();
+        format!("| {} | {} | {took} | {} |\n", cell(&step.id), step.state.name(), cell(&step.says))
+    });
+    std::iter::once("| step | state | took | |\n|---|---|--:|---|\n".to_owned()).chain(rows).collect()
+}
+
+fn nodes(report: &Report) -> String {
+    let rows = report.per_node.iter().map(|node| {
+        let (name, took) = (cell(&node.node), node.turn_took.map(duration).unwrap_or_default());
+        format!("| {name} | {} | {} | {} | {took} |\n", node.from, node.to, node.result_name())
+    });
+    std::iter::once("| node | from | to | result | took |\n|---|---|---|---|--:|\n".to_owned()).chain(rows).collect()
+}
+
+/// Makes any text safe inside a Markdown table: on one line, and without cells, HTML, links or mentions of its own.
 pub(crate) fn cell(text: &str) -> String {
-    text.replace(['\n', '\r'], " ").replace('&', "&amp;").replace('<', "&lt;").replace('|', "\\|")
+    defused(&text.replace(['\n', '\r'], " ").replace('&', "&amp;").replace('<', "&lt;").replace('|', "\\|"))
 }

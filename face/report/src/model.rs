@@ -2,7 +2,7 @@
 //! formats are made from it.
 
 use belay_checks::{Acceptance, Finding};
-use belay_engine::{ClusterEnd, DnsProbe, EndState, Event, FollowUp, Record, RunState, WatchedSite};
+use belay_engine::{DnsProbe, EndState, Event, FollowUp, Record, RunState, WatchedSite};
 use belay_facts::{Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
 use belay_plan::{Artifact, Expect, Goal, Plan, Preview, RestoreSource, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
@@ -12,6 +12,8 @@ use crate::rehearsal_text::verdict_and_next;
 use crate::{quantity, verdict};
 
 mod api;
+mod client_gap;
+mod cluster;
 mod disturbed;
 mod dns;
 mod facts;
@@ -27,6 +29,7 @@ mod turn;
 mod unmeasured;
 
 pub use api::{ApiGap, Direction, OutageReport, PortReport};
+pub use client_gap::ClientGap;
 pub use disturbed::Disturbed;
 pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
@@ -56,8 +59,10 @@ pub struct Report {
     pub plan: Digest,
     /// The result in one or two sentences.
     pub verdict: String,
-    /// `None` while the run is open.
+    /// The end of the node that fared worst. `None` while the run is open on any node.
     pub end: Option<EndReport>,
+    /// The state of `end`, or `halted` if some nodes have the new version and some the old one.
+    pub result: Option<&'static str>,
     pub exit_code: Option<u8>,
     /// What the user should do next, in order.
     pub next: Vec<String>,
@@ -73,6 +78,9 @@ pub struct Report {
     /// it is `keep`.
     pub went_back_by: Option<WayClass>,
     pub api: ApiGap,
+    /// How long no server answered, if the run has several nodes and a server among them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_gap: Option<ClientGap>,
     /// How the cluster's DNS answered. With several nodes, each has asked during its own turn.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dns: Option<DnsProbe>,
@@ -115,9 +123,16 @@ pub struct Report {
     pub follow_ups: Vec<FollowUp>,
     pub notes: Vec<Noted>,
     pub journal: JournalReport,
-    /// How the run went on each node, if it has several. All other fields but `dns` are about the first one.
+    /// How the run went on each node, if it has several. Then `steps`, `gates`, `turn`, `api`, `journal` and the fields
+    /// about the way back are those of the first one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub per_node: Vec<NodeReport>,
+    /// The nodes that the user left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
+    /// The last lines that K3s logged. Only the HTML page has them.
+    #[serde(skip)]
+    pub log: Vec<String>,
     /// What a later version of Belay did in this run that this version does not know.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub later: Option<LaterReport>,
@@ -155,6 +170,7 @@ impl Report {
             to: plan.to.clone(),
             plan: plan.digest,
             verdict: String::new(),
+            result: end.as_ref().map(|end| end.state.name()),
             exit_code: end
                 .as_ref()
                 .map(|end| end.state.exit_code(is_requested || turn.as_ref().is_some_and(|turn| turn.asked))),
@@ -162,6 +178,7 @@ impl Report {
             started: records.first().map(|record| record.at),
             took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
             api: api::api(records, turn_at, &steps),
+            client_gap: None,
             dns: dns::dns(records),
             way_back: plan.way_back.clone(),
             restore: plan.restore.clone(),
@@ -186,6 +203,8 @@ impl Report {
             notes: journal::notes(records),
             journal: journal::journal(records, RunState::replay(plan, records).err()),
             per_node: Vec::new(),
+            without: Vec::new(),
+            log: Vec::new(),
             later: None,
             end,
             steps,
@@ -205,23 +224,13 @@ impl Report {
         report
     }
 
-    /// Adds how the run went on each of several nodes, and lets the verdict speak of all of them. `end` is that of the
-    /// whole run.
+    /// Adds the end of what K3s logged on the node.
     #[must_use]
-    pub fn with_nodes(mut self, per_node: Vec<NodeReport>, end: Option<ClusterEnd>) -> Self {
-        let asked = self.turn.as_ref().is_some_and(|turn| turn.asked);
-        self.exit_code = end.map(|end| end.exit_code(asked));
-        self.verdict = verdict::verdict_of_nodes(&per_node, &self.to);
-        if end == Some(ClusterEnd::Halted) {
-            let command = match &self.restore {
-                Some(source) => format!("belay rollback {}", source.run),
-                None => format!("belay upgrade --to {}", self.to),
-            };
-            self.next = vec![format!("when the cause is mended, the same command goes on with the rest: {command}")];
-        }
-        self.dns = dns::total(per_node.iter().filter_map(|node| node.dns));
-        self.per_node = per_node;
-        self
+    pub fn with_log(self, log: &str) -> Self {
+        const LINES: usize = 200;
+        let mut log: Vec<String> = log.lines().rev().take(LINES).map(str::to_owned).collect();
+        log.reverse();
+        Self { log, ..self }
     }
 
     /// Changes the report of an open run that a coordinator is still running, so that it does not advise to resume it.
@@ -283,6 +292,6 @@ impl Report {
     /// The names of its nodes, for use in a sentence.
     #[must_use]
     pub fn subject(&self) -> String {
-        self.nodes.join(", ")
+        crate::names(&self.nodes)
     }
 }

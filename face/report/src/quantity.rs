@@ -65,6 +65,14 @@ pub fn count(n: usize, one: &str, many: &str) -> String {
     }
 }
 
+/// Up to four names, or the first three and the number of the others: `a, b, c and 17 more`.
+#[must_use]
+pub fn names(names: &[impl AsRef<str>]) -> String {
+    let named = if names.len() > 4 { 3 } else { names.len() };
+    let first = names.iter().take(named).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    if named == names.len() { first } else { format!("{first} and {} more", names.len() - named) }
+}
+
 /// The time of day in UTC: `16:41:34`.
 #[must_use]
 pub fn clock(at: Timestamp) -> String {

@@ -1,10 +1,10 @@
-use belay_engine::EndState;
+use belay_engine::{ClusterEnd, EndState};
 use belay_facts::K3sVersion;
 use belay_plan::Goal;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::{Mark, Style, date_and_time, title};
+use crate::{Mark, Style, date_and_time, names, title};
 
 /// One run in the list of all runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -38,6 +38,8 @@ pub enum RunResult {
     Unchanged,
     NeedsHuman,
     Abandoned,
+    /// Some nodes have the new version and some the old one.
+    Halted,
     /// A coordinator is running it now.
     GoesOn,
     /// It has not ended, but no coordinator is known to run it.
@@ -60,6 +62,15 @@ impl From<EndState> for RunResult {
     }
 }
 
+impl From<ClusterEnd> for RunResult {
+    fn from(end: ClusterEnd) -> Self {
+        match end {
+            ClusterEnd::Whole(state) => state.into(),
+            ClusterEnd::Halted => Self::Halted,
+        }
+    }
+}
+
 impl RunResult {
     const fn mark_and_name(self) -> (Mark, &'static str) {
         match self {
@@ -68,6 +79,7 @@ impl RunResult {
             Self::Unchanged => (Mark::Back, "unchanged"),
             Self::NeedsHuman => (Mark::No, "needs a human"),
             Self::Abandoned => (Mark::Back, "abandoned"),
+            Self::Halted => (Mark::Back, "halted"),
             Self::Held => (Mark::Yes, "held"),
             Self::DidNotHold => (Mark::No, "did not hold"),
             Self::GoesOn => (Mark::Plain, "running"),
@@ -87,7 +99,7 @@ pub fn runs_text(runs: &[RunLine], style: Style) -> String {
     for line in runs {
         let (mark, result) = line.result.mark_and_name();
         let at = line.started.map_or_else(|| "no records yet".to_owned(), date_and_time);
-        let about = line.about.as_ref().map(|about| title(about.goal, &about.from, &about.to, &about.nodes.join(", ")));
+        let about = line.about.as_ref().map(|about| title(about.goal, &about.from, &about.to, &names(&about.nodes)));
         let about = match (about, &line.why) {
             // A later version of Belay has worked on the run. Its plan can be read, but not everything that was done.
             (Some(about), Some(why)) if line.result != RunResult::Unreadable => format!("{about}; it {why}"),

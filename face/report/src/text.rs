@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use crate::changes_text::changes_text;
 use crate::dns_text::dns_sentence;
-use crate::model::{Disturbed, GateReport, PortReport, Report, StepOutcome, StepReport, TurnReport};
+use crate::model::{GateReport, Lost, PortReport, Report, StepOutcome, StepReport, TurnReport};
 use crate::quantity::planned_duration;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
 use crate::since_text::follow_ups_text;
-use crate::{Mark, Style, count, date_and_time, duration, verdict};
+use crate::{Mark, Style, count, date_and_time, duration, nodes_text, verdict};
 
 /// Shows the steps, why the run went back if it did, and the result. `place` is the path of the HTML report, if one was
 /// written.
@@ -20,13 +20,12 @@ pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     if report.goal.is_on_clone() {
         return out + &rehearsal_text(report, style, place) + &next_steps(report, style);
     }
-    out.push_str(&nodes(report, style));
-    out.push_str(&finished_steps(report, style));
-    if let Some(turn) = &report.turn {
-        out.push_str(&why_it_turned(report, turn, style));
-        out.push_str(&going_back(report, turn, style));
-    } else if let Some(failed) = report.steps.iter().rfind(|step| step.state == StepOutcome::Failed) {
-        out.push_str(&failure(failed, style));
+    if report.per_node.is_empty() {
+        out.push_str(&finished_steps(report, style));
+        out.push_str(&trouble(report, style));
+    } else {
+        out.push_str(&nodes_text::table(report, style));
+        out.extend(nodes_text::with_trouble(report).map(|own| trouble(own, style)));
     }
     out.extend(both_starts(report).map(|says| style.paragraph(Mark::Known, &says)));
     let lost_questions = report.dns.is_some_and(|dns| dns.failed > 0);
@@ -35,10 +34,29 @@ pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     );
     out.push_str(&sites(report, style));
     out.push_str(&report.changes.as_ref().map(|changes| changes_text(changes, style)).unwrap_or_default());
-    out.push_str(&shortages(report, style));
-    out.push_str(&result(report, style, place));
-    out.push_str(&follow_ups_text(&report.follow_ups, style));
-    out
+    if report.per_node.is_empty() {
+        out.push_str(&shortages(report, style));
+        out.push_str(&result(report, style, place));
+    } else {
+        out.extend(report.per_node.iter().map(|node| shortages(&node.report, style)));
+        out.push_str(&nodes_text::result(report, style, place));
+    }
+    if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
+        out.push_str(&lost_objects(report, style));
+    }
+    if let Some(unsound) = &report.journal.unsound {
+        out.push_str(&style.paragraph(Mark::No, &format!("the journal is not valid: {unsound}")));
+    }
+    out + &next_steps(report, style) + &follow_ups_text(&report.follow_ups, style)
+}
+
+/// Why a node went back and how, or the step at which it failed.
+fn trouble(report: &Report, style: Style) -> String {
+    match (&report.turn, report.steps.iter().rfind(|step| step.state == StepOutcome::Failed)) {
+        (Some(turn), _) => why_it_turned(report, turn, style) + &going_back(report, turn, style),
+        (None, Some(failed)) => failure(failed, style),
+        (None, None) => String::new(),
+    }
 }
 
 /// What the node was short of while the run worked on it.
@@ -54,21 +72,21 @@ fn shortages(report: &Report, style: Style) -> String {
 /// The number of sites that answer as before, and those that were away or still are.
 fn sites(report: &Report, style: Style) -> String {
     const MAX_SITES: usize = 5;
-    let answers = report.sites.iter().filter(|site| site.now.as_ref().is_some_and(SiteAnswer::is_good)).count();
+    let answers = report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse()).count();
     let Some(longest) = report.sites.iter().map(|site| site.away).max() else { return String::new() };
     let all = report.sites.len();
     let mut lines = vec![match longest.as_millis() {
-        0 => format!("{answers} of {} answer as before, without an outage", count(all, "site", "sites")),
+        0 => format!("{answers} of {} answer as before; no probe failed", count(all, "site", "sites")),
         _ => format!(
             "{answers} of {} answer as before; the longest outage was {}",
             count(all, "site", "sites"),
             duration(longest)
         ),
     }];
-    let bad = report.sites.iter().filter(|site| site.now.as_ref().is_some_and(|now| !now.is_good()));
+    let bad = report.sites.iter().filter(|site| site.is_worse());
     lines.extend(bad.take(MAX_SITES).map(|site| {
         let now = site.now.as_ref().map(SiteAnswer::to_string).unwrap_or_default();
-        format!("{}: {} before, {now} now", site.url, site.before)
+        format!("{site}: {} before, {now} now", site.before)
     }));
     style.paragraph(if answers == all { Mark::Yes } else { Mark::No }, &lines.join(" · "))
 }
@@ -82,25 +100,6 @@ fn head(report: &Report, style: Style) -> String {
         n => format!(" · resumed {}", count(n, "time", "times")),
     };
     format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · run {}{at}{resumed}", report.run)))
-}
-
-/// A table of the nodes, if the run has several. What follows it is about the first one.
-fn nodes(report: &Report, style: Style) -> String {
-    let width = report.per_node.iter().map(|node| node.node.len()).max().unwrap_or_default();
-    let lines = report.per_node.iter().map(|node| {
-        let (mark, result) = match node.result {
-            Some(EndState::Committed) => (Mark::Yes, "committed".to_owned()),
-            Some(EndState::NeedsHuman) => (Mark::No, "needs a human".to_owned()),
-            Some(state) => (Mark::Back, state.to_string()),
-            None => (Mark::Unsure, "not finished".to_owned()),
-        };
-        let took = node.took.map_or_else(String::new, |took| format!(" · {}", duration(took)));
-        let disturbed = |found: &Disturbed| format!(" · {} of {} pods disturbed", found.count(), found.pods);
-        let pods = node.disturbed.as_ref().map(disturbed).unwrap_or_default();
-        style.paragraph(mark, &format!("{:width$}  {} → {} · {result}{took}{pods}", node.node, node.from, node.to))
-    });
-    let table: String = lines.collect();
-    if table.is_empty() { table } else { format!("{table}\n") }
 }
 
 /// The finished steps of the way forward with their durations, in one paragraph.
@@ -259,7 +258,7 @@ fn lost_objects(report: &Report, style: Style) -> String {
     style.paragraph(Mark::Plain, &named.join(" · "))
 }
 
-/// The result, the API gap, and what to do next.
+/// The result and the API gap.
 fn result(report: &Report, style: Style, place: Option<&str>) -> String {
     let mut parts: Vec<String> = Vec::new();
     let mut mark = Mark::Plain;
@@ -283,22 +282,12 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
         Some(EndState::Committed) => {
             mark = Mark::Yes;
             parts.push(report.verdict.clone());
-            if let Some(lost) = report.lost.as_ref().filter(|lost| lost.given_up) {
-                let n = lost.objects.len() + usize::try_from(lost.unlisted).unwrap_or(usize::MAX);
-                let objects = count(n, "object", "objects");
-                parts.push(format!(
-                    "{objects} written since then are no longer in the cluster (listed in the report), but kept in {}.",
-                    lost.abandoned
-                ));
-            }
+            parts.extend(report.lost.as_ref().and_then(Lost::given_up_sentence));
             parts.push(format!("Took {}.", report.took.map(duration).unwrap_or_default()));
+            let expected = planned_duration(report.expect.api_gap);
             parts.push(match report.way_back.class.is_of_member() {
                 true => format!("API gap of {} alone {}.", report.subject(), report.api.sentence()),
-                false => format!(
-                    "API gap {} (expected about {}).",
-                    report.api.sentence(),
-                    planned_duration(report.expect.api_gap)
-                ),
+                false => format!("API gap {} (expected about {expected}).", report.api.sentence()),
             });
             parts.extend(report.api.on_node.as_ref().map(PortReport::sentence));
         }
@@ -330,14 +319,7 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
         }
     }
     parts.extend(place.map(|place| format!("Report: {place}")));
-    let mut out = style.paragraph(mark, &parts.join(" "));
-    if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
-        out.push_str(&lost_objects(report, style));
-    }
-    if let Some(unsound) = &report.journal.unsound {
-        out.push_str(&style.paragraph(Mark::No, &format!("the journal is not valid: {unsound}")));
-    }
-    out + &next_steps(report, style)
+    style.paragraph(mark, &parts.join(" "))
 }
 
 fn next_steps(report: &Report, style: Style) -> String {

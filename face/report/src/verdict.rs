@@ -1,11 +1,10 @@
 //! The sentences of a report: how the run ended, why it went back, and what the user should do next.
 
 use belay_engine::{EndState, Verdict};
-use belay_facts::K3sVersion;
 use belay_plan::{Goal, Reached, StepKind, WayClass};
 
 use crate::count;
-use crate::model::{NodeReport, Report, StepOutcome, StepReport, TurnReport};
+use crate::model::{Report, StepOutcome, StepReport, TurnReport};
 
 /// Describes the result of the run in one or two sentences.
 pub(crate) fn verdict(report: &Report) -> String {
@@ -55,19 +54,25 @@ pub(crate) fn verdict(report: &Report) -> String {
     }
 }
 
-/// Completes "the cluster is …" for a run that went back.
-pub(crate) fn as_it_was(report: &Report) -> String {
+/// What is still wrong after a way back.
+pub(crate) fn not_well_yet(report: &Report) -> Option<String> {
     if let [first, more @ ..] = sites_away(report).as_slice() {
         let others = if more.is_empty() {
             String::new()
         } else {
             format!(", like {}", count(more.len(), "other site", "other sites"))
         };
-        return format!("not well yet: {first} is still away{others}");
+        return Some(format!("not well yet: {first} is still away{others}"));
     }
     let back = report.steps.iter().filter(|step| step.back);
-    if let Some(unfinished) = back.filter_map(|step| step.proof()?.get("unfinished")?.as_str()).next_back() {
-        return format!("not well yet: {unfinished}");
+    let unfinished = back.filter_map(|step| step.proof()?.get("unfinished")?.as_str()).next_back()?;
+    Some(format!("not well yet: {unfinished}"))
+}
+
+/// Completes "the cluster is …" for a run that went back.
+pub(crate) fn as_it_was(report: &Report) -> String {
+    if let Some(wrong) = not_well_yet(report) {
+        return wrong;
     }
     match (&report.fall, report.went_back_by) {
         (Some(fall), _) => {
@@ -80,9 +85,8 @@ pub(crate) fn as_it_was(report: &Report) -> String {
 }
 
 /// The sites that answered before the run, and did not when they were last asked.
-fn sites_away(report: &Report) -> Vec<&str> {
-    let away = report.sites.iter().filter(|site| site.now.as_ref().is_some_and(|now| !now.is_good()));
-    away.map(|site| site.url.as_str()).collect()
+fn sites_away(report: &Report) -> Vec<String> {
+    report.sites.iter().filter(|site| site.is_worse()).map(ToString::to_string).collect()
 }
 
 /// Why the run went back, as a clause.
@@ -117,15 +121,19 @@ fn interrupted(report: &Report) -> String {
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
     let mut next = next_for_run(report);
-    if report.state() == Some(EndState::Restored)
-        && let Some(site) = sites_away(report).first()
-    {
+    if let Some(look) = next_for_sites(report) {
         if report.turn.as_ref().is_some_and(|turn| turn.asked) {
             next.clear();
         }
-        next.insert(0, format!("find out why {site} is away. Begin with: k3s kubectl get pods -A"));
+        next.insert(0, look);
     }
     next
+}
+
+/// What to do about a site that the way back did not bring back.
+pub(crate) fn next_for_sites(report: &Report) -> Option<String> {
+    let site = sites_away(report).into_iter().next().filter(|_| report.state() == Some(EndState::Restored))?;
+    Some(format!("find out why {site} is away. Begin with: k3s kubectl get pods -A"))
 }
 
 fn next_for_run(report: &Report) -> Vec<String> {
@@ -255,16 +263,4 @@ fn may_be_down(report: &Report) -> bool {
         .rfind(|step| matches!(step.kind, Some(Start | Stop)) && step.state != StepOutcome::NotReached);
     let restored = report.turn.as_ref().is_some_and(|turn| turn.reached == Reached::Prepared);
     !restored && last.is_some_and(|step| !(step.kind == Some(Start) && step.state == StepOutcome::Done))
-}
-
-/// The result of a run on several nodes.
-pub(crate) fn verdict_of_nodes(nodes: &[NodeReport], to: &K3sVersion) -> String {
-    let upgraded = nodes.iter().filter(|node| node.result == Some(EndState::Committed)).count();
-    let all = format!("{upgraded} of {} run {to}.", count(nodes.len(), "node", "nodes"));
-    let others = nodes.iter().filter(|node| node.result != Some(EndState::Committed)).map(|node| match node.result {
-        Some(EndState::NeedsHuman) => format!(" {} needs a human: {}.", node.node, node.why.trim_end_matches('.')),
-        Some(_) => format!(" {} stays on {}: {}.", node.node, node.from, node.why.trim_end_matches('.')),
-        None => format!(" {} is not finished.", node.node),
-    });
-    std::iter::once(all).chain(others).collect()
 }

@@ -74,7 +74,8 @@ struct Item {
 /// The downloaded releases on this machine. Fails if a run is unfinished, since it may need one of them.
 fn cached_releases(context: &Context) -> Result<Vec<Item>, CommandError> {
     for run in context.state.runs()? {
-        if run.story().is_ok_and(|story| story.state.is_ok_and(|state| !state.is_over())) {
+        let is_first_open = run.story().is_ok_and(|story| story.state.is_ok_and(|state| !state.is_over()));
+        if is_first_open || run.states().is_ok_and(|states| states.values().any(|state| !state.is_over())) {
             return Err(open_run_error(&run.holding()));
         }
     }

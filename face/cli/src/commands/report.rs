@@ -1,5 +1,6 @@
 //! `belay report`: prints the report of a run from its journal, or lists all runs. Also works while a run is active.
 
+use belay_engine::ClusterEnd;
 use belay_facts::{Life, RehearsalOutcome};
 use belay_report::{Mark, RunAbout, RunLine, RunResult};
 use belay_runner::{RunDir, RunError};
@@ -78,7 +79,8 @@ fn fill_run_line(line: &mut RunLine, dir: &RunDir) -> Result<(), RunError> {
     line.started = story.records.first().map(|record| record.at);
     line.why = story.later.map(|later| later.to_string());
     let state = story.state.map_err(|source| RunError::Story { run: dir.id(), source })?;
-    line.result = match state.end() {
+    let end = if plan.server.is_some() { dir.end()? } else { state.end().map(ClusterEnd::Whole) };
+    line.result = match end {
         Some(end) => match dir.rehearsal() {
             Some(result) if result.outcome == RehearsalOutcome::Held => RunResult::Held,
             Some(_) => RunResult::DidNotHold,

@@ -4,7 +4,7 @@ use std::time::Duration;
 use belay_report::Style;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
-/// The lines at the bottom of a terminal: one for each node with a current step, and the API. Lines of finished steps
+/// The lines at the bottom of a terminal: one for each node, and the API. Lines of finished steps
 /// scroll up above them.
 pub(super) struct Live {
     style: Style,
@@ -29,26 +29,34 @@ impl Live {
         }
     }
 
-    /// Shows the current step of a node; `None` between steps and at the end. With `keeps_line`, the line stays empty
-    /// then, so that the others do not move.
-    pub fn show_step(&mut self, node: &str, line: Option<String>, keeps_line: bool) {
-        if line.is_none() && !keeps_line {
-            if let Some(shown) = self.steps.remove(node) {
-                shown.finish_and_clear();
-                self.lines.remove(&shown);
-            }
-            return;
-        }
+    /// Shows the current step of a node, behind a spinner.
+    pub fn show_step(&mut self, node: &str, line: String) {
+        let spinner = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏", " "];
+        self.show(node, template("{spinner} {wide_msg}").tick_strings(&spinner), line);
+    }
+
+    /// Shows the line of a node that waits or has ended.
+    pub fn show_idle(&mut self, node: &str, line: String) {
+        self.show(node, template("{wide_msg}"), line);
+    }
+
+    fn show(&mut self, node: &str, style: ProgressStyle, line: String) {
         let (lines, api) = (&self.lines, &self.api);
         let shown = self.steps.entry(node.to_owned()).or_insert_with(|| {
             let step = lines.insert_before(api, ProgressBar::new_spinner());
-            let spinner = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏", " "];
-            step.set_style(template("{spinner} {wide_msg}").tick_strings(&spinner));
             // The spinner moves even while the helper reports no progress, so that a long step does not look stuck.
             step.enable_steady_tick(Duration::from_millis(120));
             step
         });
-        shown.set_message(line.unwrap_or_default());
+        shown.set_style(style);
+        shown.set_message(line);
+    }
+
+    pub fn hide(&mut self, node: &str) {
+        if let Some(shown) = self.steps.remove(node) {
+            shown.finish_and_clear();
+            self.lines.remove(&shown);
+        }
     }
 
     pub fn show_status(&self, status: &str) {

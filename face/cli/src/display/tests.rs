@@ -116,3 +116,17 @@ fn the_api_line_shows_the_current_outage_and_then_the_last_one() {
     api.record_probe(true, Span::millis(16_200));
     assert_eq!(api.status_line(), "API up · last outage about 6 s");
 }
+
+#[test]
+fn one_of_several_nodes_has_one_line_and_prints_only_its_trouble() {
+    let shown = |story: &story::Story| {
+        let mut lines = RecordLines::new(&story.plan, Style::default()).with_node_names(2);
+        assert!(lines.idle_line().ends_with("waits"));
+        let printed: Vec<String> = story.records.iter().flat_map(|record| lines.live(record)).collect();
+        (printed, lines.idle_line().split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    assert_eq!(shown(&story::committed()), (Vec::new(), "✓ n1 committed".to_owned()));
+    let (printed, line) = shown(&story::kubelet_no());
+    assert!(printed[0].starts_with("✗ n1: gate kubelet: no"), "{printed:?}");
+    assert_eq!(line, "↩ n1 restored");
+}

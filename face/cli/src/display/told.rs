@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{EndState, Event, Fault, GateAnswer, ProbeState, Record, Unknown, Verdict};
+use belay_engine::{EndState, Event, Fault, GateAnswer, ProbeState, Record, TurnCause, Unknown, Verdict};
 use belay_facts::Span;
 use belay_plan::{Plan, Reached, StepKind, WayClass};
 use belay_report::{Mark, Style, clock, count, duration, planned_duration, proof_summary, title};
@@ -26,7 +26,9 @@ pub(super) struct RecordLines {
     names_node: bool,
     /// The width of the column for names of steps.
     column: usize,
-    is_over: bool,
+    end: Option<EndState>,
+    /// Whether clients lose the API when this node is down.
+    pub is_the_api: bool,
     from: String,
     /// The class of the plan's way back.
     class: WayClass,
@@ -46,7 +48,8 @@ impl RecordLines {
             node: plan.node().to_owned(),
             names_node: false,
             column: NAME_WIDTH,
-            is_over: false,
+            end: None,
+            is_the_api: !plan.way_back.class.is_of_member() || plan.expect.api_gap != Span::ZERO,
             title: title(plan.goal, &plan.from, &plan.to, &nodes.join(", ")),
             from: plan.from.to_string(),
             class: plan.way_back.class,
@@ -75,7 +78,18 @@ impl RecordLines {
 
     /// Whether the run of the node has ended.
     pub const fn is_over(&self) -> bool {
-        self.is_over
+        self.end.is_some()
+    }
+
+    /// The line of one of several nodes while it takes no step.
+    pub fn idle_line(&self) -> String {
+        let (mark, says) = match self.end {
+            Some(EndState::NeedsHuman) => (Mark::No, "needs a human"),
+            Some(end) => (end_mark(end), end.name()),
+            None => (Mark::Known, "waits"),
+        };
+        let name = format!("{:column$}", self.node, column = self.column);
+        format!("{} {} {}", self.style.mark(mark), self.style.plain(&name), self.style.dim(says))
     }
 
     /// The step that has begun and not ended.
@@ -142,7 +156,19 @@ impl RecordLines {
     /// The lines that stay above the current step: finished steps, and every answer of a gate that is not yes.
     pub fn live(&mut self, record: &Record) -> Vec<String> {
         let style = self.style;
+        let node = if self.names_node { format!("{}: ", self.node) } else { String::new() };
+        let paragraph = |mark, text: &str| paragraph(style, mark, &format!("{node}{text}"));
         let lines = match &record.event {
+            // The node's own line tells of all that goes well.
+            Event::Open { .. }
+            | Event::Resumed { .. }
+            | Event::Outcome { ok: true, .. }
+            | Event::End { .. }
+            | Event::Turn { reached: Reached::Prepared, cause: TurnCause { step: None, .. } }
+                if self.names_node =>
+            {
+                Vec::new()
+            }
             Event::Open { .. } => vec![self.title(&format!(" · run {}", record.run)), String::new()],
             Event::Resumed { by, .. } => {
                 vec![self.title(&format!(" · run {} resumed by {by}", record.run)), String::new()]
@@ -154,7 +180,7 @@ impl RecordLines {
                 let mut lines = vec![self.finished_step(Mark::No, step, Some(*took), "")];
                 // If a gate failed the step, its line above has the reason already.
                 if !self.gates.values().any(|verdict| *verdict != Verdict::Yes) {
-                    lines.extend(paragraph(style, Mark::Plain, &fault_text(fault.as_ref())));
+                    lines.extend(paragraph(Mark::Plain, &fault_text(fault.as_ref())));
                 }
                 lines
             }
@@ -163,15 +189,15 @@ impl RecordLines {
                 vec![self.finished_step(mark, step, None, &with_detail(result, says))]
             }
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => Vec::new(),
-            Event::Gate { answer, .. } => paragraph(style, verdict(answer.verdict).0, &gate_text(answer)),
+            Event::Gate { answer, .. } => paragraph(verdict(answer.verdict).0, &gate_text(answer)),
             Event::Turn { reached, cause } => {
                 // If a step or a gate is the cause, the lines above show it already.
                 let why = if cause.step.is_none() { cause.why.as_str() } else { "" };
-                paragraph(style, Mark::Back, &self.going_back(*reached, why))
+                paragraph(Mark::Back, &self.going_back(*reached, why))
             }
-            Event::Note { says } => paragraph(style, Mark::Known, says),
-            Event::Superseded { says } => paragraph(style, Mark::No, says),
-            Event::Unknown(record) => paragraph(style, Mark::Known, &unknown_record_text(record)),
+            Event::Note { says } => paragraph(Mark::Known, says),
+            Event::Superseded { says } => paragraph(Mark::No, says),
+            Event::Unknown(record) => paragraph(Mark::Known, &unknown_record_text(record)),
             Event::Intent { .. } | Event::Measured { .. } => Vec::new(),
             // The report follows on standard output. A blank line separates it from the steps.
             Event::End { .. } => vec![String::new()],
@@ -181,7 +207,7 @@ impl RecordLines {
     }
 
     fn update_current(&mut self, record: &Record) {
-        self.is_over = matches!(record.event, Event::End { .. });
+        self.end = if let Event::End { state, .. } = record.event { Some(state) } else { None };
         match &record.event {
             Event::Intent { step, .. } => {
                 self.current = Some(step.clone());

@@ -1,5 +1,7 @@
 //! Makes the report of a run from its directory.
 
+use std::collections::BTreeMap;
+
 use belay_checks::Finding;
 use belay_engine::{NodeStates, RunState, cluster_end};
 use belay_facts::{Coordinator, Facts, Life};
@@ -56,20 +58,22 @@ pub fn is_end_told(dir: &RunDir) -> bool {
     matches!(dir.end(), Ok(Some(_))) && !dir.path().join(NOTES).exists()
 }
 
-/// Adds the other nodes to the report, if the run has several.
+/// Adds the logs to the report, and the other nodes if the run has several.
 fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, CommandError> {
+    // The run can be told without its logs.
+    let logs: BTreeMap<String, String> = dir.logs().unwrap_or_default().into_iter().collect();
+    let log_of = |node: &str| logs.get(node).map_or("", String::as_str);
     // The plan of a later version may have something that this version does not know.
-    let Ok(plan) = dir.cluster_plan() else { return Ok(report) };
-    if plan.server.is_none() {
-        return Ok(report);
-    }
+    let Some(plan) = dir.cluster_plan().ok().filter(|plan| plan.server.is_some()) else {
+        let log = log_of(&report.subject());
+        return Ok(report.with_log(log));
+    };
     let (mut nodes, mut states) = (Vec::new(), NodeStates::new());
-    for (position, node) in plan.nodes.iter().enumerate() {
-        let records = dir.records_of((position > 0).then(|| node.node()))?;
+    for (node, records) in plan.nodes.iter().zip(dir.records_by_node(&plan)?) {
         states.insert(node.node().to_owned(), RunState::replay(node, &records).unwrap_or_default());
-        nodes.push(NodeReport::from_journal(node, &records));
+        nodes.push(NodeReport::from_journal(node, &records, log_of(node.node())));
     }
-    Ok(report.with_nodes(nodes, cluster_end(&states)))
+    Ok(report.with_nodes(nodes, cluster_end(&states), plan.without))
 }
 
 /// Reads a file beside the journal. `None` if it is missing, or if another version of Belay wrote it in another form.

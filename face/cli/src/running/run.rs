@@ -194,7 +194,7 @@ async fn write_and_print_report(context: &Context, dir: &RunDir, recipients: &[R
     };
     let report = match report_with(dir, after.as_ref()) {
         Ok(report) => {
-            let untold = tell_of_end(recipients, &report, dir.end().ok().flatten()).await;
+            let untold = tell_of_end(recipients, &report).await;
             report.with_notes(keep_notes(dir, untold))
         }
         Err(error) => {

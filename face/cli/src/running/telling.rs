@@ -3,7 +3,7 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use belay_engine::{ClusterEnd, EndState};
+use belay_engine::EndState;
 use belay_plan::Goal;
 use belay_report::Report;
 use belay_runner::messages::{Delivery, Message, Mood, Recipient, deliver, read_recipients};
@@ -74,7 +74,7 @@ pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
 }
 
 /// Tells how a run has ended. Returns a sentence for each recipient that did not get the message.
-pub async fn tell_of_end(recipients: &[Recipient], report: &Report, end: Option<ClusterEnd>) -> Vec<String> {
+pub async fn tell_of_end(recipients: &[Recipient], report: &Report) -> Vec<String> {
     let mood = match report.state() {
         // People make backups every night.
         Some(EndState::Committed) if report.goal == Goal::Backup => Mood::Routine,
@@ -84,7 +84,7 @@ pub async fn tell_of_end(recipients: &[Recipient], report: &Report, end: Option<
     let message = Message {
         event: "ended",
         run: report.run.clone(),
-        state: end.map_or("", ClusterEnd::name).to_owned(),
+        state: report.result.unwrap_or_default().to_owned(),
         text: report.verdict.clone(),
         next: report.next.clone(),
         mood,

@@ -2,7 +2,7 @@ use maud::{Markup, html};
 
 use super::{section, value};
 use crate::model::{Direction, Report};
-use crate::{clock, date_and_time, duration};
+use crate::{clock, count, date_and_time, duration};
 
 /// Notes, resumes, the results of the API probe, and details of the journal.
 pub(super) fn journal(report: &Report) -> Markup {
@@ -70,4 +70,18 @@ fn probe(report: &Report) -> Markup {
                 (port.looks) " times whether the port is open. K3s opens it before it is ready." }
         }
     }
+}
+
+/// The last lines that K3s logged on the node.
+pub(super) fn log(report: &Report) -> Markup {
+    let content = (!report.log.is_empty()).then(|| {
+        html! {
+            details.more {
+                summary { "The last " (count(report.log.len(), "line", "lines")) }
+                pre { @for line in &report.log { (line) "\n" } }
+            }
+            p.quiet { code { "belay logs " (report.run) } " shows all of it." }
+        }
+    });
+    section("log", "Log of K3s", "", content)
 }

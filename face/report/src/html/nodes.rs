@@ -1,51 +1,65 @@
-use belay_engine::EndState;
+//! The sections of a run on several nodes.
+
 use belay_facts::RehearsalOutcome;
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 
-use super::{class_and_name, section, value};
-use crate::duration;
+use super::{class_and_name, course, journal, section};
 use crate::model::{NodeReport, Report};
+use crate::{clock, duration};
 
-/// A table of the nodes, if the run has several. All other sections are about the first one.
-pub(super) fn nodes(report: &Report) -> Markup {
-    let first = report.subject();
-    let content = (!report.per_node.is_empty()).then(|| {
-        html! {
-            div.scroll { table.facts {
-                thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "time" } th { "pods disturbed" } } }
-                tbody { @for node in &report.per_node { (row(node)) } }
-            } }
-        }
-    });
-    section("nodes", "Nodes", &format!("The sections below are about {first}."), content)
+pub(super) fn table(report: &Report) -> Markup {
+    let content = html! {
+        div.scroll { table {
+            thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "its turn" } th { "its own API away" } th { "pods disturbed" } } }
+            tbody { @for (index, node) in report.per_node.iter().enumerate() { (row(index, node)) } }
+        } }
+    };
+    section("nodes", "Nodes", "", Some(content))
 }
 
-fn row(node: &NodeReport) -> Markup {
+fn row(index: usize, node: &NodeReport) -> Markup {
     html! {
         tr {
-            td { b { (node.node) } } td { (node.from) } td { (node.to) }
-            td { (class_and_name(node.result).1) @if node.result != Some(EndState::Committed) { " " (value::text(&node.why)) } }
-            td { @if let Some(took) = node.took { (duration(took)) } }
+            td { a href={ "#node" (index) } { b { (node.node) } } } td { (node.from) } td { (node.to) }
+            td.(class_and_name(node.result).0) { span.sign { (node.result_name()) } }
+            td { @if let Some(took) = node.turn_took { (duration(took)) } }
+            td { @if node.report.api.shots > 0 { (node.report.api.parts().0) } }
             td { @if let Some(found) = &node.disturbed { (found.count()) " of " (found.pods) } }
         }
     }
 }
 
+/// Each node's own sections, folded. Those of the worst node are open, if it had trouble.
+pub(super) fn details(report: &Report) -> Markup {
+    let open = report.worst_node().filter(|node| node.has_trouble()).map(|node| &node.node);
+    let content = html! {
+        @for (index, node) in report.per_node.iter().enumerate() {
+            @let own = html! { (course(&node.report)) (journal::journal(&node.report)) }.into_string();
+            details.node.(class_and_name(node.result).0) id={ "node" (index) } open[open == Some(&node.node)] {
+                summary { b { (node.node) } " " span.sign { (node.result_name()) } " " span.says { (node.why) } }
+                // An id may stand only once in a page. Escaped text has no `<`, so this finds only our own tags.
+                (PreEscaped(own.replace("<section id=\"", &format!("<section id=\"node{index}-"))))
+            }
+        }
+    };
+    section("each-node", "Each node", "Open a node to see its steps, gates and log.", Some(content))
+}
+
+/// The notes from after the end of the run, which belong to no node.
+pub(super) fn later_notes(report: &Report) -> Markup {
+    let of_first = report.per_node.first().map_or(0, |first| first.report.notes.len());
+    let notes = report.notes.get(of_first..).unwrap_or_default();
+    let content = html! { ul.log { @for note in notes { li { time { (clock(note.at)) } " " (note.says) } } } };
+    section("notes", "Notes", "", (!notes.is_empty()).then_some(content))
+}
+
 /// The CSS class and the name of the state of all nodes together.
 pub(super) fn class_and_name_of_all(report: &Report) -> (&'static str, &'static str) {
-    if let Some(result) = &report.rehearsal {
-        return match result.outcome {
-            RehearsalOutcome::Held => ("good", "held"),
-            RehearsalOutcome::Failed => ("bad", "failed"),
-            RehearsalOutcome::NotTried | RehearsalOutcome::Halted => ("calm", "no result"),
-        };
-    }
-    let mut ends = report.per_node.iter().map(|node| node.result);
-    let Some(first) = ends.next() else { return class_and_name(report.state()) };
-    let other = |end: &Option<EndState>| *end != first;
-    match report.per_node.iter().map(|node| node.result).find(|end| matches!(end, None | Some(EndState::NeedsHuman))) {
-        Some(open) => class_and_name(open),
-        None if ends.any(|end| other(&end)) => ("back", "halted"),
-        None => class_and_name(first),
+    match report.rehearsal.as_ref().map(|result| result.outcome) {
+        Some(RehearsalOutcome::Held) => ("good", "held"),
+        Some(RehearsalOutcome::Failed) => ("bad", "failed"),
+        Some(RehearsalOutcome::NotTried | RehearsalOutcome::Halted) => ("calm", "no result"),
+        None if report.is_halted() => ("back", "halted"),
+        None => class_and_name(report.worst_node().map_or(report.state(), |node| node.result)),
     }
 }

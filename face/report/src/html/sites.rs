@@ -12,7 +12,7 @@ pub(super) fn sites(report: &Report) -> Markup {
             tbody {
                 @for site in &report.sites {
                     tr {
-                        td { (site.url) }
+                        td { (site) }
                         td { (site.before) }
                         td { (duration(site.before.took)) }
                         td { @if let Some(now) = &site.now { (now) } @else { "not asked" } }

@@ -9,9 +9,11 @@ use crate::model::{Report, StepOutcome, StepReport};
 use crate::{clock, duration};
 
 mod axis;
+mod lanes;
 mod load;
 
 use axis::Axis;
+pub(super) use lanes::lanes;
 
 /// The width of the drawing in pixels, before the browser scales it to the page. The other sizes are in the same unit.
 const WIDTH: f64 = 960.0;
@@ -67,29 +69,46 @@ fn drawing(report: &Report, rows: &[Row<'_>], axis: &Axis) -> Markup {
     html! {
         figure.scroll {
             svg.timeline role="img" aria-label=(label) viewBox=(format!("0 0 {WIDTH} {height}")) {
-                @for tick in axis.ticks() {
-                    @let x = px(axis.x(tick));
-                    line.grid x1=(x) x2=(x) y1=(TOP) y2=(bottom) {}
-                    text.tick x=(x) y=(bottom + 17.0) { (clock(tick)) }
-                }
-                @for pause in axis.pauses() {
-                    rect.pause x=(px(pause.x)) y=(TOP) width=(px(pause.width)) height=(px(bottom - TOP)) {
-                        title { "nothing ran for " (duration(pause.length)) }
-                    }
-                    text.tick x=(px(pause.x + pause.width / 2.0)) y=(TOP - 6.0) { "⋯ " (duration(pause.length)) }
-                }
+                (grid(axis, bottom))
                 (outages(report, axis, bottom))
-                @for (index, row) in rows.iter().enumerate() { (bars(row, axis, TOP + index as f64 * ROW)) }
+                @for (index, row) in rows.iter().enumerate() {
+                    @let y = TOP + index as f64 * ROW;
+                    text.name x=(LEFT - 10.0) y=(y + 16.0) { @if row.step.back { "↩ " } (row.step.name()) }
+                    (bars(row, axis, y))
+                    text.took x=(WIDTH - 4.0) y=(y + 16.0) { (row.step.took.map_or_else(|| "–".to_owned(), duration)) }
+                }
                 (load::curves(&report.loads, axis, below_steps))
                 @if let Some(turn) = &report.turn {
                     @let x = px(axis.x(turn.at));
                     line.turn x1=(x) x2=(x) y1=(TOP) y2=(bottom) { title { "the run went back from here" } }
                 }
             }
-            figcaption {
-                @for (class, what) in [("good", "step"), ("wait", "gates and soak"), ("back", "way back"), ("bad", "failed"), ("gap", "the API did not answer")] {
-                    span.entry { span.key.(class) {} " " (what) }
-                }
+            (legend())
+        }
+    }
+}
+
+fn grid(axis: &Axis, bottom: f64) -> Markup {
+    html! {
+        @for tick in axis.ticks() {
+            @let x = px(axis.x(tick));
+            line.grid x1=(x) x2=(x) y1=(TOP) y2=(bottom) {}
+            text.tick x=(x) y=(bottom + 17.0) { (clock(tick)) }
+        }
+        @for pause in axis.pauses() {
+            rect.pause x=(px(pause.x)) y=(TOP) width=(px(pause.width)) height=(px(bottom - TOP)) {
+                title { "nothing ran for " (duration(pause.length)) }
+            }
+            text.tick x=(px(pause.x + pause.width / 2.0)) y=(TOP - 6.0) { "⋯ " (duration(pause.length)) }
+        }
+    }
+}
+
+fn legend() -> Markup {
+    html! {
+        figcaption {
+            @for (class, what) in [("good", "step"), ("wait", "gates and soak"), ("back", "way back"), ("bad", "failed"), ("gap", "the API did not answer")] {
+                span.entry { span.key.(class) {} " " (what) }
             }
         }
     }
@@ -119,14 +138,12 @@ fn bars(row: &Row<'_>, axis: &Axis, y: f64) -> Markup {
         _ => "bar open",
     };
     html! {
-        text.name x=(LEFT - 10.0) y=(y + 16.0) { @if step.back { "↩ " } (step.name()) }
         @for (from, to, state) in &row.attempts {
             @let x = axis.x(*from);
             rect class=(class(*state)) x=(px(x)) y=(y + 5.0) width=(px((axis.x(*to) - x).max(MIN_BAR))) height=(ROW - 10.0) rx="2.5" {
                 title { (step.id) ": " (state.name()) ", " (clock(*from)) " to " (clock(*to)) }
             }
         }
-        text.took x=(WIDTH - 4.0) y=(y + 16.0) { (step.took.map_or_else(|| "–".to_owned(), duration)) }
     }
 }
 

@@ -97,7 +97,7 @@ pub enum Direction {
 
 impl OutageReport {
     /// Whether only the connection to the node was lost, so that nothing is known about the API.
-    fn is_unseen(&self) -> bool {
+    pub(super) fn is_unseen(&self) -> bool {
         !self.causes.is_empty() && self.causes.keys().all(|cause| cause == Outage::UNSEEN)
     }
 }

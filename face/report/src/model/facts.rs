@@ -37,24 +37,27 @@ pub(super) fn compare(before: Option<&Facts>, after: Option<&Facts>) -> Option<F
     if before.is_none() && after.is_none() {
         return None;
     }
-    let rows = |facts: Option<&Facts>| facts.map(all_rows).unwrap_or_default();
+    // After a run Belay reads only the first node again. Nothing is known about the others then.
+    let is_read_again = |node: &NodeFacts| after.is_none_or(|after| after.nodes.iter().any(|it| it.name == node.name));
+    let rows = |facts: Option<&Facts>| facts.map(|facts| all_rows(facts, &is_read_again)).unwrap_or_default();
     let (old, new) = (rows(before), rows(after));
+    let [mut old_values, mut new_values] = [&old, &new].map(|rows| {
+        rows.iter().rev().map(|(about, what, value)| ((about, what), value.clone())).collect::<BTreeMap<_, _>>()
+    });
     let mut table: Vec<FactRow> = Vec::new();
     // Keep the order of the earlier facts. Facts that only exist afterwards follow.
     for (about, what, _) in old.iter().chain(&new) {
-        if table.iter().any(|row| row.about == *about && row.what == *what) {
-            continue;
+        let (was, is) = (old_values.remove(&(about, what)), new_values.remove(&(about, what)));
+        if was.is_some() || is.is_some() {
+            let changed = before.is_some() && after.is_some() && was != is;
+            table.push(FactRow { about: about.clone(), what: what.clone(), before: was, after: is, changed });
         }
-        let value = |rows: &[Row]| rows.iter().find(|row| row.0 == *about && row.1 == *what).map(|row| row.2.clone());
-        let (was, is) = (value(&old), value(&new));
-        let changed = before.is_some() && after.is_some() && was != is;
-        table.push(FactRow { about: about.clone(), what: what.clone(), before: was, after: is, changed });
     }
     Some(FactsReport { before_at: before.map(|f| f.taken_at), after_at: after.map(|f| f.taken_at), rows: table })
 }
 
-fn all_rows(facts: &Facts) -> Vec<Row> {
-    let mut rows: Vec<Row> = facts.nodes.iter().flat_map(node_rows).collect();
+fn all_rows(facts: &Facts, is_wanted: &dyn Fn(&NodeFacts) -> bool) -> Vec<Row> {
+    let mut rows: Vec<Row> = facts.nodes.iter().filter(|node| is_wanted(node)).flat_map(node_rows).collect();
     if let Some(cluster) = &facts.cluster {
         rows.extend(cluster_rows(cluster));
     }

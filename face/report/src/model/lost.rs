@@ -94,6 +94,17 @@ impl LostObject {
 }
 
 impl Lost {
+    /// Says where the objects are that a restore gave up.
+    pub(crate) fn given_up_sentence(&self) -> Option<String> {
+        let n = self.objects.len().saturating_add(usize::try_from(self.unlisted).unwrap_or(usize::MAX));
+        let (objects, place) = (crate::count(n, "object", "objects"), &self.abandoned);
+        self.given_up.then(|| {
+            format!(
+                "{objects} written since then are no longer in the cluster (listed in the report), but kept in {place}."
+            )
+        })
+    }
+
     /// Describes the first `max` objects, those of users first, and returns how many more there are.
     #[must_use]
     pub fn first(&self, max: usize) -> (Vec<String>, usize) {

@@ -4,6 +4,7 @@
 
 mod add_ons;
 mod check;
+mod cluster;
 mod html;
 mod junit;
 mod model;

@@ -2,9 +2,9 @@
 
 use crate::story;
 
-use belay_engine::{ClusterEnd, EndState, Event, NodeProbe, Outage};
+use belay_engine::{EndState, Event, NodeProbe, Outage};
 use belay_facts::{Span, WayClass};
-use belay_report::{Direction, NodeReport, Report, StepOutcome, Style};
+use belay_report::{Direction, Report, StepOutcome, Style};
 use story::Story;
 
 fn report(story: &Story) -> Report {
@@ -208,35 +208,4 @@ fn an_unreadable_list_of_lost_objects_is_marked_as_incomplete() {
     let shown = belay_report::text(&report, belay_report::Style::default(), None);
     assert!(shown.contains("is incomplete"), "{shown}");
     assert!(belay_report::html(&report).contains("this list is incomplete"));
-}
-
-/// The nodes of a run in which the second one went back, and the report of all.
-fn halted() -> Report {
-    let (good, bad) = (story::committed(), story::kubelet_no());
-    let mut nodes = vec![NodeReport::from_journal(&good.plan, &good.records)];
-    nodes.push(NodeReport { node: "a1".into(), ..NodeReport::from_journal(&bad.plan, &bad.records) });
-    report(&good).with_nodes(nodes, Some(ClusterEnd::Halted))
-}
-
-#[test]
-fn a_halted_run_names_the_node_that_went_back_and_the_command_that_goes_on() {
-    let report = halted();
-    assert_eq!(report.exit_code, Some(3));
-    assert!(
-        report.verdict.starts_with("1 of 2 nodes run v1.36.3+k3s1. a1 stays on v1.35.4+k3s1: "),
-        "{}",
-        report.verdict
-    );
-    assert!(
-        matches!(report.next.as_slice(), [next] if next.ends_with("belay upgrade --to v1.36.3+k3s1")),
-        "{:?}",
-        report.next
-    );
-    let text = belay_report::text(&report, Style::default(), None);
-    assert!(text.contains("a1 v1.35.4+k3s1 → v1.36.3+k3s1 · restored"), "{text}");
-    let html = belay_report::html(&report);
-    assert!(
-        html.contains("halted") && html.contains("The sections below are about n1."),
-        "the page tells of all nodes"
-    );
 }

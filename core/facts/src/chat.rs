@@ -1,0 +1,28 @@
+/// Keeps a text from calling people in a chat or a ticket, as `@channel` would, and from hiding a link behind words.
+///
+/// A space without width breaks both. An address such as `pi@192.0.2.7` calls nobody, so it stays as it is.
+#[must_use]
+pub fn defused(text: &str) -> String {
+    let mut defused = String::with_capacity(text.len());
+    let mut before = ' ';
+    for character in text.chars() {
+        defused.push(character);
+        if character == '@' && !before.is_alphanumeric() {
+            defused.push('\u{200b}');
+        }
+        before = character;
+    }
+    // Discord finds its two also in the middle of a word.
+    defused.replace("@everyone", "@\u{200b}everyone").replace("@here", "@\u{200b}here").replace("](", "]\u{200b}(")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mentions_and_links_are_defused_and_addresses_stay() {
+        let defused = defused("@channel `@all` x@everyone [a](b) ssh pi@node");
+        assert_eq!(defused.replace('\u{200b}', "_"), "@_channel `@_all` x@_everyone [a]_(b) ssh pi@node");
+    }
+}

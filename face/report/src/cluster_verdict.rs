@@ -1,0 +1,68 @@
+//! The sentences about a run on several nodes. They follow the node that fared worst.
+
+use belay_engine::EndState;
+
+use crate::model::{NodeReport, Report};
+use crate::verdict::{cause, next_for_sites, not_well_yet};
+use crate::{count, names};
+
+/// Says what happened to the worst node, and then how all nodes stand.
+pub(crate) fn verdict(report: &Report) -> String {
+    let Some(worst) = report.worst_node() else { return String::new() };
+    let others = report.per_node.iter().filter(|node| node.has_trouble() && node.node != worst.node);
+    let others: Vec<String> = others.map(|node| format!("{} ({})", node.node, node.result_name())).collect();
+    let sentences = [
+        about_node(worst),
+        (!others.is_empty()).then(|| format!("See also {}.", names(&others))),
+        Some(tally(report)),
+        (!report.without.is_empty()).then(|| format!("Left out: {}.", names(&report.without))),
+    ];
+    sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// The verdict of one node, without its claims about the cluster. `None` if it has committed.
+fn about_node(node: &NodeReport) -> Option<String> {
+    let (own, name) = (&node.report, &node.node);
+    let cause = own.turn.as_ref().map_or_else(|| node.why.clone(), cause);
+    let back = not_well_yet(own).map_or_else(String::new, |wrong| format!(", but the cluster is {wrong}"));
+    Some(match node.result {
+        Some(EndState::Committed) => return None,
+        Some(EndState::Restored) if node.is_at_fault() => {
+            format!("{} failed on {name}: {cause}. {name} is back on {}{back}.", node.to, node.from)
+        }
+        Some(EndState::Restored) => format!("{name} went back: {cause}. It runs {}{back}.", node.from),
+        _ => own.verdict.clone(),
+    })
+}
+
+fn tally(report: &Report) -> String {
+    let nodes = &report.per_node;
+    let done = nodes.iter().filter(|node| node.result == Some(EndState::Committed)).count();
+    let is_same = nodes.iter().all(|node| node.to == report.to);
+    let version = if is_same { report.to.to_string() } else { "the version from before the upgrade".to_owned() };
+    let gates = if done == nodes.len() { ", and every gate said yes" } else { "" };
+    match (done, nodes.as_slice()) {
+        (1, [only]) => format!("{} runs {version}{gates}.", only.node),
+        (0, [_]) => "No other node was part of this run.".to_owned(),
+        (0, _) => format!("None of its {} nodes has committed to {version}.", nodes.len()),
+        _ => format!("{done} of {} run {version}{gates}.", count(nodes.len(), "node", "nodes")),
+    }
+}
+
+/// What the user should do next, in order.
+pub(crate) fn next(report: &Report) -> Vec<String> {
+    let Some(worst) = report.worst_node().map(|node| &node.report) else { return Vec::new() };
+    if !report.is_halted() {
+        return worst.next.clone();
+    }
+    let command = match &report.restore {
+        Some(source) => format!("belay rollback {}", source.run),
+        None => format!("belay upgrade --to {}", report.to),
+    };
+    let turn = worst.turn.as_ref();
+    let when =
+        if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "when the cause is mended, " };
+    let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
+    let go_on = format!("{when}the same command goes on with the rest: {command}");
+    [next_for_sites(worst), hint, Some(go_on)].into_iter().flatten().collect()
+}

@@ -1,0 +1,85 @@
+//! How long a client that knows all servers got no answer from the API.
+
+use belay_facts::Span;
+use belay_plan::WayClass;
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::{NodeReport, Report};
+use crate::{duration, quantity};
+
+type Period = (Timestamp, Timestamp);
+
+/// The time in which no server answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ClientGap {
+    pub gap: Span,
+    /// The start and the end of each outage.
+    pub outages: Vec<(Timestamp, Timestamp)>,
+    /// `false` if a part was not measured. Belay stops to probe a server when its upgrade has ended, so nobody watches the
+    /// others while the last of three restarts.
+    pub complete: bool,
+}
+
+impl ClientGap {
+    /// `8.1 s`, `at least 8.1 s`, `none` or `none seen`.
+    #[must_use]
+    pub fn figure(&self) -> String {
+        match (self.outages.is_empty(), self.complete) {
+            (true, true) => "none".to_owned(),
+            (true, false) => "none seen".to_owned(),
+            (false, true) => duration(self.gap),
+            (false, false) => format!("at least {}", duration(self.gap)),
+        }
+    }
+}
+
+/// `None` if the run has only agents.
+pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
+    let reports = nodes.iter().map(|node| &node.report);
+    let servers: Vec<&Report> = reports.filter(|own| own.way_back.class != WayClass::Swap).collect();
+    let mut complete = servers.iter().all(|server| server.api.complete);
+    let mut periods = Vec::new();
+    for server in &servers {
+        for outage in outages(server) {
+            // The only server has no other, and one of two has no majority without the other.
+            if !server.way_back.class.is_of_member() || server.expect.api_gap != Span::ZERO {
+                periods.push(outage);
+                continue;
+            }
+            let is_probed = |other: &&&Report| other.api.shots > 0 && other.journal.last >= Some(outage.1);
+            let others: Vec<_> = servers.iter().filter(|other| other.nodes != server.nodes).filter(is_probed).collect();
+            complete &= !others.is_empty();
+            if !others.is_empty() {
+                periods.extend(others.iter().fold(vec![outage], |shared, other| overlaps(&shared, &outages(other))));
+            }
+        }
+    }
+    let outages = joined(periods);
+    let gap = outages.iter().map(|(from, to)| quantity::between(*from, *to)).sum();
+    (!servers.is_empty()).then_some(ClientGap { gap, outages, complete })
+}
+
+fn outages(server: &Report) -> Vec<Period> {
+    let seen = server.api.outages.iter().filter(|outage| !outage.is_unseen());
+    seen.filter_map(|outage| Some((outage.from, outage.to.or(server.journal.last)?))).collect()
+}
+
+fn overlaps(these: &[Period], those: &[Period]) -> Vec<Period> {
+    let pairs = these.iter().flat_map(|this| those.iter().map(|that| (this.0.max(that.0), this.1.min(that.1))));
+    pairs.filter(|(from, to)| from < to).collect()
+}
+
+/// Makes one period of those that overlap.
+fn joined(mut periods: Vec<Period>) -> Vec<Period> {
+    periods.sort_unstable();
+    let mut joined: Vec<Period> = Vec::new();
+    for (from, to) in periods {
+        match joined.last_mut() {
+            Some(last) if from <= last.1 => last.1 = last.1.max(to),
+            _ => joined.push((from, to)),
+        }
+    }
+    joined
+}

@@ -1,0 +1,61 @@
+//! The parts of the text report that only a run on several nodes has.
+
+use belay_engine::EndState;
+
+use crate::model::{Lost, NodeReport, Report};
+use crate::{Mark, Style, duration};
+
+/// The text tells why this many nodes went back. The table and the HTML page have all.
+const MAX_TOLD: usize = 3;
+
+const fn mark(node: &NodeReport) -> Mark {
+    match node.result {
+        Some(EndState::Committed) => Mark::Yes,
+        Some(EndState::NeedsHuman) => Mark::No,
+        Some(EndState::Restored | EndState::Unchanged) => Mark::Back,
+        Some(EndState::Abandoned) | None => Mark::Unsure,
+    }
+}
+
+/// A line for each node.
+pub(crate) fn table(report: &Report, style: Style) -> String {
+    let width = report.per_node.iter().map(|node| node.node.chars().count()).max().unwrap_or_default();
+    let line = |node: &NodeReport| {
+        // `paragraph` would shrink ordinary spaces.
+        let name = format!("{:width$} ", node.node).replace(' ', "\u{a0}");
+        let mut parts = vec![format!("{name} {} → {}", node.from, node.to), node.result_name().to_owned()];
+        parts.extend(node.turn_took.map(duration));
+        parts
+            .extend(node.disturbed.as_ref().map(|found| format!("{} of {} pods disturbed", found.count(), found.pods)));
+        style.paragraph(mark(node), &parts.join(" · "))
+    };
+    report.per_node.iter().map(line).collect::<String>() + "\n"
+}
+
+/// The reports of the nodes whose trouble the text tells, the worst first.
+pub(crate) fn with_trouble(report: &Report) -> impl Iterator<Item = &Report> {
+    let mut nodes: Vec<&NodeReport> = report.per_node.iter().filter(|node| node.has_trouble()).collect();
+    nodes.sort_by_key(|node| std::cmp::Reverse(node.urgency()));
+    nodes.into_iter().take(MAX_TOLD).map(|node| &node.report)
+}
+
+/// The result with the sign of the worst node, the time and the outage.
+pub(crate) fn result(report: &Report, style: Style, place: Option<&str>) -> String {
+    let mut parts = vec![report.verdict.clone()];
+    parts.extend(report.lost.as_ref().and_then(Lost::given_up_sentence));
+    parts.extend(report.end.as_ref().and(report.took).map(|took| format!("Took {}.", duration(took))));
+    parts.extend(gap_sentence(report).map(|says| format!("{says}.")));
+    parts.extend(place.map(|place| format!("Report: {place}")));
+    style.paragraph(report.worst_node().map_or(Mark::Plain, mark), &parts.join(" "))
+}
+
+/// How long the API was away, as a sentence without its full stop. `None` if the run has no server.
+pub(crate) fn gap_sentence(report: &Report) -> Option<String> {
+    let gap = report.client_gap.as_ref()?.figure();
+    let has_others = report.way_back.class.is_of_member();
+    Some(if has_others {
+        format!("API gap for a client that knows all servers: {gap}")
+    } else {
+        format!("API gap {gap}")
+    })
+}

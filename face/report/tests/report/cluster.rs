@@ -1,0 +1,137 @@
+//! Tests the report of a run on several nodes, in every form.
+
+use belay_engine::{EndState, Event, NodeStates, RunState, cluster_end};
+use belay_facts::{Span, WayClass};
+use belay_plan::StepKind;
+use belay_report::{NodeReport, Report, Style};
+use jiff::SignedDuration;
+
+use crate::story::{self, Story};
+
+/// The story of another node, which ends `later` seconds later.
+fn on(node: &str, later: i64, mut story: Story) -> Story {
+    for record in story.records.iter_mut().skip(1) {
+        record.at += SignedDuration::from_secs(later);
+    }
+    let renamed = |text: String| text.replace("\"n1", &format!("\"{node}"));
+    story.plan = serde_json::from_str(&renamed(serde_json::to_string(&story.plan).unwrap())).unwrap();
+    story.records = serde_json::from_str(&renamed(serde_json::to_string(&story.records).unwrap())).unwrap();
+    story
+}
+
+fn report_with(stories: &[Story], change: impl Fn(&mut NodeReport)) -> Report {
+    let state = |it: &Story| (it.plan.node().to_owned(), RunState::replay(&it.plan, &it.records).unwrap());
+    let states: NodeStates = stories.iter().map(state).collect();
+    let mut nodes: Vec<NodeReport> = stories
+        .iter()
+        .map(|it| NodeReport::from_journal(&it.plan, &it.records, &format!("<b>{}", it.plan.node())))
+        .collect();
+    nodes.iter_mut().for_each(change);
+    let first = Report::from_journal(&stories[0].plan, &stories[0].records, None, None, &[]);
+    first.with_nodes(nodes, cluster_end(&states), Vec::new())
+}
+
+/// The first node is the only server.
+fn report(stories: &[Story]) -> Report {
+    report_with(stories, |node| {
+        if node.node != "n1" {
+            node.report.way_back.class = WayClass::Swap;
+        }
+    })
+}
+
+fn text(report: &Report) -> String {
+    belay_report::text(report, Style { width: 400, ..Style::default() }, None)
+}
+
+#[test]
+fn a_node_that_went_back_decides_sign_headline_and_next() {
+    let report = report(&[story::committed(), on("a1", 500, story::kubelet_no())]);
+    assert_eq!((report.exit_code, report.result, report.state()), (Some(3), Some("halted"), Some(EndState::Restored)));
+    assert_eq!(report.nodes, ["n1", "a1"]);
+    let verdict = "v1.36.3+k3s1 failed on a1: the gate kubelet said no. a1 is back on v1.35.4+k3s1. \
+                   1 of 2 nodes run v1.36.3+k3s1.";
+    assert_eq!(report.verdict, verdict);
+    let text = text(&report);
+    assert!(text.contains(&format!("↩ {verdict} Took 9 min 34 s. API gap 8.1 s.")), "{text}");
+    assert!(text.contains("✗ a1 gate kubelet: no."), "{text}");
+    assert!(text.ends_with("goes on with the rest: belay upgrade --to v1.36.3+k3s1\n"), "{text}");
+    let markdown = belay_report::markdown(&report);
+    assert!(markdown.contains("· halted ·") && markdown.contains("| a1.gate | failed |"), "{markdown}");
+    let junit = belay_report::junit(&report);
+    assert!(junit.contains("classname=\"belay.a1\"") && junit.contains("<failure type=\"restored\""), "{junit}");
+}
+
+/// Regression: such a run ended with "✓ 3 of 4 nodes run …" and "Next: nothing."
+#[test]
+fn a_node_that_needs_a_human_comes_before_all_others() {
+    let report = report(&[story::committed(), on("a1", 100, story::kubelet_no()), on("a2", 100, story::needs_human())]);
+    assert_eq!((report.exit_code, report.state()), (Some(4), Some(EndState::NeedsHuman)));
+    let text = text(&report);
+    assert!(text.contains("✗ a2 needs a human: neither") && text.contains("See also a1 (restored)."), "{text}");
+    assert!(text.contains("Next: put the former token back") && text.contains("look at the unit on a2 "), "{text}");
+    assert!(belay_report::html(&report).contains("<header class=\"bad\">"));
+}
+
+#[test]
+fn a_run_is_open_while_one_node_is() {
+    let mut waits = Story::begin();
+    waits.forward(StepKind::Baseline);
+    let report = report(&[story::committed(), on("a1", 0, waits), on("a2", 100, story::open())]);
+    assert_eq!((report.end.as_ref(), report.exit_code, report.result), (None, None, None));
+    assert!(report.verdict.contains("interrupted on a2 at a2.swap. 1 of 3 nodes run"), "{}", report.verdict);
+    assert!(report.next[1].starts_with("K3s may be down"), "{:?}", report.next);
+}
+
+#[test]
+fn the_page_has_a_lane_the_steps_and_the_log_of_each_node() {
+    let agents = (1..20).map(|number| on(&format!("a{number}"), number * 100, story::committed()));
+    let report = report(&std::iter::once(story::committed()).chain(agents).collect::<Vec<_>>());
+    assert_eq!(report.verdict, "20 of 20 nodes run v1.36.3+k3s1, and every gate said yes.");
+    assert!(report.title().ends_with("on n1, a1, a2 and 17 more"));
+    let page = belay_report::html(&report);
+    assert_eq!(page.matches("<g class=\"lane\">").count(), 20);
+    for part in ["id=\"node19-steps\"", "id=\"node19-gates\"", "<code>a19.swap</code>", "&lt;b&gt;a19"] {
+        assert_eq!(page.matches(part).count(), 1, "{part}");
+    }
+    if let Some(path) = std::env::var_os("BELAY_KEEP_PAGE") {
+        std::fs::write(path, page).unwrap();
+    }
+}
+
+/// Three servers that end 100 s after each other, with these outages as start and length in seconds.
+fn client_gap(outages: [&[(u64, u64)]; 3], expected: Span) -> String {
+    let server = |(index, outages): (usize, &[(u64, u64)])| {
+        let mut story = story::committed();
+        let end = story.records.pop().unwrap();
+        story.records.retain(|record| !matches!(record.event, Event::Measured { .. }));
+        story.measured(&outages.iter().map(|(from, gap)| (from * 1000, gap * 1000)).collect::<Vec<_>>());
+        story.records.push(end);
+        on(&format!("n{}", index + 1), i64::try_from(index).unwrap() * 100, story)
+    };
+    let stories: Vec<Story> = outages.into_iter().enumerate().map(server).collect();
+    let report = report_with(&stories, |node| {
+        (node.report.way_back.class, node.report.expect.api_gap) = (WayClass::Member, expected);
+    });
+    report.client_gap.unwrap().figure()
+}
+
+#[test]
+fn a_client_notices_only_the_time_in_which_no_server_answers() {
+    assert_eq!(client_gap([&[(20, 9)], &[(120, 6)], &[]], Span::ZERO), "none");
+    assert_eq!(client_gap([&[(20, 9)], &[(22, 9)], &[(10, 15)]], Span::ZERO), "3.0 s");
+    assert_eq!(client_gap([&[(20, 9)], &[(120, 6)], &[(220, 7)]], Span::ZERO), "none seen");
+}
+
+#[test]
+fn the_outage_of_servers_without_a_majority_counts_once() {
+    assert_eq!(client_gap([&[(20, 9)], &[(21, 9), (120, 6)], &[]], Span::seconds(10)), "16.0 s");
+}
+
+#[test]
+fn markdown_keeps_mentions_and_links_as_text() {
+    let mut report = report(&[story::committed()]);
+    report.verdict = "@channel [l](http://e)".into();
+    let markdown = belay_report::markdown(&report);
+    assert!(markdown.contains("@\u{200b}channel [l]\u{200b}(http://e)"), "{markdown}");
+}
