@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 22] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 23] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -15,17 +15,19 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 22] = [
     ("belay-objects", &["belay-facts"]),
     // Reads manifests that people write. The helper does not need it.
     ("belay-manifests", &[]),
+    // Reads the YAML files of users.
+    ("belay-written", &[]),
     // Declares the steps, for the planner, the engine, the runner and the helper.
     ("belay-steps", &["belay-facts"]),
     // Names the errors in logs, for the helper, the runner and the report.
     ("belay-vitals", &["belay-facts"]),
     ("belay-checks", &["belay-facts"]),
-    ("belay-plan", &["belay-facts", "belay-checks", "belay-steps"]),
+    ("belay-plan", &["belay-facts", "belay-checks", "belay-steps", "belay-written"]),
     ("belay-engine", &["belay-facts", "belay-checks", "belay-plan", "belay-steps", "belay-vitals"]),
     // Compares what a clone serves, and reads the result of a rehearsal from its journal.
     ("belay-rehearsal", &["belay-facts", "belay-engine", "belay-plan", "belay-vitals"]),
     // Reads the policy for upgrades that nobody types, and what earlier runs mean for the next one.
-    ("belay-policy", &["belay-facts", "belay-checks", "belay-engine", "belay-plan"]),
+    ("belay-policy", &["belay-facts", "belay-checks", "belay-engine", "belay-plan", "belay-written"]),
     ("belay-wire", &[]),
     ("belay-journal", &[]),
     ("belay-cluster", &[]),

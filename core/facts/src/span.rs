@@ -63,22 +63,38 @@ impl fmt::Display for Span {
     }
 }
 
+/// The one reader of durations that users write: `90s`, `1m30s`, `7d`, `2 weeks`.
 impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let fail = || format!("`{text}` is not a duration (expected something like 90s, 5m or 250ms)");
-        let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(fail)?;
-        let (number, unit) = text.split_at_checked(split).ok_or_else(fail)?;
+        let in_words = || match text.trim() {
+            "0" => Some(Self::ZERO),
+            // Whoever writes `1M` may mean a month, and must not get a minute.
+            text if text.ends_with('M') && !text.starts_with('P') => None,
+            text => {
+                let span: jiff::Span = text.to_lowercase().parse().ok()?;
+                let duration = span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?;
+                Duration::try_from(duration).ok().map(Self::from)
+            }
+        };
+        let read = Self::from_stored(text).or_else(in_words);
+        read.ok_or_else(|| format!("`{text}` is not a duration; write one such as 90s, 5m, 12h or 7d"))
+    }
+}
+
+impl Span {
+    /// Reads the form that Belay writes. The helper needs no more, and stays smaller so.
+    fn from_stored(text: &str) -> Option<Self> {
+        let (number, unit) = text.split_at_checked(text.find(|c: char| !c.is_ascii_digit())?)?;
         let factor = match unit {
             "ms" => 1,
             "s" => 1000,
             "m" => 60_000,
             "h" => 3_600_000,
-            _ => return Err(fail()),
+            _ => return None,
         };
-        let number: u64 = number.parse().map_err(|_| fail())?;
-        number.checked_mul(factor).map(Self).ok_or_else(fail)
+        number.parse::<u64>().ok()?.checked_mul(factor).map(Self)
     }
 }
 
@@ -90,7 +106,8 @@ impl Serialize for Span {
 
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        String::deserialize(d)?.parse().map_err(serde::de::Error::custom)
+        let text = String::deserialize(d)?;
+        Self::from_stored(&text).ok_or_else(|| serde::de::Error::custom(format!("`{text}` is not a duration")))
     }
 }
 
@@ -104,7 +121,10 @@ mod tests {
             assert_eq!(span.to_string().parse::<Span>().unwrap(), span);
         }
         assert_eq!("5m".parse::<Span>().unwrap(), Span::seconds(300));
-        for bad in ["", "5", "s", "-1s", "5 s", "1d", "99999999999999999999s"] {
+        for (text, seconds) in [("5 s", 5), ("1m30s", 90), ("1 minute", 60), ("1d", 86_400), ("0", 0)] {
+            assert_eq!(text.parse(), Ok(Span::seconds(seconds)), "{text}");
+        }
+        for bad in ["", "5", "s", "-1s", "1M", "99999999999999999999s"] {
             assert!(bad.parse::<Span>().is_err(), "{bad}");
         }
     }

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use belay_checks::ObjectCondition;
 use belay_facts::Span;
+use belay_written::{LineError, MapOrOne, Spanned, WrittenCommand, read_yaml};
 use serde::Deserialize;
-use serde_saphyr::Spanned;
 
-use crate::{LineError, OwnCheck, Question};
+use crate::{OwnCheck, Question};
 
 /// How long a check may keep saying no if the file does not say it.
 const WITHIN: Span = Span::seconds(30);
@@ -28,7 +28,7 @@ pub struct WrittenCheck {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CheckFile {
-    checks: Vec<Spanned<Entry>>,
+    checks: Option<Vec<Spanned<Entry>>>,
 }
 
 #[derive(Deserialize)]
@@ -36,9 +36,9 @@ struct CheckFile {
 struct Entry {
     name: String,
     #[serde(default)]
-    http: Option<Http>,
+    http: Option<Spanned<MapOrOne<Http>>>,
     #[serde(default)]
-    command: Option<Words>,
+    command: Option<Spanned<WrittenCommand>>,
     #[serde(default)]
     job: Option<String>,
     #[serde(default)]
@@ -59,21 +59,13 @@ struct Http {
     status: Option<u16>,
 }
 
-/// A command as a list of words, or as one would type it.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Words {
-    List(Vec<String>),
-    Line(String),
-}
-
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Object {
     api_version: String,
     kind: String,
     #[serde(default)]
-    namespace: String,
+    namespace: Option<String>,
     name: String,
 }
 
@@ -82,13 +74,13 @@ struct Object {
 /// # Errors
 /// The first thing that is wrong, with its line.
 pub fn read_own_checks(text: &str) -> Result<Vec<WrittenCheck>, LineError> {
-    let file: CheckFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(text, &error))?;
-    if let Some(first_too_many) = file.checks.get(MAX_CHECKS) {
+    let checks = read_yaml::<CheckFile>(text, &["checks", "namespace"])?.checks.unwrap_or_default();
+    if let Some(first_too_many) = checks.get(MAX_CHECKS) {
         let line = first_too_many.referenced.line();
         return Err(LineError { line, why: format!("a file has at most {MAX_CHECKS} checks") });
     }
     let mut names = BTreeSet::new();
-    file.checks
+    checks
         .into_iter()
         .map(|entry| {
             let line = entry.referenced.line();
@@ -112,10 +104,13 @@ impl Entry {
             return fail(expr.referenced.line(), format!("`{name}` has `expr` without `object`"));
         }
         let ask = match (self.http, self.command, self.job, self.object) {
-            (Some(http), None, None, None) => http.into_question()?,
-            (None, Some(words), None, None) => match words.split() {
-                Some(words) => Question::Command(words),
-                None => return fail(line, format!("`{name}` has an empty command, or one with an open quote")),
+            (Some(http), None, None, None) => match http.value {
+                MapOrOne::Map(Http { url, status }) => web_question(url.referenced.line(), url.value, status)?,
+                MapOrOne::One(url) => web_question(http.referenced.line(), url, None)?,
+            },
+            (None, Some(command), None, None) => match command.value.into_words() {
+                Ok(words) => Question::Command(words),
+                Err(why) => return fail(command.referenced.line(), why),
             },
             (None, None, Some(file), None) => Question::Job(file),
             (None, None, None, Some(object)) => {
@@ -126,7 +121,7 @@ impl Entry {
                     return fail(expr.referenced.line(), format!("`expr` is not valid CEL: {why}"));
                 }
                 let Object { api_version, kind, namespace, name } = object;
-                Question::Object { api_version, kind, namespace, name, expr: expr.value }
+                Question::Object { api_version, kind, namespace: namespace.unwrap_or_default(), name, expr: expr.value }
             }
             _ => return fail(line, format!("`{name}` needs exactly one of `http`, `command`, `job` and `object`")),
         };
@@ -147,38 +142,23 @@ impl Entry {
     }
 }
 
-impl Http {
-    fn into_question(self) -> Result<Question, LineError> {
-        let line = self.url.referenced.line();
-        let url = self.url.value;
-        let is_web = ["http://", "https://"].iter().any(|scheme| {
-            url.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) && url.len() > scheme.len()
-        });
-        if !is_web {
-            return Err(LineError {
-                line,
-                why: format!("`{url}` is not an address that begins with http:// or https://"),
-            });
-        }
-        if self.status.is_some_and(|status| !(100..600).contains(&status)) {
-            return Err(LineError { line, why: "`status` is a number from 100 to 599".to_owned() });
-        }
-        Ok(Question::Http { url, status: self.status })
+fn web_question(line: u64, url: String, status: Option<u16>) -> Result<Question, LineError> {
+    let is_web = ["http://", "https://"].iter().any(|scheme| {
+        url.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) && url.len() > scheme.len()
+    });
+    if !is_web {
+        return Err(LineError { line, why: format!("`{url}` is not an address that begins with http:// or https://") });
     }
-}
-
-impl Words {
-    fn split(self) -> Option<Vec<String>> {
-        let words = match self {
-            Self::List(words) => Some(words),
-            Self::Line(line) => shlex::split(&line),
-        };
-        words.filter(|words| words.first().is_some_and(|program| !program.is_empty()))
+    if status.is_some_and(|status| !(100..600).contains(&status)) {
+        return Err(LineError { line, why: "`status` is a number from 100 to 599".to_owned() });
     }
+    Ok(Question::Http { url, status })
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     const GOOD: &str = r#"checks:
@@ -228,12 +208,45 @@ mod tests {
             ("    expr: ", "    when: ", 7, "when"),
             ("[/srv/shop/smoke-test]", "[]", 3, "empty command"),
             ("job: order-job.yaml", "within: 5m", 4, ""),
-            ("'a b'", "'a b", 8, "open quote"),
+            ("'a b'", "'a b", 9, "open quote"),
+            ("'a b'", "a | grep b", 9, "[sh, -c, "),
+            ("status: 200", "status: 2xx", 2, "whole number"),
+            ("status: 200", "status: ", 2, "`status` needs a value"),
         ] {
             let (found, says) = at(from, to);
             assert!(found == line && says.contains(why), "{from} → {to}: line {found}: {says}");
         }
         assert_eq!(read_own_checks("checks: []").unwrap(), []);
         assert!(read_own_checks("").is_err() && read_own_checks("checks").is_err());
+    }
+
+    #[test]
+    fn short_forms_mean_what_they_say() {
+        let check =
+            |keys: &str| read_own_checks(&format!("checks:\n- {{name: a, {keys}}}\n---\n")).unwrap().remove(0).check;
+        assert_eq!(
+            check("command: [sleep, 1, yes, 1.50]").ask,
+            Question::Command(["sleep", "1", "yes", "1.50"].map(str::to_owned).into())
+        );
+        assert_eq!(check("http: 'http://shop/'").ask, Question::Http { url: "http://shop/".into(), status: None });
+        assert_eq!(check("command: true, within: 1 minute").within, Span::seconds(60));
+        assert_eq!(check("command: true, within: 1m30s").within, Span::seconds(90));
+        assert_eq!(read_own_checks("checks:\n# - name: a\n").unwrap(), []);
+    }
+
+    proptest! {
+        #[test]
+        fn a_mistyped_file_is_refused_at_one_of_its_lines_or_has_whole_checks(
+            place in 0..GOOD.len() - 3,
+            cut in 0..3_usize,
+            typed in "[ -~\né]{0,3}",
+        ) {
+            let mut text = GOOD.to_owned();
+            text.replace_range(place..place + cut, &typed);
+            match read_own_checks(&text) {
+                Ok(checks) => prop_assert!(checks.iter().all(|it| !it.check.name.is_empty() && it.check.within <= LONGEST)),
+                Err(error) => prop_assert!((1..=text.lines().count() as u64 + 1).contains(&error.line), "{error}"),
+            }
+        }
     }
 }

@@ -1,11 +1,8 @@
 //! Reads and writes the text of `policy.yaml`.
 
-use std::collections::BTreeMap;
-
-use belay_plan::LineError;
+use belay_written::{LineError, Spanned, read_tree, read_yaml};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_saphyr::Spanned;
 
 use crate::{Field, NAME, PolicySpec};
 
@@ -25,25 +22,18 @@ struct PolicyFile {
     _status: IgnoredAny,
 }
 
-#[derive(Serialize, Deserialize)]
-struct OnlySpec<T> {
-    spec: T,
+#[derive(Serialize)]
+struct OnlySpec<'a> {
+    spec: &'a PolicySpec,
 }
 
-type Lines = BTreeMap<String, Spanned<IgnoredAny>>;
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct InnerLines {
-    window: Lines,
-    freeze: Vec<Spanned<IgnoredAny>>,
-    accept: Vec<Spanned<IgnoredAny>>,
-}
+/// The keys that mean the same without a value as left out.
+const MAY_BE_EMPTY: [&str; 6] = ["metadata", "status", "freeze", "accept", "without", "why"];
 
 /// # Errors
 /// With the line, if the text is no policy or has an unknown key.
 pub fn read_policy_file(text: &str) -> Result<PolicySpec, LineError> {
-    let file: PolicyFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(text, &error))?;
+    let file: PolicyFile = read_yaml(text, &MAY_BE_EMPTY)?;
     for (key, is, wanted) in [("apiVersion", file.api_version, API_VERSION), ("kind", file.kind, KIND)] {
         if !is.value.eq_ignore_ascii_case(wanted) {
             let why = format!("Belay does not know `{}`; write `{key}: {wanted}`", is.value);
@@ -56,15 +46,16 @@ pub fn read_policy_file(text: &str) -> Result<PolicySpec, LineError> {
 /// The line of a field in the text of a policy; that of `spec` if the field is missing.
 #[must_use]
 pub fn line_of(text: &str, field: Field) -> u64 {
-    let Ok(OnlySpec { spec }) = serde_saphyr::from_str::<OnlySpec<Spanned<Lines>>>(text) else { return 1 };
-    let inner = serde_saphyr::from_str::<OnlySpec<InnerLines>>(text).map(|file| file.spec).unwrap_or_default();
+    let file = read_tree(text).unwrap_or_default();
+    let Some(spec) = file.get("spec") else { return 1 };
+    let item = |key, index| spec.get(key).map(|list| list.items().get(index).unwrap_or(list));
     let found = match field {
-        Field::Spec(key) => spec.value.get(key),
-        Field::Window(key) => inner.window.get(key),
-        Field::Freeze(index) => inner.freeze.get(index),
-        Field::Accept(index) => inner.accept.get(index),
+        Field::Spec(key) => spec.get(key),
+        Field::Window(key) => spec.get("window").and_then(|window| window.get(key)),
+        Field::Freeze(index) => item("freeze", index),
+        Field::Accept(index) => item("accept", index),
     };
-    found.map_or(spec.referenced.line(), |value| value.referenced.line())
+    found.unwrap_or(spec).line
 }
 
 /// The text of a policy, for `/etc/belay` or for `kubectl apply`.

@@ -13,6 +13,25 @@ const USUAL_SERVERS: [&str; 3] = [
     "https://github.com/rancher/k3s/releases",
 ];
 
+/// The keys of a Plan that the policy has too, that get a note of their own, or that only say how its Job runs.
+const KNOWN_KEYS: [&str; 15] = [
+    "version",
+    "channel",
+    "window",
+    "concurrency",
+    "drain",
+    "cordon",
+    "nodeSelector",
+    "upgrade",
+    "prepare",
+    "serviceAccountName",
+    "tolerations",
+    "imagePullSecrets",
+    "jobActiveDeadlineSecs",
+    "priorityClassName",
+    "exclusive",
+];
+
 /// A Plan as the API has it, but without secrets in the address of its channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SucPlan {
@@ -22,6 +41,8 @@ pub struct SucPlan {
     pub body: Value,
     /// The nodes that its selector names.
     pub nodes: Vec<String>,
+    /// Those of them whose label switches this Plan off.
+    pub held_back: Vec<String>,
     pub selects_a_server: bool,
 }
 
@@ -57,6 +78,27 @@ impl SucPlan {
     /// For SUC, the tag of the image wins over `version`, and that wins over `channel`.
     fn wanted(&self) -> Option<Wanted> {
         Wanted::read(self.image().1.or_else(|| self.text("/spec/version")).or_else(|| Some(self.channel()?.1))?).ok()
+    }
+
+    /// A variable in place of the release, which Flux or a shell should have filled in.
+    fn variable(&self) -> Option<&str> {
+        let texts =
+            ["/spec/upgrade/image", "/spec/version", "/spec/channel"].into_iter().filter_map(|path| self.text(path));
+        texts.filter_map(|text| text.get(text.find('$').or_else(|| text.find("{{"))?..)).next()
+    }
+
+    /// What the Plan does besides upgrading K3s, each as the key that says so.
+    fn dropped_keys(&self) -> Vec<String> {
+        let keys = self.body.get("spec").and_then(Value::as_object).into_iter().flat_map(|spec| spec.keys());
+        let mut dropped: Vec<String> = keys.filter(|key| !KNOWN_KEYS.contains(&key.as_str())).cloned().collect();
+        dropped.extend(["command", "args", "envs", "envFrom", "volumes"].map(|key| format!("upgrade.{key}")));
+        // The usual one waits for the Plan of the servers, and Belay upgrades them first too.
+        let first_argument = self.text("/spec/prepare/args/0");
+        if first_argument != Some("prepare") || self.has("/spec/prepare/command") {
+            dropped.push("prepare".to_owned());
+        }
+        dropped.retain(|key| self.has(&format!("/spec/{}", key.replace('.', "/"))));
+        dropped
     }
 
     /// The server and the name of the channel.
@@ -109,6 +151,9 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     }
     plans.sort_by_key(|plan| !plan.selects_a_server);
     let first = plans.first().ok_or("the cluster has no Plan with the image k3s-upgrade")?;
+    if let Some((plan, variable)) = plans.iter().find_map(|plan| Some((plan, plan.variable()?))) {
+        return Err(format!("{plan} has the variable {variable} in place of a release, and nothing has filled it in"));
+    }
     let wanted = first.wanted().ok_or_else(|| format!("{first} names no release and no channel of K3s"))?;
     if let Some(other) = plans.iter().find(|plan| plan.wanted().as_ref() != Some(&wanted)) {
         return Err(format!("{first} and {other} want different releases, and a policy has one for all nodes"));
@@ -142,6 +187,21 @@ fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]
         if plan.body.pointer("/spec/concurrency").and_then(Value::as_u64).is_some_and(|nodes| nodes > 1) {
             notes.push(format!("{plan} took several nodes at once. A policy takes one at a time."));
         }
+        notes.extend(plan.dropped_keys().iter().map(|key| {
+            let cure = match key.as_str() {
+                "postCompleteDelay" => "To watch each node that long before the next, set `soak`.",
+                _ => "If it runs a script of your own, do that in another way.",
+            };
+            format!("{plan} has spec.{key}, which a policy lacks. {cure}")
+        }));
+        // After a take-over, every node has this label.
+        if plans.iter().any(|plan| plan.held_back != plan.nodes) {
+            notes.extend(
+                plan.held_back
+                    .iter()
+                    .map(|node| format!("A label holds {node} back from {plan}. {}", upgrades_too(node))),
+            );
+        }
     }
     if plans.iter().any(|plan| plan.has("/spec/drain") || plan.has("/spec/cordon")) {
         notes.push("Belay does not cordon or drain: containers keep running while K3s restarts.".to_owned());
@@ -152,6 +212,10 @@ fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]
         );
     }
     let left_out = nodes.iter().filter(|node| !plans.iter().any(|plan| plan.nodes.contains(node)));
-    notes.extend(left_out.map(|node| format!("No Plan selects {node}. The policy upgrades it too.")));
+    notes.extend(left_out.map(|node| format!("No Plan selects {node}. {}", upgrades_too(node))));
     notes
+}
+
+fn upgrades_too(node: &str) -> String {
+    format!("The policy upgrades it too, unless you add: without: [{node}]")
 }

@@ -20,6 +20,8 @@ pub struct UpgradePolicy {
     pub wanted: Wanted,
     pub schedule: Schedule,
     pub approval: bool,
+    /// The nodes that keep their version, in lower case.
+    pub without: Vec<String>,
     accept: Vec<String>,
     soak: Option<Span>,
     backup_to: Option<String>,
@@ -68,6 +70,7 @@ impl UpgradePolicy {
             wanted,
             schedule,
             approval: spec.approval.unwrap_or(false),
+            without: each_of(&spec.without).map(str::to_lowercase).collect(),
             accept: spec.accept.clone(),
             soak: duration("soak", spec.soak.as_deref())?,
             backup_to: spec.backup_to.clone(),
@@ -86,10 +89,16 @@ impl UpgradePolicy {
     pub fn upgrade_options(&self, today: Date) -> Vec<String> {
         let accept = self.accepted_on(today).map(|(_, entry)| format!("--accept={entry}"));
         accept
+            .chain(self.without.iter().map(|node| format!("--without={node}")))
             .chain(self.soak.map(|soak| format!("--soak={soak}")))
             .chain(self.backup_to.iter().map(|path| format!("--backup-to={path}")))
             .collect()
     }
+}
+
+/// Without brackets, `sat, sun` is one text.
+fn each_of(texts: &[String]) -> impl Iterator<Item = &str> {
+    texts.iter().flat_map(|text| text.split(',')).map(str::trim)
 }
 
 fn read_wanted(spec: &PolicySpec) -> Result<Wanted, WrongField> {
@@ -113,7 +122,7 @@ fn read_window(spec: &WindowSpec) -> Result<Window, WrongField> {
     let days = match &spec.days {
         None => Ok(whole_week()),
         Some(days) if days.is_empty() => Err("the window never opens; name days such as [sat, sun]".to_owned()),
-        Some(days) => days.iter().map(|day| read_weekday(day)).collect(),
+        Some(days) => each_of(days).map(read_weekday).collect(),
     };
     let days = days.map_err(|why| Field::Window("days").wrong(why))?;
     let start = read_time(&spec.start_time).map_err(|why| Field::Window("startTime").wrong(why))?;

@@ -2,8 +2,9 @@
 //!
 //! Kubernetes refuses a schema that forbids unknown fields, because the API server looks for them itself.
 
+use belay_written::ListOrOne;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// The name of the only object that Belay reads.
 pub const NAME: &str = "default";
@@ -26,14 +27,17 @@ pub struct PolicySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<WindowSpec>,
     /// Days without upgrades, in the time zone of the window.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "list_or_nothing")]
     pub freeze: Vec<FreezeSpec>,
     /// If true, Belay writes the plan and waits for `belay approve`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<bool>,
     /// Risks that do not block an upgrade, each as RULE=REASON@DATE.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "texts")]
     pub accept: Vec<String>,
+    /// Nodes that keep their version, such as one that is switched off at night.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "texts")]
+    pub without: Vec<String>,
     /// How long all gates must keep saying yes before a run commits. Default: 60s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub soak: Option<String>,
@@ -47,7 +51,7 @@ pub struct PolicySpec {
 #[schemars(!deny_unknown_fields)]
 pub struct WindowSpec {
     /// The days on which the window opens, such as sat. Default: every day.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "texts_if_any")]
     pub days: Option<Vec<String>>,
     /// When it opens, such as "02:00".
     pub start_time: String,
@@ -69,4 +73,16 @@ pub struct FreezeSpec {
     /// The reason, for messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+}
+
+fn list_or_nothing<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+fn texts_if_any<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.map(ListOrOne::into_list))
+}
+
+fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    Ok(texts_if_any(deserializer)?.unwrap_or_default())
 }

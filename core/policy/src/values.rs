@@ -1,31 +1,18 @@
 //! Reads the durations, days and times of a policy. Days and times have the spellings of the system-upgrade-controller.
 
-use std::time::Duration;
-
 use belay_facts::Span;
-use jiff::SpanRelativeTo;
 use jiff::civil::{Date, Time, Weekday};
 
-const LONGEST: Duration = Duration::from_secs(366 * 24 * 60 * 60);
+const LONGEST: Span = Span::seconds(366 * 24 * 60 * 60);
 
-/// Reads `7d`, `2 weeks` or `1h30m`.
+/// Reads a duration of at most a year.
 ///
 /// # Errors
-/// With the cure, if the text is no such duration, or longer than a year.
+/// With the cure.
 pub fn read_duration(text: &str) -> Result<Span, String> {
-    let read = || match text.trim() {
-        "0" => Some(Duration::ZERO),
-        // Whoever writes `1M` may mean a month, and must not get a minute.
-        text if text.ends_with('M') => None,
-        text => {
-            let span: jiff::Span = text.to_lowercase().parse().ok()?;
-            span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
-        }
-    };
-    let duration = read().filter(|duration| *duration <= LONGEST);
-    duration
-        .map(Span::from)
-        .ok_or_else(|| format!("`{text}` is not a duration of at most 366 days; write one such as 7d, 12h or 90s"))
+    Some(text.parse()?)
+        .filter(|span| *span <= LONGEST)
+        .ok_or_else(|| format!("`{text}` is too long; write at most 366 days"))
 }
 
 pub(crate) fn read_weekday(text: &str) -> Result<Weekday, String> {

@@ -42,10 +42,9 @@ impl Kubeconfig {
     pub fn read(path: &Path) -> Result<Self, KubeconfigError> {
         let reader = Reader { path };
         let text = reader.read_file(path)?;
-        // The message of the parser is left out, because it quotes lines of the file, which may contain a token.
-        let contents: Contents = serde_saphyr::from_str(&text).map_err(|_| {
+        let contents: Contents = belay_written::read_foreign_yaml(&text).map_err(|error| {
             reader.error(
-                "it is not valid YAML, or does not have the form of a kubeconfig",
+                format!("it is not valid YAML, or does not have the form of a kubeconfig: {error}"),
                 "see what is wrong with it: kubectl config view --kubeconfig FILE",
             )
         })?;

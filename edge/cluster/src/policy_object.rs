@@ -66,8 +66,9 @@ impl Api {
     ///
     /// # Errors
     /// If the nodes cannot be listed.
-    pub async fn running_releases(&self) -> Result<Vec<K3sVersion>, ClusterError> {
-        let nodes = self.list(Read::Nodes, &kube::Api::<Node>::all(self.client.clone())).await?;
+    pub async fn running_releases(&self, without: &[String]) -> Result<Vec<K3sVersion>, ClusterError> {
+        let mut nodes = self.list(Read::Nodes, &kube::Api::<Node>::all(self.client.clone())).await?;
+        nodes.retain(|node| node.metadata.name.as_ref().is_none_or(|name| !without.contains(name)));
         let mut releases: Vec<K3sVersion> =
             nodes.into_iter().filter_map(|node| node.status?.node_info?.kubelet_version.parse().ok()).collect();
         releases.sort();

@@ -41,7 +41,10 @@ fn describe(mut plan: DynamicObject, nodes: &[Node]) -> SucPlan {
         *channel = without_credentials(channel);
     }
     let selected = selected_nodes(&plan, nodes);
+    let label = label_of_plan(&plan.name_any());
+    let held_back = selected.iter().filter(|node| node.labels().get(&label).is_some_and(|value| value == DISABLED));
     SucPlan {
+        held_back: held_back.map(|node| node.name_any()).collect(),
         namespace: plan.namespace().unwrap_or_default(),
         name: plan.name_any(),
         selects_a_server: selected

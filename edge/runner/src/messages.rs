@@ -14,5 +14,5 @@ mod told;
 pub use delivery::{Delivery, deliver};
 pub use message::{Message, Mood};
 pub use recipient::Recipient;
-pub use recipient_file::read_recipients;
+pub use recipient_file::{read_recipients, salvage_recipients};
 pub use told::Told;

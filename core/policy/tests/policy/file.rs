@@ -11,12 +11,16 @@ fn an_error_has_its_line_and_its_cure() {
     let with = |keys: &str| format!("channel: stable\n{keys}");
     for (spec, line, cure) in [
         (with("minimumAg: 7d"), 5, "minimumAge"),
-        (with("mirror: https://example.com"), 5, "unknown field `mirror`"),
+        (with("mirror: https://example.com"), 5, "does not know the key `mirror`"),
         ("channel:\u{a0}stable".into(), 4, "no-break space"),
         (window("endTime: ~"), 7, "needs a value"),
-        (with("minimumAge: 7"), 5, "such as 7d"),
-        (with("minimumAge: 1M"), 5, "such as 7d"),
-        (with("soak: -5s"), 5, "such as 7d"),
+        (with("window:\n#  startTime: '02:00'"), 5, "`window` needs a value"),
+        (with("approval:"), 5, "`approval` needs a value"),
+        (window("endTime: '05:00'\ndays:"), 8, "`days` needs a value"),
+        (with("minimumAge: 367d"), 5, "at most 366 days"),
+        (with("minimumAge: 7"), 5, "such as 90s"),
+        (with("minimumAge: 1M"), 5, "such as 90s"),
+        (with("soak: -5s"), 5, "such as 90s"),
         (with("version: v1.36.5+k3s1"), 5, "remove one"),
         (with("backupTo: backups"), 5, "whole path"),
         (
@@ -28,7 +32,7 @@ fn an_error_has_its_line_and_its_cure() {
         (with(&format!("freeze:{}", "\n- {from: 2026-01-01, to: 2026-01-01}".repeat(101))), 106, "at most 100"),
         ("channel: https://example.com/stable".into(), 4, "/etc/default/belay"),
         ("version: stable".into(), 4, "use `channel`"),
-        ("approval: true".into(), 4, "add `channel: stable`"),
+        ("approval: true".into(), 3, "add `channel: stable`"),
         (window("endTime: '02:00'"), 7, "never opens"),
         (window("endTime: '02:10'"), 7, "every 15 minutes"),
         (with("window: {startTime: '02:01', endTime: '02:29'}"), 5, "a whole quarter"),
@@ -63,6 +67,17 @@ fn other_spellings_mean_the_same() {
             assert_eq!(read(&clean.replace(usual, other)), Ok(read(clean).unwrap()), "{other}");
         }
     }
+}
+
+#[test]
+fn empty_lists_and_lists_without_brackets_are_read() {
+    let with = |days, more| {
+        read(&file_with(&format!("channel: stable\nwindow: {{days: {days}, startTime: 2, endTime: 5}}\n{more}")))
+            .unwrap()
+    };
+    assert_eq!(with("saturday", "freeze:\naccept:\nwithout:"), with("[sat]", ""));
+    assert_eq!(with("'sat, sun'", ""), with("[sat, sun]", ""));
+    assert_eq!(with("6", "without: Till-1").upgrade_options(date(2027, 1, 1)), ["--without=till-1"]);
 }
 
 #[test]

@@ -8,6 +8,7 @@ fn plan(node: &str, image: &str, mut spec: Value) -> SucPlan {
         name: node.into(),
         body: json!({ "spec": spec }),
         nodes: vec![node.into()],
+        held_back: Vec::new(),
         selects_a_server: node == "server",
     }
 }
@@ -24,6 +25,24 @@ fn the_tag_wins_over_the_version_and_that_over_the_channel() {
     };
     assert_eq!(version("registry.example:5000/rancher/k3s-upgrade"), "v1.36.3+k3s1");
     assert_eq!(version("rancher/k3s-upgrade:v1.35.9-k3s1@sha256:ab"), "v1.35.9+k3s1");
+    assert_eq!(version("rancher/k3s-upgrade:v1.35.9-k3s1-amd64"), "v1.35.9+k3s1");
+}
+
+#[test]
+fn nothing_of_a_plan_is_dropped_in_silence() {
+    let spec = json!({ "version": "v1.36.3+k3s1", "prepare": { "args": ["prepare", "server"] }, "tolerations": [] });
+    let (server, mut agent) = (plan("server", "k3s-upgrade", spec.clone()), plan("agent", "k3s-upgrade", spec));
+    let notes = |agent: &SucPlan| import_plans(&[server.clone(), agent.clone()], &[]).unwrap().notes;
+    assert_eq!(notes(&agent), [""; 0]);
+    agent.body["spec"]["postCompleteDelay"] = json!("10m");
+    agent.body["spec"]["upgrade"]["command"] = json!(["sh"]);
+    agent.held_back = vec!["agent".into()];
+    let notes = notes(&agent);
+    for (note, words) in notes.iter().zip(["spec.postCompleteDelay", "spec.upgrade.command", "without: [agent]"]) {
+        assert!(notes.len() == 3 && note.contains(words), "{words}: {notes:?}");
+    }
+    let unfilled = plan("server", "k3s-upgrade", json!({ "version": "${K3S_VERSION}" }));
+    assert!(import(&[unfilled]).unwrap_err().contains("has the variable ${K3S_VERSION}"));
 }
 
 #[test]

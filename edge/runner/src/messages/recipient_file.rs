@@ -1,17 +1,18 @@
 //! Reads the file that says whom to tell.
 
 use belay_facts::Secret;
-use belay_plan::LineError;
+use belay_written::{LineError, Spanned, WrittenCommand, read_yaml};
 use serde::Deserialize;
-use serde_saphyr::Spanned;
 use url::Url;
 
 use super::recipient::{Kind, Recipient};
 
+const MAX_RECIPIENTS: usize = 100;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NotifyFile {
-    notify: Vec<Spanned<Entry>>,
+    notify: Option<Vec<Spanned<Entry>>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -22,7 +23,7 @@ struct Entry {
     mail: Option<String>,
     healthchecks: Option<String>,
     webhook: Option<String>,
-    command: Option<String>,
+    command: Option<WrittenCommand>,
 }
 
 /// Reads the text of the file.
@@ -30,24 +31,39 @@ struct Entry {
 /// # Errors
 /// The first thing that is wrong, with its line. The message does not contain the address.
 pub fn read_recipients(text: &str) -> Result<Vec<Recipient>, LineError> {
-    let file: NotifyFile = serde_saphyr::from_str(text).map_err(|error| LineError::of_yaml(text, &error))?;
+    let entries = read_yaml::<NotifyFile>(text, &["notify"])?.notify.unwrap_or_default();
+    if let Some(first_too_many) = entries.get(MAX_RECIPIENTS) {
+        let why =
+            format!("a file has at most {MAX_RECIPIENTS} recipients; tell more people through a list or a channel");
+        return Err(LineError { line: first_too_many.referenced.line(), why });
+    }
     let read = |entry: Spanned<Entry>| {
         let line = entry.referenced.line();
         entry.value.into_recipient().map_err(|why| LineError { line, why })
     };
-    file.notify.into_iter().map(read).collect()
+    entries.into_iter().map(read).collect()
+}
+
+/// The recipients of a wrong file whose own lines are right. Commands are left out, because one line may be only a part of
+/// them.
+#[must_use]
+pub fn salvage_recipients(text: &str) -> Vec<Recipient> {
+    let entries = text.lines().filter_map(|line| line.trim().strip_prefix('-')).take(MAX_RECIPIENTS);
+    let read = entries.filter_map(|entry| read_yaml::<Entry>(entry, &[]).ok()?.into_recipient().ok());
+    read.filter(|recipient| recipient.kind != Kind::Command).collect()
 }
 
 impl Entry {
     fn into_recipient(self) -> Result<Recipient, String> {
         let Self { ntfy, slack, mail, healthchecks, webhook, command } = self;
+        let web = |address: Option<String>| address.as_deref().map(web_address);
         let mut given = [
-            (Kind::Ntfy, ntfy),
-            (Kind::Slack, slack),
-            (Kind::Mail, mail),
-            (Kind::Healthchecks, healthchecks),
-            (Kind::Webhook, webhook),
-            (Kind::Command, command),
+            (Kind::Ntfy, web(ntfy)),
+            (Kind::Slack, web(slack)),
+            (Kind::Mail, mail.as_deref().map(mail_address)),
+            (Kind::Healthchecks, web(healthchecks)),
+            (Kind::Webhook, web(webhook)),
+            (Kind::Command, command.map(command_line)),
         ]
         .into_iter()
         .filter_map(|(kind, address)| Some((kind, address?)));
@@ -56,27 +72,20 @@ impl Entry {
                 "each entry has one of `ntfy`, `slack`, `mail`, `healthchecks`, `webhook` and `command`".to_owned()
             );
         };
-        let address = match kind {
-            Kind::Command => ensure_command(address)?,
-            Kind::Mail => mail_address(&address)?,
-            _ => web_address(&address)?,
-        };
-        Ok(Recipient { kind, address: Secret::new(address) })
+        Ok(Recipient { kind, address: Secret::new(address?) })
     }
 }
 
-fn ensure_command(line: String) -> Result<String, String> {
-    match shlex::split(&line) {
-        Some(words) if !words.is_empty() => Ok(line),
-        _ => Err("the command is empty, or has an open quote".to_owned()),
-    }
+fn command_line(command: WrittenCommand) -> Result<String, String> {
+    let words = command.into_words()?;
+    shlex::try_join(words.iter().map(String::as_str)).map_err(|_| "the command has a zero byte; remove it".to_owned())
 }
 
 /// An address as services show it. Some leave `https://` out.
 fn web_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let whole = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    let mut url = Url::parse(&whole).map_err(|error| format!("this is no web address: {error}"))?;
+    let mut url = Url::parse(&whole).map_err(|_| "this is no web address; copy it again from the service")?;
     if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() {
         return Err("this is no address that begins with https:// or http://".to_owned());
     }
@@ -91,8 +100,14 @@ fn web_address(text: &str) -> Result<String, String> {
 
 fn mail_address(text: &str) -> Result<String, String> {
     const FORM: &str = "write it as smtps://USER:PASSWORD@SERVER?to=YOU@EXAMPLE";
-    let url =
-        Url::parse(text.trim()).map_err(|error| format!("this is no address of a mail server ({error}); {FORM}"))?;
+    let server = ["?to=", "?from="].iter().fold(text, |text, query| text.split(query).next().unwrap_or(text));
+    let login = server.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@')).map(|(login, _)| login);
+    if login.is_some_and(|login| login.contains(':') && login.contains(['#', '/', '?'])) {
+        return Err("in a password, write %23 for `#`, %2F for `/` and %3F for `?`".to_owned());
+    }
+    // A `+` in a query would be read as a space, and belongs to the mail address here.
+    let url = Url::parse(&text.trim().replace('+', "%2B"));
+    let url = url.map_err(|_| format!("this is no address of a mail server; {FORM}"))?;
     let has_recipient = url.query_pairs().any(|(name, to)| name == "to" && to.contains('@'));
     if !matches!(url.scheme(), "smtp" | "smtps") || url.host_str().is_none() || !has_recipient {
         return Err(format!("this is no address of a mail server with a recipient; {FORM}"));
@@ -107,6 +122,8 @@ fn mail_address(text: &str) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     const GOOD: &str = "notify:
@@ -155,6 +172,9 @@ mod tests {
             ("?to=me@home", "?to=me@home&tls=none", 4, "tls"),
             ("smtps://", "mailto:", 4, "smtps://"),
             ("apprise -c /etc", "apprise 'c", 7, "open quote"),
+            ("apprise -c", "echo hi | tee", 7, "[sh, -c, "),
+            ("me:secret@", "me:secret#1@", 4, "%23"),
+            ("me:secret@", "me:1/secret@", 4, "%2F"),
             ("notify:", "notifies:", 1, "notifies"),
         ] {
             let changed = GOOD.replacen(from, to, 1);
@@ -165,5 +185,40 @@ mod tests {
         }
         assert!(read_recipients("notify:\n  - {}\n").unwrap_err().why.contains("each entry has one of"));
         assert_eq!(read_recipients("notify: []").unwrap().len(), 0);
+    }
+
+    #[test]
+    fn a_plus_stays_in_a_mail_address() {
+        let url = Url::parse(&mail_address("smtp://me:a+b@mail.home?to=me+k3s@home").unwrap()).unwrap();
+        assert_eq!(url.query_pairs().next().unwrap().1, "me+k3s@home");
+    }
+
+    #[test]
+    fn too_many_recipients_are_refused() {
+        let with = |count| read_recipients(&format!("notify:\n{}", "- webhook: h\n".repeat(count)));
+        assert_eq!((with(100).unwrap().len(), with(101).unwrap_err().line), (100, 102));
+    }
+
+    #[test]
+    fn the_right_lines_of_a_wrong_file_still_name_somebody() {
+        let wrong = GOOD.replace("  - slack:", "\t- slakc:");
+        assert!(read_recipients(&wrong).is_err());
+        let kinds: Vec<Kind> = salvage_recipients(&wrong).iter().map(|recipient| recipient.kind).collect();
+        assert_eq!(kinds, [Kind::Ntfy, Kind::Mail, Kind::Healthchecks, Kind::Webhook]);
+    }
+
+    proptest! {
+        #[test]
+        fn an_error_in_a_mistyped_file_has_a_line_and_no_password(
+            place in 0..GOOD.len() - 3,
+            cut in 0..3_usize,
+            typed in "[ -~\né]{0,3}",
+        ) {
+            let mut text = GOOD.to_owned();
+            text.replace_range(place..place + cut, &typed);
+            if let Err(LineError { line, why }) = read_recipients(&text) {
+                prop_assert!((1..=text.lines().count() as u64 + 1).contains(&line) && !why.contains("secret"), "{line}: {why}");
+            }
+        }
     }
 }

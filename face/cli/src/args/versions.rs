@@ -1,4 +1,4 @@
-use belay_facts::{DatastoreKind, K3sVersion};
+use belay_facts::DatastoreKind;
 use belay_runner::vault::{CHANNELS, Origin};
 use clap::ValueEnum;
 
@@ -12,10 +12,10 @@ pub struct VersionsArgs {
     pub mirror: Option<Origin>,
     /// List the known faults of this release, and the releases that repair them; needs no network
     #[arg(long, value_name = "TAG")]
-    pub hazards: Option<K3sVersion>,
+    pub hazards: Option<String>,
     /// Show the upgrades, one after the other, that lead safely from this release to the target, and why
     #[arg(long, value_name = "TAG", conflicts_with = "hazards")]
-    pub from: Option<K3sVersion>,
+    pub from: Option<String>,
     /// With --from, the target: a tag, or a channel such as stable [default: the newest release that can be reached]
     #[arg(long, value_name = "TAG|CHANNEL", requires = "from")]
     pub to: Option<String>,

@@ -17,10 +17,10 @@ use crate::planning::target::{may_exist, target_release, unknown_release};
 pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<u8, CommandError> {
     let knowledge = &context.known()?.knowledge;
     if let Some(tag) = &args.hazards {
-        return print_hazards(context, tag, knowledge);
+        return print_hazards(context, &target_release(tag, &args.channels, knowledge).await?, knowledge);
     }
     if let Some(from) = &args.from {
-        return print_ladder(context, from, args, knowledge).await;
+        return print_ladder(context, &target_release(from, &args.channels, knowledge).await?, args, knowledge).await;
     }
     let mut notes = Vec::new();
     let channels = match vault::channels(&args.channels).await {

@@ -3,9 +3,10 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use belay_plan::{LineError, OwnCheck, Question, read_own_checks};
+use belay_plan::{OwnCheck, Question, read_own_checks};
 use belay_report::Mark;
 use belay_runner::{OwnAnswer, ask_own_checks};
+use belay_written::LineError;
 use serde::Serialize;
 
 use crate::args::{Output, OwnCheckArgs};

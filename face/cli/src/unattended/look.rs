@@ -72,14 +72,18 @@ async fn find(
     if Clock::of_this_machine().awaits_time_server() {
         return Err(CommandError::refused("this machine has just booted, and no time server has set its clock yet"));
     }
-    let running = running_releases().await?;
+    let running = running_releases(&policy.without).await?;
     let release = wanted_release(context, &policy.wanted).await?;
     if let Some(oldest) = running.first().filter(|oldest| **oldest >= release) {
         (memory.proposal, memory.refusal) = (None, None);
         let newer = if *oldest > release { format!(", which is newer than {release}") } else { String::new() };
-        return Ok(Found::Rest(
-            Outlook::new(State::UpToDate, format!("up to date: the cluster runs {oldest}{newer}")).about(&release),
-        ));
+        let left_out = if policy.without.is_empty() {
+            String::new()
+        } else {
+            format!("; left out: {}", policy.without.join(", "))
+        };
+        let says = format!("up to date: the cluster runs {oldest}{newer}{left_out}");
+        return Ok(Found::Rest(Outlook::new(State::UpToDate, says).about(&release)));
     }
     if let Some(outlook) = outlook_if_went_back(&history, &release, &release, &running) {
         return Ok(Found::Rest(outlook.about(&release)));
@@ -164,13 +168,13 @@ pub fn outlook_if_went_back(
     Some(Outlook { run: Some(run.id.clone()), next, ..Outlook::new(State::WentBack, says) })
 }
 
-async fn running_releases() -> Result<Vec<K3sVersion>, CommandError> {
+async fn running_releases(without: &[String]) -> Result<Vec<K3sVersion>, CommandError> {
     let unanswered = |why: String| {
         CommandError::refused(format!("the cluster does not say which release it runs: {why}"))
             .with_hint("on a server, type: belay check")
     };
     let (_link, api) = open_api("this node", None).await.map_err(unanswered)?;
-    let running = api.running_releases().await.map_err(|error| unanswered(error.to_string()))?;
+    let running = api.running_releases(without).await.map_err(|error| unanswered(error.to_string()))?;
     if running.is_empty() { Err(unanswered("no node reports a version of K3s".to_owned())) } else { Ok(running) }
 }
 

@@ -1,0 +1,135 @@
+//! A command in a file. Belay starts it without a shell, so what only a shell understands is refused.
+
+use serde::Deserialize;
+
+use crate::ListOrOne;
+
+/// The words that are an operator in a list, too. `;` is missing, because `find` takes it as an argument.
+const OPERATORS: [&str; 6] = ["|", "||", "&&", ">", ">>", "2>&1"];
+
+/// A command as a list of words, or as one would type it.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(transparent)]
+pub struct WrittenCommand(ListOrOne);
+
+impl WrittenCommand {
+    /// The program and its arguments.
+    ///
+    /// # Errors
+    /// With the cure, if it would do something else than in a shell.
+    pub fn into_words(self) -> Result<Vec<String>, String> {
+        let (words, sign) = match self.0 {
+            ListOrOne::List(words) => {
+                // `ssh` hands its arguments to a shell.
+                let has_shell = words.first().is_some_and(|program| program.rsplit('/').next() == Some("ssh"));
+                let operator = words.iter().find(|word| OPERATORS.contains(&word.as_str())).filter(|_| !has_shell);
+                let sign = operator.map(|operator| format!("`{operator}`"));
+                (words, sign)
+            }
+            ListOrOne::One(line) => {
+                let words = shlex::split(&line).ok_or("the command has an open quote; close it")?;
+                let sign =
+                    shell_sign(line.trim(), words.iter().any(|word| word.starts_with('-') && word.ends_with('c')));
+                (words, sign)
+            }
+        };
+        match sign {
+            Some(sign) => Err(format!(
+                "the command has {sign}, which only a shell understands; write it as [sh, -c, 'THE COMMAND']"
+            )),
+            None if words.first().is_none_or(String::is_empty) => {
+                Err("this is an empty command; name a program".to_owned())
+            }
+            None => Ok(words),
+        }
+    }
+}
+
+/// The first thing in a line that a shell would not pass on as it is. An address keeps its `?` and `&`. With
+/// `quotes_a_script`, the program is a shell that fills in the variables between double quotes itself.
+fn shell_sign(line: &str, quotes_a_script: bool) -> Option<String> {
+    let mut characters = line.chars().peekable();
+    let (mut quote, mut first_of_word, mut has_words, mut is_new_line) = (None, None, false, false);
+    while let Some(character) = characters.next() {
+        let next = characters.peek().copied();
+        let is_variable =
+            character == '`' || character == '$' && next.is_some_and(|c| c.is_alphabetic() || "_({?".contains(c));
+        match (quote, character) {
+            (Some(open), _) if open == character => quote = None,
+            (Some('\''), _) => {}
+            (_, '\\') => drop(characters.next()),
+            (Some(_), _) if quotes_a_script || !is_variable => {}
+            _ if is_variable => return Some("a variable or a command in it".to_owned()),
+            (_, _) if character.is_whitespace() => {
+                first_of_word = None;
+                is_new_line |= has_words && character == '\n';
+            }
+            (_, '#') if first_of_word.is_none() => while characters.next_if(|c| *c != '\n').is_some() {},
+            _ if is_new_line => return Some("a second line".to_owned()),
+            (_, '|' | ';' | '<' | '>') => return Some(format!("`{character}`")),
+            (_, '&') if next.is_none_or(|c| c == '&' || c.is_whitespace()) => return Some("`&`".to_owned()),
+            (_, '~') if first_of_word.is_none() => return Some("`~`".to_owned()),
+            (_, '*') if first_of_word == Some('/') => return Some("`*`".to_owned()),
+            _ => {
+                quote = Some(character).filter(|c| matches!(c, '\'' | '"'));
+                first_of_word = first_of_word.or(Some(character));
+                has_words = true;
+            }
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn line(text: &str) -> Result<Vec<String>, String> {
+        WrittenCommand(ListOrOne::One(text.to_owned())).into_words()
+    }
+
+    /// Regression: the check `echo bad | grep good` said yes.
+    #[test]
+    fn what_needs_a_shell_is_refused() {
+        for text in [
+            "echo bad | grep good",
+            "echo bad|grep good",
+            "echo ok && false",
+            "true; false",
+            "echo hi > f",
+            "sleep 1 &",
+            "echo a\nfalse",
+            "echo a # first\nfalse",
+            "test -n \"$HOME\"",
+            "test -n $(true)",
+            "test ! -e ~/failed",
+            "test ! -e /srv/*.failed",
+        ] {
+            assert!(line(text).unwrap_err().contains("[sh, -c, "), "{text}");
+        }
+        let list = |words: [&str; 3]| WrittenCommand(ListOrOne::List(words.map(str::to_owned).into())).into_words();
+        assert!(list(["echo", "|", "false"]).is_err() && list(["ssh", "|", "false"]).is_ok());
+    }
+
+    #[test]
+    fn what_works_without_a_shell_is_taken() {
+        for (text, words) in [
+            ("curl -f http://shop/?a=1&b=2\n", 3),
+            ("sh -c \"test $A = 1 | cat\"", 3),
+            ("grep -E 'a|b$' \\\n  file # ends; here\n", 4),
+            ("# why\nkubectl get pods -o jsonpath={$.items[*]}", 5),
+        ] {
+            assert_eq!(line(text).map(|words| words.len()), Ok(words), "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn quoted_words_come_back_as_they_were(words in prop::collection::vec("[ -&(-~\né]{1,8}", 1..5)) {
+            let quoted: Vec<String> = words.iter().map(|word| format!("'{word}'")).collect();
+            prop_assert_eq!(line(&quoted.join(" ")), Ok(words));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Values that people also write in a shorter form than their own.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Unexpected, Visitor};
+
+/// A list of texts, or one text without brackets. In a list, `1` and `yes` stay as they were typed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ListOrOne {
+    List(Vec<String>),
+    One(String),
+}
+
+/// Keys with their values, or only the value of the most important one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MapOrOne<T> {
+    Map(T),
+    One(String),
+}
+
+impl ListOrOne {
+    #[must_use]
+    pub fn into_list(self) -> Vec<String> {
+        match self {
+            Self::List(list) => list,
+            Self::One(one) => vec![one],
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for ListOrOne {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match deserializer.deserialize_any(Either { takes_list: true, long: PhantomData })? {
+            MapOrOne::Map(list) => Self::List(list),
+            MapOrOne::One(one) => Self::One(one),
+        })
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for MapOrOne<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Either { takes_list: false, long: PhantomData })
+    }
+}
+
+struct Either<T> {
+    takes_list: bool,
+    long: PhantomData<T>,
+}
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
+    type Value = MapOrOne<T>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.takes_list {
+            "a list, or one text in quotes"
+        } else {
+            "one text, or keys with their values"
+        })
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Self::Value, E> {
+        Ok(MapOrOne::One(value.to_string()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Self::Value, E> {
+        Ok(MapOrOne::One(value.to_string()))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Self::Value, E> {
+        Ok(MapOrOne::One(value.to_string()))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Self::Value, E> {
+        Ok(MapOrOne::One(value.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Self::Value, A::Error> {
+        if !self.takes_list {
+            return Err(Error::invalid_type(Unexpected::Seq, &self));
+        }
+        T::deserialize(SeqAccessDeserializer::new(list)).map(MapOrOne::Map)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        if self.takes_list {
+            return Err(Error::invalid_type(Unexpected::Map, &self));
+        }
+        T::deserialize(MapAccessDeserializer::new(map)).map(MapOrOne::Map)
+    }
+}
