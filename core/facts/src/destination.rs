@@ -17,6 +17,8 @@ pub struct Destination {
     config: Option<String>,
     /// The path of the private key. The key itself is no part of this.
     key: Option<String>,
+    /// The hosts through which the node is reached, as OpenSSH's `ProxyJump` names them.
+    jump: Option<String>,
 }
 
 /// The form in a plan.
@@ -28,6 +30,8 @@ struct Written {
     config: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    jump: Option<String>,
 }
 
 /// Why a text is not a valid destination.
@@ -49,6 +53,36 @@ impl Destination {
     #[must_use]
     pub fn with_key(self, key: Option<String>) -> Self {
         Self { key, ..self }
+    }
+
+    /// The same destination behind these jump hosts, with commas between them.
+    ///
+    /// # Errors
+    /// If one of them is no address. OpenSSH hands them to a shell.
+    pub fn with_jump(self, jump: Option<String>) -> Result<Self, DestinationError> {
+        for host in jump.iter().flat_map(|jump| jump.split(',')) {
+            host.parse::<Self>()?;
+        }
+        Ok(Self { jump, ..self })
+    }
+
+    #[must_use]
+    pub fn with_port(self, port: Option<u16>) -> Self {
+        Self { port, ..self }
+    }
+
+    /// The same destination with this user, unless it has one.
+    ///
+    /// # Errors
+    /// If that is no name of a user.
+    pub fn or_user(self, user: Option<&str>) -> Result<Self, DestinationError> {
+        let Some(user) = user.filter(|_| self.user.is_none()) else { return Ok(self) };
+        Ok(Self { user: format!("{user}@{self}").parse::<Self>()?.user, ..self })
+    }
+
+    #[must_use]
+    pub fn jump(&self) -> Option<&str> {
+        self.jump.as_deref()
     }
 
     #[must_use]
@@ -119,6 +153,7 @@ impl FromStr for Destination {
             port: port.transpose()?,
             config: None,
             key: None,
+            jump: None,
         })
     }
 }
@@ -138,7 +173,8 @@ impl fmt::Display for Destination {
 
 impl From<Destination> for Written {
     fn from(destination: Destination) -> Self {
-        Self { node: destination.to_string(), config: destination.config, key: destination.key }
+        let node = destination.to_string();
+        Self { node, config: destination.config, key: destination.key, jump: destination.jump }
     }
 }
 
@@ -146,7 +182,7 @@ impl TryFrom<Written> for Destination {
     type Error = DestinationError;
 
     fn try_from(written: Written) -> Result<Self, Self::Error> {
-        Ok(written.node.parse::<Self>()?.with_config(written.config).with_key(written.key))
+        written.node.parse::<Self>()?.with_config(written.config).with_key(written.key).with_jump(written.jump)
     }
 }
 

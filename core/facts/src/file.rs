@@ -8,6 +8,15 @@ use crate::{
 /// The format of facts files that this build writes and reads. It is the value of `belay`, their first field.
 pub const FORMAT: &str = "facts/v1";
 
+/// The most nodes of a cluster.
+const MAX_NODES: usize = 2000;
+
+/// # Errors
+/// If a cluster has more nodes than Belay works with.
+pub const fn ensure_few_nodes(nodes: usize) -> Result<(), FactsError> {
+    if nodes > MAX_NODES { Err(FactsError::Nodes(nodes)) } else { Ok(()) }
+}
+
 /// For how many days a rehearsal counts. After that the objects of the cluster may be too different.
 const REHEARSAL_DAYS: i64 = 7;
 
@@ -46,6 +55,8 @@ pub enum FactsError {
     Json(#[from] serde_json::Error),
     #[error("the facts file has the format `{0}`, but this build of Belay reads `{FORMAT}`")]
     Format(String),
+    #[error("the cluster has {0} nodes, and Belay works with up to {MAX_NODES}")]
+    Nodes(usize),
 }
 
 impl Facts {
@@ -79,11 +90,14 @@ impl Facts {
         #[derive(Deserialize)]
         struct Head {
             belay: String,
+            #[serde(default)]
+            nodes: Vec<serde::de::IgnoredAny>,
         }
         let head: Head = serde_json::from_str(text)?;
         if head.belay != FORMAT {
             return Err(FactsError::Format(head.belay.chars().take(40).collect()));
         }
+        ensure_few_nodes(head.nodes.len())?;
         Ok(serde_json::from_str(text)?)
     }
 
@@ -92,7 +106,17 @@ impl Facts {
     #[must_use]
     pub fn of_node(&self, name: &str) -> Option<Self> {
         let node = self.nodes.iter().find(|node| node.name == name)?.clone();
-        let mut facts = Self { nodes: vec![node], ..self.clone() };
+        let mut facts = Self {
+            belay: self.belay.clone(),
+            taken_at: self.taken_at,
+            cluster: self.cluster.clone(),
+            nodes: vec![node],
+            objects: self.objects.clone(),
+            manifests: self.manifests.clone(),
+            since: self.since.clone(),
+            rehearsals: self.rehearsals.clone(),
+            unread: self.unread.clone(),
+        };
         // The canary of the cluster has an image of the first node.
         if self.nodes.first().is_some_and(|first| first.name != name) {
             facts.take_sandbox_as_canary();

@@ -46,7 +46,7 @@ pub use destination::{Destination, DestinationError};
 pub use digest::{Digest, DigestError, canonical_json};
 pub use disk_room::why_no_room;
 pub use encryption::EncryptionFacts;
-pub use file::{FORMAT, Facts, FactsError};
+pub use file::{FORMAT, Facts, FactsError, ensure_few_nodes};
 pub use firewall::FirewallFacts;
 pub use growth::Growth;
 pub use image_name::ImageName;

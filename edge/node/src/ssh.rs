@@ -50,6 +50,14 @@ struct Output {
     stderr: String,
 }
 
+impl Output {
+    /// Older versions of sudo-rs sign their messages with that name.
+    fn is_refusal_of_sudo(&self) -> bool {
+        let is_of_sudo = |line: &str| line.starts_with("sudo: ") || line.starts_with("sudo-rs: ");
+        self.code == 127 || self.code != 0 && self.stderr.lines().any(is_of_sudo)
+    }
+}
+
 impl Ssh {
     /// Logs in without any prompt, and only to a host whose key is known.
     pub(crate) async fn connect(to: &Destination) -> Result<Self, SshError> {
@@ -74,6 +82,7 @@ impl Ssh {
         if let Some(key) = to.key() {
             builder.keyfile(key);
         }
+        builder.jump_hosts(to.jump());
         // `connect_mux` talks to the master process directly. With an `ssh` process for each channel, a Ctrl-C at the
         // terminal would end the channel to the helper in the middle of a step.
         let session = builder.connect_mux(to.host()).await.map_err(|error| SshError::connecting(to, &error))?;
@@ -139,8 +148,7 @@ impl Ssh {
         within: Duration,
     ) -> Result<Output, SshError> {
         let output = self.run(script, arguments, input, within).await?;
-        let sudo_failed = output.code == 127 || output.stderr.lines().any(|line| line.starts_with("sudo: "));
-        if self.sudo && output.code != 0 && sudo_failed {
+        if self.sudo && output.is_refusal_of_sudo() {
             return Err(SshError::Sudo { to: self.to.clone(), says: printable(&output.stderr) });
         }
         Ok(output)
@@ -197,4 +205,17 @@ impl Ssh {
 /// bytes. The crate `openssh` creates a private directory in it.
 fn control_directory() -> PathBuf {
     std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|dir| dir.is_dir()).unwrap_or_else(std::env::temp_dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_sudo_that_wants_a_password_is_recognised() {
+        let refuses =
+            |stderr: &str| Output { code: 1, stdout: String::new(), stderr: stderr.into() }.is_refusal_of_sudo();
+        assert!(refuses("sudo: a password is required") && refuses("sudo-rs: interactive authentication is required"));
+        assert!(!refuses("mkdir: Read-only file system"));
+    }
 }

@@ -36,9 +36,10 @@ use std::path::PathBuf;
 use crate::args::{Args, Command, OutputFormat};
 use crate::context::Context;
 use crate::error::CommandError;
+use crate::reaching::inventory::Inventory;
 use crate::running::on_clone::remove_left_clone;
 use belay_facts::Destination;
-use belay_runner::StateDir;
+use belay_runner::{StateDir, trace_of_k3s};
 
 /// Runs the command and returns its exit code.
 pub async fn run(args: Args) -> Result<u8, CommandError> {
@@ -54,7 +55,8 @@ pub async fn run(args: Args) -> Result<u8, CommandError> {
                 .with_hint("to print the report of a run in such a format: belay report --format junit|markdown"));
         }
     };
-    let context = Context::new(state, format, node_with_ssh_config(args.node, args.ssh_config)?);
+    let node = node_by_inventory(args.node, &args.command)?;
+    let context = Context::new(state, format, node_with_ssh_config(node, args.ssh_config)?);
     remove_left_clone().await;
     match args.command {
         Command::Check(args) => check::check(&context, &args, output).await,
@@ -84,6 +86,24 @@ pub async fn run(args: Args) -> Result<u8, CommandError> {
         Command::Config(args) => config::config(&context, &args.verb).await,
         Command::Completion { shell } => completion::completion(shell),
         Command::Man { directory } => man::man(&directory),
+    }
+}
+
+/// The server of a command that has an inventory. On a machine without K3s, the inventory also names the server to check
+/// or to upgrade. Never that to restore: an empty machine is the usual place for a restore.
+fn node_by_inventory(node: Option<Destination>, command: &Command) -> Result<Option<Destination>, CommandError> {
+    let (nodes, may_choose) = match command {
+        Command::Check(args) => (&args.nodes, args.facts.is_none() && args.kubeconfig.is_none()),
+        Command::Plan(args) => (&args.make.nodes, true),
+        Command::Upgrade(args) => (&args.plan.nodes, true),
+        Command::Rollback(args) => (&args.nodes, false),
+        Command::Restore(args) => (&args.nodes, false),
+        _ => return Ok(node),
+    };
+    let is_open = node.as_ref().map_or_else(|| may_choose && trace_of_k3s().is_none(), |node| node.user().is_none());
+    match nodes.inventory.as_ref().filter(|_| is_open) {
+        Some(file) => Inventory::read(file)?.server(node.as_ref()).map(Some),
+        None => Ok(node),
     }
 }
 

@@ -8,6 +8,6 @@ pub mod link;
 pub mod options;
 pub mod reach;
 
-mod inventory;
+pub mod inventory;
 pub mod problem;
 mod route;

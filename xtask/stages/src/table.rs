@@ -125,11 +125,16 @@ fn long() -> Vec<Stage> {
     let elsewhere = |layout| kills(&format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 100}}"));
     let model = "cargo test --locked --release -p belay-engine --test engine -- --ignored --nocapture --test-threads 1";
     let properties = format!(r#"PROPTEST_RNG_SEED=$BELAY_SEED {}"#, cargo_test("--lib --bins --tests"));
+    let inventories = format!(
+        "PATH=$BELAY_CACHE/ansible/bin:$PATH PROPTEST_RNG_SEED=$BELAY_SEED {}",
+        cargo_test("--bin belay -- --ignored like_ansible")
+    );
     let unit_bugs = cargo_test(&format!("{WITH_BUGS} --lib --test mutants -- mutants:: a_short_lease"));
     vec![
         Stage::new(All, "properties", Cargo, Tests, &properties),
         Stage::new(All, "licences", Cargo, Check, "cargo deny check bans licenses sources").after(&["cargo-deny"]),
         Stage::new(All, "ansible-lints", Go, Check, "xtask/scripts/ansible-lints").after(&["ansible"]),
+        Stage::new(All, "inventories", Cargo, Tests, &inventories).after(&["ansible"]),
         Stage::new(All, "long-simulation", Cargo, Schedules, &simulate(r#"--schedules 50000 --seed "$BELAY_SEED""#))
             .after(&["simulator"]),
         Stage::new(All, "bugs-in-the-simulation", Cargo, Check, &simulate("--mutants --schedules 20000"))

@@ -8,6 +8,8 @@
       ansible_host: "{{ ansible_host | default(inventory_hostname) }}"
       ansible_user: "{{ ansible_user | default('') }}"
       ansible_port: "{{ ansible_port | default('') }}"
+      ansible_ssh_common_args: "{{ ansible_ssh_common_args | default('') }}"
+      ansible_ssh_extra_args: "{{ ansible_ssh_extra_args | default('') }}"
       ansible_ssh_private_key_file: "{{ ansible_ssh_private_key_file | default(ansible_private_key_file) | default('') }}"
 
 - name: Upgrade the cluster as a whole

@@ -106,7 +106,8 @@ fn login_arguments(to: &Destination) -> String {
     let key = to.key().map(|key| format!("-i {key} ")).unwrap_or_default();
     let port = to.port().map(|port| format!("-p {port} ")).unwrap_or_default();
     let user = to.user().map(|user| format!("{user}@")).unwrap_or_default();
-    format!("{config}{key}{port}{user}{}", to.host())
+    let jump = to.jump().map(|jump| format!("-o ProxyJump={jump} ")).unwrap_or_default();
+    format!("{config}{key}{jump}{port}{user}{}", to.host())
 }
 
 /// The name of the destination in `known_hosts`.

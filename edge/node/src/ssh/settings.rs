@@ -12,6 +12,11 @@ pub struct SshSettings {
     /// The name or address to which it connects.
     pub host: String,
     pub user: String,
+    pub port: Option<u16>,
+    /// The paths of the private keys that it tries.
+    pub keys: Vec<String>,
+    pub jump: Option<String>,
+    pub proxy_command: Option<String>,
 }
 
 /// Asks OpenSSH to which machine it would connect as `host`, and as which user. `config` is the file that it reads
@@ -27,8 +32,17 @@ pub async fn ssh_settings(host: &str, config: Option<&str>) -> Option<SshSetting
 }
 
 fn read_settings(text: &str) -> Option<SshSettings> {
-    let value = |name: &str| text.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(' ')?.to_owned()));
-    Some(SshSettings { host: value("hostname")?, user: value("user")? })
+    let values = |name: &'static str| {
+        text.lines().filter_map(move |line| Some(line.strip_prefix(name)?.strip_prefix(' ')?.to_owned()))
+    };
+    Some(SshSettings {
+        host: values("hostname").next()?,
+        user: values("user").next()?,
+        port: values("port").find_map(|port| port.parse().ok()),
+        keys: values("identityfile").collect(),
+        jump: values("proxyjump").next(),
+        proxy_command: values("proxycommand").next(),
+    })
 }
 
 #[cfg(test)]

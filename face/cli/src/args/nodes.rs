@@ -10,8 +10,8 @@ pub struct NodesArgs {
     /// at the address that the cluster knows, or as ~/.ssh/config says
     #[arg(long = "host", value_name = "NODE=[USER@]HOST[:PORT]")]
     pub hosts: Vec<NodeHost>,
-    /// Read the addresses, users, ports and keys of the nodes from this Ansible inventory (YAML or INI), such as that of
-    /// k3s-ansible
+    /// Read the addresses, users, ports and keys of the nodes from this Ansible inventory (YAML, INI or a folder), such as
+    /// that of k3s-ansible
     #[arg(long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
     /// Leave out this node of the cluster; repeatable

@@ -1,65 +1,120 @@
 //! Reads from an Ansible inventory how to log in to the nodes.
 //!
-//! `ini` and `yaml` read the two forms into the same groups. Belay takes address, user, port and key from them, and
-//! passes over every other variable.
+//! `files` finds what belongs to an inventory, `ini` and `yaml` read it into `groups`, and these give each host its
+//! variables with Ansible's precedence. `login` makes a destination of them. What only Ansible can read, `ansible` asks it.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use belay_facts::{Destination, KubeNode};
 
-use self::groups::Settings;
+use self::groups::Groups;
+pub use self::login::{Host, key_file};
 use crate::error::CommandError;
-use crate::given_file::read_given;
-use crate::output;
 
+mod ansible;
+mod files;
 mod groups;
 mod ini;
+mod login;
+mod pattern;
+mod variables;
 mod yaml;
 
 const FORM: &str = "name an inventory like that of k3s-ansible, or the nodes one by one: --host NODE=[USER@]HOST";
+/// The usual names of the group of servers.
+const SERVER_GROUPS: [&str; 8] =
+    ["server", "servers", "master", "masters", "control_plane", "k3s_server", "k3s_servers", "k3s_master"];
 
 /// The hosts of an inventory, each with the variables of its groups.
 #[derive(Clone, Debug)]
 pub struct Inventory {
     file: PathBuf,
     hosts: Vec<Host>,
-}
-
-#[derive(Clone, Debug)]
-pub struct Host {
-    name: String,
-    settings: Settings,
-}
-
-/// Why an inventory could not be read, with the line if there is one.
-#[derive(Debug, PartialEq, Eq)]
-struct Unreadable {
-    line: Option<u64>,
-    why: String,
+    /// The places in `hosts` by name and by address, in lower case.
+    by_name: BTreeMap<String, usize>,
+    by_address: BTreeMap<String, usize>,
+    by_short_name: BTreeMap<String, Vec<usize>>,
+    first_server: Option<String>,
+    /// A sentence about each file that could not be read.
+    pub unread: Vec<String>,
 }
 
 impl Inventory {
-    pub fn read(file: &Path) -> Result<Self, CommandError> {
-        let text = read_given(file, "the inventory", FORM)?;
-        let hosts = hosts(&text).map_err(|Unreadable { line, why }| {
-            let line = line.map(|line| format!("line {line}: ")).unwrap_or_default();
-            CommandError::refused(format!("{line}{why}")).with_file(file).with_hint(FORM)
-        })?;
-        Ok(Self { file: file.to_owned(), hosts })
+    /// Reads a file or a folder, with the `group_vars` and `host_vars` that belong to it.
+    pub fn read(path: &Path) -> Result<Self, CommandError> {
+        let (mut groups, only_for_ansible) = files::read(path)?;
+        let mut unread = Vec::new();
+        if let Some(first) = only_for_ansible.first() {
+            match ansible::ask(path) {
+                Ok(whole) => groups = whole,
+                Err(why) if groups.is_empty() => {
+                    return Err(CommandError::refused(format!("{first}, and {why}"))
+                        .with_hint(ansible::CURE)
+                        .with_hint(FORM));
+                }
+                Err(why) => {
+                    unread.push(format!(
+                        "Belay uses no login that only Ansible can read: {}; and {why}",
+                        only_for_ansible.join("; ")
+                    ));
+                }
+            }
+        }
+        let inventory =
+            Self::new(path, &groups).map_err(|why| CommandError::refused(why).with_file(path).with_hint(FORM))?;
+        Ok(Self { unread, ..inventory })
     }
 
-    /// The host that is this node, by its name or its address. A name may go on with a domain, if no other host begins
-    /// with the same name.
+    fn new(file: &Path, groups: &Groups) -> Result<Self, String> {
+        let hosts = groups.hosts()?;
+        if hosts.is_empty() {
+            return Err("the inventory has no hosts".to_owned());
+        }
+        let (mut by_name, mut by_address, mut by_short_name) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for (place, host) in hosts.iter().enumerate() {
+            by_name.entry(one_spelling(&host.name)).or_insert(place);
+            if let Some(address) = host.address() {
+                by_address.entry(one_spelling(&address)).or_insert(place);
+            }
+            by_short_name.entry(short_name(&host.name)).or_insert_with(Vec::new).push(place);
+        }
+        let first_server = SERVER_GROUPS.iter().find_map(|group| groups.first_host_of(group));
+        Ok(Self { file: file.to_owned(), hosts, by_name, by_address, by_short_name, first_server, unread: Vec::new() })
+    }
+
+    /// The host that is this node, by its name or one of its addresses. Either name may go on with a domain, if no other
+    /// host begins with the same name.
     pub fn host_of(&self, node: &KubeNode) -> Option<&Host> {
-        let by_name = self.hosts.iter().find(|host| host.name.eq_ignore_ascii_case(&node.name));
-        let has_address = |host: &&Host| host.address().is_some_and(|address| Some(address) == node.address);
-        let first_label =
-            |host: &&Host| host.name.split('.').next().is_some_and(|it| it.eq_ignore_ascii_case(&node.name));
-        by_name.or_else(|| self.hosts.iter().find(has_address)).or_else(|| {
-            let mut alike = self.hosts.iter().filter(first_label);
-            alike.next().filter(|_| alike.next().is_none())
-        })
+        let by_short_name = || match self.by_short_name.get(&short_name(&node.name))?.as_slice() {
+            [only] => self.hosts.get(*only).filter(|host| !(host.name.contains('.') && node.name.contains('.'))),
+            _ => None,
+        };
+        let by_address =
+            || node.addresses().find_map(|address| self.hosts.get(*self.by_address.get(&one_spelling(address))?));
+        self.host_at(&node.name).or_else(by_address).or_else(by_short_name)
+    }
+
+    fn host_at(&self, name_or_address: &str) -> Option<&Host> {
+        let key = one_spelling(name_or_address);
+        self.hosts.get(*self.by_name.get(&key).or_else(|| self.by_address.get(&key))?)
+    }
+
+    /// How to reach the server. `typed` is the value of `--node`: it counts as it is if it has a user, and else gets its
+    /// login from here. Without it, the server is the first host in the group of servers.
+    pub fn server(&self, typed: Option<&Destination>) -> Result<Destination, CommandError> {
+        let Some(typed) = typed else {
+            let host = self.first_server.as_deref().and_then(|name| self.host_at(name)).ok_or_else(|| {
+                CommandError::refused(format!("this machine has no K3s, and {self} has no group `server` or `master`"))
+                    .with_hint("name a server: --node [USER@]HOST")
+            })?;
+            return host.destination(self, "--node ");
+        };
+        let host = self.host_at(typed.host()).filter(|_| typed.user().is_none());
+        let found = host.and_then(|host| host.destination(self, "--node ").ok());
+        Ok(found.map_or_else(|| typed.clone(), |found| found.clone().with_port(typed.port().or(found.port()))))
     }
 }
 
@@ -69,68 +124,15 @@ impl fmt::Display for Inventory {
     }
 }
 
-fn hosts(text: &str) -> Result<Vec<Host>, Unreadable> {
-    let groups = if is_yaml(text) { yaml::read(text)? } else { ini::read(text)? };
-    let hosts: Vec<Host> = groups.hosts().map(|(name, settings)| Host { name, settings }).collect();
-    if hosts.is_empty() {
-        return Err(Unreadable { line: None, why: "the inventory has no hosts".to_owned() });
-    }
-    Ok(hosts)
+fn one_spelling(name: &str) -> String {
+    name.parse::<IpAddr>().map_or_else(|_| name.to_lowercase(), |address| address.to_string())
 }
 
-/// Whether the first line that says something is one of YAML. People name both forms `hosts` or `inventory`.
-fn is_yaml(text: &str) -> bool {
-    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';']));
-    let Some(line) = lines.next() else { return false };
-    let is_key = |(key, rest): (&str, &str)| {
-        !key.contains([' ', '\t', '=']) && (rest.is_empty() || rest.starts_with([' ', '\t']))
-    };
-    line.starts_with("---") || line.starts_with(['{', '%']) || line.split_once(':').is_some_and(is_key)
+fn short_name(name: &str) -> String {
+    name.split('.').next().unwrap_or(name).to_lowercase()
 }
 
-impl Host {
-    /// The address or name at which Ansible reaches the host, without its port.
-    fn address(&self) -> Option<String> {
-        let address = self.settings.host.as_ref().unwrap_or(&self.name);
-        Some(address.parse::<Destination>().ok()?.host().to_owned())
-    }
-
-    /// How Ansible reaches the host.
-    pub fn destination(&self, inventory: &Inventory, node: &str) -> Result<Destination, CommandError> {
-        let fail = |why: String| {
-            CommandError::refused(format!("{inventory}: the host {}: {why}", self.name))
-                .with_hint(format!("name its address yourself: --host {node}=[USER@]HOST"))
-        };
-        let Settings { host, user, port, key } = &self.settings;
-        if let Some(template) = [host, user, port, key].into_iter().flatten().find(|value| value.contains("{{")) {
-            return Err(fail(format!("only Ansible can fill in the template {template}")));
-        }
-        let parse = |text: &str| text.parse::<Destination>().map_err(|error| fail(error.to_string()));
-        // The name of a host may contain what the variables leave open: `pi@192.0.2.7:2222`.
-        let named = parse(host.as_ref().unwrap_or(&self.name))?;
-        let user = user.as_deref().or(named.user()).map(|user| format!("{user}@")).unwrap_or_default();
-        let port = port.clone().or_else(|| named.port().map(|port| port.to_string()));
-        let to = match port {
-            Some(port) => parse(&format!("{user}[{}]:{port}", named.host()))?,
-            None => parse(&format!("{user}{}", named.host()))?,
-        };
-        Ok(to.with_key(key.as_deref().and_then(|key| key_file(key, inventory))))
-    }
-}
-
-/// The whole path of a private key, since a plan may be applied in another directory. OpenSSH tries its own keys if the
-/// file is missing, as it does for Ansible.
-fn key_file(key: &str, inventory: &Inventory) -> Option<String> {
-    let path = match key.strip_prefix("~/") {
-        Some(rest) => std::env::home_dir()?.join(rest),
-        None => std::path::absolute(key).ok()?,
-    };
-    if !path.is_file() {
-        output::print_note(&format!("{inventory} names a key that is not here: {}", path.display()));
-        return None;
-    }
-    Some(path.to_string_lossy().into_owned())
-}
-
+#[cfg(test)]
+mod like_ansible;
 #[cfg(test)]
 mod tests;

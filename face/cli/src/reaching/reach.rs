@@ -1,13 +1,19 @@
-//! Logs in to all nodes of the cluster at the same time, and proves that each is the node that it should be.
+//! Logs in to all nodes of the cluster side by side, and proves that each is the node that it should be.
+
+use std::sync::Arc;
 
 use belay_facts::{Destination, Digest, Facts, NodeRole};
 use belay_node::{Inspected, Link};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::options::NodeOptions;
 use super::problem::{Problem, refusal};
 use super::route::{Known, Route, routes};
 use crate::error::CommandError;
+
+/// Each login holds a process and a copy of the helper, so hundreds at once would fill the memory.
+const AT_ONCE: usize = 16;
 
 /// A node that answers.
 pub struct ReachedNode {
@@ -48,8 +54,13 @@ pub async fn reach_each(
     // Without root, the digest may be that of a kubeconfig, which can have the same certificates in another form.
     let ca = (known.helper.uid == 0).then_some(cluster.ca);
     let mut logins = JoinSet::new();
+    let (turns, now) = (Arc::new(Semaphore::new(AT_ONCE)), facts.taken_at);
     for route in routes {
-        logins.spawn(reach(route, ca, facts.taken_at));
+        let turns = Arc::clone(&turns);
+        logins.spawn(async move {
+            let _turn = turns.acquire().await;
+            reach(route, ca, now).await
+        });
     }
     let (mut reached, mut problems) = (Vec::new(), Vec::new());
     for result in logins.join_all().await {

@@ -2,133 +2,162 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most hosts that a name with ranges may stand for.
-const MOST: usize = 10_000;
+use super::login::Host;
+use super::pattern::{expanded, is_too_long, without_port};
+use super::variables::{self, PRIORITY, Variables};
 
-/// The variables that say how to log in.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The most hosts of an inventory. A host counts once for each group that lists it.
+const MAX_HOSTS: usize = 100_000;
+
+/// What a group or a host sets.
+#[derive(Debug, Default)]
 pub struct Settings {
-    pub host: Option<String>,
-    pub user: Option<String>,
-    pub port: Option<String>,
-    /// The path of the private key.
-    pub key: Option<String>,
-}
-
-impl Settings {
-    /// Takes a variable of Ansible under any of its names; passes over all others.
-    pub fn set(&mut self, variable: &str, value: &str) {
-        let place = match variable.to_ascii_lowercase().as_str() {
-            "ansible_host" | "ansible_ssh_host" => &mut self.host,
-            "ansible_user" | "ansible_ssh_user" => &mut self.user,
-            "ansible_port" | "ansible_ssh_port" => &mut self.port,
-            "ansible_ssh_private_key_file" | "ansible_private_key_file" => &mut self.key,
-            _ => return,
-        };
-        *place = Some(value.trim().to_owned()).filter(|value| !value.is_empty());
-    }
-
-    /// Takes from `other` what is open here.
-    fn fill_from(&mut self, other: &Self) {
-        for (own, other) in [
-            (&mut self.host, &other.host),
-            (&mut self.user, &other.user),
-            (&mut self.port, &other.port),
-            (&mut self.key, &other.key),
-        ] {
-            if own.is_none() {
-                own.clone_from(other);
-            }
-        }
-    }
+    pub in_inventory: Variables,
+    /// From `group_vars` or `host_vars`.
+    pub in_files: Variables,
 }
 
 #[derive(Debug, Default)]
-pub struct Group {
-    pub hosts: BTreeSet<String>,
-    pub children: BTreeSet<String>,
-    pub settings: Settings,
+struct Group {
+    first_host: Option<String>,
+    children: BTreeSet<String>,
+    settings: Settings,
+}
+
+#[derive(Debug, Default)]
+struct Member {
+    groups: BTreeSet<String>,
+    settings: Settings,
 }
 
 #[derive(Debug, Default)]
 pub struct Groups {
     groups: BTreeMap<String, Group>,
-    hosts: BTreeMap<String, Settings>,
+    hosts: BTreeMap<String, Member>,
+    listed: usize,
 }
 
+/// Ansible's order among groups; the greatest counts. It is whether the variable is in `group_vars`, and then the group's
+/// depth, its priority and its name.
+type Rank<'a> = (bool, usize, i64, &'a str);
+/// The value of each variable that counts for the hosts of a group.
+type Inherited<'a> = BTreeMap<&'static str, (Rank<'a>, &'a String)>;
+
 impl Groups {
-    pub fn group(&mut self, name: &str) -> &mut Group {
-        self.groups.entry(name.to_owned()).or_default()
+    pub fn is_empty(&self) -> bool {
+        self.hosts.is_empty()
+    }
+
+    /// The settings of a group, which exists from now on.
+    pub fn group(&mut self, name: &str) -> &mut Settings {
+        &mut self.groups.entry(name.to_owned()).or_default().settings
+    }
+
+    /// The settings of a group or a host, if the inventory has it.
+    pub fn settings_of(&mut self, is_group: bool, name: &str) -> Option<&mut Settings> {
+        match is_group {
+            true if matches!(name, "all" | "ungrouped") => Some(self.group(name)),
+            true => self.groups.get_mut(name).map(|group| &mut group.settings),
+            false => self.hosts.get_mut(name).map(|host| &mut host.settings),
+        }
+    }
+
+    pub fn add_child(&mut self, parent: &str, child: &str) {
+        self.group(child);
+        self.groups.entry(parent.to_owned()).or_default().children.insert(child.to_owned());
     }
 
     /// Adds a host to a group, or all hosts that a name with ranges stands for.
-    pub fn add_host(&mut self, group: &str, pattern: &str, variables: &[(String, String)]) -> Result<(), String> {
-        for host in expanded(pattern)? {
-            let settings = self.hosts.entry(host.clone()).or_default();
-            variables.iter().for_each(|(variable, value)| settings.set(variable, value));
-            self.group(group).hosts.insert(host);
+    pub fn add_host(&mut self, group: &str, pattern: &str, own: &Variables) -> Result<(), String> {
+        if is_too_long(pattern) {
+            return Err("the name of this host is longer than any name in the DNS".to_owned());
+        }
+        let (pattern, port) = without_port(pattern);
+        let names = expanded(pattern, MAX_HOSTS - self.listed);
+        let names = names.ok_or_else(|| format!("with {pattern}, the inventory has more than {MAX_HOSTS} hosts"))?;
+        self.listed += names.len();
+        let first_host = &mut self.groups.entry(group.to_owned()).or_default().first_host;
+        *first_host = first_host.take().or_else(|| names.first().cloned());
+        for name in names {
+            // Ansible takes the port in a name only where it meets the host first.
+            let host = self.hosts.entry(name).or_insert_with(|| {
+                let mut host = Member::default();
+                port.into_iter().for_each(|port| variables::set(&mut host.settings.in_inventory, "ansible_port", port));
+                host
+            });
+            host.settings.in_inventory.extend(own.clone());
+            host.groups.insert(group.to_owned());
         }
         Ok(())
     }
 
-    /// All hosts with their settings.
-    pub fn hosts(&self) -> impl Iterator<Item = (String, Settings)> {
-        self.hosts.iter().map(|(host, own)| (host.clone(), self.settings_of(host, own.clone())))
+    /// The first host that this group lists, or else one of its children.
+    pub fn first_host_of(&self, group: &str) -> Option<String> {
+        let (_, group) = self.groups.iter().find(|(name, _)| name.eq_ignore_ascii_case(group))?;
+        let children = group.children.iter().filter_map(|child| self.groups.get(child));
+        std::iter::once(group).chain(children).find_map(|group| group.first_host.clone())
     }
 
-    /// The settings of a host: its own, else those of the nearest group, and those of `all` last.
-    fn settings_of(&self, host: &str, mut settings: Settings) -> Settings {
-        let mut seen: BTreeSet<&str> = BTreeSet::from(["all"]);
-        let mut level = self.groups_with(|group| group.hosts.contains(host), &seen);
-        while !level.is_empty() {
-            // If two groups are equally near, the later one in the alphabet counts, as in Ansible.
-            for group in level.iter().rev().filter_map(|name| self.groups.get(*name)) {
-                settings.fill_from(&group.settings);
+    /// All hosts with the variables that count for them.
+    pub fn hosts(&self) -> Result<Vec<Host>, String> {
+        let inherited = self.inherited()?;
+        let host = |(name, member): (&String, &Member)| {
+            let named = member.groups.iter().map(String::as_str).filter(|group| !matches!(*group, "all" | "ungrouped"));
+            let mut groups: Vec<&str> = named.collect();
+            if groups.is_empty() {
+                groups.push("ungrouped");
             }
-            seen.extend(&level);
-            level = self.groups_with(|group| group.children.iter().any(|child| level.contains(child.as_str())), &seen);
-        }
-        if let Some(all) = self.groups.get("all") {
-            settings.fill_from(&all.settings);
-        }
-        settings
+            let mut of_groups = Inherited::new();
+            for group in groups.into_iter().chain(["all"]).filter_map(|group| inherited.get(group)) {
+                take_greater(&mut of_groups, group.clone());
+            }
+            let mut variables: Variables =
+                of_groups.into_iter().map(|(name, (_, value))| (name, value.clone())).collect();
+            variables.extend(member.settings.in_inventory.clone());
+            variables.extend(member.settings.in_files.clone());
+            Host { name: name.clone(), variables }
+        };
+        Ok(self.hosts.iter().map(host).collect())
     }
 
-    fn groups_with(&self, wanted: impl Fn(&Group) -> bool, seen: &BTreeSet<&str>) -> BTreeSet<&str> {
-        let found = self.groups.iter().filter(|(name, group)| !seen.contains(name.as_str()) && wanted(group));
-        found.map(|(name, _)| name.as_str()).collect()
+    /// Visits each group once, after all its parents.
+    fn inherited(&self) -> Result<BTreeMap<&str, Inherited<'_>>, String> {
+        let mut parents: BTreeMap<&str, usize> = self.groups.keys().map(|name| (name.as_str(), 0)).collect();
+        for child in self.groups.values().flat_map(|group| &group.children) {
+            *parents.entry(child).or_default() += 1;
+        }
+        let mut ready: Vec<&str> = parents.iter().filter(|(_, count)| **count == 0).map(|(name, _)| *name).collect();
+        let (mut depths, mut inherited) = (BTreeMap::<&str, usize>::new(), BTreeMap::<&str, Inherited<'_>>::new());
+        while let Some((name, group)) = ready.pop().and_then(|name| Some((name, self.groups.get(name)?))) {
+            let depth = depths.get(name).copied().unwrap_or(usize::from(name != "all"));
+            let Settings { in_inventory, in_files } = &group.settings;
+            let priority = in_inventory.get(PRIORITY).and_then(|number| number.parse().ok()).unwrap_or(1);
+            let mut own = inherited.remove(name).unwrap_or_default();
+            for (is_in_file, variables) in [(false, in_inventory), (true, in_files)] {
+                let rank = (is_in_file, depth, priority, name);
+                take_greater(&mut own, variables.iter().map(|(variable, value)| (*variable, (rank, value))).collect());
+            }
+            for child in group.children.iter().map(String::as_str) {
+                take_greater(inherited.entry(child).or_default(), own.clone());
+                let of_child = depths.entry(child).or_default();
+                *of_child = (depth + 1).max(*of_child);
+                let waiting = parents.entry(child).or_default();
+                *waiting -= 1;
+                ready.extend((*waiting == 0).then_some(child));
+            }
+            inherited.insert(name, own);
+        }
+        match parents.iter().find(|(_, count)| **count > 0) {
+            Some((name, _)) => {
+                Err(format!("the group {name} lies below a group that is its own child; Ansible refuses that too"))
+            }
+            None => Ok(inherited),
+        }
     }
 }
 
-/// The hosts that a name with ranges stands for, such as `node-[01:03]` or `node-[a:c]`. A third number is the step.
-fn expanded(pattern: &str) -> Result<Vec<String>, String> {
-    let range = pattern.match_indices('[').find_map(|(at, _)| {
-        let (before, rest) = pattern.split_at_checked(at)?;
-        let (inside, after) = rest.strip_prefix('[')?.split_once(']')?;
-        Some((before, values(inside)?, after))
-    });
-    let Some((before, values, after)) = range else { return Ok(vec![pattern.to_owned()]) };
-    let rests = expanded(after)?;
-    if values.len().saturating_mul(rests.len()) > MOST {
-        return Err(format!("{pattern} stands for more than {MOST} hosts"));
-    }
-    Ok(values.iter().flat_map(|value| rests.iter().map(move |rest| format!("{before}{value}{rest}"))).collect())
-}
-
-/// The values of a range; `None` if it is none, as in an IPv6 address.
-fn values(range: &str) -> Option<Vec<String>> {
-    let mut parts = range.split(':');
-    let (first, last, step) = (parts.next()?, parts.next()?, parts.next().unwrap_or("1"));
-    let step = step.parse::<usize>().ok().filter(|step| *step > 0 && parts.next().is_none())?;
-    if let (Ok(from), Ok(to)) = (first.parse::<u32>(), last.parse::<u32>()) {
-        // One more than the limit, so that the caller notices.
-        let numbers = (from..=to).step_by(step).take(MOST + 1);
-        return Some(numbers.map(|number| format!("{number:0width$}", width = first.len())).collect());
-    }
-    match (first.as_bytes(), last.as_bytes()) {
-        ([from], [to]) if from.is_ascii_alphabetic() && to.is_ascii_alphabetic() => {
-            Some((*from..=*to).step_by(step).map(|letter| char::from(letter).to_string()).collect())
-        }
-        _ => None,
+fn take_greater<'a>(known: &mut Inherited<'a>, other: Inherited<'a>) {
+    for (variable, ranked) in other {
+        known.entry(variable).and_modify(|known| *known = ranked.max(*known)).or_insert(ranked);
     }
 }

@@ -1,7 +1,9 @@
 //! The INI form of an inventory. It is Ansible's own: a line is a host with its variables, not `key = value`.
 
-use super::Unreadable;
+use belay_written::LineError;
+
 use super::groups::Groups;
+use super::variables::{self, Variables};
 
 /// What the lines below a heading are.
 enum Section {
@@ -10,11 +12,10 @@ enum Section {
     Children,
 }
 
-pub fn read(text: &str) -> Result<Groups, Unreadable> {
-    let mut groups = Groups::default();
+pub fn read(text: &str, groups: &mut Groups) -> Result<(), LineError> {
     let (mut group, mut section) = ("ungrouped".to_owned(), Section::Hosts);
     for (line, number) in text.lines().map(str::trim).zip(1..) {
-        let fail = |why: String| Unreadable { line: Some(number), why };
+        let fail = |why: String| LineError { line: number, why };
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
@@ -27,6 +28,7 @@ pub fn read(text: &str) -> Result<Groups, Unreadable> {
                 _ => return Err(fail(format!("[{heading}] should be [GROUP], [GROUP:vars] or [GROUP:children]"))),
             };
             name.trim().clone_into(&mut group);
+            groups.group(&group);
             continue;
         }
         match section {
@@ -38,15 +40,15 @@ pub fn read(text: &str) -> Result<Groups, Unreadable> {
                 let parts = line.split_once('=');
                 let (variable, value) =
                     parts.ok_or_else(|| fail(format!("expected VARIABLE=VALUE, since it is below [{group}:vars]")))?;
-                groups.group(&group).settings.set(variable.trim(), unquoted(value.trim()));
+                variables::set(&mut groups.group(&group).in_inventory, variable.trim(), unquoted(value.trim()));
             }
             Section::Children => {
                 let child = line.split(['#', ' ', '\t']).next().unwrap_or(line);
-                groups.group(&group).children.insert(child.to_owned());
+                groups.add_child(&group, child);
             }
         }
     }
-    Ok(groups)
+    Ok(())
 }
 
 /// The text in the brackets of a heading. `[a:b].lan` is no heading, but a host with a range.
@@ -57,16 +59,18 @@ fn heading(line: &str) -> Option<&str> {
 }
 
 /// The host of a line, and its variables. The errors do not repeat the line, since it may contain a password.
-fn host(line: &str) -> Result<(String, Vec<(String, String)>), String> {
+fn host(line: &str) -> Result<(String, Variables), String> {
     let words = shlex::split(line).ok_or("a quotation mark is not closed")?;
     let mut words = words.into_iter();
     let host = words.next().ok_or("expected a host")?;
-    let variable = |word: String| match word.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(format!("after the host {host}, expected VARIABLE=VALUE without spaces around the `=`")),
-    };
-    let variables = words.map(variable).collect::<Result<_, _>>()?;
-    Ok((host, variables))
+    let mut own = Variables::new();
+    for word in words {
+        let Some((name, value)) = word.split_once('=').filter(|(name, _)| !name.is_empty()) else {
+            return Err(format!("after the host {host}, expected VARIABLE=VALUE without spaces around the `=`"));
+        };
+        variables::set(&mut own, name, value);
+    }
+    Ok((host, own))
 }
 
 /// A value without its quotation marks, or without the comment after it.

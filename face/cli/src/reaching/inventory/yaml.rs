@@ -1,66 +1,61 @@
-//! The YAML form of an inventory.
+//! The YAML form of an inventory, and of its files of variables.
 
-use serde_json::Value;
+use belay_written::{LineError, Tree, Value};
 
-use super::Unreadable;
 use super::groups::Groups;
+use super::variables::{self, Variables};
 
-pub fn read(text: &str) -> Result<Groups, Unreadable> {
-    // A user or a host may look like a number.
-    let options =
-        serde_saphyr::options! { leading_zero_numbers_as_strings: true, underscored_numbers_as_strings: true };
-    let root: Value = serde_saphyr::from_str_with_options(text, options).map_err(|error| {
-        // Without the lines around the mistake, which may contain a password.
-        let message = error.without_snippet().to_string();
-        let why = message.split(" at line ").next().unwrap_or(&message);
-        Unreadable {
-            line: error.location().map(|location| location.line()),
-            why: format!("it is not valid YAML: {why}"),
-        }
-    })?;
-    let mut groups = Groups::default();
-    for (name, group) in root.as_object().into_iter().flatten() {
-        add_group(&mut groups, name, group)?;
-    }
-    Ok(groups)
+pub fn read(root: &Tree, groups: &mut Groups) -> Result<(), LineError> {
+    root.entries().iter().try_for_each(|(name, group)| add_group(groups, name, group))
 }
 
-fn add_group(groups: &mut Groups, name: &str, group: &Value) -> Result<(), Unreadable> {
-    for (variable, value) in variables(group.get("vars")) {
-        groups.group(name).settings.set(&variable, &value);
-    }
-    for (host, own) in named(group.get("hosts")) {
-        let added = groups.add_host(name, &host, &variables(own));
-        added.map_err(|why| Unreadable { line: None, why })?;
-    }
-    for (child, group) in named(group.get("children")) {
-        groups.group(name).children.insert(child.clone());
-        if let Some(group) = group {
-            add_group(groups, &child, group)?;
+fn add_group(groups: &mut Groups, name: &str, group: &Tree) -> Result<(), LineError> {
+    groups.group(name);
+    for (key, value) in group.entries() {
+        match key.as_str() {
+            "vars" => groups.group(name).in_inventory.extend(read_variables(value)),
+            "hosts" => {
+                for (host, own) in named(value) {
+                    groups
+                        .add_host(name, host, &read_variables(own))
+                        .map_err(|why| LineError { line: own.line, why })?;
+                }
+            }
+            "children" => {
+                for (child, group) in named(value) {
+                    groups.add_child(name, child);
+                    add_group(groups, child, group)?;
+                }
+            }
+            // Ansible only warns, and then logs in without it.
+            key if key.starts_with("ansible_") => {
+                return Err(LineError {
+                    line: value.line,
+                    why: format!("`{key}` belongs below `vars:` of the group {name}; move it there"),
+                });
+            }
+            _ => {}
         }
     }
     Ok(())
 }
 
 /// The names in a mapping, with what belongs to each. People also write a list of names, or one name.
-fn named(value: Option<&Value>) -> Vec<(String, Option<&Value>)> {
-    match value {
-        Some(Value::Object(map)) => map.iter().map(|(name, value)| (name.clone(), Some(value))).collect(),
-        Some(Value::Array(list)) => list.iter().flat_map(|one| named(Some(one))).collect(),
-        Some(value) => text(value).map(|name| (name, None)).into_iter().collect(),
-        None => Vec::new(),
+fn named(tree: &Tree) -> Vec<(&str, &Tree)> {
+    match &tree.value {
+        Value::Map(entries) => entries.iter().map(|(name, value)| (name.as_str(), value)).collect(),
+        Value::List(items) => items.iter().flat_map(named).collect(),
+        Value::Text(name) => vec![(name, tree)],
+        Value::Nothing => Vec::new(),
     }
 }
 
-fn variables(value: Option<&Value>) -> Vec<(String, String)> {
-    let map = value.and_then(Value::as_object).into_iter().flatten();
-    map.filter_map(|(name, value)| Some((name.clone(), text(value)?))).collect()
-}
-
-fn text(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
-        _ => None,
+pub fn read_variables(tree: &Tree) -> Variables {
+    let mut own = Variables::new();
+    for (name, value) in tree.entries() {
+        // `ansible-inventory` writes an encrypted value so, and one that is no template.
+        let wrapped = ["__ansible_vault", "__ansible_unsafe"].iter().find_map(|key| value.get(key));
+        variables::set(&mut own, name, wrapped.unwrap_or(value).text().unwrap_or_default());
     }
+    own
 }

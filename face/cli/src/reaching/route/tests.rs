@@ -68,6 +68,9 @@ async fn the_inventory_counts_before_the_address_of_the_cluster() {
     let options = NodeOptions::read(&args).unwrap();
     let routes = routes(&options, &cluster, Known { name: "n1", to: None }).await.unwrap();
     assert_eq!(routes[1].to.as_ref().unwrap().key(), key.to_str());
+    std::fs::write(args.inventory.as_ref().unwrap(), "agent-1\n").unwrap();
+    let routes = routes_with(&args, &cluster, Some("ops@192.0.2.1")).await.unwrap();
+    assert_eq!(routes[1], "agent-1 ops@agent-1", "an inventory without users keeps that of --node");
 }
 
 #[tokio::test]
@@ -103,16 +106,26 @@ async fn wrong_options_are_refused_with_what_to_type() {
 
 #[test]
 fn the_openssh_configuration_counts_before_the_user_of_the_server() {
-    let settings = |host: &str, user: &str| Some(SshSettings { host: host.to_owned(), user: user.to_owned() });
+    let settings = |host: &str, user: &str| {
+        Some(SshSettings { host: host.to_owned(), user: user.to_owned(), ..SshSettings::default() })
+    };
     let to = |by_name, by_address, user| {
         let asked = Asked { by_name, by_address, by_default: settings("192.0.2.7", "anna") };
-        asked.destination("agent-1", "192.0.2.7", user)
+        asked.destination("agent-1", "192.0.2.7", user).unwrap().to_string()
     };
     let (name, address) = (settings("agent-1", "anna"), settings("192.0.2.7", "anna"));
     assert_eq!(to(name.clone(), address.clone(), Some("root")), "root@192.0.2.7");
     assert_eq!(to(name.clone(), address.clone(), None), "192.0.2.7");
     assert_eq!(to(name, settings("192.0.2.7", "pi"), Some("root")), "192.0.2.7", "OpenSSH itself adds the user pi");
+    assert_eq!(
+        to(settings("agent-1", "ops"), address.clone(), Some("root")),
+        "ops@192.0.2.7",
+        "an entry without HostName"
+    );
     assert_eq!(to(settings("10.0.0.7", "anna"), address, Some("root")), "agent-1", "an alias");
     let without_openssh = Asked { by_name: None, by_address: None, by_default: None };
-    assert_eq!(without_openssh.destination("agent-1", "192.0.2.7", Some("root")), "root@192.0.2.7");
+    assert_eq!(
+        without_openssh.destination("agent-1", "192.0.2.7", Some("root")).unwrap().to_string(),
+        "root@192.0.2.7"
+    );
 }

@@ -1,0 +1,36 @@
+//! The variables of Ansible that say how to log in. Belay passes over all others.
+
+/// Each setting with its names. Of two names the later one counts, wherever each is set, as in Ansible's plugin `ssh`.
+pub const HOST: &[&str] = &["ansible_host", "ansible_ssh_host"];
+pub const USER: &[&str] = &["ansible_user", "ansible_ssh_user"];
+pub const PORT: &[&str] = &["ansible_port", "ansible_ssh_port"];
+pub const KEY: &[&str] = &["ansible_private_key_file", "ansible_ssh_private_key_file"];
+pub const CONNECTION: &[&str] = &["ansible_connection"];
+/// All of these count, and OpenSSH takes the first value of an option.
+pub const OPTIONS: &[&str] = &["ansible_ssh_args", "ansible_ssh_common_args", "ansible_ssh_extra_args"];
+pub const PASSWORDS: &[&str] = &[
+    "ansible_password",
+    "ansible_ssh_pass",
+    "ansible_ssh_password",
+    "ansible_become_password",
+    "ansible_become_pass",
+    "ansible_sudo_pass",
+];
+pub const PRIORITY: &str = "ansible_group_priority";
+
+/// Values by the names above. An empty value takes back what a group has set.
+pub type Variables = std::collections::BTreeMap<&'static str, String>;
+
+/// Takes a variable, if it is one of these. It does not keep a password, only that there is one.
+pub fn set(variables: &mut Variables, name: &str, value: &str) {
+    let all = [HOST, USER, PORT, KEY, CONNECTION, OPTIONS, PASSWORDS, &[PRIORITY]];
+    if let Some(name) = all.into_iter().flatten().find(|known| known.eq_ignore_ascii_case(name)) {
+        let is_secret = PASSWORDS.contains(name) && !value.is_empty();
+        variables.insert(name, if is_secret { "set" } else { value.trim() }.to_owned());
+    }
+}
+
+/// The value of a setting, under the last of its names that has one.
+pub fn get<'a>(variables: &'a Variables, names: &[&str]) -> Option<&'a str> {
+    names.iter().rev().find_map(|name| variables.get(name).filter(|value| !value.is_empty())).map(String::as_str)
+}
