@@ -4,3 +4,4 @@ pub(crate) mod arguments;
 pub(crate) mod diff;
 pub(crate) mod fix;
 pub(crate) mod patch;
+pub(crate) mod shared_settings;

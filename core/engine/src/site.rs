@@ -47,7 +47,7 @@ impl SiteAnswer {
         let has_changed = match (before.status, self.status) {
             // Belay's own requests may have used up a rate limit.
             (_, Some(429)) => false,
-            (Some(200..400), Some(400..)) | (Some(401 | 403), Some(200..300)) => true,
+            (Some(200..=399), Some(400..)) | (Some(401 | 403), Some(200..300)) => true,
             // Visitors could log in, and now nobody gets in.
             (Some(401), Some(403)) => true,
             (_, Some(200..300)) => before.leads_away,

@@ -10,6 +10,7 @@ use belay_facts::{Destination, Digest, K3sVersion};
 use serde::{Deserialize, Serialize};
 
 use crate::outline::digest_of;
+use crate::yaml::read_plan_yaml;
 use crate::{FORMAT, Goal, Lint, Plan, PlanError, WayClass};
 
 /// The value of `belay` in the plan file of several nodes.
@@ -135,7 +136,7 @@ impl ClusterPlan {
         struct Head {
             belay: String,
         }
-        serde_saphyr::from_str::<Head>(text).is_ok_and(|head| head.belay == CLUSTER_FORMAT)
+        read_plan_yaml::<Head>(text).is_ok_and(|head| head.belay == CLUSTER_FORMAT)
     }
 
     /// Reads the plan file of one node or of several. Refuses it if its digest is wrong or if it breaks a rule.
@@ -146,7 +147,7 @@ impl ClusterPlan {
         if !Self::is_for_several(text) {
             return Plan::from_yaml(text).map(Self::of_one);
         }
-        let plan: Self = serde_saphyr::from_str(text).map_err(|error| PlanError::yaml(&error))?;
+        let plan: Self = read_plan_yaml(text).map_err(|error| PlanError::yaml(&error))?;
         let is = plan.content_digest();
         if is != plan.digest {
             return Err(PlanError::Edited { said: plan.digest, is });

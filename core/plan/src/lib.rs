@@ -24,12 +24,14 @@ mod part;
 mod plan;
 mod planner;
 mod preview;
+mod refusal;
 mod rehearsal_planner;
 mod restore_planner;
 mod restore_source;
 mod room;
 mod step;
 mod way_back;
+mod yaml;
 
 pub use add_ons::{AddOns, CHART_JOBS, DNS_DEPLOYMENT, Replaced, SpareDns};
 pub use belay_facts::WayClass;
@@ -48,10 +50,11 @@ pub use own_check::{OwnCheck, Question};
 pub use own_check_file::{WrittenCheck, read_own_checks};
 pub use part::Part;
 pub use plan::{Artifact, ClusterRef, FORMAT, Plan, PlanError, Wave};
-pub use planner::{BackupRequest, PlanRequest, Refusal, backup_plan, plan};
+pub use planner::{BackupRequest, PlanRequest, backup_plan, plan};
 pub use preview::{
     Basis, Expected, Fate, Hold, MeasuredRun, MeasuredStep, Preview, PreviewRequest, Range, ToldBy, WorkloadPreview,
 };
+pub use refusal::Refusal;
 pub use rehearsal_planner::{CLONE, RehearsalRequest, rehearsal_plan};
 pub use restore_planner::{BinaryRestoreRequest, RestoreRequest, Unread, binary_restore_plan, restore_plan};
 pub use restore_source::RestoreSource;

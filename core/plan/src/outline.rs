@@ -4,6 +4,7 @@ use belay_facts::Digest;
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use crate::yaml::read_plan_yaml;
 use crate::{GateName, Goal, Plan, PlanError, Step};
 
 /// A plan without its unknown parts. The plan of a later version may have steps, gates and fields that this version
@@ -19,7 +20,7 @@ pub struct Outline {
 impl Outline {
     /// Reads the plan of a later version. `None` if its digest shows that it was edited.
     pub(crate) fn read_later_plan(text: &str) -> Option<Self> {
-        let mut value: Value = serde_saphyr::from_str(text).ok()?;
+        let mut value: Value = read_plan_yaml(text).ok()?;
         let recorded = Digest::deserialize(value.get("digest")?).ok()?;
         if digest_of(value.clone()) != recorded {
             return None;

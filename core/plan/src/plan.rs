@@ -8,6 +8,7 @@ use belay_facts::{Destination, Digest, Facts, K3sVersion};
 use serde::{Deserialize, Serialize};
 
 use crate::outline::{collect_unknown_fields, digest_of};
+use crate::yaml::read_plan_yaml;
 use crate::{
     AddOns, Changed, ClusterLint, Expect, Goal, LastDrill, Lint, Material, Outline, OwnCheck, RestoreSource, Step,
     WayBack,
@@ -120,7 +121,7 @@ pub enum PlanError {
     ClusterLint(Vec<ClusterLint>),
     #[error("the plan is stale: {}", .0.iter().map(|c| format!("{} was {} and is {}", c.what, c.was, c.is)).collect::<Vec<_>>().join("; "))]
     Stale(Vec<Changed>),
-    #[error("findings block the plan now: {}", crate::planner::list_findings(.0))]
+    #[error("findings block the plan now: {}", crate::refusal::list_findings(.0))]
     Blocked(Vec<Finding>),
     #[error("the facts are incomplete: the API, the unit, the binary or the datastore could not be read")]
     Facts,
@@ -178,17 +179,17 @@ impl Plan {
         struct Head {
             belay: String,
         }
-        let head: Head = serde_saphyr::from_str(text).map_err(|e| PlanError::yaml(&e))?;
+        let head: Head = read_plan_yaml(text).map_err(|e| PlanError::yaml(&e))?;
         if head.belay != FORMAT {
             return Err(PlanError::Format(head.belay.chars().take(40).collect()));
         }
-        let read = serde_saphyr::from_str::<Self>(text).map_err(|e| PlanError::yaml(&e)).and_then(|plan| {
+        let read = read_plan_yaml::<Self>(text).map_err(|e| PlanError::yaml(&e)).and_then(|plan| {
             let is = plan.content_digest();
             if is != plan.digest {
                 return Err(PlanError::Edited { said: plan.digest, is });
             }
             let mut unknown = Vec::new();
-            let written = serde_saphyr::from_str(text).map_err(|e| PlanError::yaml(&e))?;
+            let written = read_plan_yaml(text).map_err(|e| PlanError::yaml(&e))?;
             collect_unknown_fields(&written, &serde_json::to_value(&plan).unwrap_or_default(), &mut unknown);
             match unknown.first() {
                 None => Ok(Outline { plan: Some(plan), unknown }),

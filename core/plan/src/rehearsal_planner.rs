@@ -4,6 +4,7 @@ use belay_facts::{Destination, Facts, K3sVersion, Span};
 
 use crate::draft::{Draft, only_node};
 use crate::planner::{Measures, whole_seconds};
+use crate::refusal::ensure_clone_can_start;
 use crate::{
     Artifact, Expect, GateName, Goal, Material, Mebibytes, NodeMaterial, OwnCheck, Plan, Refusal, Step, StepKind,
     WayBack, WayClass,
@@ -45,6 +46,7 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(Plan,
     let (clone_from, in_copy) = copy.unzip();
     let material = material_of_clone(&facts, in_copy).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(&facts, &material)?;
+    ensure_clone_can_start(node)?;
     let (to, artifact) = target.unzip();
     if to.as_ref() == Some(&touched.version) {
         return Err(Refusal::NothingToDo { node: "the server".to_owned(), tag: touched.version.clone() });

@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn the_scheduler_must_place_the_pod_and_no_image_is_pulled() {
         let pod =
-            manifest(&name(("2026-11-23-3fa9", CanaryTime::AfterStart, &resources()[0])), "n1", "pause:3.6").unwrap();
+            manifest(&name(("2026-11-23-3fa9", CanaryTime::AfterStart)), "n1", "pause:3.6", &resources()[0]).unwrap();
         let spec = pod.spec.unwrap();
         assert_eq!(pod.metadata.name.as_deref(), Some("belay-canary-2026-11-23-3fa9-after"));
         assert_eq!(spec.node_name, None);

@@ -41,7 +41,7 @@ enum Peer {
     /// exchanging files.
     Local { _child: Option<Child> },
     /// A helper on another machine. Dropping this ends the connection and closes the helper's input.
-    Remote { ssh: Ssh, _child: openssh::Child<std::sync::Arc<openssh::Session>> },
+    Remote { ssh: Box<Ssh>, _child: openssh::Child<std::sync::Arc<openssh::Session>> },
 }
 
 /// The helper that answered the handshake.
@@ -78,7 +78,8 @@ impl Link {
         let (Some(input), Some(output)) = (child.stdin().take(), child.stdout().take()) else {
             return Err(LinkError::Confused { node: node.to_owned(), what: "start its helper".to_owned() });
         };
-        Self::shake_hands(node, Box::new(input), Box::new(output), Peer::Remote { ssh, _child: child }).await
+        Self::shake_hands(node, Box::new(input), Box::new(output), Peer::Remote { ssh: Box::new(ssh), _child: child })
+            .await
     }
 
     /// Starts the helper on this machine and does the handshake.

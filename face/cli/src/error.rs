@@ -123,6 +123,7 @@ impl From<Refusal> for CommandError {
         let hint = match &refusal {
             Refusal::Blocked(_) => "fix the findings, or accept a risk by name: --accept 'RULE=REASON@DATE'",
             Refusal::Facts => "list what Belay could not read: belay check",
+            Refusal::NoExec(_) => "see how to allow it: belay explain belay-state-no-exec",
             Refusal::NothingToDo { .. } => {
                 let hint = "list the releases: belay versions";
                 return Self { kind: Kind::NothingToDo, ..Self::refused(&refusal).with_hint(hint) };

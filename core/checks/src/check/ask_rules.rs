@@ -1,6 +1,6 @@
 use belay_facts::{Facts, K3sVersion, NodeFacts, NodeRole, Unread};
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
+use serde_json::json;
 
 use crate::check::{unread, variables};
 use crate::findings::accepted::Policy;
@@ -43,19 +43,7 @@ fn keep_earlier_findings(findings: &mut Vec<Finding>, earlier: Vec<Finding>) {
 }
 
 fn evaluate_rules(facts: &Facts, edge: &Edge, knowledge: &Knowledge, policy: &Policy) -> Vec<Finding> {
-    let shared = variables::shared_variables(facts, edge, knowledge);
-    let once = Situation::new(variables::with_objects(&shared, facts, edge, knowledge));
-    let nodes: Vec<(String, Situation)> = facts
-        .nodes
-        .iter()
-        .map(|node| {
-            let variable = variables::node_variable(node, &facts.unread);
-            (node.name.clone(), Situation::new(with_node(&shared, variable)))
-        })
-        .collect();
-    let agents: Vec<&String> =
-        facts.nodes.iter().filter(|node| node.role == NodeRole::Agent).map(|node| &node.name).collect();
-    let mut findings = Vec::new();
+    let once = Situation::new(variables::shared_variables(facts, edge, knowledge));
     let only_manifests = facts.has_only_manifests();
     let applies = |rule: &&Rule| {
         (edge.to.is_some() || !rule.needs_target)
@@ -65,52 +53,39 @@ fn evaluate_rules(facts: &Facts, edge: &Edge, knowledge: &Knowledge, policy: &Po
             // If the caller named only folders of manifests, evaluate no rule about clusters and nodes.
             && (rule.needs_manifests || !only_manifests)
     };
-    // An unreadable configuration file is a finding of its own. It is also the reason that other rules show if it makes
-    // their answer unknown.
-    let unread: Vec<(&String, Vec<Unread>)> =
-        facts.nodes.iter().map(|node| (&node.name, unread_on(node, facts))).collect();
-    let unread_of = |name: Option<&String>| {
-        unread.iter().find(|(node, _)| Some(*node) == name).map_or(&facts.unread[..], |(_, unread)| unread)
-    };
-    let evaluate = |rule: &Rule, node: Option<&String>, situation: &Situation| {
+    let rules: Vec<&Rule> = knowledge.rules.iter().map(AsRef::as_ref).filter(applies).collect();
+    let evaluate = |rule: &Rule, node: Option<&String>, situation: &Situation<'_>, unread: &[Unread]| {
         let mut finding = evaluate_rule(rule, node, situation, policy)?;
-        unread::explain_unknown(&mut finding, rule, situation, unread_of(node));
+        unread::explain_unknown(&mut finding, rule, situation, unread);
         Some(finding)
     };
-    for rule in knowledge.rules.iter().map(AsRef::as_ref).filter(applies) {
-        match rule.scope {
-            Scope::Cluster | Scope::Edge => findings.extend(evaluate(rule, None, &once)),
-            // Without facts of any node, the answer must be unknown: silence would mean that all nodes are fine.
-            Scope::Node if nodes.is_empty() => findings.extend(evaluate(rule, None, &once)),
-            Scope::Node => {
-                let found = nodes.iter().filter_map(|(name, situation)| evaluate(rule, Some(name), situation));
-                // An agent has no datastore, so it is no risk that nothing is known about it.
-                findings.extend(found.filter(|finding| {
-                    let is_agent = finding.node.as_ref().is_some_and(|name| agents.contains(&name));
-                    !(is_agent && rule.needs_server && finding.verdict == Verdict::Unknown)
-                }));
-            }
-        }
+    // Without facts of any node, a rule about nodes must be unknown: silence would mean that all nodes are fine.
+    let (of_nodes, others): (Vec<&Rule>, Vec<&Rule>) =
+        rules.into_iter().partition(|rule| rule.scope == Scope::Node && !facts.nodes.is_empty());
+    let mut findings: Vec<Finding> =
+        others.iter().filter_map(|rule| evaluate(rule, None, &once, &facts.unread)).collect();
+    for node in &facts.nodes {
+        let situation = once.with(json!({ "node": variables::node_variable(node, &facts.unread) }));
+        let unread = unread_on(node, facts);
+        findings.extend(of_nodes.iter().filter_map(|rule| {
+            // An agent has no datastore, so it is no risk that nothing is known about it.
+            let is_beside_the_point = node.role == NodeRole::Agent && rule.needs_server;
+            evaluate(rule, Some(&node.name), &situation, &unread)
+                .filter(|finding| !(is_beside_the_point && finding.verdict == Verdict::Unknown))
+        }));
     }
     findings
 }
 
-/// Lists the unread facts that can make a rule about `node` unknown.
+/// Lists the unread facts that can make a rule about `node` unknown. An unreadable configuration file is one of them,
+/// besides being a finding of its own.
 fn unread_on(node: &NodeFacts, facts: &Facts) -> Vec<Unread> {
     let unread_file = |why: &String| Unread::new("node.config", why, Some("Correct the file.".to_owned()));
     node.config.unreadable.iter().map(unread_file).chain(facts.unread.iter().cloned()).collect()
 }
 
-fn with_node(shared: &Json, node: Json) -> Json {
-    let mut all = shared.clone();
-    if let Json::Object(members) = &mut all {
-        members.insert("node".into(), node);
-    }
-    all
-}
-
 /// Returns `None` if the rule found nothing.
-fn evaluate_rule(rule: &Rule, node: Option<&String>, situation: &Situation, policy: &Policy) -> Option<Finding> {
+fn evaluate_rule(rule: &Rule, node: Option<&String>, situation: &Situation<'_>, policy: &Policy) -> Option<Finding> {
     let (verdict, reason) = match rule.when.ask(situation) {
         Answer::No => return None,
         Answer::Yes => (Verdict::Yes, None),
@@ -120,7 +95,9 @@ fn evaluate_rule(rule: &Rule, node: Option<&String>, situation: &Situation, poli
         Verdict::Unknown => rule.unknown.as_ref().unwrap_or(&rule.fix),
         Verdict::Yes => &rule.fix,
     };
-    let seen = rule.evidence.as_ref().and_then(|evidence| evidence.value(situation));
+    // Evidence states what is wrong, and with a missing fact nobody knows that.
+    let evidence = rule.evidence.as_ref().filter(|_| verdict == Verdict::Yes);
+    let seen = evidence.and_then(|evidence| evidence.value(situation));
     let accepted = if rule.acceptable { policy.acceptance(&rule.id).cloned() } else { None };
     Some(Finding {
         rule: rule.id.clone(),

@@ -6,7 +6,8 @@ use crate::rules::rule::Rule;
 use crate::rules::situation::Situation;
 
 /// Variables that Belay derives from other facts of a node. If the fact could not be read, its variables are unknown too.
-const DERIVED: [(&str, &str); 17] = [
+const DERIVED: [(&str, &str); 18] = [
+    ("shared_settings", "node.config"),
     ("node_ips", "node.config"),
     ("component_settings", "node.config"),
     ("config_unreadable", "node.config"),
@@ -62,7 +63,7 @@ fn remove_member(variable: &mut Json, path: &str) {
 }
 
 /// Adds to an unknown finding why its facts could not be read, and what to type so that Belay can read them.
-pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Situation, unread: &[Unread]) {
+pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Situation<'_>, unread: &[Unread]) {
     if finding.verdict != Verdict::Unknown || unread.is_empty() {
         return;
     }
@@ -81,8 +82,6 @@ pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Si
         };
         reasons = unread.iter().filter(|one| inside(one) || of_all_nodes(one)).collect();
     }
-    // The reasons come after the names of the missing facts, and before the evidence.
-    let at = finding.evidence.len().min(1);
     let mut whys: Vec<String> = Vec::new();
     let mut fixes: Vec<&str> = Vec::new();
     for reason in reasons {
@@ -93,7 +92,7 @@ pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Si
             fixes.push(fix);
         }
     }
-    finding.evidence.splice(at..at, whys);
+    finding.evidence.extend(whys);
     // Drop a fix if a longer one begins with the same words.
     let all: Vec<&str> = fixes.clone();
     fixes.retain(|fix| !all.iter().any(|other| other != fix && other.starts_with(fix)));

@@ -14,6 +14,7 @@ use crate::check::ask_rules::Edge;
 use crate::check::space::Space;
 use crate::check::unread::without_unread_facts;
 use crate::config::arguments::{arguments, feature_gates, kubelet_arguments};
+use crate::config::shared_settings::shared_settings;
 use crate::findings::finding::Severity;
 use crate::knowledge::known::Knowledge;
 use crate::releases::components::Components;
@@ -35,7 +36,7 @@ use crate::releases::release::Releases;
 ///
 /// Each of `cluster.nodes` also has `minor`, the Kubernetes minor of its kubelet.
 ///
-/// Rules about a cluster or an edge can use three more ([`with_objects`]). Belay skips such a rule if the caller did not
+/// Rules about a cluster or an edge can use more. Belay skips such a rule if the caller did not
 /// ask for objects or folders.
 ///
 /// - `objects`: the inventory of the cluster's objects. Empty if it could not be read.
@@ -48,37 +49,31 @@ use crate::releases::release::Releases;
 /// and `drilled` the last drill, with its age in `days`.
 ///
 /// Rules about nodes can use `node`, the facts of one node. Some of them are replaced by derived ones: `config`,
-/// `config_keys`, `args`, `kubelet_args`, `arguments` (component, name, value, place), `gates`, `kernel_number` (5015 for
+/// `config_keys`, `shared_settings`, `args`, `kubelet_args`, `arguments` (component, name, value, place), `gates`, `kernel_number` (5015 for
 /// 5.15), `start_seconds` (how long the last start took), `open_runs` and `needs`. `daily_growth` (bytes), `sync_99_ms`
 /// and `flush_ms` are 0 if there was nothing to measure.
 pub(crate) fn shared_variables(facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Json {
     let cluster = facts.cluster.as_ref().map_or_else(|| json!({}), cluster_variable);
-    json!({
-        "cluster": without_unread_facts(cluster, "cluster", &facts.unread),
-        "nodes": facts.nodes.iter().map(|node| node_variable(node, &facts.unread)).collect::<Vec<_>>(),
-        "edge": edge_variable(facts, edge, knowledge),
-        "now": facts.taken_at.to_string(),
-    })
-}
-
-/// Adds `objects`, `manifests`, `users` and `since`. They are large, so the variables of single nodes do not contain them.
-pub(crate) fn with_objects(shared: &Json, facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Json {
-    let mut all = shared.clone();
     let inventory = match &facts.objects {
         Some(ObjectFacts::Read(inventory)) => json!(inventory),
         Some(ObjectFacts::Unread { .. }) | None => json!({}),
     };
-    if let Json::Object(members) = &mut all {
-        members.insert("objects".into(), inventory);
-        members.insert("manifests".into(), json!(facts.manifests));
-        members.insert("since".into(), json!(facts.since));
-        let rehearsed = edge.to.as_ref().and_then(|to| facts.rehearsal_of(to));
-        members.insert("rehearsed".into(), json!(rehearsed.as_slice()));
-        members.insert("drilled".into(), json!(drill_variable(facts).as_slice()));
-        let users = edge.to.as_ref().map_or_else(|| json!({}), |to| users_variable(facts, to, knowledge));
-        members.insert("users".into(), users);
-    }
-    all
+    let rehearsed = edge.to.as_ref().and_then(|to| facts.rehearsal_of(to));
+    // `json!` would copy each of these.
+    let variables = [
+        ("cluster", without_unread_facts(cluster, "cluster", &facts.unread)),
+        ("nodes", facts.nodes.iter().map(|node| node_variable(node, &facts.unread)).collect()),
+        ("edge", edge_variable(facts, edge, knowledge)),
+        // Rules compare times as texts, and a fraction of a second would sort before the `Z`.
+        ("now", json!(format!("{:.0}", facts.taken_at))),
+        ("objects", inventory),
+        ("manifests", json!(facts.manifests)),
+        ("since", json!(facts.since)),
+        ("rehearsed", json!(rehearsed.as_slice())),
+        ("drilled", json!(drill_variable(facts).as_slice())),
+        ("users", edge.to.as_ref().map_or_else(|| json!({}), |to| users_variable(facts, to, knowledge))),
+    ];
+    variables.into_iter().collect()
 }
 
 fn drill_variable(facts: &Facts) -> Option<Json> {
@@ -180,6 +175,7 @@ fn configuration_variables(config: &ConfigFacts) -> Map<String, Json> {
         "config_keys": &config.keys,
         "kubelet_args": &kubelet,
         "node_ips": node_ips(config),
+        "shared_settings": shared_settings(config),
         "component_settings": &config.components,
         "args": {
             "kubelet": &kubelet,

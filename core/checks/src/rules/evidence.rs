@@ -34,7 +34,7 @@ impl Evidence {
     }
 
     /// Evaluates the expression. Returns `None` if it needs a fact that is missing.
-    pub(crate) fn value(&self, situation: &Situation) -> Option<Value> {
+    pub(crate) fn value(&self, situation: &Situation<'_>) -> Option<Value> {
         let compiled = self.compiled.get_or_init(|| Predicate::compile("", &self.source).ok());
         compiled.as_ref()?.value(situation).ok()
     }

@@ -52,13 +52,13 @@ impl Predicate {
     }
 
     /// Evaluates the expression to any value.
-    pub(crate) fn value(&self, situation: &Situation) -> Result<Value, ExecutionError> {
+    pub(crate) fn value(&self, situation: &Situation<'_>) -> Result<Value, ExecutionError> {
         self.program.execute(situation.context())
     }
 
     /// Evaluates the expression to an answer. Every error makes the answer unknown, and never no. The usual error is a missing
     /// fact (`NoSuchKey`).
-    pub(crate) fn ask(&self, situation: &Situation) -> Answer {
+    pub(crate) fn ask(&self, situation: &Situation<'_>) -> Answer {
         match self.value(situation) {
             Ok(Value::Bool(true)) => Answer::Yes,
             Ok(Value::Bool(false)) => Answer::No,

@@ -11,32 +11,48 @@ use serde_json::Value as Json;
 ///
 /// Facts that are `null`, because they could not be read, are removed. For CEL, `null == "v1"` is false, and a rule would
 /// find nothing although nobody knows the fact. A missing key is an error instead, and errors make a rule unknown.
-pub(crate) struct Situation {
+pub(crate) struct Situation<'a> {
     facts: Json,
-    context: Context<'static, 'static>,
+    context: Context<'a, 'static>,
+    /// The situation whose variables this one has too.
+    outer: Option<&'a Situation<'a>>,
 }
 
-impl Situation {
+impl<'a> Situation<'a> {
     /// The members of the object `facts` become variables.
-    pub(crate) fn new(mut facts: Json) -> Self {
-        drop_nulls(&mut facts);
+    pub(crate) fn new(facts: Json) -> Self {
         let mut context = Context::default();
-        if let Json::Object(variables) = &facts {
-            for (name, value) in variables {
-                context.add_variable_from_value(name.as_str(), to_cel(value));
-            }
-        }
         // This fails only if a later version of `cel` has a function of this name. The tests of the rules would notice.
         let _ = context.add_function("human", human_size);
-        Self { facts, context }
+        Self::in_context(context, facts, None)
     }
 
-    pub(crate) fn context(&self) -> &Context<'static, 'static> {
+    /// This situation with more variables. It copies none of its own, so it costs the same in a cluster of any size.
+    pub(crate) fn with(&'a self, facts: Json) -> Self {
+        Self::in_context(self.context.new_inner_scope(), facts, Some(self))
+    }
+
+    fn in_context(mut context: Context<'a, 'static>, mut facts: Json, outer: Option<&'a Self>) -> Self {
+        drop_nulls(&mut facts);
+        for (name, value) in facts.as_object_mut().into_iter().flatten() {
+            context.add_variable_from_value(name.as_str(), to_cel(value));
+            // `missing` looks into no list, and that of all nodes is large.
+            if let Json::Array(elements) = value {
+                *elements = Vec::new();
+            }
+        }
+        Self { facts, context, outer }
+    }
+
+    pub(crate) fn context(&self) -> &Context<'a, 'static> {
         &self.context
     }
 
     /// Returns the first part of `path` that is missing, such as `node.datastore` for `node.datastore.size`.
     pub(crate) fn missing(&self, path: &[String]) -> Option<String> {
+        if let Some(outer) = self.outer.filter(|_| path.first().is_some_and(|name| self.facts.get(name).is_none())) {
+            return outer.missing(path);
+        }
         let mut at = &self.facts;
         let mut seen = Vec::new();
         for part in path {

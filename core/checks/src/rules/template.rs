@@ -69,7 +69,7 @@ impl Template {
     }
 
     /// Inserts the facts. A placeholder whose fact is missing becomes `(unknown)`.
-    pub(crate) fn fill(&self, situation: &Situation) -> String {
+    pub(crate) fn fill(&self, situation: &Situation<'_>) -> String {
         let fill = |part: &Part| match part {
             Part::Text(text) => text.clone(),
             Part::Fill(expression) => {

@@ -120,3 +120,57 @@ fn a_flag_removed_long_ago_blocks_if_it_was_added_to_the_unit_since_the_start() 
     assert!(finding("belay-flannel-wireguard-gone", with(true)).is_some());
     assert_eq!(finding("belay-flannel-wireguard-gone", with(false)), None);
 }
+
+#[test]
+fn servers_are_compared_by_their_values() {
+    let config = |key: &str, values: &[&str]| json!({ "keys": [{ "key": key, "values": values, "source": "unit", "line": 0, "append": false }] });
+    let differ = |key: &str, first: &[&str], second: &[&str]| {
+        let patch = json!({ "node": { "config": config(key, first) }, "second": { "name": "n2", "config": config(key, second) } });
+        finding("belay-critical-config-mismatch", patch).map(|found| found.evidence)
+    };
+    assert_eq!(
+        differ("cluster-cidr", &["10.42.0.0/16", "2001:DB8:42:0::/56"], &["10.42.0.0/16, 2001:db8:42::/56"]),
+        None
+    );
+    assert_eq!(differ("flannel-backend", &["vxlan"], &[]), None);
+    assert_eq!(differ("cluster-dns", &[], &["10.43.0.10"]), None);
+    assert_eq!(differ("secrets-encryption", &["True"], &["1"]), None);
+    assert_eq!(differ("secrets-encryption", &["false"], &[]), None);
+    assert_eq!(differ("flannel-backend", &["vxlan"], &["host-gw"]).unwrap(), ["n2 has flannel-backend: host-gw"]);
+    // The first range is that of the main address family.
+    assert!(differ("cluster-cidr", &["10.42.0.0/16,fd00::/56"], &["fd00::/56,10.42.0.0/16"]).is_some());
+}
+
+#[test]
+fn only_the_address_of_one_node_is_a_bad_address_to_join() {
+    let warns = |url: &str| {
+        let mut nodes = Fixture::base().facts["cluster"]["nodes"].clone();
+        nodes[0]["address"] = json!("192.0.2.1");
+        nodes[0]["other_addresses"] = json!(["2001:db8::1"]);
+        let patch = json!({ "node": { "config": key("server", url) }, "cluster": { "nodes": nodes } });
+        finding("belay-join-url-on-server", patch).is_some()
+    };
+    assert!(["https://192.0.2.1:6443", "https://[2001:db8::1]:6443", "https://n1:6443"].into_iter().all(warns));
+    assert!(!["https://192.0.2.100:6443", "https://n10:6443", "https://k3s.example.org"].into_iter().any(warns));
+}
+
+#[test]
+fn a_certificate_is_valid_in_the_second_of_its_issue() {
+    let mut fixture = Fixture::base();
+    fixture.facts["taken_at"] = json!("2026-04-28T09:12:44.5Z");
+    assert_eq!(fixture.finding("belay-certificate-invalid"), None);
+    fixture.facts["taken_at"] = json!("2026-04-28T09:12:43.9Z");
+    assert!(fixture.finding("belay-certificate-invalid").is_some());
+}
+
+#[test]
+fn facts_from_before_the_kernels_log_was_read_do_not_block() {
+    assert_eq!(finding("belay-kernel-log-missing", json!({ "node": { "around": { "kernel_log": null } } })), None);
+}
+
+#[test]
+fn an_unknown_finding_claims_nothing() {
+    let patch = json!({ "node": { "config": { "unreadable": ["line 8 is not valid YAML"] } } });
+    let found = finding("belay-agentless-server", patch).unwrap();
+    assert_eq!(found.evidence, ["not known: node.config", "line 8 is not valid YAML"]);
+}

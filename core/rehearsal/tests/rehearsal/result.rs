@@ -13,6 +13,18 @@ fn facts() -> Facts {
 }
 
 fn plan(to: Option<&str>) -> Plan {
+    Plan::from_yaml(&rehearsal_plan(&facts(), request(to)).unwrap().0.to_yaml().unwrap()).unwrap()
+}
+
+#[test]
+fn a_clone_is_refused_where_no_program_can_start() {
+    let mut facts = facts();
+    facts.nodes[0].disks.get_mut("state").unwrap().no_exec = Some(true);
+    let refusal = rehearsal_plan(&facts, request(None)).unwrap_err();
+    assert_eq!(refusal.to_string(), "no clone can start, because /var/lib/belay is mounted noexec");
+}
+
+fn request(to: Option<&str>) -> RehearsalRequest {
     let artifact = Artifact {
         name: "k3s".into(),
         arch: "amd64".into(),
@@ -21,7 +33,7 @@ fn plan(to: Option<&str>) -> Plan {
         source: String::new(),
         trust: String::new(),
     };
-    let request = RehearsalRequest {
+    RehearsalRequest {
         target: to.map(|to| (to.parse().unwrap(), artifact)),
         copy: None,
         ssh: None,
@@ -29,8 +41,7 @@ fn plan(to: Option<&str>) -> Plan {
         stays: true,
         own_checks: Default::default(),
         date: "2026-11-23".parse().unwrap(),
-    };
-    Plan::from_yaml(&rehearsal_plan(&facts(), request).unwrap().0.to_yaml().unwrap()).unwrap()
+    }
 }
 
 /// Runs a plan in which the step `at` fails with a fault, or is preceded by Ctrl-C. Also returns the steps taken.

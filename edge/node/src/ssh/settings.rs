@@ -53,7 +53,8 @@ mod tests {
     #[test]
     fn the_settings_of_a_host_are_read() {
         let text = "host agent-1\nuser pi\nhostname 192.0.2.7\nport 22\nuserknownhostsfile ~/.ssh/known_hosts\n";
-        assert_eq!(read_settings(text), Some(SshSettings { host: "192.0.2.7".to_owned(), user: "pi".to_owned() }));
+        let (host, user) = ("192.0.2.7".to_owned(), "pi".to_owned());
+        assert_eq!(read_settings(text), Some(SshSettings { host, user, port: Some(22), ..SshSettings::default() }));
         assert_eq!(read_settings("host agent-1\n"), None);
     }
 }

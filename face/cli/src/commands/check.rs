@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use belay_checks::{ApiUser, Baseline, BundleMark, Finding, Severity, api_users, blocks, reaches_limit, table};
-use belay_facts::{Facts, K3sVersion, KubeNode, ManifestFolder, NodeRole};
+use belay_facts::{Facts, K3sVersion, ManifestFolder, NodeRole};
 use belay_plan::Preview;
 use belay_report::{CheckReport, Mark, check_junit, check_markdown, check_sarif, count};
 use belay_runner::knowledge::Known;
@@ -26,7 +26,7 @@ use crate::planning::judge::{describe_open_run, judge, ladder_hints};
 use crate::planning::own_checks::ask_file;
 use crate::planning::preview::{make_preview, show_preview};
 use crate::planning::target::{may_exist, target_release, unknown_release};
-use crate::reaching::facts::without_left_out;
+use crate::reaching::facts::{ask_for_lost_passwords, without_left_out};
 use crate::reaching::link::node_name;
 use crate::reaching::options::NodeOptions;
 use crate::reaching::problem::Problem;
@@ -86,17 +86,17 @@ pub async fn check(context: &Context, args: &CheckArgs, output: Output) -> Resul
     if args.facts.is_none() {
         add_rehearsals(&context.state, &mut facts);
     }
-    if let Some(file) = &args.save_facts {
-        write_json(file, "the facts", &facts)?;
-    }
+    // They are saved once now, in case that a node which the user has named does not answer.
+    let save = |facts: &Facts| args.save_facts.as_ref().map_or(Ok(()), |file| write_json(file, "the facts", facts));
+    save(&facts)?;
     let reached = if wants_cluster {
         reach_all(&options, &facts, context.node()).await?
-    } else if is_live && has_agents(&facts) {
-        // The user did not ask for the agents, so the check goes on without them.
+    } else if is_live && has_other_nodes(&facts) {
+        // The user did not ask for the other nodes, so the check goes on without them.
         let (reached, problems) = match reach_each(&options, &facts, context.node()).await {
             Ok(found) => found,
             Err(error) => {
-                notes.push(format!("the agents were not judged: {}", error.message));
+                notes.push(format!("the other nodes were not judged: {}", error.message));
                 Default::default()
             }
         };
@@ -106,6 +106,10 @@ pub async fn check(context: &Context, args: &CheckArgs, output: Output) -> Resul
         Vec::new()
     };
     let reached: Vec<Reached> = reached.into_iter().map(|node| add_facts(&mut facts, node)).collect();
+    if !reached.is_empty() {
+        ask_for_lost_passwords(&mut facts, context.node()).await?;
+        save(&facts)?;
+    }
     let knowledge = &mut knowledge.clone();
     if let Some(to) = &to {
         learn_from_cache(context, &facts, to, knowledge);
@@ -172,7 +176,7 @@ struct CheckOutput<'a> {
     verbose: bool,
 }
 
-/// A node to which Belay could log in, if the cluster has agents.
+/// A node to which Belay could log in, if the cluster has several.
 #[derive(Serialize)]
 struct Reached {
     node: String,
@@ -187,14 +191,11 @@ fn add_facts(facts: &mut Facts, node: ReachedNode) -> Reached {
     Reached { node: node.name, role: node.role, at: node_name(node.to.as_ref()) }
 }
 
-/// Whether this is a server with agents. A rule says that Belay does not upgrade several servers yet.
-fn has_agents(facts: &Facts) -> bool {
-    let nodes = || facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_server = |node: &&KubeNode| node.roles.iter().any(|role| role == "control-plane");
-    nodes().count() > 1 && nodes().filter(is_server).count() == 1
+fn has_other_nodes(facts: &Facts) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1)
 }
 
-/// The note about an agent that the rules could not judge.
+/// The note about a node that the rules could not judge.
 fn describe_unjudged(problem: &Problem) -> String {
     let next = problem.next.as_ref().map_or_else(String::new, |next| format!(". Next: {next}"));
     format!("{} was not judged: {}{next}", problem.node, problem.why)

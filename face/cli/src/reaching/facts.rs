@@ -72,7 +72,7 @@ pub async fn add_other_nodes(
 }
 
 /// A node that has lost its password can join again only if the cluster has forgotten it too.
-async fn ask_for_lost_passwords(facts: &mut Facts, server: Option<&Destination>) -> Result<(), CommandError> {
+pub async fn ask_for_lost_passwords(facts: &mut Facts, server: Option<&Destination>) -> Result<(), CommandError> {
     let others = facts.nodes.iter().skip(1);
     let lost = others.filter(|node| node.around.as_ref().is_some_and(|around| around.node_password == Some(false)));
     let lost: Vec<String> = lost.map(|node| node.name.clone()).collect();

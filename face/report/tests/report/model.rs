@@ -4,7 +4,7 @@ use crate::story;
 
 use belay_engine::{EndState, Event, NodeProbe, Outage};
 use belay_facts::{Span, WayClass};
-use belay_report::{Direction, Report, StepOutcome, Style};
+use belay_report::{Direction, Report, StepOutcome};
 use story::Story;
 
 fn report(story: &Story) -> Report {

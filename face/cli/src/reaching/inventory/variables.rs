@@ -32,5 +32,5 @@ pub fn set(variables: &mut Variables, name: &str, value: &str) {
 
 /// The value of a setting, under the last of its names that has one.
 pub fn get<'a>(variables: &'a Variables, names: &[&str]) -> Option<&'a str> {
-    names.iter().rev().find_map(|name| variables.get(name).filter(|value| !value.is_empty())).map(String::as_str)
+    names.iter().rev().find_map(|name| variables.get(*name).filter(|value| !value.is_empty())).map(String::as_str)
 }
