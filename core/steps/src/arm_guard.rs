@@ -10,7 +10,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::ArmGuard,
     precondition: "the fence holds, and the lease is longer than the deadline of each later step; the length of the soak does not count",
     effect: "starts the guard, which goes back if the coordinator is silent for longer than the lease, unless the gates have approved the new version",
-    proof: "the lease; the timer is active",
+    proof: "the lease; the timer is active; the guard, started by systemd, can lock the node and change its files",
     undo: "`commit` and `release` remove timer and lease; Belay also removes them when a run ends and needs a human",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",

@@ -3,6 +3,7 @@
 
 pub(crate) mod channel;
 pub(crate) mod effect;
+pub(crate) mod guard_trial;
 pub(crate) mod holder;
 pub(crate) mod interlock;
 pub(crate) mod journal;

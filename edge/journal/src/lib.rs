@@ -16,6 +16,7 @@ mod journal;
 mod kernel;
 mod line;
 mod lock;
+pub mod metrics_file;
 mod process;
 mod reader;
 mod recorder;

@@ -17,6 +17,7 @@ use crate::facts::unit::{queue, reset_failed};
 use crate::files::clock::Now;
 use crate::files::fault::failed;
 use crate::files::places::Places;
+use crate::node::guard_trial::answer_trial;
 use crate::node::lease::{Lease, SHORTEST, silence};
 use crate::node::lock::node_lock;
 use crate::node::record::NodeEvent;
@@ -59,6 +60,7 @@ pub(crate) fn due_action(run: &NodeRun, silent: Span) -> Option<Due> {
 /// Checks every open run. Returns a sentence for each run that needed the guard: what the guard did, or why it failed.
 #[must_use]
 pub fn guard(places: &Places) -> Vec<String> {
+    answer_trial(places);
     let now = Now::read(places);
     let lease = Lease::read(places);
     // Usually the coordinator was heard a moment ago. Then a check costs only the reading of one small file.

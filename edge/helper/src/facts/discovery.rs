@@ -90,10 +90,15 @@ impl Installation {
         Some(self.config.program_dir(places)).filter(|dir| *dir != self.data_dir)
     }
 
-    /// The name of this machine's node: K3s takes the machine's name if no other is set.
+    /// The name of this machine's node. K3s takes the machine's name if no other is set, adds the node's id with
+    /// `with-node-id`, and converts all to lower case (`pkg/agent/config/config.go`).
     pub(crate) fn node_name(&self, places: &Places) -> String {
-        let hostname = || fs::read_to_string(places.proc.join("sys/kernel/hostname")).unwrap_or_default();
-        self.config.last("node-name").map_or_else(hostname, str::to_owned).trim().to_lowercase()
+        let name = self.config.last("node-name").map_or_else(|| host_name(places), |name| name.trim().to_lowercase());
+        let has_id = self.config.last("with-node-id").is_some_and(|value| value != "false");
+        match fs::read_to_string(places.etc.join("rancher/node/id")) {
+            Ok(id) if has_id => format!("{name}-{}", id.trim().to_lowercase()),
+            _ => name,
+        }
     }
 
     fn from_unit(places: &Places, mut unit: Unit, role: NodeRole, others: Vec<String>) -> Self {
@@ -105,6 +110,10 @@ impl Installation {
         let data_dir = config.data_dir(places);
         Self { unit, role, config, data_dir, others }
     }
+}
+
+pub(crate) fn host_name(places: &Places) -> String {
+    fs::read_to_string(places.proc.join("sys/kernel/hostname")).unwrap_or_default().trim().to_lowercase()
 }
 
 /// The running K3s servers and agents, each with the name of its systemd service.

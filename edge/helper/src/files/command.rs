@@ -84,7 +84,7 @@ pub(crate) fn run_watched(
     Ok(Output { status, stdout: text(stdout), stderr: text(stderr) })
 }
 
-/// Like [`run`], but a status other than 0 is an error that contains the program's last line.
+/// Like [`run`], but a status other than 0 is an error that quotes the program.
 pub(crate) fn run_well(command: &mut Command, within: Duration) -> Result<Output, CommandError> {
     let output = run(command, within)?;
     if output.status.success() {
@@ -97,7 +97,7 @@ pub(crate) fn run_well(command: &mut Command, within: Duration) -> Result<Output
     Err(CommandError::Status {
         program: command.get_program().to_string_lossy().into_owned(),
         status: output.status,
-        said: said.trim().lines().last().unwrap_or_default().chars().take(300).collect(),
+        said: belay_facts::telling_line(said).chars().take(300).collect(),
     })
 }
 

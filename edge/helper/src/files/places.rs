@@ -9,7 +9,8 @@ pub struct Places {
     pub root: PathBuf,
     /// What Belay remembers on the node: `/var/lib/belay/node`.
     pub state: PathBuf,
-    /// The installed helper that the boot unit starts: `/usr/local/lib/belay/belay-helper`.
+    /// The copy of the helper that Belay's units start: `/usr/local/sbin/belay-helper`. With SELinux, a service may act
+    /// only if its program is in a directory for programs.
     pub helper: PathBuf,
     /// The executable of this process, which `fence` installs.
     pub own_exe: PathBuf,
@@ -62,7 +63,7 @@ impl Places {
         Self {
             root: root.to_owned(),
             state: at(belay_wire::NODE_STATE),
-            helper: at(belay_wire::HELPER_PATH),
+            helper: at("/usr/local/sbin/belay-helper"),
             own_exe: at("/bin/belay-helper"),
             units: at("/etc/systemd/system"),
             vendor_units: ["/run/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system"]
@@ -131,6 +132,12 @@ impl Places {
     #[must_use]
     pub fn lease_unit(&self) -> PathBuf {
         self.units.join(belay_wire::LEASE_UNIT)
+    }
+
+    /// The helper that a package or `ssh` has brought. The units of earlier versions start it.
+    #[must_use]
+    pub fn delivered_helper(&self) -> PathBuf {
+        self.root.join(belay_wire::HELPER_PATH.trim_start_matches('/'))
     }
 
     /// When the coordinator was last heard. This file is in memory and gone after a boot.

@@ -12,16 +12,28 @@ use crate::files::fault::Attempt as _;
 use crate::files::places::Places;
 use crate::node::step::Step;
 
+/// Makes this program the one that Belay's units start.
 pub(crate) fn install_helper(places: &Places) -> Result<(), Fault> {
-    if has_same_content(&places.own_exe, &places.helper) {
+    copy_helper(places, &places.helper)?;
+    // A run that an earlier version began keeps its units.
+    let earlier = places.delivered_helper();
+    let starts_it = |unit| fs::read_to_string(unit).is_ok_and(|text| text.contains(&*earlier.to_string_lossy()));
+    if [places.boot_unit(), places.lease_unit()].into_iter().any(starts_it) {
+        copy_helper(places, &earlier)?;
+    }
+    Ok(())
+}
+
+fn copy_helper(places: &Places, to: &Path) -> Result<(), Fault> {
+    if has_same_content(&places.own_exe, to) {
         return Ok(());
     }
-    let what = || format!("the helper could not be installed at {}", places.helper.display());
+    let what = || format!("the helper could not be installed at {}", to.display());
     let own = fs::read(&places.own_exe).attempt(what)?;
-    if let Some(dir) = places.helper.parent() {
+    if let Some(dir) = to.parent() {
         durable::create_dir(dir, 0o755).attempt(what)?;
     }
-    durable::replace(&places.helper, &own, 0o755).attempt(what)
+    durable::replace(to, &own, 0o755).attempt(what)
 }
 
 pub(crate) fn has_same_content(a: &Path, b: &Path) -> bool {

@@ -4,22 +4,18 @@
 //! it: errors are ignored, and it is not synced, because the next record writes it again.
 
 use std::fmt::Write as _;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
 use belay_facts::Span;
 use belay_journal::durable;
+use belay_journal::metrics_file::{directory, publish};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::unit::Unit;
 use crate::files::places::Places;
 use crate::node::run::NodeRun;
 
-/// The usual directories of the textfile collector. The first is that of Debian.
-const DIRECTORIES: [&str; 3] =
-    ["var/lib/prometheus/node-exporter", "var/lib/node_exporter/textfile_collector", "var/lib/node_exporter"];
 const FILE: &str = "belay.prom";
 /// The file of a run with what only its coordinator knows.
 const TOLD: &str = "told.json";
@@ -35,25 +31,15 @@ struct Told {
 
 /// Writes the file for the last run. `wall` is the time of its last record, in milliseconds since 1970.
 pub(crate) fn write(places: &Places, run: &NodeRun, wall: u64) {
-    let Some(directory) = directory(places) else { return };
+    let Some(directory) = directory(&places.root) else { return };
     let told = read_told(&places.run_dir(&run.id));
-    let _ = publish(&directory, &text(run, wall, &told));
-}
-
-/// Replaces the file. The directory may belong to another user, and root must not follow a link that lies there.
-fn publish(directory: &Path, text: &str) -> io::Result<()> {
-    let new = directory.join(".belay.prom.new");
-    if new.symlink_metadata().is_ok() {
-        fs::remove_file(&new)?;
-    }
-    OpenOptions::new().write(true).create_new(true).mode(0o644).open(&new)?.write_all(text.as_bytes())?;
-    fs::rename(&new, directory.join(FILE))
+    let _ = publish(&directory, FILE, &text(run, wall, &told));
 }
 
 /// Keeps what the coordinator knows about a run, and writes the file again.
 pub(crate) fn tell(places: &Places, run: &str, api_gap: Option<Span>, worse: Option<u64>) {
     let Ok(Some(run)) = NodeRun::read(places, run) else { return };
-    if directory(places).is_none() {
+    if directory(&places.root).is_none() {
         return;
     }
     let dir = places.run_dir(&run.id);
@@ -71,10 +57,6 @@ pub(crate) fn tell(places: &Places, run: &str, api_gap: Option<Span>, worse: Opt
 
 fn read_told(dir: &Path) -> Told {
     fs::read(dir.join(TOLD)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
-}
-
-fn directory(places: &Places) -> Option<PathBuf> {
-    DIRECTORIES.iter().map(|path| places.root.join(path)).find(|path| path.is_dir())
 }
 
 fn text(run: &NodeRun, wall: u64, told: &Told) -> String {
@@ -119,7 +101,7 @@ mod tests {
         let [victim, link] = ["victim", ".belay.prom.new"].map(|name| dir.path().join(name));
         fs::write(&victim, "as it was").unwrap();
         std::os::unix::fs::symlink(&victim, &link).unwrap();
-        publish(dir.path(), "belay_run 1\n").unwrap();
+        publish(dir.path(), FILE, "belay_run 1\n").unwrap();
         assert_eq!(fs::read_to_string(&victim).unwrap(), "as it was");
         assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "belay_run 1\n");
         assert!(link.symlink_metadata().is_err() && !dir.path().join(FILE).is_symlink());

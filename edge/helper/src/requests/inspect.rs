@@ -21,7 +21,7 @@ use crate::datastore::home::SQLITE;
 use crate::datastore::live::{datastore_kind, live_home, open_instead, other_file};
 use crate::datastore::sqlite::Database;
 use crate::datastore::{bootstrap, etcd};
-use crate::facts::discovery::Installation;
+use crate::facts::discovery::{Installation, host_name};
 use crate::facts::disk::disk_facts;
 use crate::facts::encryption::encryption;
 use crate::facts::flush::mean_flush;
@@ -72,9 +72,7 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
     });
     let mut config = found.as_ref().map_or_else(ConfigFacts::default, |found| found.config.facts());
     config.refused.extend(found.as_ref().and_then(|found| refusal(places, found)));
-    // K3s converts both to lower case, because Kubernetes requires it (`util.GetHostnameAndIPs` in K3s' source).
-    let hostname = read_trimmed(&places.proc.join("sys/kernel/hostname")).unwrap_or_default().to_lowercase();
-    let name = config.last("node-name").map_or(hostname, str::to_lowercase);
+    let name = found.as_ref().map_or_else(|| host_name(places), |found| found.node_name(places));
     let apart = datastore.as_ref().and_then(|datastore| datastore.apart.as_ref());
     let disks = disks(places, (&data_dir, apart.map(PathBuf::from)), binary.as_ref(), uid == 0, &mut notes);
     let open_run = runs::open_runs(places).into_iter().next().map(|run| run.id);

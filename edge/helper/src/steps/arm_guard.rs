@@ -5,6 +5,7 @@ use belay_wire::{ArmProof, Fault};
 
 use crate::files::fault::refused;
 use crate::node::effect::{Effect, Found};
+use crate::node::guard_trial::try_guard;
 use crate::node::lease::{Lease, SHORTEST};
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
@@ -36,6 +37,7 @@ impl Effect for ArmGuard {
     fn act(&self, step: &mut Step<'_>) -> Result<ArmProof, Fault> {
         Lease::renew(step.places, &step.mutation.run, step.mutation.generation)?;
         timer::arm(step)?;
+        try_guard(step)?;
         Ok(proof(step, self.lease))
     }
 

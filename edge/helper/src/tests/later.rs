@@ -150,6 +150,18 @@ fn a_resumed_coordinator_installs_its_own_helper() {
 }
 
 #[test]
+fn the_units_of_a_released_version_get_the_new_helper_too() {
+    let node = Node::new();
+    node.forward(2);
+    let earlier = node.places.delivered_helper();
+    assert!(!earlier.exists());
+    fs::write(node.places.boot_unit(), format!("[Service]\nExecStart={} recover\n", earlier.display())).unwrap();
+    let mut renewal = crate::node::lease::Renewal::default();
+    crate::node::lease::renew(&node.places, &mut renewal, (&node.run, node.generation + 1), None).unwrap();
+    assert_eq!(fs::read_to_string(earlier).unwrap(), "the helper");
+}
+
+#[test]
 fn journals_of_a_released_helper_are_read_completely() {
     let samples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../runner/tests/samples/6c6a90c/node-runs");
     let node = Node::new();

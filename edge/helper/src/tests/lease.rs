@@ -42,6 +42,30 @@ fn arming_installs_a_timer_that_k3s_never_waits_for() {
 }
 
 #[test]
+fn a_guard_that_cannot_act_is_not_armed() {
+    let node = Node::new();
+    node.forward(4);
+    let arm = || Op::ArmGuard(ArmGuard { lease: LEASE });
+    let (trial, kept) = (node.path("run/belay/guard-trial"), node.path("asked"));
+    // systemd starts the guard, and the guard gets nowhere.
+    fs::write(node.path("unit/on-guard"), format!("cp {} {}\n", trial.display(), kept.display())).unwrap();
+    assert!(node.fault(arm(), FaultKind::Failed).contains("it did not answer"));
+    assert!(!matches!(node.probe(arm()), StepProbe::Done { .. }));
+    // The real guard says yes to that request, and no if it cannot open the node's lock.
+    fs::copy(&kept, &trial).unwrap();
+    assert!(guard(&node.places).is_empty() && !trial.exists());
+    fs::copy(&kept, &trial).unwrap();
+    let lock = node.places.state.join("lock");
+    fs::remove_file(&lock).unwrap();
+    fs::create_dir(&lock).unwrap();
+    assert!(guard(&node.places).is_empty());
+    fs::remove_dir(&lock).unwrap();
+    fs::rename(&trial, &kept).unwrap();
+    fs::write(node.path("unit/on-guard"), format!("cp {} {}\n", kept.display(), trial.display())).unwrap();
+    assert!(node.fault(arm(), FaultKind::Failed).contains("this node could not be locked"));
+}
+
+#[test]
 fn the_guard_waits_for_the_end_of_the_lease_and_a_boot_restarts_it() {
     let node = Node::new();
     for op in node.guarded_steps() {

@@ -125,3 +125,15 @@ fn a_server_needs_the_files_that_it_reads_and_no_others() {
     assert_eq!(missing(&node), expected);
     assert_not_stopped(&node, "`agent-token-file` names");
 }
+
+#[test]
+fn with_node_id_adds_the_id_to_the_name() {
+    let node = Node::new();
+    let name = || crate::facts::discovery::Installation::find(&node.places).unwrap().unwrap().node_name(&node.places);
+    fs::write(node.path("etc/rancher/node/id"), "0a1b2c3d\n").unwrap();
+    for (setting, expected) in [("true", "shop-0a1b2c3d"), ("false", "shop")] {
+        fs::write(node.path("etc/rancher/k3s/config.yaml"), format!("node-name: Shop\nwith-node-id: {setting}\n"))
+            .unwrap();
+        assert_eq!(name(), expected);
+    }
+}

@@ -259,7 +259,12 @@ func (m *manager) systemctl(args []string) reply {
 		case "show":
 			out.WriteString(u.show())
 		case "start":
-			u.start()
+			if name != "belay-lease.service" {
+				u.start()
+			} else if said, err := exec.Command(u.exec[0], u.exec[1:]...).CombinedOutput(); err != nil {
+				// The guard's service is of type oneshot, so its start waits for its end.
+				return reply{Code: 1, Err: string(said) + err.Error() + "\n"}
+			}
 		case "stop":
 			u.stop()
 		case "reset-failed":

@@ -35,6 +35,10 @@ if [ "$last" = belay-guard.timer ]; then
   esac
   exit 0
 fi
+if [ "$1 $last" = "start belay-lease.service" ]; then
+  if [ -e "$S/on-guard" ]; then . "$S/on-guard"; else rm -f ROOT/run/belay/guard-trial; fi
+  exit 0
+fi
 if [ "$last" = belay-clone.service ]; then
   case "$1 $2" in
   show*) echo "Id=belay-clone.service"; echo "ActiveState=$(cat "$S/clone" 2>/dev/null || echo inactive)";;

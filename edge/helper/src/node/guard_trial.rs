@@ -1,0 +1,96 @@
+//! Proves that the guard can act. systemd starts it with other rights than the helper has, for example under SELinux.
+//!
+//! `arm-guard` writes a request with the directories that a way back changes, and starts the guard's service. The guard
+//! removes the request if it has all rights, and else writes into it what it lacks.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use belay_journal::{durable, without_crash_points};
+use belay_wire::{Fault, FaultKind, GUARD_TIMER, LEASE_UNIT};
+use rustix::fs::{Access, access};
+use serde::{Deserialize, Serialize};
+
+use crate::facts::unit::{Unit, command};
+use crate::files::fault::{Attempt as _, failed};
+use crate::files::places::Places;
+use crate::node::lock::{lock, node_lock};
+use crate::node::step::Step;
+
+/// A start joins a call of the timer that is under way, and that one may have looked before the request was there.
+const STARTS: usize = 3;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Trial {
+    Asked(Vec<PathBuf>),
+    Failed(String),
+}
+
+impl Trial {
+    fn path(places: &Places) -> PathBuf {
+        places.lease().with_file_name("guard-trial")
+    }
+
+    fn read(places: &Places) -> Option<Self> {
+        serde_json::from_slice(&fs::read(Self::path(places)).ok()?).ok()
+    }
+
+    /// The file is in memory, so a crash at this point leaves nothing to recover.
+    fn write(&self, places: &Places) -> Result<(), Fault> {
+        let (path, text) = (Self::path(places), serde_json::to_vec(self).unwrap_or_default());
+        without_crash_points(|| durable::replace(&path, &text, 0o600))
+            .attempt(|| format!("{} could not be written", path.display()))
+    }
+
+    fn remove(places: &Places) {
+        let _ = without_crash_points(|| durable::remove(&Self::path(places)));
+    }
+}
+
+/// Starts the guard as its timer does, and fails unless it could go back.
+pub(crate) fn try_guard(step: &Step<'_>) -> Result<(), Fault> {
+    let (places, binary) = (step.places, step.binary());
+    let directories = [binary.parent().map(Path::to_path_buf), Some(step.data_dir()), step.apart()];
+    Trial::Asked(directories.into_iter().flatten().chain([places.units.clone()]).collect()).write(places)?;
+    let mut why = "it did not answer".to_owned();
+    for _ in 0..STARTS {
+        let started = command(places, &["start", "--", LEASE_UNIT], || format!("{LEASE_UNIT} failed"));
+        match (Trial::read(places), started) {
+            (None, Ok(())) => return Ok(()),
+            (Some(Trial::Failed(lacks)), _) => why = lacks,
+            (_, Err(fault)) => why = fault.message,
+            (Some(Trial::Asked(_)), Ok(())) => {}
+        }
+    }
+    Trial::remove(places);
+    Err(failed(format!(
+        "the guard could not go back if nobody were here: {why}. See `journalctl -u {LEASE_UNIT}`, and with SELinux \
+         `ausearch -m avc`"
+    )))
+}
+
+/// The guard's part.
+pub(crate) fn answer_trial(places: &Places) {
+    let Some(Trial::Asked(directories)) = Trial::read(places) else { return };
+    match ensure_rights(places, &directories) {
+        Ok(()) => Trial::remove(places),
+        // If this fails too, the request stays, and that is a no as well.
+        Err(fault) => drop(Trial::Failed(fault.message).write(places)),
+    }
+}
+
+fn ensure_rights(places: &Places, directories: &[PathBuf]) -> Result<(), Fault> {
+    // The helper that asks holds the node's lock. So the guard must get as far as that one, and take a second beside it.
+    match node_lock(places, Duration::ZERO) {
+        Err(fault) if fault.kind != FaultKind::Deadline => return Err(fault),
+        _ => lock(places, "trial-lock", Duration::ZERO, "tries the guard").map(drop)?,
+    }
+    for directory in directories.iter().filter(|directory| !matches!(directory.try_exists(), Ok(false))) {
+        access(directory, Access::WRITE_OK)
+            .map_err(std::io::Error::from)
+            .attempt(|| format!("it may not change {}", directory.display()))?;
+    }
+    Unit::show(places, GUARD_TIMER).map(drop)
+}
