@@ -31,3 +31,10 @@ groups:
         annotations:
           summary: "K3s on {{ $labels.instance }} has ended by itself"
           description: "Read its last words: journalctl -u k3s -p err"
+      - alert: K3sUpgradePolicyStalled
+        expr: belay_policy == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The upgrade policy of {{ $labels.instance }} is stalled: {{ $labels.state }}"
+          description: "See why: belay auto status"

@@ -12,6 +12,8 @@ tests:
       - {series: 'belay_last_event_timestamp_seconds{instance="good"}', values: 60x90}
       - {series: 'belay_last_event_timestamp_seconds{instance="ill"}', values: 60x90}
       - {series: 'belay_last_event_timestamp_seconds{instance="still"}', values: 60x90}
+      - {series: 'belay_policy{instance="back", state="blocked", release="v2"}', values: 1x90}
+      - {series: 'belay_policy{instance="good", state="waiting", release="v2"}', values: 0x90}
       - {series: 'belay_worse{instance="good"}', values: 0x29 2x60}
       - {series: 'belay_k3s_restarts{instance="good"}', values: 0x29 1x60}
     alert_rule_test:
@@ -49,3 +51,11 @@ tests:
             exp_annotations:
               summary: K3s on good has ended by itself
               description: "Read its last words: journalctl -u k3s -p err"
+      - {eval_time: 20m, alertname: K3sUpgradePolicyStalled, exp_alerts: []}
+      - eval_time: 40m
+        alertname: K3sUpgradePolicyStalled
+        exp_alerts:
+          - exp_labels: {instance: back, state: blocked, release: v2, severity: warning}
+            exp_annotations:
+              summary: "The upgrade policy of back is stalled: blocked"
+              description: "See why: belay auto status"

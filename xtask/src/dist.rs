@@ -22,8 +22,8 @@ const MAX_HELPER: u64 = 12_000_000;
 /// Largest `belay`, in bytes.
 const MAX_BELAY: u64 = 35_000_000;
 
-/// The oldest glibc on which `belay` starts: that of Debian 11.
-const GLIBC: (u32, u32) = (2, 31);
+/// The oldest glibc on which `belay` starts: that of RHEL 8.
+const GLIBC: (u32, u32) = (2, 28);
 
 const USAGE: &str = "usage: cargo xtask dist [--out DIR] [amd64] [arm64] [armhf]";
 

@@ -3,6 +3,7 @@
 //! `recipient_file` reads whom to tell, `body` writes what each service expects, and `delivery` sends it. A message never
 //! changes a run.
 
+mod alarms;
 mod body;
 mod delivery;
 mod mail;
@@ -11,7 +12,8 @@ mod recipient;
 mod recipient_file;
 mod told;
 
-pub use delivery::{Delivery, deliver};
+pub use alarms::Topic;
+pub use delivery::{Delivery, deliver, deliver_about};
 pub use message::{Message, Mood};
 pub use recipient::Recipient;
 pub use recipient_file::{read_recipients, salvage_recipients};

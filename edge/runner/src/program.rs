@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
-/// How much of the end of the output is kept. Only its last line is shown.
+/// How much of the beginning and of the end of the output is kept. Only one line is shown.
 const KEPT: usize = 4096;
 /// How long Belay waits for the end of the output after the program has ended. A process that it left in the background may
 /// keep the output open.
@@ -55,8 +55,8 @@ pub async fn run_with(
         // An error means that the program does not want to read it.
         readers.spawn(async move { drop(stdin.write_all(input.as_bytes()).await) });
     }
-    child.stdout.take().into_iter().for_each(|from| drop(readers.spawn(keep_end(from, Arc::clone(&output)))));
-    child.stderr.take().into_iter().for_each(|from| drop(readers.spawn(keep_end(from, Arc::clone(&output)))));
+    child.stdout.take().into_iter().for_each(|from| drop(readers.spawn(keep_ends(from, Arc::clone(&output)))));
+    child.stderr.take().into_iter().for_each(|from| drop(readers.spawn(keep_ends(from, Arc::clone(&output)))));
     let ended = tokio::time::timeout(within, child.wait()).await;
     let _ = tokio::time::timeout(OUTPUT_TIME, async { while readers.join_next().await.is_some() {} }).await;
     let last = last_line(&output.lock().unwrap_or_else(PoisonError::into_inner));
@@ -72,22 +72,23 @@ pub async fn run_with(
     }
 }
 
-async fn keep_end(mut from: impl AsyncRead + Unpin, kept: Arc<Mutex<Vec<u8>>>) {
+async fn keep_ends(mut from: impl AsyncRead + Unpin, kept: Arc<Mutex<Vec<u8>>>) {
     let mut part = vec![0; KEPT];
     while let Ok(read) = from.read(&mut part).await
         && read > 0
     {
         let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
         kept.extend(part.iter().take(read));
-        let surplus = kept.len().saturating_sub(KEPT);
-        kept.drain(..surplus);
+        let surplus = kept.len().saturating_sub(2 * KEPT);
+        if surplus > 0 {
+            kept.splice(KEPT..=KEPT + surplus, *b"\n");
+        }
     }
 }
 
 fn last_line(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
-    let line = text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    line.trim().chars().filter(|c| !c.is_control()).take(200).collect()
+    belay_facts::telling_line(&text).chars().filter(|c| !c.is_control()).take(200).collect()
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
     let helper =
         std::env::var("BELAY_HELPER").map(|path| format!("Environment={}\n", quoted(&format!("BELAY_HELPER={path}"))));
     let service = format!(
-        "{HEAD}Wants=network-online.target\nAfter=network-online.target time-sync.target\n\
+        "{HEAD}Wants=network-online.target\nAfter=network-online.target\n\
          # A limit would count the calls of the timer too.\nStartLimitIntervalSec=0\n\n\
          [Service]\nType=oneshot\nUser=root\n\
          # Exit code 1: nobody could be told, for example because the router is still starting.\n\
@@ -55,7 +55,10 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
     } else {
         format!("OnActiveSec={first}\nOnUnitInactiveSec={}", PERIOD.min(first))
     };
-    let timer = format!("{HEAD}\n[Timer]\n{calls}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
+    // By default a timer with `OnCalendar` waits for `time-sync.target`, which may never come. An open run must end all the
+    // same, and a pass asks by itself whether the clock is right.
+    let order = "DefaultDependencies=no\nAfter=sysinit.target\nConflicts=shutdown.target\nBefore=shutdown.target\n";
+    let timer = format!("{HEAD}{order}\n[Timer]\n{calls}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
     let mut changed = false;
     for (name, text) in [(TEND_UNIT, service), (TIMER, timer)] {
         let path = path(name);

@@ -1,10 +1,19 @@
 //! What all requests to the web share: the trusted certificates, and errors with their causes.
 
+use std::path::{Path, PathBuf};
+
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 
-/// The root certificates of the system. Belay also has those of the web compiled in, because minimal systems have none.
-const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
+/// The root certificates of Debian, RHEL, SUSE and Alpine. Belay also has those of the web compiled in, because minimal
+/// systems have none.
+const SYSTEM_ROOTS: [&str; 5] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 
 /// TLS settings that trust what this machine trusts.
 pub fn trusting_tls() -> rustls::ClientConfig {
@@ -15,8 +24,15 @@ pub fn trusting_tls() -> rustls::ClientConfig {
 
 /// The certificates that this machine trusts, without those that rustls cannot use.
 pub fn system_roots() -> Vec<CertificateDer<'static>> {
-    let file = std::env::var_os("SSL_CERT_FILE").unwrap_or_else(|| SYSTEM_ROOTS.into());
-    let certificates = CertificateDer::pem_file_iter(file).into_iter().flatten().flatten();
+    roots_in(std::env::var_os("SSL_CERT_FILE").map(PathBuf::from).or_else(|| system_file(Path::new("/"))))
+}
+
+fn system_file(root: &Path) -> Option<PathBuf> {
+    SYSTEM_ROOTS.iter().map(|file| root.join(file.trim_start_matches('/'))).find(|file| file.exists())
+}
+
+fn roots_in(file: Option<PathBuf>) -> Vec<CertificateDer<'static>> {
+    let certificates = file.into_iter().flat_map(CertificateDer::pem_file_iter).flatten().flatten();
     certificates.filter(|one| rustls::RootCertStore::empty().add(one.clone()).is_ok()).collect()
 }
 
@@ -32,4 +48,24 @@ pub fn error_with_causes(error: &dyn std::error::Error) -> String {
         source = cause.source();
     }
     text
+}
+
+/// Why a server was not reached. The outer errors only repeat that it was not.
+pub fn innermost_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), innermost_cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_certificates_of_rhel_are_found() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(system_file(root.path()), None);
+        let file = root.path().join("etc/pki/tls/certs/ca-bundle.crt");
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(&file, "").unwrap();
+        assert_eq!(system_file(root.path()), Some(file));
+    }
 }

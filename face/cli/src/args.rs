@@ -15,6 +15,8 @@ mod check;
 mod config;
 mod explain;
 mod follow_ups;
+mod going_back;
+mod help;
 mod knowledge;
 mod logs;
 mod nodes;
@@ -29,6 +31,8 @@ pub use check::{CheckArgs, FailOn, Objects};
 pub use config::{ConfigArgs, ConfigCommand, ConfigDiffArgs, ConfigFixArgs};
 pub use explain::ExplainArgs;
 pub use follow_ups::FollowUpArgs;
+pub use going_back::{DiscardArgs, RestoreArgs, RollbackArgs};
+pub use help::read_command_line;
 pub use knowledge::{KnowledgeArgs, KnowledgeCommand, KnowledgeUpdateArgs};
 pub use logs::LogsArgs;
 pub use nodes::NodesArgs;
@@ -45,7 +49,7 @@ pub use versions::VersionsArgs;
 /// after a crash or a power cut.
 ///
 /// Exit codes: 0 done · 1 refused, or a check found something · 2 wrong command line · 3 the run was halted or went
-/// back by itself; the server runs as before · 4 needs a human: see `belay report` · 130 left in the middle: type
+/// back by itself; nodes that had their turn before keep the new version · 4 needs a human: see `belay report` · 130 left in the middle: type
 /// `belay resume`.
 #[derive(Debug, Parser)]
 #[command(
@@ -88,9 +92,9 @@ pub enum Command {
     /// as K3s uses. If the upgrade fails there, `belay upgrade` refuses it for 7 days. Exit codes: 0 the upgrade would hold
     /// · 1 it would not, or Belay could not try it.
     Rehearse(RehearseArgs),
-    /// Try only the way back on such a clone: kill K3s while it starts, and put the stopped copy back
+    /// Test that the way back works, on an isolated clone of this server; K3s keeps running
     ///
-    /// Exit codes: 0 the way back holds · 1 it does not, or Belay could not try it.
+    /// Belay kills the clone's K3s while it starts, and puts the copy of its data back. Exit codes: 0 the way back holds · 1 it does not, or Belay could not try it.
     Drill(DrillArgs),
     /// Write the plan of an upgrade for review; does not change K3s
     ///
@@ -101,6 +105,7 @@ pub enum Command {
     /// Apply a reviewed plan without a prompt: passing a plan is the confirmation. --dry-run only tests it
     Apply(ApplyArgs),
     /// Check, plan and upgrade, with one question before the first change
+    #[command(after_help = help::UPGRADE_EXAMPLES)]
     Upgrade(UpgradeArgs),
     /// Let a policy upgrade this cluster when nobody is there. Without a command, show the status
     ///
@@ -168,9 +173,9 @@ pub struct SourceArgs {
     /// Where to get releases: an address or a directory with <tag>/k3s and <tag>/sha256sum-<arch>.txt
     #[arg(long, value_name = "URL|DIR", default_value = GITHUB, env = "BELAY_MIRROR")]
     pub mirror: Origin,
-    /// The SHA-256 digest that the k3s binary must have, from a source that you trust
-    #[arg(long, value_name = "HEX")]
-    pub sha256: Option<Digest>,
+    /// The SHA-256 digest that the k3s binary must have, from a source that you trust; one for each kind of processor
+    #[arg(long, value_name = "HEX", value_delimiter = ',')]
+    pub sha256: Vec<Digest>,
     /// Accept checksums over plain http from another machine, although anyone on the way can change them
     #[arg(long, env = "BELAY_ALLOW_PLAIN_HTTP", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_plain_http: bool,
@@ -208,7 +213,7 @@ pub enum PlanCommand {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct PlanArgs {
-    /// The release to upgrade to: a tag, or a channel such as stable
+    /// The release to upgrade to: a tag, a minor version such as 1.36, or a channel such as stable
     // An Option, since `plan show` needs no target. clap demands it for every other use.
     #[arg(long, value_name = "TAG|CHANNEL", required = true)]
     pub to: Option<String>,
@@ -330,55 +335,6 @@ pub struct HaltArgs {
     /// Do not wait until the run has ended
     #[arg(long)]
     pub no_wait: bool,
-}
-
-/// Options of the commands that replace the present data with earlier data.
-#[derive(Clone, Debug, clap::Args)]
-pub struct DiscardArgs {
-    /// Confirm that you lose later writes, by typing the time of the commit (rollback) or of the backup (restore).
-    /// Without this option, Belay lists the writes that you would lose, names the time to type, and changes nothing
-    #[arg(long, value_name = "TIME", value_parser = parse_discard_time)]
-    pub discard_writes_since: Option<jiff::Timestamp>,
-    /// Only make the plan and show it; change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// How long all health checks (gates) must keep saying yes to the earlier version before the run commits
-    #[arg(long, value_name = "TIME", default_value = "20s")]
-    pub soak: Span,
-}
-
-/// Accepts only an exact time. `yesterday` would not say which writes the user agrees to lose.
-fn parse_discard_time(text: &str) -> Result<jiff::Timestamp, String> {
-    text.parse().map_err(|_| {
-        "it is a time such as 2026-11-23T16:40:02Z; the same command without it lists what would be lost, and names the time to type"
-            .to_owned()
-    })
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct RollbackArgs {
-    /// The run, such as 2026-11-23-3fa9 [default: the last one]
-    pub run: Option<String>,
-    #[command(flatten)]
-    pub discard: DiscardArgs,
-    #[command(flatten)]
-    pub nodes: NodesArgs,
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct RestoreArgs {
-    /// The run whose backup to restore, such as 2026-11-23-3fa9
-    pub run: Option<String>,
-    /// Restore a copy that `--backup-to` made: the newest one in this directory, or that of RUN. The machine does not
-    /// need K3s. Belay first copies the backup to the node, also with --dry-run
-    #[arg(long, value_name = "DIR")]
-    pub from: Option<PathBuf>,
-    #[command(flatten)]
-    pub discard: DiscardArgs,
-    #[command(flatten)]
-    pub backup: BackupTo,
-    #[command(flatten)]
-    pub nodes: NodesArgs,
 }
 
 #[derive(Clone, Debug, clap::Args)]

@@ -39,7 +39,7 @@ use crate::error::CommandError;
 use crate::reaching::inventory::Inventory;
 use crate::running::on_clone::remove_left_clone;
 use belay_facts::Destination;
-use belay_runner::{StateDir, trace_of_k3s};
+use belay_runner::{StateDir, has_k3s_service};
 
 /// Runs the command and returns its exit code.
 pub async fn run(args: Args) -> Result<u8, CommandError> {
@@ -100,7 +100,7 @@ fn node_by_inventory(node: Option<Destination>, command: &Command) -> Result<Opt
         Command::Restore(args) => (&args.nodes, false),
         _ => return Ok(node),
     };
-    let is_open = node.as_ref().map_or_else(|| may_choose && trace_of_k3s().is_none(), |node| node.user().is_none());
+    let is_open = node.as_ref().map_or_else(|| may_choose && !has_k3s_service(), |node| node.user().is_none());
     match nodes.inventory.as_ref().filter(|_| is_open) {
         Some(file) => Inventory::read(file)?.server(node.as_ref()).map(Some),
         None => Ok(node),

@@ -25,10 +25,6 @@ mod story;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
-use crate::args::Args;
-
 fn main() -> ExitCode {
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("BELAY_MUTANT") {
@@ -45,7 +41,7 @@ fn main() -> ExitCode {
     if let Err(error) = defaults::load_defaults() {
         output::print_note(&format!("warning: {}", error.message));
     }
-    let args = Args::parse();
+    let args = args::read_command_line();
     let json = args.wants_json();
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,

@@ -38,6 +38,9 @@ pub fn print_error(error: &CommandError, as_json: bool) -> ExitCode {
     for hint in &error.hints {
         print_note(&format!("  next: {hint}"));
     }
+    if error.hints.iter().any(|hint| hint.contains("docs/")) {
+        print_note("  docs/ is in /usr/share/doc/belay if you have installed the package, and else in Belay's source.");
+    }
     ExitCode::from(error.exit_code())
 }
 

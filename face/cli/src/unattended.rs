@@ -7,4 +7,4 @@ pub mod pass;
 pub mod source;
 mod start;
 
-pub use announce::outlook_text;
+pub use announce::{outlook_text, remove_metrics};

@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 use super::build::Machine;
 use super::{read, said, succeed};
 
-/// The folders that users need on a machine without the repository.
-const SHIPPED: [&str; 3] = ["ansible", "docs/auto", "docs/rbac"];
+/// The files and folders that users need on a machine without the repository.
+const SHIPPED: [&str; 5] = ["ansible", "docs/auto", "docs/commands.md", "docs/monitoring", "docs/rbac"];
 
 /// What a release consists of besides its programs; some of it is made by `belay` itself.
 pub(super) struct Pages {
@@ -91,17 +91,14 @@ impl<'a> Tree<'a> {
 }
 
 /// Adds all files below a folder of the repository, except hidden ones.
-fn add_files(root: &Path, folder: &str, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), String> {
-    let entries = fs::read_dir(root.join(folder)).map_err(|error| format!("could not read {folder}: {error}"))?;
-    for entry in entries.flatten().filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')) {
-        let path = format!("{folder}/{}", entry.file_name().display());
-        if entry.path().is_dir() {
-            add_files(root, &path, files)?;
-        } else {
-            files.push((path, read(&entry.path())?));
-        }
+fn add_files(root: &Path, path: &str, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), String> {
+    if !root.join(path).is_dir() {
+        files.push((path.to_owned(), read(&root.join(path))?));
+        return Ok(());
     }
-    Ok(())
+    let entries = fs::read_dir(root.join(path)).map_err(|error| format!("could not read {path}: {error}"))?;
+    let mut visible = entries.flatten().filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
+    visible.try_for_each(|entry| add_files(root, &format!("{path}/{}", entry.file_name().display()), files))
 }
 
 /// Writes files below `dir`, every time and mode fixed.

@@ -10,6 +10,13 @@ pub fn trace_of_k3s() -> Option<PathBuf> {
     trace_below(Path::new("/"))
 }
 
+/// Whether K3s is set up on this machine. Rancher's other programs leave some of the traces on a laptop too.
+#[must_use]
+pub fn has_k3s_service() -> bool {
+    let paths = ["/etc/rancher/node", "/etc/rancher/k3s", "/run/k3s", "/etc/systemd/system/k3s.service"];
+    paths.iter().any(|path| Path::new(path).try_exists().unwrap_or(true))
+}
+
 fn trace_below(root: &Path) -> Option<PathBuf> {
     TRACES.iter().map(|trace| root.join(trace)).find(|path| path.try_exists().unwrap_or(true))
 }

@@ -1,10 +1,28 @@
 //! What each service expects of a request.
 
+use belay_facts::defused;
 use serde_json::json;
 use url::Url;
 
 use super::message::{Message, Mood};
 use super::recipient::Kind;
+
+/// Discord refuses more than 2,000 characters.
+const CHAT_BYTES: usize = 2000;
+/// ntfy turns a longer message into an attachment.
+const NTFY_BYTES: usize = 4096;
+
+/// The whole text as `written` writes it, in at most `limit` bytes. What to type next stays, if that is possible.
+fn shortened(message: &Message, limit: usize, written: impl Fn(&str) -> String) -> String {
+    const CUT: &str = "… (belay report has the rest)";
+    let whole = written(&message.whole_text());
+    if whole.len() <= limit {
+        return whole;
+    }
+    let begin = |text: &str, bytes| (0..=bytes).rev().find_map(|end| text.get(..end)).unwrap_or_default().to_owned();
+    let next = begin(&written(&Message { text: String::new(), ..message.clone() }.whole_text()), limit / 2);
+    format!("{}{CUT}{next}", begin(&written(&message.text), limit.saturating_sub(next.len() + CUT.len())))
+}
 
 fn json_header() -> Vec<(&'static str, String)> {
     vec![("Content-Type", "application/json".to_owned())]
@@ -35,12 +53,13 @@ pub(super) fn request(kind: Kind, mut url: Url, message: &Message) -> Option<Web
             let (priority, tag) =
                 if message.mood == Mood::Bad { ("high", "warning") } else { ("default", "white_check_mark") };
             let headers = vec![("Title", message.title()), ("Priority", priority.to_owned()), ("Tags", tag.to_owned())];
-            (headers, message.whole_text())
+            (headers, shortened(message, NTFY_BYTES, str::to_owned))
         }
         Kind::Slack => {
             // Slack reads these three as marks.
-            let text = format!("{}\n{}", message.title(), message.whole_text());
-            let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let escaped = |text: &str| defused(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let title = escaped(&message.title());
+            let text = format!("{title}\n{}", shortened(message, CHAT_BYTES.saturating_sub(title.len() + 1), escaped));
             (json_header(), json!({ "text": text }).to_string())
         }
         Kind::Webhook => (json_header(), json!(message).to_string()),
@@ -84,6 +103,19 @@ mod tests {
             assert_eq!(body(kind, "https://x.example/", Mood::Began), None);
             assert_eq!(body(kind, "https://x.example/", Mood::Routine), None);
         }
+    }
+
+    #[test]
+    fn a_chat_gets_a_short_text_that_calls_nobody() {
+        let text = format!("@channel {}", "Deployment shop/kö<ln is lost; ".repeat(400));
+        let long = Message { text, ..message(Mood::Bad) };
+        let body = |kind| request(kind, Url::parse("https://x.example/").unwrap(), &long).unwrap().body;
+        let chat: serde_json::Value = serde_json::from_str(&body(Kind::Slack)).unwrap();
+        for (text, limit) in [(chat["text"].as_str().unwrap(), 2000), (&body(Kind::Ntfy), 4096)] {
+            assert!((limit - 10..=limit).contains(&text.len()), "{}", text.len());
+            assert!(text.ends_with("rest)\nNext: belay report 2026-12-22-3fa9"), "{text}");
+        }
+        assert!(!chat.to_string().contains("@channel"), "{chat}");
     }
 
     #[test]

@@ -4,11 +4,13 @@ use reqwest::redirect::Policy;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
+use super::alarms::{Topic, with_standing_alarms};
 use super::body::{is_news, request};
 use super::mail::send_mail;
 use super::message::Message;
 use super::recipient::{Kind, Recipient};
 use crate::program;
+use crate::records::state_dir::StateDir;
 use crate::web::{error_with_causes, trusting_tls};
 
 /// How long a recipient may take. The end of a run waits for it.
@@ -26,9 +28,26 @@ pub struct Delivery {
 
 /// Tells all recipients at the same time. Those that do not want to hear of the message are left out of the answer.
 pub async fn deliver(recipients: &[Recipient], message: &Message) -> Vec<Delivery> {
+    deliver_each(recipients, message, message).await
+}
+
+/// Like [`deliver`], for a message that raises or ends an alarm.
+pub async fn deliver_about(
+    state: &StateDir,
+    topic: Topic,
+    recipients: &[Recipient],
+    message: &Message,
+) -> Vec<Delivery> {
+    if !recipients.iter().any(Recipient::watches_for_silence) {
+        return deliver(recipients, message).await;
+    }
+    deliver_each(recipients, message, &with_standing_alarms(state, topic, message)).await
+}
+
+async fn deliver_each(recipients: &[Recipient], message: &Message, ping: &Message) -> Vec<Delivery> {
     let mut sending = JoinSet::new();
     for (index, recipient) in recipients.iter().cloned().enumerate() {
-        let message = message.clone();
+        let message = if recipient.watches_for_silence() { ping } else { message }.clone();
         sending.spawn(async move {
             let sent = match tokio::time::timeout(WITHIN, send(&recipient, &message)).await {
                 Ok(sent) => sent?,
@@ -63,12 +82,25 @@ async fn send(recipient: &Recipient, message: &Message) -> Option<Result<(), Str
                 request.headers.into_iter().fold(post, |post, (name, value)| post.header(name, value)).send().await
             };
             Some(match post.await {
+                Ok(answer) if answer.status().is_success() && kind == Kind::Healthchecks => {
+                    ping_was_taken(answer).await
+                }
                 Ok(answer) if answer.status().is_success() => Ok(()),
                 Ok(answer) => Err(format!("it answered {}", answer.status())),
                 // The address is a secret.
                 Err(error) => Err(error_with_causes(&error.without_url())),
             })
         }
+    }
+}
+
+/// Healthchecks answers 200 also if it drops a ping, and says why in brackets.
+async fn ping_was_taken(mut answer: reqwest::Response) -> Result<(), String> {
+    let said = answer.chunk().await.ok().flatten().unwrap_or_default();
+    match String::from_utf8_lossy(&said).trim() {
+        "OK (not found)" => Err("it knows no check at this address; copy the address again".to_owned()),
+        "OK (rate limited)" => Err("it has dropped the ping, because too many came".to_owned()),
+        _ => Ok(()),
     }
 }
 
@@ -102,8 +134,9 @@ mod tests {
         let mut body = vec![0; length];
         stream.read_exact(&mut body).await.unwrap();
         let status = if head.starts_with("POST /ill ") { "500 Internal Server Error" } else { "200 OK" };
+        let said = if head.starts_with("POST /gone") { "OK (not found)" } else { "OK" };
         received.lock().unwrap().push(format!("{head}{}", String::from_utf8(body).unwrap()));
-        let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+        let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{said}", said.len());
         stream.get_mut().write_all(answer.as_bytes()).await.unwrap();
     }
 
@@ -164,6 +197,7 @@ mod tests {
   - webhook: http://127.0.0.1:{web}/ill
   - webhook: http://127.0.0.1:1/secret
   - command: tee {}
+  - healthchecks: http://127.0.0.1:{web}/gone
 ",
             file.display()
         );
@@ -177,7 +211,8 @@ mod tests {
         };
         let deliveries = deliver(&read_recipients(&text).unwrap(), &message).await;
         let failed: Vec<&Delivery> = deliveries.iter().filter(|delivery| delivery.error.is_some()).collect();
-        assert_eq!((deliveries.len(), failed.len()), (8, 2), "{deliveries:?}");
+        assert_eq!((deliveries.len(), failed.len()), (9, 3), "{deliveries:?}");
+        assert!(failed[2].error.as_ref().unwrap().contains("knows no check"), "{failed:?}");
         assert!(failed[0].error.as_ref().unwrap().contains("500"), "{failed:?}");
         assert!(!format!("{failed:?}").contains("secret"), "{failed:?}");
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "Belay: restored\nIt went back.\nNext: belay report r1\n");

@@ -1,3 +1,4 @@
+use std::net::IpAddr;
 use std::time::Duration;
 
 use belay_journal::this_process;
@@ -16,13 +17,19 @@ use crate::web::{error_with_causes, system_roots};
 pub(super) async fn send_mail(url: &Url, message: &Message, within: Duration) -> Result<(), String> {
     let host = url.host_str().unwrap_or_default();
     let mail = letter(url, message)?;
+    let password = url.password().map(decoded);
+    // Without a password Belay also sends in the clear, so any encryption is better (RFC 7435). And nobody stands between
+    // two programs of one machine.
+    let is_local =
+        host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let takes_any_certificate = is_local || url.scheme() == "smtp" && password.is_none();
     let tls = || {
         let parameters = TlsParameters::builder(host.to_owned()).certificate_store(CertificateStore::WebpkiRoots);
         let roots = system_roots().into_iter().filter_map(|root| Certificate::from_der(root.to_vec()).ok());
         let parameters = roots.fold(parameters, |parameters, root| parameters.add_root_certificate(root));
+        let parameters = parameters.dangerous_accept_invalid_certs(takes_any_certificate);
         parameters.build().map_err(|error| error_with_causes(&error))
     };
-    let password = url.password().map(decoded);
     let (port, tls) = match (url.scheme(), &password) {
         ("smtps", _) => (465, Tls::Wrapper(tls()?)),
         // A password must not cross the network in the clear.
@@ -56,7 +63,11 @@ fn letter(url: &Url, message: &Message) -> Result<lettre::Message, String> {
         _ if user.contains('@') => user,
         _ => format!("{}@{}", if user.is_empty() { "belay" } else { &user }, url.host_str().unwrap_or_default()),
     };
-    let mut mail = lettre::Message::builder().from(mailbox(&sender)?).subject(message.title());
+    let sender = mailbox(&sender)?;
+    // Some providers refuse a mail without an id, and not every relay adds one.
+    let id =
+        format!("<belay.{}.{}@{}>", jiff::Timestamp::now().as_nanosecond(), std::process::id(), sender.email.domain());
+    let mut mail = lettre::Message::builder().message_id(Some(id)).from(sender).subject(message.title());
     for to in parameter("to").split(',') {
         mail = mail.to(mailbox(to)?);
     }
@@ -91,6 +102,7 @@ mod tests {
         };
         let mail = lines("smtps://me%40home:x%26y@mail.home?to=a@home,b@home");
         assert!(mail.contains("From: me@home\r\n") && mail.contains("To: a@home, b@home\r\n"), "{mail}");
+        assert!(mail.contains("Message-ID: <belay.") && mail.contains("@home>\r\n"), "{mail}");
         assert!(mail.contains("Subject: Belay: committed\r\n"), "{mail}");
         assert!(lines("smtp://mail.home?to=a@home").contains("From: belay@mail.home\r\n"));
         assert!(lines("smtp://mail.home?to=a@home&from=k3s@home").contains("From: k3s@home\r\n"));

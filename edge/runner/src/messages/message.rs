@@ -4,7 +4,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Message {
-    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before`, `drilled`, `policy` or `test`.
+    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before`, `drilled`, `policy`, `misconfigured` or `test`.
     pub event: &'static str,
     pub run: String,
     /// How the run has ended, such as `committed`; empty while it has not.

@@ -40,6 +40,12 @@ impl Recipient {
         Some(self.url()?.host_str()?.to_owned())
     }
 
+    /// Whether this is a service that raises an alarm if Belay falls silent.
+    #[must_use]
+    pub fn watches_for_silence(&self) -> bool {
+        self.kind == Kind::Healthchecks
+    }
+
     pub(super) fn url(&self) -> Option<Url> {
         if self.kind == Kind::Command { None } else { Url::parse(self.address.expose()).ok() }
     }

@@ -136,7 +136,7 @@ mod tests {
             std::fs::write(folder.join("sha256sum-amd64.txt"), format!("{}  k3s\n", Digest::of(&binary).hex()))
                 .unwrap();
             std::fs::write(folder.join("k3s"), binary).unwrap();
-            let release = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap();
+            let release = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap();
             let found = release.components().await.unwrap();
             assert_eq!(found.etcd.as_deref(), Some(etcd));
             assert_eq!(kept_components(&release.path), Some(found));

@@ -87,7 +87,10 @@ impl VaultError {
             Self::WrongDigest { .. } | Self::NoSums { .. } => {
                 "the mirror is broken or was tampered with; nothing was changed. Try again, or use another --mirror"
             }
-            Self::NotPinned { .. } => "check the pin against a source that you trust; nothing was changed",
+            Self::NotPinned { .. } => {
+                "check the pin against a source that you trust, and give --sha256 once for each kind of processor; nothing was \
+                 changed"
+            }
             Self::File { what: "could not read", source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
                 "is the tag right, and does the mirror have it? A directory holds <tag>/k3s and <tag>/sha256sum-amd64.txt for \
                  each; `belay versions --mirror DIR` says which of the newest are there"

@@ -60,7 +60,7 @@ pub async fn holds(origin: &Origin, tag: &K3sVersion, arch: &str) -> Result<bool
 }
 
 /// Downloads the binary of `tag` into `cache/<tag>/`, and compares it with the sum at its origin and with the pinned
-/// digest, if there is one. Also reads the release's list of images. `progress` gets the name of a file, and how its
+/// digests, of which it must have one if there are any. Also reads the release's list of images. `progress` gets the name of a file, and how its
 /// download stands.
 ///
 /// If the cache has the right binary already, it is not downloaded. With a pinned digest the origin need not even
@@ -72,7 +72,7 @@ pub async fn fetch(
     tag: &K3sVersion,
     arch: &str,
     origin: &Origin,
-    pin: Option<Digest>,
+    pins: &[Digest],
     cache: &Path,
     mut progress: impl FnMut(&str, Download),
 ) -> Result<Release, VaultError> {
@@ -81,7 +81,7 @@ pub async fn fetch(
     let binary = |digest| WantedFile { tag, from: from.clone(), to: path.clone(), digest, max_size: MAX_BINARY_SIZE };
     let sums_at = origin.location_of(tag, &sums_name(arch));
     let listed_in = |sums: &str| sums::find(sums, name, &sums_at.to_string());
-    let (digest, size, sums) = match pin.and_then(|pinned| Some((pinned, binary(pinned).cached_size()?))) {
+    let (digest, size, sums) = match pins.iter().find_map(|&pinned| Some((pinned, binary(pinned).cached_size()?))) {
         Some((pinned, size)) => {
             let sums = tokio::time::timeout(SHORT_WAIT, read_text(&sums_at)).await.ok().and_then(Result::ok);
             (pinned, size, sums.filter(|sums| listed_in(sums).is_ok_and(|listed| listed == pinned)))
@@ -90,7 +90,7 @@ pub async fn fetch(
             origin.ensure_exists()?;
             let sums = read_text_patiently(&sums_at).await?;
             let listed = listed_in(&sums)?;
-            if let Some(pinned) = pin.filter(|pinned| *pinned != listed) {
+            if let Some(&pinned) = pins.first().filter(|_| !pins.contains(&listed)) {
                 let (origin, name) = (sums_at.to_string(), name.to_owned());
                 return Err(VaultError::NotPinned { origin, name, listed, pinned });
             }
@@ -115,7 +115,7 @@ pub async fn fetch(
         digest,
         size,
         source: from.to_string(),
-        trust: origin.trust(pin.is_some()).to_owned(),
+        trust: origin.trust(!pins.is_empty()).to_owned(),
         images: std::fs::read_to_string(&list).ok().and_then(|text| image_list::parse(&text).ok()),
         archive: None,
         is_offline: sums.is_none(),
@@ -216,10 +216,10 @@ mod tests {
     async fn a_release_is_verified_into_the_cache_and_used_from_there() {
         let (dir, origin, tag) = mirror(b"binary", b"binary");
         let cache = tempfile::tempdir().unwrap();
-        let release = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap();
+        let release = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap();
         assert_eq!((release.size, release.digest), (6, Digest::of(b"binary")));
         std::fs::remove_file(dir.path().join(tag.tag()).join("k3s")).unwrap();
-        let again = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap();
+        let again = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap();
         assert_eq!(again, release);
     }
 
@@ -228,7 +228,7 @@ mod tests {
         for content in [&b"binarx"[..], b"bina", b""] {
             let (_dir, origin, tag) = mirror(content, b"binary");
             let cache = tempfile::tempdir().unwrap();
-            let error = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap_err();
+            let error = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap_err();
             assert!(matches!(error, VaultError::WrongDigest { .. }), "{error}");
             let left: Vec<_> = std::fs::read_dir(cache.path().join(tag.tag())).unwrap().collect();
             assert!(left.is_empty(), "{left:?}");
@@ -240,9 +240,9 @@ mod tests {
         let (_dir, origin, _) = mirror(b"binary", b"binary");
         let cache = tempfile::tempdir().unwrap();
         let other: K3sVersion = "v1.36.99+k3s1".parse().unwrap();
-        let error = fetch(&other, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap_err();
+        let error = fetch(&other, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap_err();
         assert!(error.hint().is_some_and(|hint| hint.contains("belay versions --mirror DIR")), "{error}");
-        let error = fetch(&other, "arm64", &origin, None, cache.path(), |_, _| {}).await.unwrap_err();
+        let error = fetch(&other, "arm64", &origin, &[], cache.path(), |_, _| {}).await.unwrap_err();
         assert!(error.to_string().contains("v1.36.99+k3s1") && error.hint().is_some(), "{error}");
         assert_eq!(std::fs::read_dir(cache.path()).unwrap().count(), 0, "nothing was created");
     }
@@ -253,7 +253,7 @@ mod tests {
         let origin = Origin::Directory(cache.path().join("usb"));
         let tag = "v1.36.3+k3s1".parse().unwrap();
         let asked = holds(&origin, &tag, "amd64").await.unwrap_err();
-        let fetched = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap_err();
+        let fetched = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap_err();
         for error in [asked, fetched] {
             assert!(matches!(error, VaultError::NoMirror { .. }) && error.to_string().contains("usb"), "{error}");
             assert!(error.hint().is_some_and(|hint| hint.contains("--mirror DIR")));
@@ -265,9 +265,12 @@ mod tests {
         let (_dir, origin, tag) = mirror(b"binary", b"binary");
         let cache = tempfile::tempdir().unwrap();
         let pin = Some(Digest::of(b"another"));
-        let error = fetch(&tag, "amd64", &origin, pin, cache.path(), |_, _| {}).await.unwrap_err();
+        let error = fetch(&tag, "amd64", &origin, pin.as_slice(), cache.path(), |_, _| {}).await.unwrap_err();
         assert!(matches!(error, VaultError::NotPinned { .. }), "{error}");
         assert!(!cache.path().join(tag.tag()).exists());
+        // Each kind of processor has a digest of its own.
+        let pins = [Digest::of(b"another"), Digest::of(b"binary")];
+        assert_eq!(fetch(&tag, "amd64", &origin, &pins, cache.path(), |_, _| {}).await.unwrap().digest, pins[1]);
     }
 
     /// Regression: `belay plan` had cached the release with a network, and `belay apply` failed without one, because it
@@ -276,14 +279,14 @@ mod tests {
     async fn a_pinned_release_that_is_cached_needs_no_origin() {
         let (dir, origin, tag) = mirror(b"binary", b"binary");
         let cache = tempfile::tempdir().unwrap();
-        let release = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap();
+        let release = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap();
         std::fs::remove_dir_all(dir.path()).unwrap();
         let pin = Some(release.digest);
-        let again = fetch(&tag, "amd64", &origin, pin, cache.path(), |_, _| {}).await.unwrap();
+        let again = fetch(&tag, "amd64", &origin, pin.as_slice(), cache.path(), |_, _| {}).await.unwrap();
         assert_eq!((again.path, again.digest, again.size), (release.path.clone(), release.digest, 6));
         // If the cached file was changed since, it is not used.
         std::fs::write(&release.path, b"tampered").unwrap();
-        let error = fetch(&tag, "amd64", &origin, pin, cache.path(), |_, _| {}).await.unwrap_err();
+        let error = fetch(&tag, "amd64", &origin, pin.as_slice(), cache.path(), |_, _| {}).await.unwrap_err();
         assert!(matches!(error, VaultError::NoMirror { .. }), "{error}");
     }
 
@@ -291,9 +294,9 @@ mod tests {
     async fn a_changed_file_in_the_cache_is_downloaded_again() {
         let (_dir, origin, tag) = mirror(b"binary", b"binary");
         let cache = tempfile::tempdir().unwrap();
-        let release = fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap();
+        let release = fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap();
         std::fs::write(&release.path, b"tampered").unwrap();
-        fetch(&tag, "amd64", &origin, None, cache.path(), |_, _| {}).await.unwrap();
+        fetch(&tag, "amd64", &origin, &[], cache.path(), |_, _| {}).await.unwrap();
         assert_eq!(std::fs::read(&release.path).unwrap(), b"binary");
     }
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use reqwest::redirect::Policy;
 
 use super::VaultError;
-use crate::web::{error_with_causes, trusting_tls};
+use crate::web::{error_with_causes, innermost_cause, trusting_tls};
 
 /// An HTTP client. With `follow` it follows redirects, but never from https to http.
 pub(super) fn client(follow: bool) -> Result<reqwest::Client, VaultError> {
@@ -40,7 +40,7 @@ pub(super) async fn send(request: reqwest::RequestBuilder, url: &str) -> Result<
         if error.is_redirect() && error_with_causes(&error).contains("plain http") {
             VaultError::Downgrade(url.to_owned())
         } else {
-            VaultError::Unreachable(url.to_owned(), error_with_causes(&error))
+            VaultError::Unreachable(url.to_owned(), innermost_cause(&error))
         }
     })?;
     let status = response.status();

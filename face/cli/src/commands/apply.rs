@@ -84,7 +84,7 @@ async fn fetch_again(context: &Context, args: &ApplyArgs, plan: &Plan) -> Result
         Some(mirror) => mirror.clone(),
         None => mirror_of_source(&artifact.source, plan).map_or_else(github, Ok)?,
     };
-    let release = download_binary(context, &plan.to, &artifact.arch, &origin, Some(artifact.sha256)).await?;
+    let release = download_binary(context, &plan.to, &artifact.arch, &origin, &[artifact.sha256]).await?;
     let Some(planned) = plan.add_ons.as_ref().and_then(|add_ons| add_ons.archive.as_ref()) else { return Ok(()) };
     let found = download_archive(release, &origin).await?.archive;
     if found.is_none_or(|found| (&found.name, found.sha256) != (&planned.name, planned.sha256)) {

@@ -17,6 +17,7 @@ use crate::output;
 use crate::root::ensure_root_on_server;
 use crate::running::telling::recipients;
 use crate::running::tending::{open_run, rest_if_done};
+use crate::unattended::remove_metrics;
 use crate::unattended::source::Source;
 
 pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError> {
@@ -82,9 +83,10 @@ fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(),
 }
 
 fn warn_of_variables_of_this_shell(defaults: &str) {
-    for name in ["POLICY", "MIRROR", "ALLOW_PLAIN_HTTP", "CHANNELS", "INVENTORY", "CHECKS", "NOTIFY"]
-        .map(|name| format!("BELAY_{name}"))
-    {
+    let own = ["POLICY", "MIRROR", "ALLOW_PLAIN_HTTP", "CHANNELS", "INVENTORY", "CHECKS", "NOTIFY"];
+    let proxies = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY"];
+    let names = own.map(|name| format!("BELAY_{name}")).into_iter().chain(["SSL_CERT_FILE".to_owned()]);
+    for name in names.chain(proxies.into_iter().flat_map(|name| [name.to_owned(), name.to_lowercase()])) {
         let mut kept = dotenvy::from_read_iter(defaults.as_bytes()).flatten();
         if std::env::var(&name).is_ok_and(|value| !kept.any(|(other, its)| other == name && its == value)) {
             output::print_note(&format!(
@@ -98,6 +100,9 @@ fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, C
     if !dry_run {
         context.state.auto().keep_switch(switch)?;
         rest_if_done(context);
+        if !switch.enabled {
+            remove_metrics();
+        }
     }
     if let Some(run) = open_run(context)?.filter(|run| run.is_held()) {
         output::print_note(&format!("Run {} goes on. To take it back: belay halt", run.id()));

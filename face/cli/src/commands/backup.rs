@@ -7,6 +7,7 @@ use crate::context::{Context, today};
 use crate::error::CommandError;
 use crate::gathering::facts::gather_facts;
 use crate::planning::backup_place::backup_directory;
+use crate::planning::judge::running_version;
 use crate::root::ensure_root;
 use crate::running::held::ensure_no_open_run_on_node;
 use crate::running::run::{Prepared, run_plan};
@@ -16,6 +17,7 @@ pub async fn backup(context: &Context, args: &BackupArgs) -> Result<u8, CommandE
     ensure_no_open_run_on_node(context, context.node()).await?;
     let to = backup_directory(&args.to)?;
     let facts = gather_facts(context.node()).await?.ensure_up()?.facts;
+    running_version(&facts)?;
     let request = BackupRequest { ssh: context.node().cloned(), backup_to: to, boots: args.boot, date: today() };
     let plan = backup_plan(&facts, request)?;
     let plan = ClusterPlan::of_one(plan);

@@ -2,7 +2,7 @@
 
 use belay_report::Mark;
 use belay_runner::leads_into_cluster;
-use belay_runner::messages::{Message, Mood, deliver};
+use belay_runner::messages::{Message, Mood, Topic, deliver_about};
 use serde_json::json;
 
 use crate::args::OutputFormat;
@@ -14,9 +14,11 @@ use crate::running::telling::{notify_file, recipients, usual_file};
 pub async fn notify(context: &Context) -> Result<u8, CommandError> {
     let recipients = recipients()?;
     if recipients.is_empty() {
-        let file = notify_file().unwrap_or_else(usual_file);
-        return Err(CommandError::refused(format!("{} names nobody to tell", file.display()))
-            .with_hint("write such a file; docs/commands.md has an example"));
+        let why = match notify_file() {
+            Some(file) => format!("{} names nobody to tell", file.display()),
+            None => format!("there is no {}, so Belay tells nobody", usual_file().display()),
+        };
+        return Err(CommandError::refused(why).with_hint("write such a file; docs/commands.md has an example"));
     }
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let message = Message {
@@ -27,7 +29,8 @@ pub async fn notify(context: &Context) -> Result<u8, CommandError> {
         next: Vec::new(),
         mood: Mood::Good,
     };
-    let deliveries = deliver(&recipients, &message).await;
+    // Somebody is here, so the alarms that stand have done their work.
+    let deliveries = deliver_about(&context.state, Topic::Run, &recipients, &message).await;
     let hosts: Vec<String> = recipients.iter().filter_map(|recipient| recipient.host()).collect();
     let inside = leads_into_cluster(context.node(), &hosts).await;
     match context.format {

@@ -16,10 +16,10 @@ pub async fn rehearse(context: &Context, args: &RehearseArgs) -> Result<u8, Comm
     let from = &args.source;
     let to = target_release(&args.to, &from.channels, &context.known()?.knowledge).await?;
     let own_checks = read_wanted_checks(&args.own_checks)?;
-    from.mirror.ensure_trustworthy(from.sha256.is_some(), from.allow_plain_http)?;
+    from.mirror.ensure_trustworthy(!from.sha256.is_empty(), from.allow_plain_http)?;
     let CloneSource { facts, copy } = read_clone_source(context, args.clone.backup.as_deref()).await?;
     let arch = facts.nodes.first().map_or("", |node| node.arch.as_str());
-    let release = download_binary(context, &to, arch, &from.mirror, from.sha256).await?;
+    let release = download_binary(context, &to, arch, &from.mirror, &from.sha256).await?;
     let request = RehearsalRequest {
         target: Some((to, artifact(&release))),
         copy,

@@ -5,7 +5,7 @@ use belay_checks::{Policy, Verdict};
 use belay_engine::FollowUp;
 use belay_policy::State;
 use belay_report::{Mark, count, date_and_time, planned_duration};
-use belay_runner::messages::{Message, Mood, Recipient, Told, deliver};
+use belay_runner::messages::{Message, Mood, Recipient, Told, Topic, deliver, deliver_about};
 use belay_runner::{Clock, LeftRun, RunDir, publish_worse, remove_leftover_pods};
 
 use crate::args::{OutputFormat, TendArgs};
@@ -14,7 +14,7 @@ use crate::error::CommandError;
 use crate::output;
 use crate::root::ensure_root;
 use crate::running::since::{judge_since, nodes_of};
-use crate::running::telling::{recipients, show_failures};
+use crate::running::telling::{reachable_recipients, show_failures};
 use crate::running::tending::{Followed, followed_run, open_run, rest_if_done};
 use crate::running::weekly::make_due_drill;
 use crate::unattended::outlook_text;
@@ -74,7 +74,10 @@ async fn look_after(context: &Context) -> Result<Tended, CommandError> {
             output::print_note(&format!("removed {pod}, which an earlier run had left"));
         }
     }
-    let recipients = recipients()?;
+    let (recipients, fault) = reachable_recipients();
+    if let Some(fault) = fault {
+        tell_of_wrong_file(context, &recipients, fault).await;
+    }
     let open = open_run(context)?;
     let left = match LeftRun::on_this_node().await {
         Some(left) => Some(left),
@@ -112,15 +115,29 @@ async fn look_after(context: &Context) -> Result<Tended, CommandError> {
         [] => format!("{when}, nothing is worse than before it"),
         worse => format!("{when}, {} worse: {}", count(worse.len(), "thing is", "things are"), worse.join("; ")),
     };
-    deliver(&recipients, &message_about(&run.id(), &done, &text)).await;
+    deliver_about(&context.state, Topic::FollowUp, &recipients, &message_about(&run.id(), &done, &text)).await;
     rest_if_done(context);
     Ok(Tended { follow_up: Some(done), ..Tended::saying(text) })
+}
+
+/// Tells those who can still be reached, once, that the others cannot.
+async fn tell_of_wrong_file(context: &Context, recipients: &[Recipient], fault: CommandError) {
+    let text = format!("Belay cannot tell everybody: {}", fault.message);
+    output::print_note(&format!("warning: {text}"));
+    let mut told = Told::read(&context.state);
+    if !told.has(&text) {
+        let (run, state) = (String::new(), String::new());
+        let message = Message { event: "misconfigured", run, state, text, next: fault.hints, mood: Mood::Bad };
+        if deliver(recipients, &message).await.iter().any(|delivery| delivery.error.is_none()) {
+            told.remember(&message.text);
+        }
+    }
 }
 
 /// Makes the weekly drill if one is due, and otherwise says `idle`.
 async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, CommandError> {
     let Some(message) = make_due_drill(context).await? else { return Ok(Tended::saying(idle)) };
-    show_failures(&deliver(recipients, &message).await);
+    show_failures(&deliver_about(&context.state, Topic::Drill, recipients, &message).await);
     Ok(Tended::saying(message.text))
 }
 
@@ -150,7 +167,7 @@ async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: Lef
             next: vec![left.next],
             mood: Mood::Bad,
         };
-        let deliveries = deliver(recipients, &message).await;
+        let deliveries = deliver_about(&context.state, Topic::Run, recipients, &message).await;
         if deliveries.iter().any(|delivery| delivery.error.is_none()) {
             told.remember(&left.says);
         } else {

@@ -78,7 +78,7 @@ async fn read_running_binary(
     if let Some(components) = components_of(Path::new(&binary.resolved), binary.digest).await {
         return Some(components);
     }
-    match download_binary(context, tag, arch, &args.source.mirror, Some(binary.digest)).await {
+    match download_binary(context, tag, arch, &args.source.mirror, &[binary.digest]).await {
         Ok(release) => release.components().await,
         Err(error) => {
             output::print_note(&format!("Belay could not get the binary of {tag} to look into it: {}", error.message));

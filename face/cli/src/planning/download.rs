@@ -23,8 +23,8 @@ pub async fn download_release(
     arch: &str,
     source: &SourceArgs,
 ) -> Result<Release, CommandError> {
-    source.mirror.ensure_trustworthy(source.sha256.is_some(), source.allow_plain_http)?;
-    let release = download_binary(context, tag, arch, &source.mirror, source.sha256).await?;
+    source.mirror.ensure_trustworthy(!source.sha256.is_empty(), source.allow_plain_http)?;
+    let release = download_binary(context, tag, arch, &source.mirror, &source.sha256).await?;
     if source.mirror.ensure_trustworthy(false, source.allow_plain_http).is_err() {
         output::print_note(
             "Belay takes no archive of images over plain http, because --sha256 pins only the binary. To take one all the \
@@ -41,10 +41,10 @@ pub async fn download_binary(
     tag: &K3sVersion,
     arch: &str,
     origin: &Origin,
-    pin: Option<Digest>,
+    pins: &[Digest],
 ) -> Result<Release, CommandError> {
     let mut meter = Meter::new(tag);
-    Ok(fetch(tag, arch, origin, pin, &context.state.releases(), |name, state| meter.show(name, state)).await?)
+    Ok(fetch(tag, arch, origin, pins, &context.state.releases(), |name, state| meter.show(name, state)).await?)
 }
 
 pub async fn download_archive(release: Release, origin: &Origin) -> Result<Release, CommandError> {

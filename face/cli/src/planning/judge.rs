@@ -23,10 +23,10 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, CommandError> {
                 return CommandError::refused(why).with_hint("type the same command as root, with sudo in front");
             }
             CommandError::refused(
-                "no K3s was found on this node: no systemd unit runs a k3s binary that tells its version",
+                "no K3s was found on this machine: systemd has no service that runs it",
             )
             .with_hint(
-                "run belay on the K3s server, or check the saved facts of another server: belay check --facts FILE",
+                "run belay on the K3s server, or name it: --node root@SERVER. To judge saved facts: belay check --facts FILE",
             )
         },
     )
@@ -36,7 +36,7 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, CommandError> {
 fn unsupported_service(node: &NodeFacts) -> Option<CommandError> {
     let kind = node.around.as_ref().and_then(|around| around.foreign_k3s);
     let (why, next) = match kind {
-        _ if !node.init.is_empty() && node.init != "systemd" => (
+        Some(ForeignK3s::Other) if !node.init.is_empty() && node.init != "systemd" => (
             format!("process 1 of this node is {}, and Belay stops and starts K3s through systemd", node.init),
             "upgrade it by hand: stop K3s, copy `server/` in its data directory to another place, and run K3s' install script \
              again with the arguments of the first installation",

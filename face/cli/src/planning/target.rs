@@ -20,7 +20,7 @@ pub async fn target_release(to: &str, channels: &str, knowledge: &Knowledge) -> 
     match (resolve_channel(channels, &channel).await, releases.release_in_channel(&channel)) {
         (Ok(tag), _) => Ok(tag),
         (Err(why), Some(tag)) => {
-            let note = format!("{why}. The table of this build from {} says {tag}.", releases.as_of);
+            let note = format!("Belay takes {tag} from its table of {}, because {why}.", releases.as_of);
             output::print_note(&output::style().paragraph(Mark::Unsure, &note));
             Ok(tag.clone())
         }

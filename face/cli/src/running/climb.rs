@@ -27,7 +27,7 @@ pub async fn climb(
         return Err(CommandError::usage(format!("{} needs {count} upgrades, and a plan file has one", start.to))
             .with_hint(format!("write the plan of the first one: belay plan --to {first} -o plan.yaml")));
     }
-    if plan_args.source.sha256.is_some() {
+    if !plan_args.source.sha256.is_empty() {
         return Err(CommandError::usage(format!(
             "{} needs {count} upgrades, and --sha256 is for one release",
             start.to

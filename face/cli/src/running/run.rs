@@ -26,7 +26,7 @@ use crate::output;
 use crate::root::ensure_root;
 use crate::running::held::ensure_no_open_run_here;
 use crate::running::signals::listen_for_signals;
-use crate::running::telling::{recipients, tell_of_begin, tell_of_end, tell_of_error};
+use crate::running::telling::{reachable_recipients, recipients, tell_of_begin, tell_of_end, tell_of_error};
 use crate::running::tending::rest_if_done;
 
 /// Everything that a new run needs.
@@ -65,7 +65,7 @@ pub async fn run_plan(context: &Context, prepared: Prepared) -> Result<u8, Comma
 /// only the report of the last, so that it is one document.
 pub async fn run_one_of_several(context: &Context, prepared: Prepared, more_follow: bool) -> Result<u8, CommandError> {
     let Prepared { plan, facts, findings, preview, follow_ups, allowance } = prepared;
-    let recipients = recipients()?;
+    let recipients = if context.is_in_pass { reachable_recipients().0 } else { recipients()? };
     let dir = context.state.run(&plan.id);
     plan.nodes.iter().try_for_each(|node| ensure_no_open_run_here(context, node))?;
     if dir.plan_path().exists() {
@@ -123,7 +123,7 @@ async fn finish(
         Err(error) => {
             // A pass may meet the same error every 15 minutes, and tells of it once.
             if !context.is_in_pass {
-                tell_of_error(recipients, &dir.id(), &error).await;
+                tell_of_error(&context.state, recipients, &dir.id(), &error).await;
             }
             return Err(error);
         }
@@ -161,10 +161,10 @@ pub async fn resume_run(context: &Context, dir: &RunDir, interrupt: Interrupt) -
 /// Runs a resumed run to its end and prints the report.
 pub async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner) -> Result<u8, CommandError> {
     // K3s may be down, so a wrong file must not keep the run from its end.
-    let recipients = recipients().unwrap_or_else(|error| {
-        output::print_note(&format!("warning: nobody will be told how this run ends: {}", error.message));
-        Vec::new()
-    });
+    let (recipients, fault) = reachable_recipients();
+    if let Some(error) = fault {
+        output::print_note(&format!("warning: not everybody will be told how this run ends: {}", error.message));
+    }
     // `belay` may have been killed before it switched the timer on.
     let first = dir.follow_ups().and_then(|follow_ups| follow_ups.after.into_iter().min());
     look_after(context, first, !recipients.is_empty());
@@ -194,7 +194,7 @@ async fn write_and_print_report(context: &Context, dir: &RunDir, recipients: &[R
     };
     let report = match report_with(dir, after.as_ref()) {
         Ok(report) => {
-            let untold = tell_of_end(recipients, &report).await;
+            let untold = tell_of_end(&context.state, recipients, &report).await;
             report.with_notes(keep_notes(dir, untold))
         }
         Err(error) => {

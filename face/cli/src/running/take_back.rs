@@ -3,6 +3,8 @@
 //! First lists the objects that were written since then. Replaces the present only after the user has confirmed that
 //! loss with `--discard-writes-since`. The new run itself is made by `belay_plan::restore_plan`.
 
+use std::io::IsTerminal as _;
+
 use belay_facts::{CopyKind, Destination, Facts};
 use belay_node::{Difference, Restorable};
 use belay_plan::{ClusterPlan, Plan, Refusal, RestoreRequest, Server, Unread, plan_rollback, restore_plan};
@@ -16,6 +18,7 @@ use crate::output;
 use crate::planning::make::print_plan_json;
 use crate::reaching::link::open_link;
 use crate::running::binaries_back::{BinariesBack, RunOfCluster};
+use crate::running::confirm::confirm;
 use crate::running::earlier_copy::{restore_source, taken_at};
 use crate::running::held::ensure_no_open_run_on_node;
 use crate::running::present;
@@ -69,7 +72,13 @@ pub async fn take_back(
             ))
             .with_hint(format!("{next} {run}")));
         }
-        return carry_out(context, args, plan_rollback(servers, of_servers, agents, 1, today())?, facts).await;
+        let plan = plan_rollback(servers, of_servers, agents, 1, today())?;
+        // No write is lost here, so nobody has typed a time. Scripts have never been asked.
+        if !args.dry_run && !args.yes && args.discard_writes_since.is_none() && std::io::stdin().is_terminal() {
+            output::print_note(&belay_report::cluster_plan_text(&plan, output::style()));
+            confirm(&format!("Restart K3s on {} with {}?", count(plan.nodes.len(), "node", "nodes"), plan.to))?;
+        }
+        return carry_out(context, args, plan, facts).await;
     }
     let mut link = open_link(node.as_ref()).await?;
     let copies = link.restorables().await?;

@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 use belay_engine::EndState;
 use belay_plan::Goal;
 use belay_report::Report;
-use belay_runner::messages::{Delivery, Message, Mood, Recipient, deliver, read_recipients};
+use belay_runner::StateDir;
+use belay_runner::messages::{
+    Delivery, Message, Mood, Recipient, Topic, deliver, deliver_about, read_recipients, salvage_recipients,
+};
 
 use crate::error::{CommandError, Kind};
 use crate::given_file::read_given;
@@ -44,6 +47,17 @@ pub fn recipients() -> Result<Vec<Recipient>, CommandError> {
     read_recipients(&text).map_err(|error| CommandError::usage(format!("{}: {error}", file.display())).with_hint(hint))
 }
 
+/// Whom to tell when nobody is there to correct the file: those whose lines are right. Also returns what is wrong.
+pub fn reachable_recipients() -> (Vec<Recipient>, Option<CommandError>) {
+    match recipients() {
+        Ok(recipients) => (recipients, None),
+        Err(error) => {
+            let text = notify_file().and_then(|file| read_given(&file, "whom to tell", "").ok());
+            (salvage_recipients(&text.unwrap_or_default()), Some(error))
+        }
+    }
+}
+
 /// Refuses a file that others can read, because its addresses are secrets, or change, because it has commands.
 fn ensure_private(file: &Path) -> Result<(), CommandError> {
     let Ok(metadata) = std::fs::metadata(file) else { return Ok(()) };
@@ -74,7 +88,7 @@ pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
 }
 
 /// Tells how a run has ended. Returns a sentence for each recipient that did not get the message.
-pub async fn tell_of_end(recipients: &[Recipient], report: &Report) -> Vec<String> {
+pub async fn tell_of_end(state: &StateDir, recipients: &[Recipient], report: &Report) -> Vec<String> {
     let mood = match report.state() {
         // People make backups every night.
         Some(EndState::Committed) if report.goal == Goal::Backup => Mood::Routine,
@@ -89,11 +103,12 @@ pub async fn tell_of_end(recipients: &[Recipient], report: &Report) -> Vec<Strin
         next: report.next.clone(),
         mood,
     };
-    complaints(&deliver(recipients, &message).await)
+    let topic = if report.goal == Goal::Backup { Topic::Backup } else { Topic::Run };
+    complaints(&deliver_about(state, topic, recipients, &message).await)
 }
 
 /// Tells that `belay` has left a run that has not ended.
-pub async fn tell_of_error(recipients: &[Recipient], run: &str, error: &CommandError) {
+pub async fn tell_of_error(state: &StateDir, recipients: &[Recipient], run: &str, error: &CommandError) {
     let message = Message {
         event: "left",
         run: run.to_owned(),
@@ -102,7 +117,7 @@ pub async fn tell_of_error(recipients: &[Recipient], run: &str, error: &CommandE
         next: error.hints.clone(),
         mood: Mood::Bad,
     };
-    deliver(recipients, &message).await;
+    deliver_about(state, Topic::Run, recipients, &message).await;
 }
 
 fn complaints(deliveries: &[Delivery]) -> Vec<String> {

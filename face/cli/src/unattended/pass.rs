@@ -7,7 +7,7 @@ use belay_plan::ClusterPlan;
 use belay_policy::{Allowance, EarlyDownload, Memory, Outlook, Proposal, Refusal, State};
 use belay_runner::{AutoDir, Clock, StateDir};
 
-use super::announce::{tell_news, write_status};
+use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
 use super::look::{Found, Go, Work, look, outlook_of_error};
 use super::open_run::finish_open_run;
 use super::start::{download_next_rung, outlook_of_refusal, prepare_next_rung};
@@ -50,6 +50,7 @@ pub async fn make_pass(context: &Context) -> Result<(Outlook, u8), CommandError>
             (outlook_of_error(State::NeedsHuman, error), NEEDS_HUMAN)
         }
     };
+    let outlook = with_fault_of_notify_file(outlook);
     let Err(error) = pass.announce(&outlook, &auto).await else {
         // So that people hear of the next failure of the disk too.
         let _ = belay_journal::durable::remove_tree(WITHOUT_DISK.as_ref());
@@ -79,7 +80,7 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, u8) {
         found => outlook_of(found, &memory),
     };
     let code = exit_code_of(&outlook);
-    (outlook, code)
+    (with_fault_of_notify_file(outlook), code)
 }
 
 impl Pass<'_> {
@@ -186,7 +187,8 @@ impl Pass<'_> {
         self.memory.note_pass(outlook.clone(), Clock::of_this_machine().wall());
         dir.keep_memory(&self.memory)?;
         write_status(&self.memory, self.generation).await;
-        if tell_news(&self.memory).await {
+        write_metrics(&self.memory);
+        if tell_of_pass(&self.context.state, &self.memory).await {
             self.memory.told = Some(outlook.clone());
             dir.keep_memory(&self.memory)?;
         }

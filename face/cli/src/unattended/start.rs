@@ -17,7 +17,6 @@ use crate::reaching::facts::add_other_nodes;
 use crate::reaching::options::NodeOptions;
 use crate::running::held::ensure_no_open_run_on_node;
 use crate::running::run::Prepared;
-use crate::running::telling::recipients;
 
 /// Breaks with the reason if there is no plan.
 pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<Outlook, Prepared> {
@@ -40,7 +39,6 @@ pub fn outlook_of_refusal(work: &Work, mut error: CommandError) -> Outlook {
 async fn prepare(context: &Context, work: &Work) -> Result<ControlFlow<Outlook, Prepared>, CommandError> {
     let args = upgrade_args(&work.options)?;
     ensure_no_open_run_on_node(context, None).await?;
-    recipients()?;
     let start = start_of_next_rung(context, &args).await?;
     if let Some(outlook) = outlook_if_went_back(&work.history, &start.to, &work.release, &work.running) {
         return Ok(ControlFlow::Break(outlook));

@@ -40,7 +40,7 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<u8, Comma
         }
         None => section("Last pass", "  none yet\n"),
     }
-    section(if switch.enabled { "Now" } else { "If they were on" }, &format!("  {}", outlook_text(&now)));
+    section(if switch.enabled { "Now" } else { "What a pass would find now" }, &format!("  {}", outlook_text(&now)));
     Ok(code)
 }
 
