@@ -101,6 +101,11 @@ spec:
                 - endTime
                 - startTime
                 type: object
+              without:
+                description: Nodes that keep their version, such as one that is switched off at night.
+                items:
+                  type: string
+                type: array
             type: object
           status:
             default:

@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn each_broken_promise_is_named() {
-        let (good, small) = (elf(20 << 20, Some((2, 31)), &["libc.so.6"]), elf(2 << 20, None, &[]));
+        let (good, small) = (elf(20 << 20, Some((2, 28)), &["libc.so.6"]), elf(2 << 20, None, &[]));
         assert_eq!((promises_of_belay(&good), promises_of_helper(&small)), (Ok(()), Ok(())));
         let wrong = promises_of_belay(&elf(MAX_BELAY + 1, Some((2, 34)), &["libc.so.6"])).unwrap_err();
         assert_eq!(wrong.lines().count(), 2, "{wrong}");

@@ -14,23 +14,8 @@ const USUAL_SERVERS: [&str; 3] = [
 ];
 
 /// The keys of a Plan that the policy has too, that get a note of their own, or that only say how its Job runs.
-const KNOWN_KEYS: [&str; 15] = [
-    "version",
-    "channel",
-    "window",
-    "concurrency",
-    "drain",
-    "cordon",
-    "nodeSelector",
-    "upgrade",
-    "prepare",
-    "serviceAccountName",
-    "tolerations",
-    "imagePullSecrets",
-    "jobActiveDeadlineSecs",
-    "priorityClassName",
-    "exclusive",
-];
+const KNOWN_KEYS: &str = "version channel window concurrency drain cordon nodeSelector upgrade prepare serviceAccountName \
+                          tolerations imagePullSecrets jobActiveDeadlineSecs priorityClassName exclusive";
 
 /// A Plan as the API has it, but without secrets in the address of its channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,7 +75,8 @@ impl SucPlan {
     /// What the Plan does besides upgrading K3s, each as the key that says so.
     fn dropped_keys(&self) -> Vec<String> {
         let keys = self.body.get("spec").and_then(Value::as_object).into_iter().flat_map(|spec| spec.keys());
-        let mut dropped: Vec<String> = keys.filter(|key| !KNOWN_KEYS.contains(&key.as_str())).cloned().collect();
+        let mut dropped: Vec<String> =
+            keys.filter(|key| !KNOWN_KEYS.split(' ').any(|known| known == *key)).cloned().collect();
         dropped.extend(["command", "args", "envs", "envFrom", "volumes"].map(|key| format!("upgrade.{key}")));
         // The usual one waits for the Plan of the servers, and Belay upgrades them first too.
         let first_argument = self.text("/spec/prepare/args/0");

@@ -27,7 +27,9 @@ impl WrittenCommand {
                 (words, sign)
             }
             ListOrOne::One(line) => {
-                let words = shlex::split(&line).ok_or("the command has an open quote; close it")?;
+                // `shlex` would make an empty word of a line that goes on.
+                let words =
+                    shlex::split(&line.replace(" \\\n", " ")).ok_or("the command has an open quote; close it")?;
                 let sign =
                     shell_sign(line.trim(), words.iter().any(|word| word.starts_with('-') && word.ends_with('c')));
                 (words, sign)

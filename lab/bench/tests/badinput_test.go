@@ -34,7 +34,7 @@ func TestWithoutK3s(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := &box{t: t, n: n, b: b}
-	const none, elsewhere = "no K3s was found on this node", "run belay on the K3s server"
+	const none, elsewhere = "no K3s was found on this machine", "run belay on the K3s server"
 	x.says(1, none, elsewhere, "check")
 	x.says(1, none, elsewhere, "upgrade", "--to", labtest.To, "--yes")
 	x.says(1, none, elsewhere, "plan", "--to", labtest.To)

@@ -160,7 +160,7 @@ mod tests {
         for file in &files {
             let text = fs::read_to_string(file).unwrap();
             let product = text.split("#[cfg(test)]\nmod tests").next().unwrap();
-            for after in product.split("Command::new(").skip(1) {
+            for after in product.replace("clap::Command", "").split("Command::new(").skip(1) {
                 started.insert(after.split(')').next().unwrap().to_owned());
             }
             for gone in ["k3s-killall", "k3s-uninstall", "k3s-agent-uninstall", "\"drain\""] {
@@ -170,11 +170,12 @@ mod tests {
         }
         // These run on the coordinator: `ssh` tells what the user's own configuration says about a node, and `program` is that of
         // a check which the user wrote. `timedatectl` only tells a pass whether the clock is set. On a node, `getent` resolves the
-        // name of an agent's server, and the installed K3s brings images.
+        // name of an agent's server, and the installed K3s brings images. `timeout` runs `ansible-inventory` on the coordinator.
         let known = [
             "\"ssh\"",
             "\"systemctl\"",
             "\"timedatectl\"",
+            "\"timeout\"",
             "&path",
             "&places.journalctl",
             "&places.systemctl",

@@ -14,6 +14,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.dns", "`GET /api/v1/namespaces/kube-system/services/kube-dns`"),
     ("cluster.canary", "`status.images` of the Node, else `node.sandbox_image`"),
     ("cluster.deprecated_apis", "`GET /metrics`: `apiserver_requested_deprecated_apis`"),
+    ("cluster.unwatched", "Ingresses, IngressRoutes, HTTPRoutes, Gateways and Services; read only for a plan"),
     (
         "cluster.upgrade_tools",
         "annotations of Nodes, workloads, and `GET /apis/upgrade.cattle.io/v1/plans` where there is such a kind",
@@ -23,6 +24,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.nodes[].uid", "Node `metadata.uid`"),
     ("cluster.nodes[].roles", "Node labels `node-role.kubernetes.io/…`"),
     ("cluster.nodes[].address", "Node `status.addresses`"),
+    ("cluster.nodes[].other_addresses", "Node `status.addresses`"),
     ("cluster.nodes[].kubelet", "Node `status.nodeInfo.kubeletVersion`"),
     ("cluster.nodes[].runtime", "Node `status.nodeInfo.containerRuntimeVersion`"),
     ("cluster.nodes[].encryption", "Node annotation `k3s.io/encryption-config-hash`"),

@@ -39,9 +39,9 @@ pub const ALLOWED: [Allowed; 28] = [
         why: "is the test bug copy-over-live-path, which only builds with the feature `mutants` can call",
     },
     Allowed {
-        file: "edge/helper/src/node/metrics.rs",
+        file: "edge/journal/src/metrics_file.rs",
         calls: &["OpenOptions.create_new", "OpenOptions.write", "remove_file", "rename"],
-        why: "writes a file for Prometheus, which the next record of the journal writes again",
+        why: "writes a file for Prometheus, which the next record of the journal or the next pass writes again",
     },
     Allowed {
         file: "edge/journal/src/crash_point.rs",

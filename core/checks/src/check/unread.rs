@@ -77,7 +77,8 @@ pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Si
         let inside = |one: &&Unread| paths().any(|path| path != one.fact && is_below(&one.fact, &path));
         let of_all_nodes = |one: &&Unread| {
             let named = one.fact.strip_prefix("node.").and_then(|rest| rest.split('.').next());
-            let is_named = named.is_some_and(|name| rule.when.source().contains(&format!(".{name}")));
+            let derived = DERIVED.iter().filter(|(_, source)| *source == one.fact).map(|(derived, _)| *derived);
+            let is_named = named.into_iter().chain(derived).any(|name| rule.when.source().contains(&format!(".{name}")));
             is_named && paths().any(|path| path == "nodes")
         };
         reasons = unread.iter().filter(|one| inside(one) || of_all_nodes(one)).collect();

@@ -16,8 +16,10 @@ impl Effect for ArmGuard {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<ArmProof>, Fault> {
         let lease = self.lease;
         let remembered = step.run().lease == Some(lease) && !step.run().stood_down;
+        // The trial leaves no trace but the proof.
+        let is_tried = step.run().arm_proof.is_some();
         Ok(match (remembered, timer::is_armed(step)?) {
-            (true, true) => Found::Done(proof(step, lease)),
+            (true, true) if is_tried => Found::Done(proof(step, lease)),
             (false, false) => Found::NotDone,
             _ => Found::Partial("the guard is only partly armed".into()),
         })

@@ -23,7 +23,7 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, CommandError> {
                 return CommandError::refused(why).with_hint("type the same command as root, with sudo in front");
             }
             CommandError::refused(
-                "no K3s was found on this machine: systemd has no service that runs it",
+                "no K3s was found on this machine: no service of systemd runs it",
             )
             .with_hint(
                 "run belay on the K3s server, or name it: --node root@SERVER. To judge saved facts: belay check --facts FILE",

@@ -133,6 +133,4 @@ fn short_name(name: &str) -> String {
 }
 
 #[cfg(test)]
-mod like_ansible;
-#[cfg(test)]
 mod tests;

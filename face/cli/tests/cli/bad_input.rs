@@ -125,10 +125,16 @@ fn refuses_nodes_without_a_k3s_service_of_systemd() {
         facts["nodes"][0]["process"] = Value::Null;
     };
     let none = workspace.facts(without);
-    workspace.refuses(1, "no K3s was found on this node", "run belay on the K3s server", &["check", "--facts", &none]);
+    workspace.refuses(1, "no K3s was found on this machine", "--node root@SERVER", &["check", "--facts", &none]);
     let openrc = workspace.facts(|facts| {
         without(facts);
         facts["nodes"][0]["init"] = json!("openrc-init");
+    });
+    workspace.refuses(1, "no K3s was found on this machine", "--node root@SERVER", &["check", "--facts", &openrc]);
+    let openrc = workspace.facts(|facts| {
+        without(facts);
+        facts["nodes"][0]["init"] = json!("openrc-init");
+        facts["nodes"][0]["around"]["foreign_k3s"] = json!("other");
     });
     workspace.refuses(1, "process 1 of this node is openrc-init", "upgrade it by hand", &["check", "--facts", &openrc]);
     let rootless = workspace.facts(|facts| {
@@ -173,7 +179,7 @@ fn without_a_channel_server_belay_uses_its_own_table_and_says_so() {
     let said =
         workspace.belay(&["check", "--facts", &workspace.facts(|_| ()), "--to", "1.36", "--channels", &channels]);
     assert_eq!(said.code, 0, "{}{}", said.out, said.err);
-    assert!(said.err.contains("table of this build"), "{}", said.err);
+    assert!(said.err.contains("from its table of"), "{}", said.err);
 }
 
 #[test]
@@ -340,7 +346,7 @@ fn refuses_inventories_that_it_cannot_read_and_names_the_line() {
     let next = "--host NODE=[USER@]HOST";
     for (name, content, reason) in [
         ("hosts.ini", "[agent]\nn2 ansible_host = 192.0.2.2\n", "hosts.ini: line 2: after the host n2, expected"),
-        ("hosts.yml", "agent:\n\thosts:\n", "hosts.yml: line 2: it is not valid YAML"),
+        ("hosts.yml", "agent:\n\thosts:\n", "hosts.yml: line 2: the line is indented with a tab"),
         ("empty", "# nothing yet\n", "empty: the inventory has no hosts"),
     ] {
         let file = workspace.write(name, content);

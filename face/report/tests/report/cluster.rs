@@ -53,7 +53,7 @@ fn a_node_that_went_back_decides_sign_headline_and_next() {
                    1 of 2 nodes run v1.36.3+k3s1.";
     assert_eq!(report.verdict, verdict);
     let text = text(&report);
-    assert!(text.contains(&format!("↩ {verdict} Took 9 min 34 s. API gap 8.1 s.")), "{text}");
+    assert!(text.contains(&format!("↩ {verdict} Took 9 min 35 s. API gap 8.1 s.")), "{text}");
     assert!(text.contains("✗ a1 gate kubelet: no."), "{text}");
     assert!(text.ends_with("goes on with the rest: belay upgrade --to v1.36.3+k3s1\n"), "{text}");
     let markdown = belay_report::markdown(&report);

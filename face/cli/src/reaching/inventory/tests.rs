@@ -2,6 +2,8 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod like_ansible;
+
 /// Reads the inventory `hosts` among these files.
 fn of_files(files: &[(&str, &str)]) -> Result<Inventory, CommandError> {
     let dir = tempfile::tempdir().unwrap();
