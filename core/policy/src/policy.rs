@@ -70,7 +70,7 @@ impl UpgradePolicy {
             wanted,
             schedule,
             approval: spec.approval.unwrap_or(false),
-            without: each_of(&spec.without).map(str::to_lowercase).collect(),
+            without: each_of(&spec.without).filter(|name| !name.is_empty()).map(str::to_lowercase).collect(),
             accept: spec.accept.clone(),
             soak: duration("soak", spec.soak.as_deref())?,
             backup_to: spec.backup_to.clone(),

@@ -4,8 +4,9 @@ use serde::Deserialize;
 
 use crate::ListOrOne;
 
-/// The words that are an operator in a list, too. `;` is missing, because `find` takes it as an argument.
-const OPERATORS: [&str; 6] = ["|", "||", "&&", ">", ">>", "2>&1"];
+/// The words that are an operator in a list, too.
+const OPERATORS: [&str; 7] = ["|", "||", "&&", ";", ">", ">>", "2>&1"];
+const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "zsh"];
 
 /// A command as a list of words, or as one would type it.
 #[derive(Clone, Debug, Deserialize)]
@@ -20,18 +21,14 @@ impl WrittenCommand {
     pub fn into_words(self) -> Result<Vec<String>, String> {
         let (words, sign) = match self.0 {
             ListOrOne::List(words) => {
-                // `ssh` hands its arguments to a shell.
-                let has_shell = words.first().is_some_and(|program| program.rsplit('/').next() == Some("ssh"));
-                let operator = words.iter().find(|word| OPERATORS.contains(&word.as_str())).filter(|_| !has_shell);
-                let sign = operator.map(|operator| format!("`{operator}`"));
+                let sign = operator_in(&words).map(|operator| format!("`{operator}`"));
                 (words, sign)
             }
             ListOrOne::One(line) => {
                 // `shlex` would make an empty word of a line that goes on.
                 let words =
                     shlex::split(&line.replace(" \\\n", " ")).ok_or("the command has an open quote; close it")?;
-                let sign =
-                    shell_sign(line.trim(), words.iter().any(|word| word.starts_with('-') && word.ends_with('c')));
+                let sign = shell_sign(line.trim(), words.iter().any(|word| SHELLS.contains(&program_name(word))));
                 (words, sign)
             }
         };
@@ -47,15 +44,38 @@ impl WrittenCommand {
     }
 }
 
+fn program_name(word: &str) -> &str {
+    word.rsplit('/').next().unwrap_or(word)
+}
+
+/// The first word of a list that its author meant for a shell.
+fn operator_in(words: &[String]) -> Option<&String> {
+    let program = words.first().map_or("", |word| program_name(word));
+    // `ssh` hands its arguments to a shell. The others have such signs in their own language.
+    if ["ssh", "find", "expr", "tr"].contains(&program) {
+        return None;
+    }
+    // As in `cut -d '|'`.
+    let takes_separator = |before: &str| ["-d", "-F", "-t", "-s", "-e", "--delimiter", "--separator"].contains(&before);
+    let mut pairs = words.iter().zip(words.iter().skip(1));
+    let is_operator =
+        |before: &str, word: &str| OPERATORS.contains(&word) && !(word.len() == 1 && takes_separator(before));
+    pairs.find(|(before, word)| is_operator(before, word)).map(|(_, word)| word)
+}
+
 /// The first thing in a line that a shell would not pass on as it is. An address keeps its `?` and `&`. With
 /// `quotes_a_script`, the program is a shell that fills in the variables between double quotes itself.
 fn shell_sign(line: &str, quotes_a_script: bool) -> Option<String> {
     let mut characters = line.chars().peekable();
     let (mut quote, mut first_of_word, mut has_words, mut is_new_line) = (None, None, false, false);
+    // Of the present word.
+    let (mut is_path, mut is_address) = (false, false);
     while let Some(character) = characters.next() {
         let next = characters.peek().copied();
         let is_variable =
             character == '`' || character == '$' && next.is_some_and(|c| c.is_alphabetic() || "_({?".contains(c));
+        is_address |= character == ':' && next == Some('/') || character == '{' && quote.is_none();
+        is_path |= character == '/';
         match (quote, character) {
             (Some(open), _) if open == character => quote = None,
             (Some('\''), _) => {}
@@ -63,15 +83,18 @@ fn shell_sign(line: &str, quotes_a_script: bool) -> Option<String> {
             (Some(_), _) if quotes_a_script || !is_variable => {}
             _ if is_variable => return Some("a variable or a command in it".to_owned()),
             (_, _) if character.is_whitespace() => {
-                first_of_word = None;
+                (first_of_word, is_path, is_address) = (None, false, false);
                 is_new_line |= has_words && character == '\n';
             }
             (_, '#') if first_of_word.is_none() => while characters.next_if(|c| *c != '\n').is_some() {},
             _ if is_new_line => return Some("a second line".to_owned()),
             (_, '|' | ';' | '<' | '>') => return Some(format!("`{character}`")),
-            (_, '&') if next.is_none_or(|c| c == '&' || c.is_whitespace()) => return Some("`&`".to_owned()),
+            (_, '&') if !is_address && !is_path || next.is_none_or(|c| c == '&' || c.is_whitespace()) => {
+                return Some("`&`".to_owned());
+            }
             (_, '~') if first_of_word.is_none() => return Some("`~`".to_owned()),
-            (_, '*') if first_of_word == Some('/') => return Some("`*`".to_owned()),
+            (_, '*') if is_path && !is_address => return Some("`*`".to_owned()),
+            (_, '?') if first_of_word == Some('/') && next == Some('.') => return Some("`?`".to_owned()),
             _ => {
                 quote = Some(character).filter(|c| matches!(c, '\'' | '"'));
                 first_of_word = first_of_word.or(Some(character));
@@ -108,11 +131,16 @@ mod tests {
             "test -n $(true)",
             "test ! -e ~/failed",
             "test ! -e /srv/*.failed",
+            "test ! -e \"../srv\"/*.failed",
+            "test ! -e /srv/?.failed",
+            "echo ok&false",
+            "grep -c \"$PATTERN\" file",
         ] {
             assert!(line(text).unwrap_err().contains("[sh, -c, "), "{text}");
         }
         let list = |words: [&str; 3]| WrittenCommand(ListOrOne::List(words.map(str::to_owned).into())).into_words();
         assert!(list(["echo", "|", "false"]).is_err() && list(["ssh", "|", "false"]).is_ok());
+        assert!(list(["echo", ";", "false"]).is_err() && list(["cut", "-d", "|"]).is_ok());
     }
 
     #[test]

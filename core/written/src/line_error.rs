@@ -15,10 +15,15 @@ impl LineError {
     /// Says the parser's error in the user's words.
     pub(crate) fn of_yaml(text: &str, error: &Error) -> Self {
         let line = error.location().map_or(1, |location| location.line()).max(1);
+        // The parser stumbles over such a space only in a later line.
+        let with_odd_space = (1..).zip(text.lines()).find(|(_, typed)| typed.contains(":\u{a0}"));
+        let line = with_odd_space.map_or(line, |(number, _)| number);
         let typed = (1..).zip(text.lines()).find_map(|(number, typed)| (number == line).then_some(typed));
         let typed = typed.unwrap_or_default();
         let why = if typed.contains('\u{a0}') {
             "the line has a no-break space; type its spaces again".to_owned()
+        } else if typed.starts_with("```") {
+            "this line is Markdown, and no part of the file; remove it".to_owned()
         } else if typed.trim_start_matches(' ').starts_with('\t') {
             "the line is indented with a tab; use spaces".to_owned()
         } else {

@@ -71,7 +71,7 @@ pub use kubeconfig::{Kubeconfig, KubeconfigError};
 pub use login::Login;
 pub use network_targets::NetworkTarget;
 pub use node::NodeReady;
-pub use node_workloads::workloads_of_pods;
+pub use node_workloads::{VOLUME, workloads_of_pods};
 pub use outage::{Causes, Outage, outages};
 pub use own_job::ensure_job;
 pub use policy_object::{PolicyObject, policy_definition};

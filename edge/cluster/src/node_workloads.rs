@@ -15,6 +15,9 @@ use crate::{Api, ClusterError, Read, canary_pod};
 const NOT_OF_OPERATORS: [&str; 8] =
     ["Deployment", "StatefulSet", "DaemonSet", "Pod", "Job", "Workflow", "TaskRun", "EphemeralRunner"];
 
+/// The kind of a volume of Longhorn among the workloads.
+pub const VOLUME: &str = "Volume";
+
 impl Api {
     /// The workloads that have pods on `node`, as [`workloads_of_pods`] counts them.
     ///
@@ -31,10 +34,18 @@ impl Api {
     /// If one of them could not be listed.
     pub async fn operated_workloads(&self, node: &str) -> Result<Vec<Workload>, ClusterError> {
         let (mut workloads, volumes) =
-            tokio::try_join!(self.node_workloads(node), self.custom_objects("longhorn.io", "v1beta2", "Volume"))?;
+            tokio::try_join!(self.node_workloads(node), self.custom_objects("longhorn.io", "v1beta2", VOLUME))?;
         workloads.retain(|workload| !NOT_OF_OPERATORS.contains(&workload.kind.as_str()));
-        workloads.extend(volumes.iter().filter_map(attached_volume));
+        workloads.extend(volumes.iter().filter_map(volume_in_use));
         Ok(workloads)
+    }
+
+    /// How far Longhorn is with each replica that it rebuilds, in percent.
+    ///
+    /// # Errors
+    /// If Longhorn's engines could not be listed.
+    pub async fn rebuilds(&self) -> Result<Vec<(String, u64)>, ClusterError> {
+        Ok(self.custom_objects("longhorn.io", "v1beta2", "Engine").await?.iter().flat_map(rebuilds_of).collect())
     }
 
     /// The pods on `node`, so that a later list shows which of them were restarted or replaced.
@@ -55,17 +66,27 @@ impl Api {
     }
 }
 
-/// A volume of Longhorn that is in use. It is ready if it has all its replicas.
-fn attached_volume(volume: &DynamicObject) -> Option<Workload> {
-    let status = volume.data.get("status").filter(|status| status.get("state").is_some_and(|it| it == "attached"))?;
+/// A volume of Longhorn, unless it is whole and nobody uses it. It is ready if it has all its replicas.
+fn volume_in_use(volume: &DynamicObject) -> Option<Workload> {
+    let status = volume.data.get("status")?;
+    let robustness = status.get("robustness")?;
+    if status.get("state")? == "detached" && robustness != "faulted" {
+        return None;
+    }
     Some(Workload {
-        kind: "Volume".to_owned(),
+        kind: VOLUME.to_owned(),
         namespace: volume.metadata.namespace.clone()?,
         name: volume.metadata.name.clone()?,
         desired: 1,
-        ready: u32::from(status.get("robustness")? == "healthy"),
+        ready: u32::from(robustness == "healthy"),
         images: Vec::new(),
     })
+}
+
+fn rebuilds_of(engine: &DynamicObject) -> Vec<(String, u64)> {
+    let replicas = engine.data.pointer("/status/rebuildStatus").and_then(|all| all.as_object()).into_iter().flatten();
+    let name = engine.metadata.name.as_deref().unwrap_or_default();
+    replicas.filter_map(|(at, rebuild)| Some((format!("{name} at {at}"), rebuild.get("progress")?.as_u64()?))).collect()
 }
 
 fn life(pod: &Pod) -> PodLife {
@@ -124,5 +145,25 @@ mod tests {
         let found = workloads_of_pods(&pods);
         let found: Vec<_> = found.iter().map(|w| (w.kind.as_str(), w.name.as_str(), w.desired, w.ready)).collect();
         assert_eq!(found, [("Deployment", "web", 2, 1), ("Pod", "alone", 1, 1)]);
+    }
+
+    #[test]
+    fn a_lost_volume_is_not_ready_and_a_rebuild_shows_its_progress() {
+        let object = |status| -> DynamicObject {
+            serde_json::from_value(
+                serde_json::json!({ "metadata": { "name": "v", "namespace": "l" }, "status": status }),
+            )
+            .unwrap()
+        };
+        let ready = |state: &str, robustness: &str| {
+            volume_in_use(&object(serde_json::json!({ "state": state, "robustness": robustness }))).map(|it| it.ready)
+        };
+        assert_eq!([ready("attached", "healthy"), ready("detached", "unknown")], [Some(1), None]);
+        assert_eq!(
+            [ready("attached", "degraded"), ready("detached", "faulted"), ready("attaching", "unknown")],
+            [Some(0); 3]
+        );
+        let engine = object(serde_json::json!({ "rebuildStatus": { "tcp://10.42.1.7:10000": { "progress": 41 } } }));
+        assert_eq!(rebuilds_of(&engine), [("v at tcp://10.42.1.7:10000".to_owned(), 41)]);
     }
 }

@@ -45,8 +45,9 @@ fn spares(pods: &[Pod], turn: &str, idle: &str, new_images: &[String]) -> Vec<Po
         let image = ImageName::parse(spec.containers.first()?.image.as_ref()?)?.to_string();
         let node = spec.node_name.as_ref().filter(|_| !new_images.contains(&image))?;
         let name = format!("belay-lb-{turn}-{}", Digest::of(pod.name_any().as_bytes()).short(6));
-        let [least, ..] = canary_pod::resources();
-        let mut spare = canary_pod::manifest(&name, node, idle, &least).ok()?;
+        // A quota may demand limits.
+        let [_, limited, _] = canary_pod::resources();
+        let mut spare = canary_pod::manifest(&name, node, idle, &limited).ok()?;
         // Only the label of the Service is copied. With the other one, the DaemonSet would adopt the pod.
         for label in SERVICE {
             spare.labels_mut().insert(label.to_owned(), pod.labels().get(label)?.clone());

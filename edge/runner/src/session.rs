@@ -52,6 +52,7 @@ pub struct Session {
     pub cluster: ClusterAccess,
     /// The other servers. Nobody is there if the cluster has one server, or if the node is an agent.
     pub peers: Peers,
+    server_apis: kubelets::ServerApis,
     pub clock: Clock,
     pub run: String,
     /// The plan's digest. The node remembers it with the fence.
@@ -121,6 +122,7 @@ impl Session {
             helper,
             cluster,
             peers: Peers::new(peers),
+            server_apis: kubelets::ServerApis::new(),
             clock,
             run: plan.id.clone(),
             plan: plan.digest,

@@ -25,7 +25,9 @@ pub fn read_given(file: &Path, what: &str, hint: &str) -> Result<String, Command
     if bytes.len() as u64 > MAX_SIZE {
         return Err(fail(&format!("it is larger than {} MiB", MAX_SIZE / 1024 / 1024)));
     }
-    belay_config::decoded(&bytes).ok_or_else(|| fail(&"it is neither UTF-8 nor UTF-16"))
+    let text = belay_config::decoded(&bytes).ok_or_else(|| fail(&"it is neither UTF-8 nor UTF-16"))?;
+    // Old editors of the Mac end a line with a carriage return alone.
+    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
 }
 
 /// Refuses a file that another user can change. `what` says what they would decide.

@@ -75,13 +75,10 @@ fn sites(report: &Report, style: Style) -> String {
     let answers = report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse()).count();
     let Some(longest) = report.sites.iter().map(|site| site.away).max() else { return String::new() };
     let all = report.sites.len();
+    let well = format!("{answers} of {} as before", count(all, "site answers", "sites answer"));
     let mut lines = vec![match longest.as_millis() {
-        0 => format!("{answers} of {} answer as before; no probe failed", count(all, "site", "sites")),
-        _ => format!(
-            "{answers} of {} answer as before; the longest outage was {}",
-            count(all, "site", "sites"),
-            duration(longest)
-        ),
+        0 => format!("{well}; no probe failed"),
+        _ => format!("{well}; the longest outage was {}", duration(longest)),
     }];
     let bad = report.sites.iter().filter(|site| site.is_worse());
     lines.extend(bad.take(MAX_SITES).map(|site| {

@@ -78,7 +78,8 @@ pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Si
         let of_all_nodes = |one: &&Unread| {
             let named = one.fact.strip_prefix("node.").and_then(|rest| rest.split('.').next());
             let derived = DERIVED.iter().filter(|(_, source)| *source == one.fact).map(|(derived, _)| *derived);
-            let is_named = named.into_iter().chain(derived).any(|name| rule.when.source().contains(&format!(".{name}")));
+            let is_named =
+                named.into_iter().chain(derived).any(|name| rule.when.source().contains(&format!(".{name}")));
             is_named && paths().any(|path| path == "nodes")
         };
         reasons = unread.iter().filter(|one| inside(one) || of_all_nodes(one)).collect();

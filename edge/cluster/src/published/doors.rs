@@ -43,7 +43,7 @@ pub(super) fn doors(services: &[Service], routes: &Routes) -> Vec<Door> {
     let mut doors = BTreeSet::new();
     for service in services {
         let Some(spec) = &service.spec else { continue };
-        let is_controller = is_controller(service);
+        let is_controller = has_name_of_controller(service, spec) || serves_an_ingress(service, spec, routes);
         let is_named_by_route = |port: &ServicePort| {
             port.name.as_deref().is_some_and(|name| entry_points.contains(name))
                 || gateway_ports.contains(&port.port.into())
@@ -70,15 +70,26 @@ pub(super) fn doors(services: &[Service], routes: &Routes) -> Vec<Door> {
     outside
 }
 
-fn is_controller(service: &Service) -> bool {
+fn has_name_of_controller(service: &Service, spec: &ServiceSpec) -> bool {
     let labels = service.labels();
     let names = [service.metadata.name.as_ref(), labels.get("app.kubernetes.io/name")];
+    // Many applications have an `api-gateway` of their own inside the cluster.
+    let is_inside = spec.type_.as_deref() == Some("ClusterIP");
+    let fits =
+        |word: &str| CONTROLLERS.contains(&word) && !(is_inside && word == "gateway") || word == "ingressgateway";
     labels.contains_key("gateway.networking.k8s.io/gateway-name")
-        || names
-            .into_iter()
-            .flatten()
-            .flat_map(|name| name.split('-'))
-            .any(|word| CONTROLLERS.contains(&word) || word == "ingressgateway")
+        || names.into_iter().flatten().flat_map(|name| name.split('-')).any(fits)
+}
+
+/// Whether an Ingress names the address of this Service as its own. Services may share an address, but not its ports 80
+/// and 443.
+fn serves_an_ingress(service: &Service, spec: &ServiceSpec, routes: &Routes) -> bool {
+    let own = service.status.iter().filter_map(|status| status.load_balancer.as_ref()?.ingress.as_ref()).flatten();
+    let own: BTreeSet<&String> = own.filter_map(|one| one.ip.as_ref().or(one.hostname.as_ref())).collect();
+    let named = routes.ingresses.iter().filter_map(|it| it.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref());
+    let has_usual_port = !own.is_empty() && spec.ports.iter().flatten().any(|port| [80, 443].contains(&port.port));
+    has_usual_port
+        && named.flatten().filter_map(|one| one.ip.as_ref().or(one.hostname.as_ref())).any(|it| own.contains(it))
 }
 
 fn is_web(port: &ServicePort) -> bool {

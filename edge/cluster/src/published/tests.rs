@@ -127,3 +127,18 @@ proptest! {
         prop_assert!(traefik(&rule).places().0.iter().all(|place| place.path.starts_with('/')));
     }
 }
+
+#[test]
+fn a_controller_of_any_name_is_found_by_the_address_of_its_ingress() {
+    let ingress = json!({ "spec": { "rules": [{ "host": "shop.example", "http": { "paths": [] } }] },
+        "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } } });
+    let routes = Routes { ingresses: vec![serde_json::from_value(ingress).unwrap()], ..Routes::default() };
+    let at = |name, port: u16, ip: &str| service(name, json!([{ "port": port }]), json!([{ "ip": ip }]));
+    let mut inside = service("api-gateway", json!([{ "port": 8443 }]), json!([]));
+    inside.spec.as_mut().unwrap().type_ = Some("ClusterIP".to_owned());
+    let services =
+        [at("pomerium", 80, "192.0.2.1"), at("wiki", 8080, "192.0.2.1"), at("blog", 443, "192.0.2.2"), inside];
+    let doors: Vec<(u16, bool)> =
+        Published::new(&services, &routes).doors.iter().map(|door| (door.port, door.is_controller)).collect();
+    assert_eq!(doors, [(80, true), (8080, false), (443, false)]);
+}

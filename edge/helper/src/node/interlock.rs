@@ -14,14 +14,15 @@ use crate::node::step::Step;
 
 /// Makes this program the one that Belay's units start.
 pub(crate) fn install_helper(places: &Places) -> Result<(), Fault> {
-    copy_helper(places, &places.helper)?;
     // A run that an earlier version began keeps its units.
-    let earlier = places.delivered_helper();
-    let starts_it = |unit| fs::read_to_string(unit).is_ok_and(|text| text.contains(&*earlier.to_string_lossy()));
-    if [places.boot_unit(), places.lease_unit()].into_iter().any(starts_it) {
-        copy_helper(places, &earlier)?;
-    }
-    Ok(())
+    let is_earlier = [places.boot_unit(), places.lease_unit()].iter().any(|unit| starts_delivered_helper(places, unit));
+    let earlier = if is_earlier { copy_helper(places, &places.delivered_helper()) } else { Ok(()) };
+    copy_helper(places, &places.helper).and(earlier)
+}
+
+/// Whether an earlier version has written this unit.
+pub(crate) fn starts_delivered_helper(places: &Places, unit: &Path) -> bool {
+    fs::read_to_string(unit).is_ok_and(|text| text.contains(&*places.delivered_helper().to_string_lossy()))
 }
 
 fn copy_helper(places: &Places, to: &Path) -> Result<(), Fault> {

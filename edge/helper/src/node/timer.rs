@@ -12,14 +12,17 @@ use belay_wire::{Fault, GUARD_TIMER, LEASE_UNIT};
 use crate::facts::unit::{Unit, command, daemon_reload};
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::places::Places;
-use crate::node::interlock::{is_text, mounts_of_data, quoted};
+use crate::node::interlock::{is_text, mounts_of_data, quoted, starts_delivered_helper};
 use crate::node::lease::Lease;
 use crate::node::step::Step;
 
 /// The guard's service and timer, each with the text that its file must have.
 fn units(step: &Step<'_>) -> [(PathBuf, String); 2] {
     let run = &step.mutation.run;
-    let helper = step.places.helper.to_string_lossy();
+    // A guard that works is never written anew: the disk may be full when the run goes back.
+    let is_earlier = starts_delivered_helper(step.places, &step.places.lease_unit());
+    let helper = if is_earlier { step.places.delivered_helper() } else { step.places.helper.clone() };
+    let helper = helper.to_string_lossy();
     let paths = format!("{} {}", quoted(&step.places.state.to_string_lossy()), mounts_of_data(step));
     let service = format!(
         "# Written by Belay for run {run}; removed when it ends.\n\

@@ -16,7 +16,10 @@ use crate::session::Session;
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
 
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
-    let kubelets = match session.reach_kubelets().await {
+    let before = expected.start_begun.is_some().then_some(&expected.reached);
+    // If the old version does not reach a kubelet either, no further way back would help.
+    let asked = if expected.goes_back { Ok(Vec::new()) } else { session.reach_kubelets(before).await };
+    let kubelets = match asked {
         Ok(kubelets) => kubelets,
         Err(why) => return Answer::not_yet(why),
     };

@@ -137,7 +137,8 @@ async fn ask_twice(
     for (site, answers) in sites.into_iter().zip(first.into_iter().zip(second)) {
         match answers {
             (Some(first), Some(answer)) if !first.is_worse_than(&answer) && !answer.is_worse_than(&first) => {
-                known.push(KnownSite { site, answer })
+                // A rate limit says nothing of what visitors get.
+                known.push(KnownSite { site, answer: if answer.status == Some(429) { first } else { answer } })
             }
             (first, second) => failing.extend(second.or(first).map(|answer| (site.url, answer))),
         }

@@ -99,6 +99,11 @@ impl Waiting {
             self.patience.report_progress(now, &format!("ready pods of {version}"), *ready);
         }
         self.patience.report_pulls(now, &activity.pulling);
+        let listing = async { session.cluster.api().await?.rebuilds().await };
+        let Ok(Ok(rebuilds)) = tokio::time::timeout(LIST_TIMEOUT, listing).await else { return };
+        for (replica, percent) in rebuilds {
+            self.patience.report_progress(now, &format!("the rebuild of {replica}"), percent);
+        }
     }
 
     /// Why it is useless to wait longer for `gate`; `None` as long as there is hope.

@@ -1,4 +1,4 @@
-use belay_cluster::{Api, ClusterError, workloads_of_pods};
+use belay_cluster::{Api, ClusterError, VOLUME, workloads_of_pods};
 use belay_facts::Workload;
 use belay_vitals::{find_gone, find_worse, full_name};
 use serde_json::json;
@@ -13,7 +13,10 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         Ok(now) => now,
         Err(error) => return Answer::not_yet(error),
     };
-    let worse = find_worse(session.is_agent(), &expected.workloads, &now);
+    // A way back must not fail because a volume is still being rebuilt.
+    let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
+    let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
+    let worse = find_worse(session.is_agent(), &before, &now);
     if !worse.is_empty() {
         return Answer::NotYet {
             says: worse.join("; "),

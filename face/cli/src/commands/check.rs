@@ -198,7 +198,7 @@ fn has_other_nodes(facts: &Facts) -> bool {
 /// The note about a node that the rules could not judge.
 fn describe_unjudged(problem: &Problem) -> String {
     let next = problem.next.as_ref().map_or_else(String::new, |next| format!(". Next: {next}"));
-    format!("{} was not judged: {}{next}", problem.node, problem.why)
+    format!("{} was not judged: {}{next}", problem.node, problem.why.trim_end_matches('.'))
 }
 
 /// The knowledge by which Belay judged, for JSON. Other knowledge may lead to other findings about the same facts.

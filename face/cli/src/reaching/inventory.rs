@@ -113,7 +113,8 @@ impl Inventory {
             return host.destination(self, "--node ");
         };
         let host = self.host_at(typed.host()).filter(|_| typed.user().is_none());
-        let found = host.and_then(|host| host.destination(self, "--node ").ok());
+        let warn = |error: &CommandError| crate::output::print_note(&format!("warning: {}", error.message));
+        let found = host.and_then(|host| host.destination(self, "--node ").inspect_err(warn).ok());
         Ok(found.map_or_else(|| typed.clone(), |found| found.clone().with_port(typed.port().or(found.port()))))
     }
 }

@@ -47,8 +47,9 @@ impl Source {
     async fn read_object() -> Result<Self, CommandError> {
         let unanswered = |why: String| {
             CommandError::refused(format!(
-                "there is no {USUAL_FILE}, and the cluster cannot be asked for a policy: {why}"
+                "Belay finds no policy in {USUAL_FILE}, and cannot look in the cluster ({why})"
             ))
+            .with_hint(MANUAL)
         };
         let (_link, api) = open_api("this node", None).await.map_err(unanswered)?;
         match api.policy_object().await {

@@ -32,6 +32,9 @@ pub fn outlook_of_refusal(work: &Work, mut error: CommandError) -> Outlook {
     if error.hints.iter().any(|hint| hint.contains("--accept")) {
         error.hints.push("in the policy, that is: accept: ['RULE=REASON@DATE']".to_owned());
     }
+    if work.options.iter().any(|option| option.starts_with("--without")) && error.kind == Kind::Usage {
+        error.hints.push("--without stands for the key `without` of the policy".to_owned());
+    }
     error.message = format!("the upgrade to {} cannot begin: {}", work.release, error.message);
     outlook_of_error(State::Blocked, error).about(&work.release)
 }

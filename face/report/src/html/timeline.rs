@@ -18,7 +18,7 @@ pub(super) use lanes::lanes;
 /// The width of the drawing in pixels, before the browser scales it to the page. The other sizes are in the same unit.
 const WIDTH: f64 = 960.0;
 const LEFT: f64 = 128.0;
-const RIGHT: f64 = 92.0;
+const RIGHT: f64 = 112.0;
 const TOP: f64 = 30.0;
 const ROW: f64 = 24.0;
 /// The minimum width of a bar, so that very short steps are visible.

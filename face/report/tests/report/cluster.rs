@@ -94,9 +94,6 @@ fn the_page_has_a_lane_the_steps_and_the_log_of_each_node() {
     for part in ["id=\"node19-steps\"", "id=\"node19-gates\"", "<code>a19.swap</code>", "&lt;b&gt;a19"] {
         assert_eq!(page.matches(part).count(), 1, "{part}");
     }
-    if let Some(path) = std::env::var_os("BELAY_KEEP_PAGE") {
-        std::fs::write(path, page).unwrap();
-    }
 }
 
 /// Three servers that end 100 s after each other, with these outages as start and length in seconds.

@@ -84,7 +84,14 @@ impl Reader {
             };
             for file in files_below(&folder.join(entry), 0, &has_variables) {
                 let Some(text) = self.plain_text(&file)? else { continue };
-                let variables = yaml::read_variables(&read_tree_like_ansible(&text).map_err(in_file(&file))?);
+                // Such a file has much besides logins, and Ansible may understand it.
+                let variables = match read_tree_like_ansible(&text) {
+                    Ok(tree) => yaml::read_variables(&tree),
+                    Err(error) => {
+                        self.only_for_ansible.push(format!("{}: {error}", file.display()));
+                        continue;
+                    }
+                };
                 if let Some(settings) = self.groups.settings_of(is_group, owner) {
                     settings.in_files.extend(variables);
                 }
