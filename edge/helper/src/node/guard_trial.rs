@@ -20,6 +20,7 @@ use crate::node::step::Step;
 
 /// A start joins a call of the timer that is under way, and that one may have looked before the request was there.
 const STARTS: usize = 3;
+const SECOND_LOCK: &str = "trial-lock";
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -85,8 +86,10 @@ fn ensure_rights(places: &Places, directories: &[PathBuf]) -> Result<(), Fault> 
     // The helper that asks holds the node's lock. So the guard must get as far as that one, and take a second beside it.
     match node_lock(places, Duration::ZERO) {
         Err(fault) if fault.kind != FaultKind::Deadline => return Err(fault),
-        _ => lock(places, "trial-lock", Duration::ZERO, "tries the guard").map(drop)?,
+        _ => drop(lock(places, SECOND_LOCK, Duration::ZERO, "tries the guard")?),
     }
+    without_crash_points(|| durable::remove(&places.state.join(SECOND_LOCK)))
+        .attempt(|| "it could not remove its lock")?;
     for directory in directories.iter().filter(|directory| !matches!(directory.try_exists(), Ok(false))) {
         access(directory, Access::WRITE_OK)
             .map_err(std::io::Error::from)
