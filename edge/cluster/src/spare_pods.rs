@@ -57,7 +57,14 @@ impl Api {
         pod.labels_mut().extend(owner.labels().map(|(key, value)| (key.to_owned(), value.to_owned())));
         pod.spec.get_or_insert_default().active_deadline_seconds = i64::try_from(owner.life.as_seconds()).ok();
         let asking = format!("creating the Pod kube-system/{}", pod.name_any());
-        self.ask(&asking, self.pods_of_kube_system().create(&PostParams::default(), &pod)).await
+        let pods = self.pods_of_kube_system();
+        let created = self.ask(&asking, pods.create(&PostParams::default(), &pod)).await;
+        if created.is_ok() {
+            return created;
+        }
+        // A LimitRange may demand more than a spare pod asks for. It fills in its own values if there are none.
+        pod.spec.iter_mut().flat_map(|spec| &mut spec.containers).for_each(|container| container.resources = None);
+        self.ask(&asking, pods.create(&PostParams::default(), &pod)).await.or(created)
     }
 
     /// Removes the spare pods that are wanted no more, and returns their names. `is_wanted` gets the run and the turn of each.

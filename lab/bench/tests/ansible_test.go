@@ -76,7 +76,8 @@ func (c *control) upgradesOnce(broken bad.Spec, cause string) {
 	expectWords(t, c.shell(0, c.play), "changed=1")
 	c.allRun(labtest.To, labtest.To)
 	life = c.life()
-	if again := c.shell(0, c.play); strings.Count(again, "changed=0") != len(c.nodes()) {
+	// The first play has a line for localhost.
+	if again := c.shell(0, c.play); strings.Count(again, "changed=0") != len(c.nodes())+1 {
 		t.Errorf("the second play has changed something:\n%s", again)
 	}
 	c.keeps(life)

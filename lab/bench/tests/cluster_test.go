@@ -177,7 +177,7 @@ func goesBackOnTheFirstAgent(t *testing.T, kind bad.Kind) {
 	x.offer(spoilt)
 	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "10s", "--yes")
 	t.Logf("verdict: %s", r.Report.Verdict)
-	if !strings.Contains(r.Report.Verdict, "a1 stays on "+labtest.From) {
+	if !strings.Contains(r.Report.Verdict, "a1 is back on "+labtest.From) {
 		t.Errorf("the verdict does not say what became of a1: %s", r.Report.Verdict)
 	}
 	x.servesFrom(spoilt, labtest.To)

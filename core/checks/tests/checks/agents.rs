@@ -26,6 +26,20 @@ fn a_healthy_agent_blocks_nothing() {
     assert!(blocking.is_empty(), "{blocking:#?}");
 }
 
+/// Regression: rules about etcd asked the agents for their datastore, and some of them block if they do not know.
+#[test]
+fn an_agent_makes_no_rule_about_the_datastore_unknown() {
+    for (from, to) in
+        [("v1.33.3+k3s1", "v1.34.2+k3s1"), ("v1.35.4+k3s1", "v1.35.5+k3s1"), ("v1.36.2+k3s1", "v1.37.1+k3s1")]
+    {
+        let mut fixture = with_agent(json!({}));
+        fixture.edge = serde_json::from_value(json!({ "from": from, "to": to })).unwrap();
+        let mut findings = fixture.check();
+        findings.retain(|finding| finding.verdict == belay_checks::Verdict::Unknown);
+        assert!(findings.is_empty(), "{from}: {findings:#?}");
+    }
+}
+
 #[test]
 fn an_agent_is_judged_like_a_server_where_both_can_fail() {
     let found = with_agent(json!({"cgroup": "v1"})).finding("belay-cgroup-v1-kubelet").unwrap();

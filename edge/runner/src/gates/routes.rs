@@ -3,6 +3,7 @@
 //! Pods can run well while the ingress controller has forgotten their sites. So Belay asks the load balancer for every site,
 //! as users do. `baseline` finds out which sites answer, and only these count later.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -62,7 +63,7 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
     }
     match ask_twice(session, &candidates).await {
         Ok((known, failing)) => {
-            let says = format!("{} of {} sites answer", known.len(), known.len() + failing.len());
+            let says = describe_baseline(&candidates, &known);
             let evidence = json!({ "sites": known, "failing": failing, "places": published.places.len() });
             match session.watch_sites(known).await {
                 Ok(()) => Answer::Yes { says, evidence },
@@ -71,6 +72,21 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
         }
         Err(error) => Answer::not_yet(error),
     }
+}
+
+/// Each place is tried at every port, so only one that answers at none is worth a word.
+fn describe_baseline(candidates: &[Candidate], known: &[KnownSite]) -> String {
+    let urls: BTreeSet<&String> = known.iter().map(|known| &known.site.url).collect();
+    let answers =
+        |candidate: &&Candidate| ["http", "https"].iter().any(|scheme| urls.contains(&candidate.site(scheme).url));
+    let answering: BTreeSet<&Place> = candidates.iter().filter(answers).map(|candidate| &candidate.place).collect();
+    let named = candidates.iter().map(|candidate| &candidate.place).filter(|place| !place.host.is_empty());
+    let silent: BTreeSet<String> = named.filter(|place| !answering.contains(place)).map(Place::to_string).collect();
+    let well = format!("{} {}", known.len(), if known.len() == 1 { "site answers" } else { "sites answer" });
+    if silent.is_empty() {
+        return well;
+    }
+    format!("{well}; not watched, because they do not answer now: {}", Vec::from_iter(silent).join(", "))
 }
 
 /// The places of every door, at each of its addresses that this node asks.
@@ -149,6 +165,18 @@ async fn ask_twice(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_baseline_names_only_a_site_that_answers_at_no_port() {
+        let at = |(host, port): (&str, u16)| Candidate {
+            place: Place { host: host.to_owned(), path: "/".to_owned() },
+            door: format!("192.0.2.1:{port}"),
+        };
+        let candidates = [("farm", 80), ("farm", 443), ("old", 80), ("old", 443)].map(at);
+        let known = [KnownSite { site: candidates[0].site("http"), answer: SiteAnswer::default() }];
+        assert_eq!(describe_baseline(&candidates[..2], &known), "1 site answers");
+        assert!(describe_baseline(&candidates, &known).ends_with("because they do not answer now: old/"));
+    }
 
     #[test]
     fn each_port_is_asked_by_the_scheme_that_it_serves() {

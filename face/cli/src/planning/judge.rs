@@ -35,8 +35,9 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, CommandError> {
 /// The error for a K3s that no systemd service runs: why Belay cannot upgrade it, and what to do instead.
 fn unsupported_service(node: &NodeFacts) -> Option<CommandError> {
     let kind = node.around.as_ref().and_then(|around| around.foreign_k3s);
+    let has_k3s = kind.is_some() || node.around.as_ref().is_some_and(|around| around.node_password == Some(true));
     let (why, next) = match kind {
-        Some(ForeignK3s::Other) if !node.init.is_empty() && node.init != "systemd" => (
+        Some(ForeignK3s::Other) | None if has_k3s && !node.init.is_empty() && node.init != "systemd" => (
             format!("process 1 of this node is {}, and Belay stops and starts K3s through systemd", node.init),
             "upgrade it by hand: stop K3s, copy `server/` in its data directory to another place, and run K3s' install script \
              again with the arguments of the first installation",

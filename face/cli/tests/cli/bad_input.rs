@@ -129,12 +129,12 @@ fn refuses_nodes_without_a_k3s_service_of_systemd() {
     let openrc = workspace.facts(|facts| {
         without(facts);
         facts["nodes"][0]["init"] = json!("openrc-init");
+        facts["nodes"][0]["around"]["node_password"] = json!(false);
     });
     workspace.refuses(1, "no K3s was found on this machine", "--node root@SERVER", &["check", "--facts", &openrc]);
     let openrc = workspace.facts(|facts| {
         without(facts);
         facts["nodes"][0]["init"] = json!("openrc-init");
-        facts["nodes"][0]["around"]["foreign_k3s"] = json!("other");
     });
     workspace.refuses(1, "process 1 of this node is openrc-init", "upgrade it by hand", &["check", "--facts", &openrc]);
     let rootless = workspace.facts(|facts| {
