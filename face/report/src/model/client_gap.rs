@@ -20,14 +20,17 @@ pub struct ClientGap {
     /// `false` if a part was not measured. Belay stops to probe a server when its upgrade has ended, so nobody watches the
     /// others while the last of three restarts.
     pub complete: bool,
+    /// Whether the run of a server was interrupted, so that nobody asked for a while.
+    pub interrupted: bool,
 }
 
 impl ClientGap {
-    /// `8.1 s`, `at least 8.1 s`, `none` or `none seen`.
+    /// `8.1 s`, `at least 8.1 s`, `none`, `none seen` or `not measured`.
     #[must_use]
     pub fn figure(&self) -> String {
         match (self.outages.is_empty(), self.complete) {
             (true, true) => "none".to_owned(),
+            (true, false) if self.interrupted => "not measured".to_owned(),
             (true, false) => "none seen".to_owned(),
             (false, true) => duration(self.gap),
             (false, false) => format!("at least {}", duration(self.gap)),
@@ -58,7 +61,8 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
     }
     let outages = joined(periods);
     let gap = outages.iter().map(|(from, to)| quantity::between(*from, *to)).sum();
-    (!servers.is_empty()).then_some(ClientGap { gap, outages, complete })
+    let interrupted = servers.iter().any(|server| !server.api.unmeasured.is_empty());
+    (!servers.is_empty()).then_some(ClientGap { gap, outages, complete, interrupted })
 }
 
 fn outages(server: &Report) -> Vec<Period> {

@@ -126,6 +126,17 @@ fn the_outage_of_servers_without_a_majority_counts_once() {
 }
 
 #[test]
+fn an_interrupted_run_claims_no_gap_and_counts_its_resume_once() {
+    let stories = [story::resumed(), on("a1", 0, story::resumed())];
+    let report = report_with(&stories, |node| {
+        node.report.api.outages.clear();
+        // A guard that has acted raises the generation of its own node only.
+        node.report.resumes[0].generation += u64::from(node.node == "n1");
+    });
+    assert_eq!((report.client_gap.unwrap().figure().as_str(), report.resumes.len()), ("not measured", 1));
+}
+
+#[test]
 fn markdown_keeps_mentions_and_links_as_text() {
     let mut report = report(&[story::committed()]);
     report.verdict = "@channel [l](http://e)".into();
