@@ -10,3 +10,12 @@ pub(crate) fn read_plan_yaml<T: DeserializeOwned>(text: &str) -> Result<T, serde
     }
     serde_saphyr::from_str_with_options(text, options)
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_plan_may_have_more_values_than_the_parser_allows_by_itself() {
+        let text = format!("[{}]", "1,".repeat(260_000));
+        assert_eq!(super::read_plan_yaml::<Vec<u8>>(&text).unwrap().len(), 260_000);
+    }
+}

@@ -1,7 +1,10 @@
 package tests
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +20,7 @@ func TestServersWithChangedCharts(t *testing.T) {
 	tags := []string{labtest.From, labtest.To, labtest.Next, labtest.Unknown}
 	opt := lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 1}
 	x := newAddOnBox(t, k3s.AddOns{DNS: true, Chart: true}, opt, overSSH, tags...)
+	x.checkSavesAllNodes()
 	for i, tag := range tags[1:] {
 		if !t.Run(fmt.Sprintf("upgrade %d", i+1), func(t *testing.T) {
 			y := &addOnBox{x.on(t), x.has, x.mirror}
@@ -101,4 +105,18 @@ func TestPolicyBeyondTheTables(t *testing.T) {
 	u.passes(0, "up-to-date")
 	u.runsVersion(minor)
 	u.tidy()
+}
+
+func (x *box) checkSavesAllNodes() {
+	x.t.Helper()
+	file := filepath.Join(x.t.TempDir(), "facts.json")
+	x.run(0, "check", "--fail-on", "never", "--save-facts", file)
+	var facts struct{ Nodes []struct{ Name string } }
+	saved, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(saved, &facts)
+	}
+	if err != nil || len(facts.Nodes) != len(x.nodes()) {
+		x.t.Errorf("the facts of %d nodes have %v: %v", len(x.nodes()), facts.Nodes, err)
+	}
 }

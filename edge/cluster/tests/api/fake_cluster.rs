@@ -21,6 +21,8 @@ struct State {
     /// Fixed answers for paths, with or without the query.
     fixed: BTreeMap<String, (u16, String)>,
     revision: u64,
+    /// The requests of memory that a LimitRange or a quota refuses, each with its limit.
+    refused_memory: Vec<(Value, Value)>,
     log: Vec<String>,
     /// The status that the kubelet sets on a new pod. `None` means that there is no kubelet, so pods are not deleted
     /// gracefully.
@@ -90,6 +92,10 @@ impl FakeCluster {
         self.state.lock().unwrap().kubelet = Some(status);
     }
 
+    pub fn refuse_memory(&self, request: Value, limit: Value) {
+        self.state.lock().unwrap().refused_memory.push((request, limit));
+    }
+
     /// All writes, such as `POST path` and `DELETE path`.
     pub fn writes(&self) -> Vec<String> {
         self.state.lock().unwrap().log.clone()
@@ -126,6 +132,13 @@ impl State {
         let path = format!("{collection}/{}", object["metadata"]["name"].as_str().unwrap());
         if self.objects.contains_key(&path) {
             return failure(409, "AlreadyExists");
+        }
+        let resources = &object["spec"]["containers"][0]["resources"];
+        if self
+            .refused_memory
+            .contains(&(resources["requests"]["memory"].clone(), resources["limits"]["memory"].clone()))
+        {
+            return failure(403, "failed quota");
         }
         self.revision += 1;
         object["metadata"]["uid"] = json!(format!("uid-{}", self.revision));

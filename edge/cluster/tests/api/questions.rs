@@ -192,6 +192,20 @@ async fn a_canary_runs_answers_and_is_deleted_after_an_old_one() {
 }
 
 #[tokio::test]
+async fn the_canary_fits_itself_to_a_quota_and_to_a_limit_range() {
+    let cluster = cluster();
+    cluster.set_pod_status(json!({ "phase": "Running", "conditions": [{ "type": "Ready", "status": "True" }] }));
+    cluster.answer_with(&format!("{PODS}/belay-canary-r1/log"), 200, "");
+    let (_server, api) = cluster.serve().await;
+    for limit in [json!(null), json!("32Mi")] {
+        cluster.refuse_memory(json!("4Mi"), limit);
+        let outcome = api.canary_pod("r1", "n1", "pause:3.6", LONG).await;
+        assert!(outcome.answered, "{outcome:?}");
+    }
+    assert_eq!(cluster.writes().iter().filter(|write| write.starts_with("POST")).count(), 2 + 3);
+}
+
+#[tokio::test]
 async fn a_missing_image_of_the_canary_is_reported_immediately() {
     let cluster = cluster();
     cluster.set_pod_status(json!({ "phase": "Pending", "conditions": [{ "type": "PodScheduled", "status": "True" }],

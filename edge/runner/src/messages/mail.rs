@@ -18,16 +18,11 @@ pub(super) async fn send_mail(url: &Url, message: &Message, within: Duration) ->
     let host = url.host_str().unwrap_or_default();
     let mail = letter(url, message)?;
     let password = url.password().map(decoded);
-    // Without a password Belay also sends in the clear, so any encryption is better (RFC 7435). And nobody stands between
-    // two programs of one machine.
-    let is_local =
-        host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let takes_any_certificate = is_local || url.scheme() == "smtp" && password.is_none();
     let tls = || {
         let parameters = TlsParameters::builder(host.to_owned()).certificate_store(CertificateStore::WebpkiRoots);
         let roots = system_roots().into_iter().filter_map(|root| Certificate::from_der(root.to_vec()).ok());
         let parameters = roots.fold(parameters, |parameters, root| parameters.add_root_certificate(root));
-        let parameters = parameters.dangerous_accept_invalid_certs(takes_any_certificate);
+        let parameters = parameters.dangerous_accept_invalid_certs(takes_any_certificate(url));
         parameters.build().map_err(|error| error_with_causes(&error))
     };
     let (port, tls) = match (url.scheme(), &password) {
@@ -45,6 +40,14 @@ pub(super) async fn send_mail(url: &Url, message: &Message, within: Duration) ->
         server = server.credentials(Credentials::new(decoded(url.username()), password));
     }
     server.build().send(mail).await.map(|_| ()).map_err(|error| error_with_causes(&error))
+}
+
+/// Without a password Belay also sends in the clear, so any encryption is better (RFC 7435). And nobody stands between two
+/// programs of one machine.
+fn takes_any_certificate(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    is_local || url.scheme() == "smtp" && url.password().is_none()
 }
 
 fn letter(url: &Url, message: &Message) -> Result<lettre::Message, String> {
@@ -85,6 +88,21 @@ fn decoded(part: &str) -> String {
 mod tests {
     use super::*;
     use crate::messages::Mood;
+
+    #[test]
+    fn a_password_goes_to_another_machine_only_behind_a_valid_certificate() {
+        let takes_any = |address| takes_any_certificate(&Url::parse(address).unwrap());
+        assert!(
+            ["smtp://localhost", "smtp://relay.home", "smtp://me:x@127.0.0.1", "smtps://[::1]"]
+                .into_iter()
+                .all(takes_any)
+        );
+        assert!(
+            !["smtp://me:x@relay.home", "smtps://relay.home", "smtp://me:x@localhost.example"]
+                .into_iter()
+                .any(takes_any)
+        );
+    }
 
     #[test]
     fn a_mail_has_its_sender_and_recipients_from_the_address() {

@@ -51,6 +51,12 @@ fn check_reads_objects_only_with_the_option() {
 }
 
 #[test]
+fn a_rollback_takes_yes_like_an_upgrade() {
+    let parsed = parse("belay rollback r1 --discard-writes-since 2026-11-23T16:40:02Z --yes").unwrap();
+    assert!(matches!(parsed.command, Command::Rollback(args) if args.discard.yes));
+}
+
+#[test]
 fn every_command_and_option_has_a_help_text() {
     fn check_help_texts(command: &clap::Command) {
         for verb in command.get_subcommands().filter(|verb| verb.get_name() != "help") {
