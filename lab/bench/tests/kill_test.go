@@ -134,8 +134,9 @@ func (x *box) soakSaved() {
 }
 
 // imaged is a disk that is saved as an image: Belay knows its directories by
-// their inodes, and a disk that was copied file by file is another disk.
-var imaged = lab.Options{DiskMB: 2500}
+// their inodes, and a disk that was copied file by file is another disk. It has
+// room for a second upgrade after one that went back.
+var imaged = lab.Options{DiskMB: 3200}
 
 // TestKillAtRecordsOfAPutBack: the same on the way back.
 func TestKillAtRecordsOfAPutBack(t *testing.T) {
