@@ -34,12 +34,13 @@ pub fn restarts_since(
         let new = pod.restarts.saturating_sub(at_end.get(pod.uid.as_str()).copied().unwrap_or(0));
         *counts.entry(name(pod)).or_default() += new;
     }
+    // The rates of its pods add up, as their restarts since the run do. Thousandths keep many low rates from counting as none.
     let per_day_before = |workload: &str| {
-        let pods = before.iter().filter(|pod| name(pod) == workload);
-        let lived = |pod: &PodLife| pod.created.map_or(0, |created| begun.duration_since(created).as_secs().max(0));
-        let (restarts, seconds) =
-            pods.fold((0, 0), |(restarts, seconds), pod| (restarts + u64::from(pod.restarts), seconds + lived(pod)));
-        restarts * DAY / u64::try_from(seconds).unwrap_or(0).max(1)
+        let rate = |pod: &PodLife| {
+            let lived = u64::try_from(begun.duration_since(pod.created?).as_secs()).ok()?;
+            Some(u64::from(pod.restarts) * DAY * 1000 / lived.max(1))
+        };
+        before.iter().filter(|pod| name(pod) == workload).filter_map(rate).sum::<u64>() / 1000
     };
     let restarted = counts.into_iter().filter(|(_, count)| *count > 0);
     restarted
@@ -76,7 +77,18 @@ mod tests {
         let after = [pod("a", 5, "Deployment shop/web"), pod("b", 0, "Deployment shop/web"), pod("c", 9, "")];
         let now = [pod("a", 7, "Deployment shop/web"), pod("new", 1, "Deployment shop/web"), pod("c", 9, "")];
         let found = restarts_since((&before, begun), &after, (&now, Span::seconds(3600)));
-        let expected = PodRestarts { workload: "Deployment shop/web".into(), count: 3, per_day: 72, per_day_before: 1 };
+        let expected = PodRestarts { workload: "Deployment shop/web".into(), count: 3, per_day: 72, per_day_before: 2 };
         assert_eq!(found, [expected]);
+    }
+
+    #[test]
+    fn three_replicas_at_an_unchanged_rate_are_no_worse() {
+        let pods = |restarts| {
+            let created = "2026-12-21T10:00:00Z".parse().ok();
+            ["a", "b", "c"].map(|uid| PodLife { pod: uid.into(), uid: uid.into(), restarts, workload: "web".into(), created })
+        };
+        let begun = "2026-12-22T10:00:00Z".parse().unwrap();
+        let found = restarts_since((&pods(10), begun), &pods(10), (&pods(20), Span::seconds(DAY)));
+        assert_eq!((found[0].per_day_before, found[0].per_day), (30, 30));
     }
 }
