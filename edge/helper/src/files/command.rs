@@ -1,11 +1,14 @@
 use std::io::{self, BufRead as _, Read};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// Longer lines are handed over in parts.
 const MAX_LINE: u64 = 64 * 1024;
+/// How long a pipe may be silent after its program has ended. A child of the program may keep it open for ever.
+const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
 /// What a program printed and how it ended.
 #[derive(Debug)]
@@ -80,7 +83,11 @@ pub(crate) fn run_watched(
         // Most programs here take about ten milliseconds, and several of them run during an outage.
         thread::sleep(Duration::from_millis(2));
     };
-    let text = |reader: Option<thread::JoinHandle<String>>| reader.and_then(|r| r.join().ok()).unwrap_or_default();
+    let text = |pieces: Option<Receiver<Vec<u8>>>| {
+        let rest = pieces.iter().flat_map(|pieces| std::iter::from_fn(|| pieces.recv_timeout(LAST_OUTPUT).ok()));
+        let pieces = rest.take_while(|_| Instant::now() < deadline + LAST_OUTPUT);
+        String::from_utf8_lossy(&pieces.flatten().collect::<Vec<u8>>()).into_owned()
+    };
     Ok(Output { status, stdout: text(stdout), stderr: text(stderr) })
 }
 
@@ -102,45 +109,56 @@ pub(crate) fn run_well(command: &mut Command, within: Duration) -> Result<Output
 }
 
 /// Runs a program that prints much, and hands over its lines one by one. It is ended after `within`.
-pub(crate) fn each_line(command: &mut Command, within: Duration, mut take: impl FnMut(&str) + Send) -> io::Result<()> {
+pub(crate) fn each_line(command: &mut Command, within: Duration, mut take: impl FnMut(&str)) -> io::Result<()> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let deadline = Instant::now() + within;
     let Some(stdout) = child.stdout.take() else { return Ok(()) };
-    thread::scope(|scope| {
-        scope.spawn(move || {
-            let mut reader = io::BufReader::new(stdout);
-            let mut line = Vec::new();
-            while io::Read::take(&mut reader, MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
-                take(String::from_utf8_lossy(&line).trim_end());
-                line.clear();
-            }
-        });
-        while child.try_wait()?.is_none() {
-            if Instant::now() >= deadline {
-                child.kill()?;
-                child.wait()?;
-                break;
-            }
-            thread::sleep(Duration::from_millis(2));
+    let (sender, lines) = mpsc::sync_channel(1024);
+    thread::spawn(move || send_lines(stdout, |line| sender.send(line).is_ok()));
+    while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+        match lines.recv_timeout(left.min(LAST_OUTPUT)) {
+            Ok(line) => take(String::from_utf8_lossy(&line).trim_end()),
+            Err(RecvTimeoutError::Timeout) if child.try_wait()?.is_none() => {}
+            Err(_) => break,
         }
-        Ok(())
-    })
+    }
+    child.kill()?;
+    child.wait().map(drop)
 }
 
-/// Reads a pipe to its end in a thread, so that a program with much output never waits.
-fn collect(mut from: impl Read + Send + 'static) -> thread::JoinHandle<String> {
+/// Reads a pipe in a thread, so that a program with much output never waits.
+fn collect(mut from: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
+    let (sender, pieces) = mpsc::channel();
     thread::spawn(move || {
-        let mut bytes = Vec::new();
         // No program here prints anywhere near 1 MiB. The rest is read and dropped.
-        let _ = (&mut from).take(1024 * 1024).read_to_end(&mut bytes);
+        send_lines((&mut from).take(1024 * 1024), |line| sender.send(line).is_ok());
         let _ = io::copy(&mut from, &mut io::sink());
-        String::from_utf8_lossy(&bytes).into_owned()
-    })
+    });
+    pieces
+}
+
+fn send_lines(from: impl Read, send: impl Fn(Vec<u8>) -> bool) {
+    let (mut reader, mut line) = (io::BufReader::new(from), Vec::new());
+    while (&mut reader).take(MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0)
+        && send(std::mem::take(&mut line))
+    {}
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_child_that_keeps_the_pipe_open_holds_nobody_up() {
+        // The child lives until this test has ended, and has removed the directory.
+        let dir = tempfile::tempdir().unwrap();
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "while [ -d \"$0\" ]; do sleep 0.1; done & echo done"]).arg(dir.path());
+        assert_eq!(run(&mut shell, Duration::from_secs(600)).unwrap().stdout, "done\n");
+        let mut lines = Vec::new();
+        each_line(&mut shell, Duration::from_secs(600), |line| lines.push(line.to_owned())).unwrap();
+        assert_eq!(lines, ["done"]);
+    }
 
     #[test]
     fn a_killed_program_is_an_error_that_mentions_memory() {
