@@ -35,7 +35,7 @@ spec:
                   type: string
                 type: array
               approval:
-                description: If true, Belay writes the plan and waits for `belay approve`.
+                description: If true, Belay writes the plan and waits for `belay auto approve`.
                 nullable: true
                 type: boolean
               backupTo:

@@ -46,7 +46,7 @@ fn both(bytes: &[u8]) -> Result<Verified, JournalError> {
     verified
 }
 
-/// Each line as the JSON of a record: length, checksum, number, hash of the line before, JSON (design §10).
+/// Each line as the JSON of a record: length, checksum, number, hash of the line before, JSON.
 fn seal(bodies: &str) -> String {
     let mut journal = String::new();
     let mut previous = "0".repeat(64);

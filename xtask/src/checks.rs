@@ -5,18 +5,17 @@ use std::path::Path;
 
 use belay_checks::{Knowledge, RuleRow, table};
 
-mod cases;
 pub mod construction;
 pub mod page;
 
-/// Returns the table of rules in Markdown, and counts the known failures that they cover.
+/// Returns the table of rules in Markdown.
 ///
 /// # Errors
 /// If a rule or table is broken, if a rule lacks its red or green fixture, or if a test is missing that proves why a failure
 /// needs no rule.
 pub fn run() -> Result<String, String> {
     let rows = rows()?;
-    Ok(format!("{}\n{}\n{} rules; {}", markdown(&rows)?, construction::markdown()?, rows.len(), cases::covered(&rows)))
+    Ok(format!("{}\n{}\n{} rules", markdown(&rows)?, construction::markdown()?, rows.len()))
 }
 
 /// Returns every rule, worst severity first.

@@ -19,7 +19,7 @@ struct House {
     strangers: &'static [&'static str],
 }
 
-const HOUSES: [House; 4] = [
+const HOUSES: [House; 5] = [
     House {
         at: "edge/helper",
         floors: &[
@@ -71,27 +71,44 @@ const HOUSES: [House; 4] = [
         strangers: &[],
     },
     House {
-        at: "face/cli",
+        at: "edge/operations",
         floors: &[
-            "commands",
+            "tend",
             "unattended",
+            "weekly",
+            "status",
+            "check",
+            "prune",
+            "abandon",
+            "operation",
+            "admission",
+            "preparing",
             "running",
             "planning",
             "gathering",
             "reaching",
-            "display",
             "context",
+            "prepared",
+            "request",
             "defaults",
             "root",
             "given_file",
-            "output",
             "error",
-            "args",
+            "exit",
         ],
+        strangers: &[],
+    },
+    House {
+        at: "face/cli",
+        floors: &["commands", "terminal", "failure", "display", "output", "args"],
         // What two commands share is no command.
         strangers: &["commands"],
     },
 ];
+
+/// What the command line must not name, because only `belay-operations` plans and begins runs.
+const NOT_IN_CLI: [&str; 7] =
+    ["Runner", "plan_cluster", "backup_plan", "rehearsal_plan", "restore_plan", "GoingBack", "decide"];
 
 /// Files that may use everything: they are the door of the crate, or are not in the product.
 const DOORS: [&str; 5] = ["lib", "main", "tests", "fuzzing", "story"];
@@ -110,6 +127,9 @@ pub fn run() -> Result<String, String> {
             let name = path.strip_prefix(&src).unwrap_or(&path).with_extension("");
             let module: Vec<&str> = name.iter().filter_map(|part| part.to_str()).collect();
             wrong.extend(house.uses_upward(&module, &text)?);
+            if house.at == "face/cli" {
+                wrong.extend(operations_in(&text).map(|name| format!("{} must not use {name}", path.display())));
+            }
             files += 1;
         }
     }
@@ -121,6 +141,12 @@ pub fn run() -> Result<String, String> {
             wrong.join("\n")
         ))
     }
+}
+
+fn operations_in(text: &str) -> impl Iterator<Item = &str> {
+    let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+    code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'))
+        .filter(|word| NOT_IN_CLI.contains(word))
 }
 
 impl House {

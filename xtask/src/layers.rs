@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 23] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 24] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -36,6 +36,8 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 23] = [
     ("belay-node", &["belay-wire", "belay-journal"]),
     // The runner decides which request belongs to which step, so it uses the types of the protocol (ADR 0003).
     ("belay-runner", &["belay-wire", "belay-node", "belay-cluster", "belay-journal"]),
+    // The one path of every operation. It alone begins runs.
+    ("belay-operations", &["belay-runner", "belay-node", "belay-journal"]),
     // Runs the real engine, planner and journal. Helper and runner are simulated there (ADR 0012).
     ("belay-sim", &["belay-journal"]),
     ("belay-report", &[]),
@@ -52,6 +54,12 @@ const ONLY: [(&str, &[&str]); 1] = [(
 
 /// Crates that may use the floor `core`, but not `edge`.
 const CORE_ONLY: [&str; 2] = ["belay-report", "xtask"];
+
+/// The report is pure, and a run writes it and tells it to people. So the operations may use it, although it lies above them.
+const UPWARD: (&str, &str) = ("belay-operations", "belay-report");
+
+/// Only `belay` reads a command line, or knows the terminal.
+const ONLY_IN_CLI: [&str; 3] = ["clap", "indicatif", "anstream"];
 
 /// Core does no I/O and uses no clock, randomness or async runtime. Crates such as `tokio-rustls` belong to the family `tokio`
 /// and are forbidden too.
@@ -134,6 +142,7 @@ fn forbidden_dependencies(metadata: &Metadata) -> Vec<String> {
             let allowed = match floors.get(used) {
                 Some(None) => continue,
                 Some(Some(used_floor)) => may_use(name, floor, same_floor, used, *used_floor),
+                None if ONLY_IN_CLI.iter().any(|family| belongs_to_family(used, family)) => name == "belay",
                 None => floor != Floor::Core || !NOT_IN_CORE.iter().any(|family| belongs_to_family(used, family)),
             };
             if !allowed {
@@ -152,7 +161,7 @@ fn may_use(name: &str, floor: Floor, same_floor: &[&str], used: &str, used_floor
         return false;
     }
     let is_below = used_floor < floor && used_floor != Floor::Beside;
-    is_below || used_floor == floor && same_floor.contains(&used)
+    is_below || used_floor == floor && same_floor.contains(&used) || (name, used) == UPWARD
 }
 
 fn belongs_to_family(name: &str, family: &str) -> bool {
@@ -221,6 +230,12 @@ mod tests {
         assert_eq!(with(("edge/belay-helper", &["belay-checks"])), ["belay-helper must not use belay-checks"]);
         assert_eq!(with(("face/belay-report", &["belay-checks"])), [""; 0]);
         assert_eq!(with(("face/belay-report", &["belay-wire"])), ["belay-report must not use belay-wire"]);
+    }
+
+    #[test]
+    fn nothing_below_the_command_line_knows_clap() {
+        assert_eq!(with(("face/belay", &["clap", "clap_complete"])), [""; 0]);
+        assert_eq!(with(("edge/belay-operations", &["clap_builder"])), ["belay-operations must not use clap_builder"]);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use belay_facts::{Mutant, mutated};
 use belay_plan::{ClusterPlan, Plan, StepKind};
 
 use crate::{EndState, RunState};
@@ -29,9 +30,8 @@ pub type NodeStates = BTreeMap<String, RunState>;
 pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
     let (Some(own), Some(state)) = (plan.node(node), states.get(node)) else { return Permit::Wait };
     let is_alone = plan.nodes.len() == 1;
-    // From `arm-guard` on the node may act alone, so it goes on to its end without a pause. So does a server that has
-    // given up its data.
-    let is_bound = has_begun(own, state, StepKind::ArmGuard) || has_begun(own, state, StepKind::Restore);
+    // From `arm-guard` on the node may act alone, so it goes on to its end without a pause.
+    let is_bound = has_begun(own, state, StepKind::ArmGuard) || must_finish(plan, states, node);
     if is_alone || is_bound || state.turn().is_some() || state.end().is_some() {
         return Permit::Go;
     }
@@ -45,7 +45,7 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
         // Nobody gives up its data before all are stopped. Until then K3s can start again everywhere as it was.
         let mut together = plan.nodes.iter().filter(|other| other.is_restored_together());
         let all = together.all(|other| states.get(other.node()).is_some_and(|state| is_stopped(other, state)));
-        return if all { Permit::Go } else { Permit::Wait };
+        return if all || mutated(Mutant::RestoreBeforeAllStopped) { Permit::Go } else { Permit::Wait };
     }
     if !is_prepared(own, state) || has_begun_to_ask(own, state) {
         return Permit::Go;
@@ -65,7 +65,16 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
     let in_flight = group.nodes.iter().filter(|name| is_begun(name) && !is_committed(name)).count();
     let place = group.nodes.iter().filter(|name| !is_begun(name)).position(|name| name == node);
     let is_next = place.is_some_and(|place| place + in_flight < group.at_once);
-    if is_next { Permit::Go } else { Permit::Wait }
+    if is_next || mutated(Mutant::NoTurns) { Permit::Go } else { Permit::Wait }
+}
+
+/// Whether this node must go on, whoever asks it to go back: it is restored together with a server that has given up its data. If
+/// it kept its own, the servers would be of two clusters.
+#[must_use]
+pub fn must_finish(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
+    let gave_up =
+        |other: &Plan| states.get(other.node()).is_some_and(|state| has_begun(other, state, StepKind::Restore));
+    plan.node(node).is_some_and(Plan::is_restored_together) && plan.nodes.iter().any(gave_up)
 }
 
 /// How the run of a cluster has ended.

@@ -20,10 +20,11 @@ mod patience;
 mod quorum;
 mod site;
 mod state;
+mod status;
 mod unknown;
 
 pub use budget::{MAX_RESUMES, MAX_TRIES};
-pub use cluster::{ClusterEnd, NodeStates, Permit, cluster_end, permit};
+pub use cluster::{ClusterEnd, NodeStates, Permit, cluster_end, must_finish, permit};
 pub use command::Command;
 pub use dns_probe::DnsProbe;
 pub use driver::{Act, Answer, Circumstances, Driver, Finding};
@@ -38,4 +39,5 @@ pub use patience::{Patience, WaitingIsPointless};
 pub use quorum::{Peer, keeps_quorum};
 pub use site::{Site, SiteAnswer, WatchedSite};
 pub use state::{IllegalEvent, NodeTale, RunState, StepState};
+pub use status::{Advice, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
 pub use unknown::Unknown;

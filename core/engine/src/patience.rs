@@ -4,7 +4,6 @@
 //! Reading them is for the gates.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use belay_facts::Span;
 
@@ -53,26 +52,19 @@ struct Complaint {
 }
 
 /// Why waiting no longer makes sense.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WaitingIsPointless {
     /// The same complaint was repeated again and again without progress.
+    #[error("no progress for {}: {says}", whole_seconds(*since))]
     Repeats { says: String, since: Span },
     /// There was no progress.
+    #[error("no progress for {}", whole_seconds(*since))]
     Still { since: Span },
 }
 
 /// Messages show whole seconds.
 const fn whole_seconds(span: Span) -> Span {
     Span::seconds(span.as_millis() / 1000)
-}
-
-impl fmt::Display for WaitingIsPointless {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Repeats { says, since } => write!(f, "no progress for {}: {says}", whole_seconds(*since)),
-            Self::Still { since } => write!(f, "no progress for {}", whole_seconds(*since)),
-        }
-    }
 }
 
 impl Patience {

@@ -1,6 +1,6 @@
 //! Whether etcd goes on without one of its servers.
 
-use belay_facts::EtcdFacts;
+use belay_facts::{EtcdFacts, Mutant, mutated};
 
 /// How many entries of the log a server may be behind the others. It catches up with that many in a moment.
 const SMALL_LAG: u64 = 1000;
@@ -24,7 +24,7 @@ pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
         .iter()
         .filter_map(|(name, etcd)| problem(own, etcd.as_ref(), applied).map(|why| format!("{name} {why}")))
         .collect();
-    let well = peers.len() - problems.len();
+    let well = peers.len() - problems.len() + usize::from(mutated(Mutant::CountOwnVote));
     let needed = if voters == 2 { 1 } else { voters / 2 + 1 };
     if well < needed {
         let missing =

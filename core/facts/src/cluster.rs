@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 use crate::{CertificateFacts, ConfigKey, Digest, K3sVersion, NodePods};
 
 /// The state of the cluster, read through the API of one server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterFacts {
     /// UID of the namespace `kube-system`, which identifies the data. Empty if the API refused to show it.
@@ -52,7 +52,7 @@ pub struct Readiness {
 }
 
 /// A node as the API describes it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KubeNode {
     pub name: String,
     pub uid: String,

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 /// A SHA-256 digest. It is written as `sha256:` and 64 hexadecimal digits; the digits alone, as in
 /// `sha256sum-amd64.txt`, are read too.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest([u8; 32]);
 
 /// A text that is not a SHA-256 digest.

@@ -34,7 +34,6 @@ pub struct Inventory {
     /// `None` if the records of Helm are encrypted.
     pub pending_releases: Option<Vec<HelmRelease>>,
     /// Helm releases that use APIs that are not stable; `None` if the records of Helm are encrypted.
-    #[serde(default)]
     pub releases: Option<Vec<ReleaseApis>>,
     /// PodDisruptionBudgets that select pods and allow no disruption now.
     pub blocking_budgets: Sample<DisruptionBudget>,

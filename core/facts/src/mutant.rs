@@ -3,8 +3,7 @@ use std::fmt;
 macro_rules! mutants {
     ($($name:ident, $kebab:literal, $what:literal;)*) => {
         /// A realistic bug that test builds can switch on (feature `mutants`). A test suite that still passes with the
-        /// bug proves nothing about that behaviour. The list is older than the suites, so it does not favour them.
-        /// `docs/reliability.md` says which suite finds each bug, and after how many schedules.
+        /// bug proves nothing about that behaviour. `docs/reliability.md` says which suite finds it.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
         pub enum Mutant {
@@ -60,6 +59,13 @@ mutants! {
     BelieveNo, "believe-no", "a failed gate counts as passed";
     IgnoreStale, "ignore-stale", "`stop` and `keep` are not repeated when the stopped copy turns out to be stale";
     CommitBeforeSoak, "commit-before-soak", "the run commits, and so gives up the way back, before the soak";
+    // The rules of a cluster.
+    CountOwnVote, "count-own-vote", "the server that is about to stop counts for the majority of etcd";
+    NoTurns, "no-turns", "a node does not wait until the one before it has committed";
+    RollBackServersFirst, "roll-back-servers-first", "servers get an older version before their agents";
+    RestoreBeforeAllStopped, "restore-before-all-stopped", "a server gives up its data while another one still runs";
+    TrustSilentApi, "trust-silent-api", "servers that are left out count as down if the API does not answer";
+    RevisionOfBackup, "revision-of-backup", "restored servers continue at the revision of their backup";
     // Fence and guard.
     DropFence, "drop-fence", "the node accepts a request with an older generation";
     KeepGeneration, "keep-generation", "a resume does not raise the generation";

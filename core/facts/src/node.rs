@@ -221,6 +221,14 @@ pub enum DatastoreKind {
     External,
 }
 
+impl DatastoreKind {
+    /// The file of the datastore within a backup.
+    #[must_use]
+    pub const fn stored_name(self) -> &'static str {
+        if matches!(self, Self::Etcd) { "datastore/snapshot.db" } else { "datastore/state.db" }
+    }
+}
+
 /// The database that stores the cluster's objects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatastoreFacts {

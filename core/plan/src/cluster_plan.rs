@@ -4,7 +4,6 @@
 //! is that of [`Plan`]. Who may go at a given moment is decided by `belay-engine`.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use belay_facts::{Destination, Digest, K3sVersion};
 use serde::{Deserialize, Serialize};
@@ -62,32 +61,25 @@ pub struct Group {
 }
 
 /// A rule that the plan of a cluster breaks.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterLint {
     /// The plan of this node breaks a rule of its own.
+    #[error("{0}: {1}")]
     Node(String, Lint),
     /// The groups do not have every node exactly once.
+    #[error("its order does not name every node once")]
     Order,
     /// An agent would be newer than its server for a while, which Kubernetes does not allow.
+    #[error("its order makes the agent {0} newer than a server")]
     NewerAgent(String),
     /// Another group of servers than one at a time.
+    #[error("its group {0} stops several servers at once")]
     ServersAtOnce(String),
     /// The plans of the nodes belong to different clusters, versions or runs.
+    #[error("the plan of {0} is for another cluster, version or run")]
     Mixed(String),
+    #[error("its id `{0}` does not match its digest")]
     Id(String),
-}
-
-impl fmt::Display for ClusterLint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node, lint) => write!(f, "{node}: {lint}"),
-            Self::Order => f.write_str("its order does not name every node once"),
-            Self::NewerAgent(node) => write!(f, "its order makes the agent {node} newer than a server"),
-            Self::ServersAtOnce(group) => write!(f, "its group {group} stops several servers at once"),
-            Self::Mixed(node) => write!(f, "the plan of {node} is for another cluster, version or run"),
-            Self::Id(id) => write!(f, "its id `{id}` does not match its digest"),
-        }
-    }
 }
 
 impl ClusterPlan {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_checks::Finding;
-use belay_facts::{Destination, Facts, K3sVersion, NodeFacts, NodeRole};
+use belay_facts::{Destination, Facts, K3sVersion, Mutant, NodeFacts, NodeRole, mutated};
 
 use crate::member::servers_with;
 use crate::{ClusterPlan, Group, Plan, PlanRequest, Refusal, Server, WayClass, plan};
@@ -83,7 +83,7 @@ fn version_of(node: &NodeFacts) -> Option<&K3sVersion> {
     node.binary.as_ref()?.version.as_ref()
 }
 
-fn leads_etcd(node: &NodeFacts) -> bool {
+pub(crate) fn leads_etcd(node: &NodeFacts) -> bool {
     let etcd = node.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
     etcd.is_some_and(|etcd| etcd.leads == Some(true))
 }
@@ -123,7 +123,7 @@ pub fn plan_rollback(
     let names: Vec<&str> = agents.iter().map(Plan::node).collect();
     let mut order: Vec<Group> = groups_of_agents(&names, at_once).collect();
     if let Some(plan) = of_servers.first() {
-        let place = if plan.to < plan.from { order.len() } else { 0 };
+        let place = if plan.to < plan.from && !mutated(Mutant::RollBackServersFirst) { order.len() } else { 0 };
         let names: Vec<&str> = of_servers.iter().map(Plan::node).collect();
         order.splice(place..place, group(group_of_servers(servers.len()), &names, 1));
     }

@@ -41,22 +41,28 @@ impl Goal {
             Self::Upgrade | Self::Restore if way_back == WayClass::Swap => belay_steps::UPGRADE_WITHOUT_DATA,
             Self::Upgrade | Self::Restore if way_back.is_of_member() => belay_steps::UPGRADE_OF_MEMBER,
             Self::Upgrade => belay_steps::UPGRADE,
-            Self::Restore if way_back == WayClass::Aside => belay_steps::RESTORE_OVER_UNREAD,
+            Self::Restore if way_back == WayClass::Aside => belay_steps::RESTORE_ASIDE,
             Self::Restore => belay_steps::RESTORE,
             Self::Backup => belay_steps::BACKUP,
             Self::Rehearse => belay_steps::REHEARSAL,
             Self::Drill => belay_steps::DRILL,
         };
+        let is_optional = |kind: &StepKind| {
+            OPTIONAL.contains(kind)
+                || way_back == WayClass::Aside && matches!(kind, StepKind::Backup | StepKind::ProveBackup)
+        };
         let mut kinds: Vec<StepKind> =
-            all.iter().copied().filter(|kind| !OPTIONAL.contains(kind) || wanted.contains(kind)).collect();
+            all.iter().copied().filter(|kind| !is_optional(kind) || wanted.contains(kind)).collect();
         apply_mutants(&mut kinds);
         kinds
     }
 }
 
 /// The steps that a plan has only if the user wants them, or the cluster's add-ons need them.
-const OPTIONAL: [StepKind; 5] =
-    [StepKind::Images, StepKind::SparePods, StepKind::BootBackup, StepKind::CopyBackup, StepKind::Stay];
+const OPTIONAL: [StepKind; 6] = {
+    use StepKind::{BootBackup, CopyBackup, Images, ReceiveBackup, SparePods, Stay};
+    [ReceiveBackup, Images, SparePods, BootBackup, CopyBackup, Stay]
+};
 
 /// Swaps two steps in test builds in which such a bug is switched on.
 fn apply_mutants(kinds: &mut [StepKind]) {

@@ -3,7 +3,6 @@
 //! Owns the rules about a plan itself. Whether the plan still fits the cluster is for `Plan::ensure_still_valid`.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use belay_facts::{Span, WayClass};
 
@@ -11,82 +10,59 @@ use crate::lease::shortest_lease;
 use crate::{AddOns, Goal, Plan, Step, StepKind};
 
 /// A rule that a plan breaks. The cause is a bug in the planner, or an edited file with a forged digest.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Lint {
+    #[error("it has no steps")]
     NoSteps,
+    #[error("step {0} occurs twice")]
     RepeatedStep(String),
-    StrangeNode {
-        step: String,
-        node: String,
-    },
+    #[error("step {step} is for {node}, which is not a node of its wave")]
+    StrangeNode { step: String, node: String },
     /// `first` must come before `then` on the same node, because it protects the way back.
-    Order {
-        node: String,
-        first: StepKind,
-        then: StepKind,
-    },
+    #[error("on {node}, {first} must come before {then}")]
+    Order { node: String, first: StepKind, then: StepKind },
+    #[error("step {0} has no deadline")]
     NoDeadline(String),
     /// The plan stops K3s without a guard, so the node could not go back if the coordinator disappeared. Plans of early
     /// versions have no guard.
-    Unguarded {
-        node: String,
-    },
+    #[error("on {node}, there is no arm-guard before stop, so the node could not go back by itself")]
+    Unguarded { node: String },
     /// The guard could act while the coordinator only waits for a step.
-    ShortLease {
-        step: String,
-        lease: Span,
-        shortest: Span,
-    },
+    #[error("step {step} has a lease of {lease}; the deadlines of the steps after it need {shortest}")]
+    ShortLease { step: String, lease: Span, shortest: Span },
+    #[error("step {0} does not say how long to soak, or its deadline is shorter")]
     SoakWithoutLength(String),
+    #[error("step {0} has no gates")]
     GateAsksNothing(String),
     /// The id is unsafe or does not match the digest. It becomes part of file names on the coordinator and on nodes.
+    #[error("its id `{0}` is not a date and four hex digits of its digest")]
     Id(String),
     /// Plans with this goal and this way back do not have such a step.
+    #[error("step {0} does not belong in a plan with this goal")]
     WrongWay(String),
     /// A restore does not name its source, or another plan names one.
+    #[error("its goal and its field `restore` contradict each other")]
     RestoresNothing,
     /// A plan with this goal, or between these versions, cannot have this class of way back.
+    #[error("its way back cannot be of class {0}")]
     WrongClass(WayClass),
-}
-
-impl fmt::Display for Lint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSteps => f.write_str("it has no steps"),
-            Self::RepeatedStep(id) => write!(f, "step {id} occurs twice"),
-            Self::StrangeNode { step, node } => write!(f, "step {step} is for {node}, which is not a node of its wave"),
-            Self::Order { node, first, then } => write!(f, "on {node}, {first} must come before {then}"),
-            Self::NoDeadline(id) => write!(f, "step {id} has no deadline"),
-            Self::Unguarded { node } => {
-                write!(f, "on {node}, there is no arm-guard before stop, so the node could not go back by itself")
-            }
-            Self::ShortLease { step, lease, shortest } => {
-                write!(f, "step {step} has a lease of {lease}; the deadlines of the steps after it need {shortest}")
-            }
-            Self::SoakWithoutLength(id) => {
-                write!(f, "step {id} does not say how long to soak, or its deadline is shorter")
-            }
-            Self::GateAsksNothing(id) => write!(f, "step {id} has no gates"),
-            Self::Id(id) => write!(f, "its id `{id}` is not a date and four hex digits of its digest"),
-            Self::RestoresNothing => f.write_str("its goal and its field `restore` contradict each other"),
-            Self::WrongClass(class) => write!(f, "its way back cannot be of class {class}"),
-            Self::WrongWay(id) => write!(f, "step {id} does not belong in a plan with this goal"),
-        }
-    }
 }
 
 impl Plan {
     /// The optional steps that this plan must have.
     fn wanted_steps(&self) -> Vec<StepKind> {
-        let copies = self.backup_to.as_ref().map(|_| StepKind::CopyBackup);
-        let stays = self.steps().map(|step| step.kind).find(|kind| *kind == StepKind::Stay);
-        let of_add_ons = self.add_ons.iter().flat_map(AddOns::steps);
-        copies
-            .into_iter()
-            .chain(self.boot_backup.then_some(StepKind::BootBackup))
-            .chain(stays)
-            .chain(of_add_ons)
-            .collect()
+        let has = |kind| self.steps().any(|step| step.kind == kind);
+        let backs_up = self.backup_to.is_some() || has(StepKind::Backup);
+        let optional = [
+            (StepKind::ReceiveBackup, self.restore.as_ref().is_some_and(|source| source.copy_of.is_some())),
+            (StepKind::Backup, backs_up),
+            (StepKind::ProveBackup, backs_up),
+            (StepKind::CopyBackup, self.backup_to.is_some()),
+            (StepKind::BootBackup, self.boot_backup),
+            (StepKind::Stay, has(StepKind::Stay)),
+        ];
+        let wanted = optional.into_iter().filter_map(|(kind, is_wanted)| is_wanted.then_some(kind));
+        wanted.chain(self.add_ons.iter().flat_map(AddOns::steps)).collect()
     }
 
     /// All rules that this plan breaks.

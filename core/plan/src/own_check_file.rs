@@ -35,19 +35,12 @@ struct CheckFile {
 #[serde(deny_unknown_fields)]
 struct Entry {
     name: String,
-    #[serde(default)]
     http: Option<Spanned<MapOrOne<Http>>>,
-    #[serde(default)]
     command: Option<Spanned<WrittenCommand>>,
-    #[serde(default)]
     job: Option<String>,
-    #[serde(default)]
     object: Option<Object>,
-    #[serde(default)]
     expr: Option<Spanned<String>>,
-    #[serde(default)]
     within: Option<Spanned<String>>,
-    #[serde(default)]
     clone: Option<Spanned<bool>>,
 }
 
@@ -55,7 +48,6 @@ struct Entry {
 #[serde(deny_unknown_fields)]
 struct Http {
     url: Spanned<String>,
-    #[serde(default)]
     status: Option<u16>,
 }
 
@@ -64,7 +56,6 @@ struct Http {
 struct Object {
     api_version: String,
     kind: String,
-    #[serde(default)]
     namespace: Option<String>,
     name: String,
 }

@@ -24,6 +24,70 @@ pub enum Refusal {
     Binary { from: K3sVersion, to: K3sVersion, against: Vec<String> },
     #[error("the datastore of {node} is now of another kind than in the {what} of run {run}")]
     Datastore { node: String, what: belay_facts::CopyKind, run: String },
+    #[error("no server answers, and each has to say whether it can do without another one")]
+    NoServerAnswers,
+    #[error("etcd of all servers {} moved on with {new}, and that of {old} does not start on its files any more", if *.is_sure { "has" } else { "may have" })]
+    EtcdMoved { run: String, old: K3sVersion, new: K3sVersion, is_sure: bool },
+    /// It would forget what it has promised to the others.
+    #[error("this server is one of several that share one etcd, so its data cannot go back alone")]
+    OneOfSeveral { run: String },
+    #[error("{} would be newer than the server, which would go back to {to}: Kubernetes does not allow that", .agents.join(", "))]
+    NewerAgents { agents: Vec<String>, to: K3sVersion },
+    #[error(
+        "this machine is called {now}, but the server in the backup is called {then}: with another name it would become another node"
+    )]
+    OtherName { now: String, then: String },
+    #[error("{node} has the addresses {}, and the server in the backup needs {needs}: {why}", .own.join(", "))]
+    OtherAddress { node: String, own: Vec<String>, needs: String, why: String },
+    #[error("{node} is a machine of the kind {is}, and the binary in the backup is for {needs}")]
+    OtherArchitecture { node: String, is: String, needs: String },
+    #[error("{0} joined the cluster after this backup was made")]
+    JoinedLater(String),
+    #[error("{} would go on as the old cluster while the others are restored", .0.join(", "))]
+    Split(Vec<String>),
+}
+
+impl Refusal {
+    /// What to type next.
+    #[must_use]
+    pub fn hint(&self) -> Option<String> {
+        let stop_for_good = |nodes: &[String]| {
+            let (on, without) = (nodes.join(", "), nodes.join(" --without "));
+            format!(
+                "stop K3s for good on {on}: systemctl disable --now k3s. Then type the same command with --without {without}"
+            )
+        };
+        Some(match self {
+            Self::Blocked(_) => "fix the findings, or accept a risk by name: --accept 'RULE=REASON@DATE'".to_owned(),
+            Self::Facts => "list what Belay could not read: belay check".to_owned(),
+            Self::NoExec(_) => "see how to allow it: belay explain belay-state-no-exec".to_owned(),
+            Self::NothingToDo { .. } => "list the releases: belay versions".to_owned(),
+            Self::Binary { to, .. } => {
+                format!(
+                    "leave out `--way-back binary`, so that Belay can go back with a copy of the data: belay plan --to {to}"
+                )
+            }
+            Self::NoServerAnswers => {
+                "see in the log why K3s does not start, on each server: journalctl -u k3s".to_owned()
+            }
+            Self::EtcdMoved { run, .. } | Self::OneOfSeveral { run } => {
+                format!("restore all servers as they were before the run: belay restore {run}")
+            }
+            Self::NewerAgents { to, .. } => {
+                format!("install {to} on the agents first, then type the same command again")
+            }
+            Self::OtherName { then, .. } => {
+                format!("type hostnamectl set-hostname {then}, then the same command again")
+            }
+            Self::OtherAddress { node, needs, .. } => {
+                format!("give {node} the address {needs}, then the same command again")
+            }
+            Self::OtherArchitecture { node, .. } => format!("restore the others without it: --without {node}"),
+            Self::JoinedLater(node) => stop_for_good(std::slice::from_ref(node)),
+            Self::Split(nodes) => stop_for_good(nodes),
+            Self::Artifact { .. } | Self::Nodes(_) | Self::Servers(_) | Self::Datastore { .. } => return None,
+        })
+    }
 }
 
 fn count_findings(findings: usize) -> String {

@@ -18,6 +18,8 @@ pub struct RestoreRequest {
     pub source: RestoreSource,
     /// How Belay reaches the node; `None` for this machine.
     pub ssh: Option<Destination>,
+    /// Whether one of several servers backs up the present. A single server does whenever it can be read.
+    pub backs_up: bool,
     pub backup_to: Option<String>,
     /// How long Belay watches the restored server before it commits.
     pub soak: Span,
@@ -43,7 +45,7 @@ pub struct Unread {
 /// # Errors
 /// The refusal says what prevents the plan.
 pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refusal> {
-    let RestoreRequest { to, datastore, source, ssh, backup_to, soak, date, unread } = request;
+    let RestoreRequest { to, datastore, source, ssh, backs_up, backup_to, soak, date, unread } = request;
     let [node] = facts.nodes.as_slice() else { return Err(Refusal::Nodes(facts.nodes.len())) };
     let material = match &unread {
         Some(unread) => material_of_unread(facts, node, &unread.earlier_k3s).ok_or(Refusal::Facts)?,
@@ -70,7 +72,11 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refu
     not_asked.retain(|gate| !incomparable.contains(gate));
     not_asked.extend(incomparable);
     let way_back = way_back(&measures, unread.as_ref(), source.together.as_ref());
-    let backup_to = backup_to.filter(|_| way_back.class != WayClass::Aside);
+    let backs_up = unread.is_none() && (backs_up || source.together.is_none());
+    let backup_to = backup_to.filter(|_| backs_up);
+    let mut wanted = if backs_up { vec![StepKind::Backup, StepKind::ProveBackup] } else { Vec::new() };
+    wanted.extend(backup_to.as_ref().map(|_| StepKind::CopyBackup));
+    wanted.extend(source.copy_of.as_ref().map(|_| StepKind::ReceiveBackup));
     let draft = Draft {
         add_ons: None,
         goal: Goal::Restore,
@@ -79,12 +85,7 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refu
         artifacts: vec![binary_of(&source, node)],
         expect: measures.expect(),
         wave: "restore",
-        steps: measures.steps(
-            &node.name,
-            (Goal::Restore, way_back.class),
-            (&gates, &not_asked),
-            backup_to.as_ref().map(|_| StepKind::CopyBackup).as_slice(),
-        ),
+        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &wanted),
         way_back,
         restore: Some(source),
         backup_to,
@@ -169,7 +170,7 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
             why: format!(
                 "until {servers} stopped, K3s starts again as it was. Then each sets its present data aside as files"
             ),
-            loses: "nothing: another restore leads back to the present".to_owned(),
+            loses: "nothing".to_owned(),
         };
     }
     match unread {

@@ -1,8 +1,8 @@
 use belay_facts::{CopyKind, Digest};
-use belay_steps::Together;
+use belay_steps::{Restorable, Together};
 use serde::{Deserialize, Serialize};
 
-/// The earlier state that a plan restores. It is on the node already.
+/// The earlier state that a plan restores. It is on the node already, unless it is a `copy_of` another one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct RestoreSource {
@@ -22,4 +22,15 @@ pub struct RestoreSource {
     /// Set if several servers are restored at the same time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub together: Option<Together>,
+    /// The server and the run of the backup that the step `receive-backup` copies to this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_of: Option<(String, String)>,
+}
+
+impl From<&Restorable> for RestoreSource {
+    fn from(copy: &Restorable) -> Self {
+        let Restorable { what, run, revision, path, binary, binary_digest, binary_size, .. } = copy.clone();
+        let taken_at = copy.taken_at();
+        Self { what, run, taken_at, revision, path, binary, binary_digest, binary_size, together: None, copy_of: None }
+    }
 }

@@ -5,7 +5,7 @@ use belay_facts::K3sVersion;
 use belay_plan::{ClusterPlan, Goal, Reached};
 use jiff::Timestamp;
 
-use crate::Allowance;
+use crate::{Allowance, Switch};
 
 /// A run of this cluster, whoever began it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,14 @@ impl PastRun {
         let failure =
             causes.find(|it| it.step.is_some() && Halt::from_cause(&it.why).is_none()).map(|it| it.why.clone());
         Some(Self { id: plan.id.clone(), goal, to: plan.to.clone(), end, needs_human, gave_up, failure, allowance })
+    }
+
+    /// Whether a pass finishes this run. A restore gives up data, so it stays with the user who began it. So does every run of a
+    /// user during a pause, or if the switch is damaged.
+    #[must_use]
+    pub fn is_for_a_pass(&self, switch: Option<&Switch>, now: Timestamp) -> bool {
+        let is_active = switch.is_some_and(|switch| switch.paused_until.is_none_or(|until| until <= now));
+        !self.needs_human && self.goal != Goal::Restore && (self.allowance.is_some() || is_active)
     }
 
     fn has_committed(&self) -> bool {

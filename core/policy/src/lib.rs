@@ -5,6 +5,7 @@
 //! whether an upgrade may start now. The crate is pure: callers pass the time and the time zones.
 
 mod allowance;
+mod decision;
 mod file;
 mod history;
 mod import;
@@ -17,6 +18,7 @@ mod status;
 mod values;
 
 pub use allowance::Allowance;
+pub use decision::{Decision, Permission, Situation, Work, decide};
 pub use file::{line_of, read_policy_file, write_policy_file};
 pub use history::{History, PastRun};
 pub use import::{Imported, SucPlan, import_plans};

@@ -23,8 +23,8 @@ pub struct UpgradePolicy {
     /// The nodes that keep their version, in lower case.
     pub without: Vec<String>,
     accept: Vec<String>,
-    soak: Option<Span>,
-    backup_to: Option<String>,
+    pub soak: Option<Span>,
+    pub backup_to: Option<String>,
 }
 
 /// A place below `spec`.
@@ -84,7 +84,7 @@ impl UpgradePolicy {
         entries.filter(move |(_, entry)| last_day(entry).is_none_or(|last| today <= last))
     }
 
-    /// The options of `belay upgrade` that the policy stands for. Each is one word, so no value can become an option.
+    /// The options of `belay upgrade` that the policy stands for. Passes remember them, to notice that the policy has changed.
     #[must_use]
     pub fn upgrade_options(&self, today: Date) -> Vec<String> {
         let accept = self.accepted_on(today).map(|(_, entry)| format!("--accept={entry}"));

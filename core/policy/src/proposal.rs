@@ -18,7 +18,7 @@ pub struct Proposal {
     terms: Option<Digest>,
 }
 
-/// What `belay approve` writes.
+/// What `belay auto approve` writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Approval {

@@ -29,7 +29,7 @@ pub struct PolicySpec {
     /// Days without upgrades, in the time zone of the window.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "list_or_nothing")]
     pub freeze: Vec<FreezeSpec>,
-    /// If true, Belay writes the plan and waits for `belay approve`.
+    /// If true, Belay writes the plan and waits for `belay auto approve`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<bool>,
     /// Risks that do not block an upgrade, each as RULE=REASON@DATE.

@@ -68,3 +68,11 @@ impl Outlook {
         Self { release: Some(release.clone()), ..self }
     }
 }
+
+/// One line for the state, so that a search in the system's log finds it whole, and one for each thing to type.
+impl std::fmt::Display for Outlook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        writeln!(f, "{}{}", if self.state == State::Invalid { "error: " } else { "" }, self.says)?;
+        self.next.iter().try_for_each(|next| writeln!(f, "  next: {next}"))
+    }
+}

@@ -7,19 +7,26 @@
 #[macro_use]
 mod table;
 mod declaration;
+mod earlier;
 mod given;
+mod restorable;
 mod shown;
 mod sizes;
+mod target;
 
 pub use declaration::{Declaration, Idempotence, NodeStep, markdown};
+pub use earlier::{Credentials, Earlier, EarlierNode};
 pub use given::Given;
+pub use restorable::Restorable;
 pub use shown::{Show, Shown};
 pub use sizes::Sizes;
+pub use target::NodeTarget;
 
 // In the order of `docs/steps.md`. After `=>` come the proof in the node's own journal and its name there. Journals of
 // earlier versions contain these names, so they must not change.
 steps! {
     Fence "fence" fence => Fenced(FenceProof) "fenced",
+    ReceiveBackup "receive-backup" receive_backup,
     Stage "stage" stage => Staged(StageProof) "staged",
     Images "images" images => Pulled(ImagesProof) "pulled",
     Backup "backup" backup => BackedUp(BackedUp) "backed-up",
@@ -49,10 +56,7 @@ steps! {
 
 /// The steps of an upgrade on one node, in order. `belay-plan` says which of them are optional.
 pub const UPGRADE: &[StepKind] = {
-    use StepKind::{
-        ArmGuard, Backup, Baseline, Commit, CopyBackup, Fence, Gate, Images, Keep, ProveBackup, Soak, SparePods, Stage,
-        Start, Stop, Swap,
-    };
+    use StepKind::*;
     &[
         Fence,
         Stage,
@@ -75,16 +79,13 @@ pub const UPGRADE: &[StepKind] = {
 
 /// The steps of an upgrade on a node whose data are elsewhere, such as an agent.
 pub const UPGRADE_WITHOUT_DATA: &[StepKind] = {
-    use StepKind::{ArmGuard, Baseline, Commit, Fence, Gate, Images, Soak, Stage, Start, Stop, Swap};
+    use StepKind::*;
     &[Fence, Stage, Images, Baseline, ArmGuard, Stop, Swap, Start, Gate, Soak, Commit]
 };
 
 /// The steps of an upgrade on one of several servers. They all have the data, so there is no stopped copy.
 pub const UPGRADE_OF_MEMBER: &[StepKind] = {
-    use StepKind::{
-        ArmGuard, Backup, Baseline, Commit, CopyBackup, Fence, Gate, Images, ProveBackup, Quorum, Soak, SparePods,
-        Stage, Start, Stop, Swap,
-    };
+    use StepKind::*;
     &[
         Fence,
         Stage,
@@ -107,35 +108,32 @@ pub const UPGRADE_OF_MEMBER: &[StepKind] = {
 
 /// The steps of a restore. No gate is asked before the stop, because the server may be too broken to answer.
 pub const RESTORE: &[StepKind] = {
-    use StepKind::{
-        ArmGuard, Backup, Commit, CopyBackup, Fence, Gate, Keep, ProveBackup, Rebuild, Restore, Soak, Stage, Start,
-        Stop,
-    };
+    use StepKind::*;
     &[Fence, Stage, Backup, ProveBackup, CopyBackup, Rebuild, ArmGuard, Stop, Keep, Restore, Start, Gate, Soak, Commit]
 };
 
-/// The steps of a restore over a server whose datastore cannot be read. Belay can neither back it up nor copy it, only
-/// set its files aside, so this run cannot go back.
-pub const RESTORE_OVER_UNREAD: &[StepKind] = {
-    use StepKind::{Commit, Fence, Gate, Rebuild, Restore, Soak, Stage, Start, Stop};
-    &[Fence, Stage, Rebuild, Stop, Restore, Start, Gate, Soak, Commit]
+/// The steps of a restore that sets the present data aside as files, so that the run cannot go back: because they cannot be
+/// read, or because several servers are restored together. The first of those backs up the present, and the others get its backup.
+pub const RESTORE_ASIDE: &[StepKind] = {
+    use StepKind::*;
+    &[Fence, ReceiveBackup, Stage, Backup, ProveBackup, CopyBackup, Rebuild, Stop, Restore, Start, Gate, Soak, Commit]
 };
 
 /// The steps of a backup. K3s keeps running.
 pub const BACKUP: &[StepKind] = {
-    use StepKind::{Backup, BootBackup, Commit, CopyBackup, Fence, ProveBackup};
+    use StepKind::*;
     &[Fence, Backup, ProveBackup, BootBackup, CopyBackup, Commit]
 };
 
 /// The steps of a rehearsal. They act on a clone, which needs neither backup nor guard. The run never commits: after the
 /// last step it goes back.
 pub const REHEARSAL: &[StepKind] = {
-    use StepKind::{Baseline, Fence, Gate, Keep, MakeClone, Soak, Stage, Start, Stay, Stop, Swap};
+    use StepKind::*;
     &[MakeClone, Fence, Stage, Baseline, Stop, Keep, Swap, Start, Gate, Soak, Stay]
 };
 
 /// The steps of a drill. They only bring a clone to the point from which it must go back.
 pub const DRILL: &[StepKind] = {
-    use StepKind::{Baseline, Crash, Fence, Keep, MakeClone, Stop};
+    use StepKind::*;
     &[MakeClone, Fence, Baseline, Stop, Keep, Crash]
 };

@@ -85,7 +85,13 @@ mod tests {
     fn three_replicas_at_an_unchanged_rate_are_no_worse() {
         let pods = |restarts| {
             let created = "2026-12-21T10:00:00Z".parse().ok();
-            ["a", "b", "c"].map(|uid| PodLife { pod: uid.into(), uid: uid.into(), restarts, workload: "web".into(), created })
+            ["a", "b", "c"].map(|uid| PodLife {
+                pod: uid.into(),
+                uid: uid.into(),
+                restarts,
+                workload: "web".into(),
+                created,
+            })
         };
         let begun = "2026-12-22T10:00:00Z".parse().unwrap();
         let found = restarts_since((&pods(10), begun), &pods(10), (&pods(20), Span::seconds(DAY)));

@@ -52,13 +52,6 @@ impl Causes {
             Answer::Status(status) => *self.status.entry(status).or_insert(0) += 1,
         }
     }
-
-    /// The number of all failed probes.
-    #[must_use]
-    pub fn failed_probes(&self) -> u32 {
-        let named = [self.refused, self.unreachable, self.timeout, self.untrusted, self.broken, self.severed];
-        named.iter().chain(self.status.values()).sum()
-    }
 }
 
 /// Finds the outages in a list of probes that is sorted by `at`. Probes overlap, because one that hangs does not delay
@@ -249,8 +242,8 @@ mod tests {
         fn each_failed_probe_belongs_to_exactly_one_outage(shots in timeline()) {
             let found = outages(&shots);
             let failed = shots.iter().filter(|shot| !shot.is_up()).count();
-            prop_assert_eq!(found.iter().map(|outage| outage.causes.failed_probes() as usize).sum::<usize>(), failed);
-            prop_assert!(found.iter().all(|outage| outage.causes.failed_probes() > 0));
+            prop_assert_eq!(found.iter().map(|outage| failed_probes(&outage.causes) as usize).sum::<usize>(), failed);
+            prop_assert!(found.iter().all(|outage| failed_probes(&outage.causes) > 0));
         }
 
         #[test]
@@ -289,5 +282,12 @@ mod tests {
             let end = shots.iter().map(Probe::end).max().unwrap_or(0).div_ceil(1000);
             prop_assert!(total(&found) <= sum && total(&found) >= longest && total(&found).as_millis() <= end);
         }
+    }
+
+    fn failed_probes(it: &Causes) -> u32 {
+        [it.refused, it.unreachable, it.timeout, it.untrusted, it.broken, it.severed]
+            .iter()
+            .chain(it.status.values())
+            .sum()
     }
 }

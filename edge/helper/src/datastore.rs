@@ -245,14 +245,6 @@ pub(crate) fn save(
     }
 }
 
-/// Name of the stored copy within a backup.
-pub(crate) fn stored_name(kind: DatastoreKind) -> &'static str {
-    match kind {
-        DatastoreKind::Etcd => "datastore/snapshot.db",
-        DatastoreKind::Sqlite | DatastoreKind::External => "datastore/state.db",
-    }
-}
-
 /// What is read again soon after a start, relative to `server`.
 pub(crate) fn hot_file(kind: DatastoreKind) -> &'static str {
     match kind {

@@ -19,9 +19,9 @@ mod present {
     use belay_wire::{BackupReceipt, DatastoreMark, Fault};
 
     use crate::backups::manifest::{MANIFEST, Manifest};
+    use crate::datastore::Datastore;
     use crate::datastore::home::Home;
     use crate::datastore::mark::mark;
-    use crate::datastore::{Datastore, stored_name};
     use crate::facts::unit::queue;
     use crate::files::fault::Attempt as _;
     use crate::files::places::Places;
@@ -52,7 +52,7 @@ mod present {
             return Ok(None);
         };
         let kind = step.target().datastore;
-        let stored = Path::new(&backup.path).join(stored_name(kind));
+        let stored = Path::new(&backup.path).join(kind.stored_name());
         let what = || "the online backup could not be taken for a stopped copy";
         for name in ["db/state.db", "db/state.db-wal", "db/state.db-shm"] {
             durable::remove(&copy.join(name)).attempt(what)?;

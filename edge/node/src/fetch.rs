@@ -30,9 +30,24 @@ impl Link {
         let failed = |source| LinkError::Write { path: to.display().to_string(), source };
         let mut options = tokio::fs::OpenOptions::new();
         let mut file = options.write(true).create_new(true).mode(0o600).open(to).await.map_err(failed)?;
+        self.fetch_into(run, name, (&mut file, to), within).await
+    }
+
+    /// Like [`Link::fetch`], for a file that is open. `to` is only used in errors.
+    ///
+    /// # Errors
+    /// The same as for `fetch`.
+    pub async fn fetch_into(
+        &mut self,
+        run: &str,
+        name: &str,
+        (file, to): (&mut tokio::fs::File, &Path),
+        within: Span,
+    ) -> Result<u64, LinkError> {
+        let failed = |source| LinkError::Write { path: to.display().to_string(), source };
         let request = Request::ReadBackup { run: run.to_owned(), name: name.to_owned() };
         let what = format!("send {name} of its backup");
-        let reply = self.call_into(&request, &mut file, to, &what, within).await?;
+        let reply = self.call_into(&request, file, to, &what, within).await?;
         file.flush().await.map_err(failed)?;
         file.sync_all().await.map_err(failed)?;
         match reply {

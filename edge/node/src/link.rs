@@ -65,6 +65,7 @@ impl Link {
     /// # Errors
     /// If the node cannot be reached, or its helper cannot be started.
     pub async fn open(node: &str, destination: Option<&Destination>) -> Result<Self, LinkError> {
+        log::debug!("opens a link to {node}");
         match destination {
             Some(destination) => Self::open_remote(node, destination).await,
             None => Self::open_local(node).await,
@@ -255,8 +256,11 @@ impl Link {
                 }
             }
         };
+        // Requests and answers may hold secrets, so the log has neither.
+        log::debug!("asks {node} to {what}");
         match tokio::time::timeout(within.duration(), exchange).await {
             Ok(answer) => {
+                log::debug!("{node}: {}", answer.as_ref().map_or_else(ToString::to_string, |_| "done".to_owned()));
                 self.broken = !matches!(answer, Ok(_) | Err(LinkError::Fault(_)));
                 answer
             }

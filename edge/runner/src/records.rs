@@ -9,6 +9,7 @@ pub(crate) mod fleet;
 pub(crate) mod halt;
 pub(crate) mod holding;
 pub(crate) mod interrupt;
+pub(crate) mod json_file;
 pub(crate) mod measured;
 pub(crate) mod node_account;
 mod rehearsals;

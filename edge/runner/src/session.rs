@@ -100,7 +100,7 @@ impl Session {
             }
             (ClusterAccess::of_agent(before, servers).await?, None, Vec::new())
         } else {
-            let cluster = Self::open_api_of_server(plan, &mut link, before).await?;
+            let cluster = Self::open_api_of_server(plan, &mut link, &servers, before).await?;
             let watch = match destination {
                 Some(_) => Some(NodeWatch::begin(&mut link).await),
                 None => None,
@@ -136,10 +136,22 @@ impl Session {
     }
 
     /// The cluster of a server, whose API is reached over the server's own link.
-    async fn open_api_of_server(plan: &Plan, link: &mut Link, before: Facts) -> Result<ClusterAccess, RunError> {
+    async fn open_api_of_server(
+        plan: &Plan,
+        link: &mut Link,
+        servers: &[ServerNode],
+        before: Facts,
+    ) -> Result<ClusterAccess, RunError> {
         let credentials = match (link.credentials().await, &plan.restore) {
             // The server may be gone from the node. A restore then uses the credentials of what it brings back.
-            (Err(_), Some(source)) => link.earlier(source.what, &source.run).await?.credentials,
+            (Err(_), Some(source)) => match (link.earlier(source.what, &source.run).await, &source.copy_of) {
+                // The backup is still on its way to this server.
+                (Err(_), Some((server, run))) => {
+                    let at = servers.iter().find(|it| it.name == *server).and_then(|it| it.destination.as_ref());
+                    Link::open(server, at).await?.earlier(source.what, run).await?.credentials
+                }
+                (earlier, _) => earlier?.credentials,
+            },
             (credentials, _) => credentials?,
         };
         let endpoint = endpoint_of_route(link.api_route(&credentials.address).await?);

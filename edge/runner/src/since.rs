@@ -116,7 +116,7 @@ pub async fn gather_since(
             Some(api)
         }
         Err(why) => {
-            gathered.notes.push(why);
+            gathered.notes.push(why.to_string());
             None
         }
     };

@@ -8,6 +8,7 @@ pub(crate) mod gate;
 pub(crate) mod images;
 pub(crate) mod on_clone;
 pub(crate) mod quorum;
+pub(crate) mod receive_backup;
 pub(crate) mod spare_pods;
 pub(crate) mod take;
 pub(crate) mod vitals;

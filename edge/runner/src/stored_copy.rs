@@ -1,7 +1,5 @@
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-use belay_facts::Span;
-use belay_journal::durable;
 use belay_node::{Link, LinkError, Restorable};
 use serde::Deserialize;
 
@@ -17,9 +15,6 @@ pub struct StoredCopy {
 /// The files that describe a backup. Only a complete one has both.
 const RECEIPT: &str = "receipt.json";
 const MANIFEST: &str = "manifest.json";
-
-/// How long one file may take. The largest is the K3s binary.
-const FETCH_TIMEOUT: Span = Span::seconds(1800);
 
 #[derive(Deserialize)]
 struct Receipt {
@@ -57,33 +52,6 @@ impl StoredCopy {
         let receipt: Receipt = serde_json::from_slice(&std::fs::read(path.join(RECEIPT)).ok()?).ok()?;
         let is_complete = path.join(MANIFEST).is_file() && !run.ends_with(".partial");
         is_complete.then(|| Self { run, path: path.to_path_buf(), taken_at_unix: receipt.taken_at_unix })
-    }
-
-    /// Copies the backup of a run from its node to the new directory `to`. The node that gets this copy proves it.
-    ///
-    /// # Errors
-    /// If the node does not answer, or a file cannot be written here.
-    pub async fn fetch(
-        link: &mut Link,
-        run: &str,
-        to: &Path,
-        mut progress: impl FnMut(u64, u64),
-    ) -> Result<(), LinkError> {
-        let failed = |source| LinkError::Write { path: to.display().to_string(), source };
-        let listing = link.backup(run).await?;
-        let (mut done, total) = (0, listing.files.iter().map(|(_, size)| size).sum());
-        for (name, _) in &listing.files {
-            let is_below = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-            if !is_below || name.is_empty() {
-                return Err(failed(std::io::Error::other(format!("the node names `{name}` as a file of its backup"))));
-            }
-            let path = to.join(name);
-            durable::create_dir(path.parent().unwrap_or(to), 0o700).map_err(failed)?;
-            progress(done, total);
-            done += link.fetch(run, name, &path, FETCH_TIMEOUT).await?;
-        }
-        progress(total, total);
-        Ok(())
     }
 
     /// The bytes in all its files that can be read.

@@ -9,6 +9,8 @@ use belay_facts::Span;
 use belay_journal::durable;
 use belay_wire::TEND_UNIT;
 
+use crate::records::error::RunError;
+use crate::records::run_dir::file_error;
 use crate::records::state_dir::StateDir;
 
 const UNITS: &str = "/etc/systemd/system";
@@ -24,16 +26,16 @@ const HEAD: &str = "# Written by Belay; removed when there is nothing more to lo
 /// this machine has no systemd, or the user is not root.
 ///
 /// # Errors
-/// With a sentence, if the units cannot be written or systemd refuses them.
-pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
+/// If the units cannot be written or systemd refuses them.
+pub fn switch_on(state: &Path, first: Span) -> Result<bool, RunError> {
     if !is_possible() {
         return Ok(false);
     }
     let wants_passes = StateDir::new(state).auto().wants_passes();
     if !wants_passes && serves_policy_elsewhere(state) {
-        return Err("belay.timer serves a policy with another --state".to_owned());
+        return Err(RunError::TimerTaken);
     }
-    let program = std::env::current_exe().map_err(|error| format!("the path of `belay` is not known: {error}"))?;
+    let program = std::env::current_exe().map_err(file_error("could not find", Path::new("belay")))?;
     let helper =
         std::env::var("BELAY_HELPER").map(|path| format!("Environment={}\n", quoted(&format!("BELAY_HELPER={path}"))));
     let service = format!(
@@ -65,8 +67,7 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
         if std::fs::read_to_string(&path).is_ok_and(|old| old == text) {
             continue;
         }
-        durable::replace(&path, text.as_bytes(), 0o644)
-            .map_err(|error| format!("{} could not be written: {error}", path.display()))?;
+        durable::replace(&path, text.as_bytes(), 0o644).map_err(file_error("could not write", &path))?;
         changed = true;
     }
     if changed {
@@ -79,8 +80,8 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, String> {
 /// Switches the timer off and removes it.
 ///
 /// # Errors
-/// With a sentence, if a file cannot be removed.
-pub fn switch_off(state: &Path) -> Result<(), String> {
+/// If a file cannot be removed.
+pub fn switch_off(state: &Path) -> Result<(), RunError> {
     if !is_possible() || !path(TIMER).exists() && !path(TEND_UNIT).exists() || serves_policy_elsewhere(state) {
         return Ok(());
     }
@@ -88,7 +89,7 @@ pub fn switch_off(state: &Path) -> Result<(), String> {
     let _ = systemctl(&["disable", "--now", "--quiet", TIMER]);
     for name in [TIMER, TEND_UNIT] {
         let path = path(name);
-        durable::remove(&path).map_err(|error| format!("{} could not be removed: {error}", path.display()))?;
+        durable::remove(&path).map_err(file_error("could not remove", &path))?;
     }
     systemctl(&["daemon-reload"])
 }
@@ -123,14 +124,13 @@ fn quoted(word: &str) -> String {
     format!("\"{escaped}\"")
 }
 
-fn systemctl(args: &[&str]) -> Result<(), String> {
-    let what = format!("systemctl {}", args.join(" "));
-    let done = Command::new("systemctl").args(args).stdin(Stdio::null()).output();
-    match done {
-        Ok(output) if output.status.success() => Ok(()),
-        Ok(output) => Err(format!("`{what}` failed: {}", String::from_utf8_lossy(&output.stderr).trim())),
-        Err(error) => Err(format!("`{what}` could not be started: {error}")),
-    }
+fn systemctl(args: &[&str]) -> Result<(), RunError> {
+    let why = match Command::new("systemctl").args(args).stdin(Stdio::null()).output() {
+        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(RunError::Systemctl { args: args.join(" "), why })
 }
 
 #[cfg(test)]

@@ -71,6 +71,7 @@ fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<Pl
         binary: "/y".into(),
         binary_digest: Digest::of(b"new"),
         binary_size: 1,
+        copy_of: None,
         together: None,
     };
     let date = jiff::civil::Date::constant(2026, 11, 24);
@@ -83,6 +84,7 @@ fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<Pl
         soak: Span::seconds(20),
         date,
         unread: None,
+        backs_up: false,
     };
     restore_plan(facts, request).ok()
 }

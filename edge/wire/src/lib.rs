@@ -6,7 +6,6 @@
 //! remote one.
 
 mod abandonment;
-mod earlier;
 mod frame;
 mod guard;
 mod later;
@@ -15,13 +14,10 @@ mod load;
 mod port;
 mod reply;
 mod request;
-mod restorable;
-mod target;
 mod under_way;
 
 pub use abandonment::Abandonment;
 pub use belay_steps::*;
-pub use earlier::{Earlier, EarlierNode};
 pub use frame::{Frame, FrameError, MAX_FRAME, read_frame, write_frame};
 pub use guard::GuardReport;
 pub use later::LaterVersion;
@@ -29,12 +25,9 @@ pub use leftover::{Leftover, LeftoverKind};
 pub use load::LoadLook;
 pub use port::{PortClosed, PortHistory};
 pub use reply::{
-    BackupListing, Credentials, Difference, Fault, FaultKind, Held, Inspection, Observation, PemFile, Progress, Reply,
-    StepProbe,
+    BackupListing, Difference, Fault, FaultKind, Held, Inspection, Observation, PemFile, Progress, Reply, StepProbe,
 };
 pub use request::{HELLO_VERSION, Mutation, Request, Way};
-pub use restorable::Restorable;
-pub use target::NodeTarget;
 pub use under_way::{StartupWork, Work};
 
 /// The directory on the node with everything that Belay must remember across a power cut.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Coordinator, Digest, EtcdFacts, Inventory, Life, NodeFacts, Secret, Span, UserlandFacts, WayClass};
+use belay_facts::{Coordinator, Digest, EtcdFacts, Inventory, Life, NodeFacts, Span, UserlandFacts, WayClass};
 use belay_steps::{LostObject, StepKind};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Abandonment, Earlier, GuardReport, LaterVersion, Leftover, LoadLook, PortHistory, Restorable, StartupWork,
+    Abandonment, Credentials, Earlier, GuardReport, LaterVersion, Leftover, LoadLook, PortHistory, Restorable,
+    StartupWork,
 };
 
 /// The answer to a request. Every request gets exactly one, after any number of `Progress`.
@@ -61,7 +62,6 @@ pub enum Reply {
         last: String,
         ended: Option<String>,
         /// What the guard did, if it has acted.
-        #[serde(default)]
         guard: Option<GuardReport>,
         /// Whether this run has asked K3s to stop.
         #[serde(default)]
@@ -118,6 +118,7 @@ pub struct Progress {
     pub doing: String,
     pub done: u64,
     /// 0 if the total is not known.
+    #[serde(default)]
     pub total: u64,
 }
 
@@ -137,17 +138,6 @@ pub struct Inspection {
 pub struct PemFile {
     pub path: String,
     pub pem: String,
-}
-
-/// How to reach the API of this node as its administrator. Both sides keep this in memory only.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Credentials {
-    /// For example `127.0.0.1:6443`, or what `bind-address` and `https-listen-port` say.
-    pub address: String,
-    pub server_ca: String,
-    pub client_certificate: String,
-    pub client_key: Secret,
 }
 
 /// The state of the unit and its process at one moment.
@@ -172,7 +162,6 @@ pub struct Observation {
     /// Whether containerd's socket accepts a connection. `None` if K3s does not run its own containerd here.
     pub containerd: Option<bool>,
     /// The present state of embedded etcd. `None` if there is none, or if it could not be read.
-    #[serde(default)]
     pub etcd: Option<belay_facts::EtcdFacts>,
     pub boot_id: String,
     pub uptime: Span,

@@ -26,15 +26,5 @@ pub struct StartupWork {
     pub shuts_down: bool,
 }
 
-/// One piece of work and its progress. Each piece is done only once, so a new maximum means progress.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Work {
-    /// A short clause in the present tense: `importing busybox.tar`.
-    pub doing: String,
-    /// In bytes.
-    pub done: u64,
-    /// 0 if the total is not known.
-    #[serde(default)]
-    pub total: u64,
-}
+/// One piece of work and its progress in bytes. Each piece is done only once, so a new maximum means progress.
+pub type Work = crate::Progress;

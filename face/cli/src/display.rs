@@ -5,7 +5,7 @@
 //! only trouble is printed above them. Elsewhere, each record is one plain line.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{IsTerminal as _, Write};
 use std::time::{Duration, Instant};
 
 use belay_engine::Record;
@@ -17,7 +17,9 @@ use crate::output;
 
 mod api;
 mod current;
+pub mod follow;
 mod live;
+pub mod meter;
 mod told;
 
 #[cfg(test)]
@@ -51,10 +53,11 @@ enum Screen {
 }
 
 impl Display {
-    /// Creates a display on standard error. `live` is whether that is a terminal.
+    /// Creates a display on standard error.
     #[must_use]
-    pub fn new(plan: &ClusterPlan, live: bool) -> Self {
-        let style = output::style();
+    pub fn new(plan: &ClusterPlan) -> Self {
+        // Lines of the debug log would tear the live ones.
+        let (style, live) = (output::style(), std::io::stderr().is_terminal() && !log::log_enabled!(log::Level::Debug));
         let screen = if live && !style.ascii {
             Screen::Live(Live::new(style))
         } else {

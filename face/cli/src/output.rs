@@ -1,11 +1,67 @@
-//! Everything that commands print: text and JSON on standard output, notes and errors on standard error.
+//! Everything that commands print: text and JSON on standard output; notes, errors and the debug log on standard error.
 
 use std::io::Write;
-use std::process::ExitCode;
+use std::sync::OnceLock;
+use std::time::Instant;
 
+use belay_operations::{Error, Exit};
+use log::{Level, LevelFilter};
 use serde::Serialize;
 
-use crate::error::CommandError;
+use crate::args::{Args, OutputFormat};
+
+/// How this process prints.
+struct Printer {
+    format: OutputFormat,
+    brief: bool,
+    began: Instant,
+}
+
+static PRINTER: OnceLock<Printer> = OnceLock::new();
+
+pub fn set_up(args: &Args) {
+    let printer = || Printer { format: args.format(), brief: !args.details && !args.verbose, began: Instant::now() };
+    if log::set_logger(PRINTER.get_or_init(printer)).is_ok() {
+        log::set_max_level(if args.verbose { LevelFilter::Debug } else { LevelFilter::Info });
+    }
+}
+
+impl log::Log for Printer {
+    /// Libraries may log secrets.
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        metadata.target().starts_with("belay")
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        let says = record.args().to_string();
+        match record.level() {
+            _ if !self.enabled(record.metadata()) => {}
+            Level::Error | Level::Warn => print_note(&format!("warning: {says}")),
+            Level::Info => print_note(&says),
+            _ => print_note(&format!("debug {:8.3} {}", self.began.elapsed().as_secs_f64(), style().plain(&says))),
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+pub fn format() -> OutputFormat {
+    PRINTER.get().map_or(OutputFormat::Text, |printer| printer.format)
+}
+
+pub fn is_text() -> bool {
+    format() == OutputFormat::Text
+}
+
+/// Prints a result: its model as JSON, or its text.
+pub fn show(model: &impl Serialize, text: impl FnOnce() -> String) -> Result<Exit, Error> {
+    if is_text() {
+        print(&text())
+    } else {
+        json(model)?
+    }
+    Ok(Exit::Done)
+}
 
 /// Prints to standard output. A closed pipe is not an error: with `belay report | head`, the reader has enough.
 pub fn print(text: &str) {
@@ -21,27 +77,10 @@ pub fn print_note(text: &str) {
 }
 
 /// Prints a model as JSON.
-pub fn json<T: Serialize>(model: &T) -> Result<(), CommandError> {
-    let text = serde_json::to_string_pretty(model).map_err(CommandError::internal)?;
+pub fn json<T: Serialize>(model: &T) -> Result<(), Error> {
+    let text = serde_json::to_string_pretty(model).map_err(Error::internal)?;
     print(&format!("{text}\n"));
     Ok(())
-}
-
-/// Prints an error with its hints and returns its exit code.
-pub fn print_error(error: &CommandError, as_json: bool) -> ExitCode {
-    if as_json {
-        let model = serde_json::json!({ "error": { "message": error.message, "next": error.hints } });
-        print(&format!("{model:#}\n"));
-    }
-    let red = anstyle::Style::new().bold().fg_color(Some(anstyle::AnsiColor::Red.into()));
-    print_note(&format!("{red}error:{red:#} {}", error.message));
-    for hint in &error.hints {
-        print_note(&format!("  next: {hint}"));
-    }
-    if error.hints.iter().any(|hint| hint.contains("docs/")) {
-        print_note("  docs/ is in /usr/share/doc/belay if you have installed the package, and else in Belay's source.");
-    }
-    ExitCode::from(error.exit_code())
 }
 
 /// The width, the colours and the character set for this terminal. `anstream` removes the colours if the output is no
@@ -51,5 +90,6 @@ pub fn style() -> belay_report::Style {
     let locale = variable("LC_ALL").or_else(|| variable("LC_CTYPE")).or_else(|| variable("LANG"));
     let ascii = matches!(locale.as_deref(), Some("C" | "POSIX")) || variable("TERM").as_deref() == Some("dumb");
     let width = variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(100);
-    belay_report::Style { ascii, color: true, width: std::cmp::Ord::clamp(width, 60, 120) }
+    let brief = PRINTER.get().is_some_and(|printer| printer.brief);
+    belay_report::Style { ascii, color: true, width: std::cmp::Ord::clamp(width, 60, 120), brief }
 }

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use belay_facts::Span;
-use belay_plan::{ClusterPlan, Group};
+use belay_plan::{ClusterPlan, Group, Plan, StepKind};
 
 use crate::quantity::planned_duration;
-use crate::{Mark, Style, count, plan_text};
+use crate::{Mark, Style, count, names, plan_text};
 
 /// The plan as people read it. The plan of one node has the same text as ever.
 #[must_use]
@@ -17,9 +17,14 @@ pub fn cluster_plan_text(plan: &ClusterPlan, style: Style) -> String {
     }
     let mut text =
         format!("{}\n\n", style.bold(&format!("{} to {}", count(plan.nodes.len(), "node", "nodes"), plan.to)));
+    let receive = plan.nodes.iter().filter(|node| node.steps().any(|step| step.kind == StepKind::ReceiveBackup));
+    let receive: Vec<&str> = receive.map(Plan::node).collect();
+    if !receive.is_empty() {
+        let _ = writeln!(text, "  Belay copies the backup to {} (receive-backup).", receive.join(", "));
+    }
     let _ = writeln!(text, "  Every node gets the new binary before the first one is stopped. Then:");
     for (position, group) in plan.order.iter().enumerate() {
-        let _ = writeln!(text, "  {}. {}", position + 1, describe_group(plan, group));
+        let _ = writeln!(text, "  {}. {}", position + 1, describe_group(plan, group, style));
     }
     if !plan.without.is_empty() {
         let _ = writeln!(text, "  Left out: {}. They keep their version.", plan.without.join(", "));
@@ -27,7 +32,9 @@ pub fn cluster_plan_text(plan: &ClusterPlan, style: Style) -> String {
     for sentence in about_several_servers(plan) {
         text.push_str(&style.paragraph(Mark::Plain, &sentence));
     }
-    let _ = writeln!(text, "  If a node does not get well, it goes back by itself, and no other one begins.");
+    if !first.is_restored_together() {
+        let _ = writeln!(text, "  If a node does not get well, it goes back by itself, and no other one begins.");
+    }
     let _ = write!(text, "\n{}", plan_text(first, style));
     text
 }
@@ -52,7 +59,7 @@ fn about_several_servers(plan: &ClusterPlan) -> Vec<String> {
     std::iter::once(api).chain(last).collect()
 }
 
-fn describe_group(plan: &ClusterPlan, group: &Group) -> String {
+fn describe_group(plan: &ClusterPlan, group: &Group, style: Style) -> String {
     let nodes: Vec<String> = group
         .nodes
         .iter()
@@ -65,5 +72,9 @@ fn describe_group(plan: &ClusterPlan, group: &Group) -> String {
         (_, 1) => "one after another".to_owned(),
         (_, at_once) => format!("{at_once} at once"),
     };
-    format!("{}: {}, {how}, about {longest} each", group.name, nodes.join(", "))
+    format!(
+        "{}: {}, {how}, about {longest} each",
+        group.name,
+        if style.brief { names(&nodes) } else { nodes.join(", ") }
+    )
 }

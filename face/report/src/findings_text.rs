@@ -8,8 +8,10 @@ use crate::{Mark, Style};
 const MAX_EVIDENCE: usize = 3;
 /// From this number on, rules that are unknown for the same reason are shown together.
 const MIN_GROUP: usize = 3;
+/// In a brief text, findings have their evidence and fix until this many lines are used, and one line each until the second number.
+const BRIEF_LINES: (usize, usize) = (11, 15);
 
-/// Shows findings, worst first. Blocking findings and warnings have their evidence and fix, informational ones take one
+/// Shows the verdict, and then the findings, worst first. Blocking findings and warnings have their evidence and fix, informational ones take one
 /// line each, and accepted ones come last. Rules that could not be checked for the same reason are counted as one
 /// finding; `verbose` names them.
 #[must_use]
@@ -17,7 +19,6 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
     if findings.is_empty() {
         return style.paragraph(Mark::Yes, "no problems found.");
     }
-    let mut out = String::new();
     let groups = groups_of_unknown(findings);
     let is_grouped = |finding: &Finding| groups.iter().flatten().any(|grouped| std::ptr::eq(*grouped, finding));
     let open = |severity| {
@@ -25,33 +26,38 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
             .iter()
             .filter(move |finding| finding.accepted.is_none() && finding.severity == severity && !is_grouped(finding))
     };
-    let mut paragraph = |text: String| {
-        out.push_str(&text);
-        out.push('\n');
-    };
-    open(Severity::Block).for_each(|finding| paragraph(full_finding(finding, style)));
-    groups.iter().for_each(|group| paragraph(group_text(group, findings, verbose, style)));
-    open(Severity::Warn).for_each(|finding| paragraph(full_finding(finding, style)));
+    let mut parts: Vec<String> = open(Severity::Block).map(|finding| full_finding(finding, style)).collect();
+    parts.extend(groups.iter().map(|group| group_text(group, findings, verbose, style)));
+    parts.extend(open(Severity::Warn).map(|finding| full_finding(finding, style)));
+    parts.iter_mut().filter(|_| !style.brief).for_each(|part| part.push('\n'));
     let (unknown, known): (Vec<&Finding>, Vec<&Finding>) =
         open(Severity::Info).partition(|finding| finding.verdict == Verdict::Unknown);
-    for finding in known {
-        out.push_str(&style.paragraph(Mark::Known, &format!("info   {}", title(finding))));
-    }
+    parts.extend(known.iter().map(|finding| style.paragraph(Mark::Known, &format!("info   {}", title(finding)))));
     if !unknown.is_empty() {
         let rules: Vec<&str> = unknown.iter().map(|finding| finding.rule.as_str()).collect();
         let text = format!("info   cannot be ruled out, a fact is missing: {}", rules.join(", "));
-        out.push_str(&style.paragraph(Mark::Known, &text));
+        parts.push(style.paragraph(Mark::Known, &text));
     }
-    for finding in findings {
-        if let Some(accepted) = &finding.accepted {
-            let by = format!("accepted by {} until {}: {}", accepted.by, accepted.until, accepted.reason);
-            out.push_str(&style.paragraph(Mark::Known, &format!("{} ({by})", statement(finding))));
+    for (finding, accepted) in findings.iter().filter_map(|finding| Some((finding, finding.accepted.as_ref()?))) {
+        let by = format!("accepted by {} until {}: {}", accepted.by, accepted.until, accepted.reason);
+        parts.push(style.paragraph(Mark::Known, &format!("{} ({by})", statement(finding))));
+    }
+    let parts = if style.brief { shortened(&parts) } else { parts.concat() };
+    format!("{}\n{}\n", summary(findings, &groups, style), parts.trim_end())
+}
+
+fn shortened(parts: &[String]) -> String {
+    let mut out = String::new();
+    for (shown, part) in parts.iter().enumerate() {
+        let used = out.lines().count();
+        if used == 0 || used + part.lines().count() <= BRIEF_LINES.0 {
+            out.push_str(part);
+        } else if used < BRIEF_LINES.1 {
+            out.extend(part.split_inclusive('\n').take(1));
+        } else {
+            return format!("{out}  and {} more", parts.len() - shown);
         }
     }
-    if !out.ends_with("\n\n") {
-        out.push('\n');
-    }
-    out.push_str(&summary(findings, &groups, style));
     out
 }
 
@@ -102,7 +108,7 @@ fn group_text(findings: &[&Finding], all: &[Finding], verbose: bool, style: Styl
     let node = first.node.as_ref().map_or_else(String::new, |node| format!("{node}: "));
     let reason = first.evidence.get(1).map_or("", String::as_str);
     let names: Vec<&str> = findings.iter().map(|finding| finding.rule.as_str()).collect();
-    let names = if verbose { names.join(", ") } else { "belay check --verbose names them".to_owned() };
+    let names = if verbose { names.join(", ") } else { "belay check --details names them".to_owned() };
     if all.iter().any(|finding| finding.verdict == Verdict::Yes && finding.evidence.iter().any(|seen| seen == reason)) {
         let cause = reason.split_once(": ").map_or(reason, |(cause, _)| cause);
         let text = format!("{node}{} rules could not be checked because of {cause}: {names}", findings.len());
@@ -121,17 +127,16 @@ fn mark(finding: &Finding) -> Mark {
 }
 
 fn labelled_line(out: &mut String, label: &str, text: &str, style: Style) {
-    for (index, row) in style.wrap(text, style.width.saturating_sub(9)).iter().enumerate() {
-        let label = format!("{:7}", if index == 0 { label } else { "" });
-        out.push_str(&format!("  {}{row}\n", style.dim(&label)));
-    }
+    out.push_str(&style.row(label, 7, text));
 }
 
 /// A finding with its meaning, evidence and fix.
 fn full_finding(finding: &Finding, style: Style) -> String {
     let mut out = style.paragraph(mark(finding), &format!("{}  {}", finding.severity, statement(finding)));
     let mut line = |label: &str, text: &str| labelled_line(&mut out, label, text, style);
-    line("means", &finding.means);
+    if !style.brief {
+        line("means", &finding.means);
+    }
     for (index, seen) in finding.evidence.iter().take(MAX_EVIDENCE).enumerate() {
         line(if index == 0 { "seen" } else { "" }, seen);
     }
@@ -149,7 +154,7 @@ fn only_folders_block(findings: &[Finding]) -> bool {
     blocking.all(|finding| finding.rule.starts_with("belay-folder-"))
 }
 
-/// The last line: how many findings there are of each severity, and whether a plan can be made.
+/// The verdict: how many findings there are of each severity, and whether a plan can be made.
 fn summary(findings: &[Finding], groups: &[Vec<&Finding>], style: Style) -> String {
     // A group counts once, because one change solves all of its findings.
     let repeated: Vec<&&Finding> = groups.iter().flat_map(|group| group.iter().skip(1)).collect();

@@ -31,7 +31,7 @@ mod tests {
 
     use super::*;
 
-    const STYLE: Style = Style { ascii: false, color: false, width: 200 };
+    const STYLE: Style = Style { ascii: false, color: false, width: 200, brief: false };
 
     #[test]
     fn the_line_has_the_source_and_its_age() {

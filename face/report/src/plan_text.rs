@@ -1,7 +1,5 @@
 //! A plan on one screen, which the user confirms before anything is changed.
 
-use std::fmt::Write as _;
-
 use belay_plan::{GateName, Goal, Plan, StepKind, WayClass};
 
 use crate::add_ons_text::add_ons_rows;
@@ -14,40 +12,41 @@ use crate::{Style, size, title};
 pub fn plan_text(plan: &Plan, style: Style) -> String {
     let nodes: Vec<&str> = plan.waves.iter().flat_map(|wave| wave.nodes.iter().map(String::as_str)).collect();
     let title = title(plan.goal, &plan.from, &plan.to, &nodes.join(", "));
-    let mut out = format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · plan {}", plan.id)));
-    let mut sheet = Sheet { out: &mut out, style };
+    let mut sheet = Sheet {
+        width: 11,
+        out: format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · plan {}", plan.id))),
+        style,
+    };
+    let (gap, total) = (planned_duration(plan.expect.api_gap), planned_duration(plan.expect.duration));
+    sheet.row(
+        "expect",
+        &format!("API gap about\u{a0}{gap} · {total} in total · {} of disk", size(plan.expect.disk.bytes())),
+    );
     sheet.row("steps", &steps(plan));
-    sheet.row("way back", &way_back(plan));
+    sheet.row("way back", &way_back(plan, style));
     sheet.row("loses", &plan.way_back.loses);
     if plan.goal == Goal::Upgrade {
-        sheet.row("last drill", &last_drill(plan.last_drill.as_ref()));
+        sheet.detail("last drill", &last_drill(plan.last_drill.as_ref()));
     }
     if let Some(restore) = &plan.restore {
         let what =
             format!("{} of run {} · revision {} · {}", restore.what, restore.run, restore.revision, restore.path);
         sheet.row("restores", &what);
-        sheet
-            .row("gives up", &format!("everything written since {}; it is backed up first and kept", restore.taken_at));
+        let is_backed_up = plan.steps().any(|step| step.kind == StepKind::Backup);
+        let kept = if is_backed_up { "it is backed up first and kept" } else { "it is set aside as files" };
+        if !matches!(plan.way_back.class, WayClass::Swap | WayClass::Member) {
+            sheet.row("gives up", &format!("everything written since {}; {kept}", restore.taken_at));
+        }
     }
     if plan.goal != Goal::Backup {
-        sheet.row("goes back", &conditions_for_going_back(plan));
+        sheet.detail("goes back", &conditions_for_going_back(plan));
     }
-    sheet.row(
-        "expect",
-        &format!(
-            "API gap about {} · {} in total · {} of disk",
-            planned_duration(plan.expect.api_gap),
-            planned_duration(plan.expect.duration),
-            size(plan.expect.disk.bytes())
-        )
-        .replace("about ", "about\u{a0}"),
-    );
     for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows) {
         sheet.row(label, &text);
     }
     let (gates, not_asked) = gates(plan);
-    sheet.row("gates", &gates.join(", "));
-    if !not_asked.is_empty() {
+    sheet.detail("gates", &gates.join(", "));
+    if !not_asked.is_empty() && (plan.goal == Goal::Upgrade || !style.brief) {
         let why = match plan.goal {
             Goal::Restore => "there is no earlier result to compare with",
             Goal::Upgrade | Goal::Backup | Goal::Rehearse | Goal::Drill => "gave no answer when the plan was made",
@@ -65,8 +64,8 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
             size(artifact.size),
             short_digest(&artifact.sha256.to_string())
         );
-        sheet.row("artifact", &what);
-        sheet.row("", &format!("from {} ({})", artifact.source, artifact.trust));
+        sheet.detail("artifact", &what);
+        sheet.detail("", &format!("from {} ({})", artifact.source, artifact.trust));
     }
     if let Some(to) = &plan.backup_to {
         sheet.row("backup to", &format!("{to}, on the machine that runs Belay"));
@@ -79,13 +78,13 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
         sheet.row("skipped", &format!("your checks {}", plan.skipped_checks.join(", ")));
     }
     if plan.accepted.is_empty() {
-        sheet.row("accepted", "no risks");
+        sheet.detail("accepted", "no risks");
     }
     for (index, risk) in plan.accepted.iter().enumerate() {
         let label = if index == 0 { "accepted" } else { "" };
         sheet.row(label, &format!("{}: {} ({}, until {})", risk.rule, risk.reason, risk.by, risk.until));
     }
-    sheet.row(
+    sheet.detail(
         "pinned",
         &format!(
             "cluster {} · facts {} · plan {}",
@@ -94,24 +93,29 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
             short_digest(&plan.digest.to_string())
         ),
     );
-    out
+    sheet.out
 }
 
-/// Writes rows with a label in front.
-struct Sheet<'a> {
-    out: &'a mut String,
-    style: Style,
+/// Writes titles, and rows with a label of this width in front.
+pub(crate) struct Sheet {
+    pub out: String,
+    pub style: Style,
+    pub width: usize,
 }
 
-impl Sheet<'_> {
-    const LABEL: usize = 11;
+impl Sheet {
+    pub(crate) fn title(&mut self, title: &str) {
+        let space = if self.out.is_empty() { "" } else { "\n" };
+        self.out.extend([space, self.style.bold(title).as_str(), "\n"]);
+    }
 
-    fn row(&mut self, label: &str, text: &str) {
-        let width = self.style.width.saturating_sub(Self::LABEL + 2);
-        for (index, line) in self.style.wrap(text, width).iter().enumerate() {
-            let label = format!("{:1$}", if index == 0 { label } else { "" }, Self::LABEL);
-            // Writing to a String cannot fail.
-            let _ = writeln!(self.out, "  {}{line}", self.style.dim(&label));
+    pub(crate) fn row(&mut self, label: &str, text: &str) {
+        self.out.push_str(&self.style.row(label, self.width, text));
+    }
+
+    fn detail(&mut self, label: &str, text: &str) {
+        if !self.style.brief {
+            self.row(label, text);
         }
     }
 }
@@ -129,7 +133,7 @@ fn steps(plan: &Plan) -> String {
     waves.collect::<Vec<_>>().join(" | ")
 }
 
-fn way_back(plan: &Plan) -> String {
+fn way_back(plan: &Plan, style: Style) -> String {
     let class = match plan.way_back.class {
         WayClass::Keep => "keep (the stopped copy is put back)",
         WayClass::Binary => "binary (only the binary is put back, the data stay)",
@@ -138,11 +142,8 @@ fn way_back(plan: &Plan) -> String {
         WayClass::LastMember => "last-member (the binary is put back, until the new version has started)",
         WayClass::Untouched | WayClass::Aside => return plan.way_back.why.clone(),
     };
-    format!(
-        "{class}, about {}. Why: {}",
-        planned_duration(plan.way_back.estimate).replace(' ', "\u{a0}"),
-        plan.way_back.why
-    )
+    let why = if style.brief { String::new() } else { format!(". Why: {}", plan.way_back.why) };
+    format!("{class}, about {}{why}", planned_duration(plan.way_back.estimate).replace(' ', "\u{a0}"))
 }
 
 /// When the run goes back by itself, and until when it can.

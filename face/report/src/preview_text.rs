@@ -1,10 +1,9 @@
 //! What an upgrade does to the workloads of a node, on one screen. `core/plan` computes it; this module only words it.
 
-use std::fmt::Write as _;
-
 use belay_facts::Span;
 use belay_plan::{Basis, Expected, Fate, Hold, Preview, Range, StepKind, ToldBy, WorkloadPreview};
 
+use crate::plan_text::Sheet;
 use crate::{Style, duration, quantity::planned_duration};
 
 /// How many workloads are named in a row. The JSON output has all.
@@ -13,8 +12,14 @@ const MAX_NAMES: usize = 6;
 /// Shows what happens to workloads during the upgrade, and what would happen to them without the node.
 #[must_use]
 pub fn preview_text(preview: &Preview, style: Style) -> String {
-    let mut sheet = Sheet { out: String::new(), style };
+    let mut sheet = Sheet { width: 12, out: String::new(), style };
     let node = &preview.node;
+    if style.brief {
+        let of_fate = |fate| preview.workloads.iter().filter(move |it| it.fate == fate).map(|it| it.workload.clone());
+        let fates = [(Fate::Restarts, "restarts"), (Fate::MayRestart, "may restart")];
+        fates.into_iter().for_each(|(fate, label)| sheet.row(label, &first_names(of_fate(fate), ", ")));
+        return sheet.out;
+    }
     sheet.title(&format!("What happens to workloads on {node}"));
     fates(&mut sheet, preview);
     sheet.row("moves", "nothing: K3s is replaced in place, and no node is drained");
@@ -193,28 +198,4 @@ fn first_names(names: impl Iterator<Item = String>, between: &str) -> String {
 fn capitalised(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| format!("{}{}", first.to_uppercase(), letters.as_str()))
-}
-
-/// Writes titles, and rows with a label in front.
-struct Sheet {
-    out: String,
-    style: Style,
-}
-
-impl Sheet {
-    const LABEL: usize = 12;
-
-    fn title(&mut self, title: &str) {
-        let space = if self.out.is_empty() { "" } else { "\n" };
-        // Writing to a String cannot fail.
-        let _ = writeln!(self.out, "{space}{}", self.style.bold(title));
-    }
-
-    fn row(&mut self, label: &str, text: &str) {
-        let width = self.style.width.saturating_sub(Self::LABEL + 2);
-        for (index, line) in self.style.wrap(text, width).iter().enumerate() {
-            let label = format!("{:1$}", if index == 0 { label } else { "" }, Self::LABEL);
-            let _ = writeln!(self.out, "  {}{line}", self.style.dim(&label));
-        }
-    }
 }

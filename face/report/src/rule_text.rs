@@ -27,9 +27,6 @@ pub fn rule_text(rule: &RuleRow, style: Style) -> String {
         line("unknown", unknown);
     }
     line("when", rule.when.trim());
-    if !rule.cases.is_empty() {
-        line("cases", &rule.cases.join(", "));
-    }
     for (index, source) in rule.sources.iter().enumerate() {
         line(if index == 0 { "sources" } else { "" }, source);
     }

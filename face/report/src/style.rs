@@ -11,11 +11,13 @@ pub struct Style {
     pub color: bool,
     /// The number of columns at which text is wrapped.
     pub width: usize,
+    /// Leave out details, so that a check or a plan fits on a screen.
+    pub brief: bool,
 }
 
 impl Default for Style {
     fn default() -> Self {
-        Self { ascii: false, color: false, width: 100 }
+        Self { ascii: false, color: false, width: 100, brief: false }
     }
 }
 
@@ -126,6 +128,14 @@ impl Style {
             out.push('\n');
         }
         out
+    }
+
+    /// The wrapped text behind a label, which takes `column` characters.
+    #[must_use]
+    pub fn row(self, label: &str, column: usize, text: &str) -> String {
+        let labels = std::iter::once(label).chain(std::iter::repeat(""));
+        let lines = self.wrap(text, self.width.saturating_sub(column + 2)).into_iter().zip(labels);
+        lines.map(|(line, label)| format!("  {}{line}\n", self.dim(&format!("{label:column$}")))).collect()
     }
 
     /// Breaks a text into lines of at most `width` characters. A longer word, such as a path, gets a line of its own.

@@ -155,6 +155,13 @@ fn next_for_run(report: &Report) -> Vec<String> {
         EndState::Committed if report.goal == Goal::Backup => {
             vec!["nothing. `belay restore` lists this backup with the others; `belay prune` never removes the last good one.".to_owned()]
         }
+        EndState::Committed if report.way_back.class == WayClass::Aside => {
+            let back = report
+                .receipt
+                .as_ref()
+                .map(|_| format!(" `belay restore {}` returns to the state before.", report.run));
+            vec![format!("nothing.{}", back.unwrap_or_default())]
+        }
         EndState::Committed => {
             vec!["nothing. The files that allow a rollback stay on the node until the next run commits.".to_owned()]
         }

@@ -40,7 +40,7 @@ func Table(r *Record) string {
 	s := r.Setting
 	releases := "the lab's own releases (upstream Kubernetes that behaves like K3s)"
 	if s.Real {
-		releases = "real K3s releases"
+		releases = "real K3s"
 	}
 	fmt.Fprintf(&b, "%s to %s, %s; %d objects of 4 KiB in %s; %s. Medians, in brackets the fastest and the slowest run.\n",
 		s.From, s.To, releases, s.Objects, s.Datastore, s.Machine)

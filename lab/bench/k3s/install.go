@@ -26,7 +26,7 @@ const (
 //go:embed k3s.service
 var unit string
 
-// oomDropIn: the workplaces that run this bench lack CAP_SYS_RESOURCE, so
+// oomDropIn: a sandbox often lacks CAP_SYS_RESOURCE, and then
 // containerd may not lower an OOM score below its own.
 const oomDropIn = `version = 3
 [plugins."io.containerd.cri.v1.runtime"]

@@ -96,7 +96,7 @@ func TestBadInput(t *testing.T) {
 			}
 		}
 		// What only root may read is unknown, and the rest is judged.
-		if said := nobody("check", "--to", labtest.To); !strings.Contains(said, "needs root") || !strings.Contains(said, "--kubeconfig") {
+		if said := nobody("check", "--details", "--to", labtest.To); !strings.Contains(said, "needs root") || !strings.Contains(said, "--kubeconfig") {
 			t.Errorf("belay check: %s", said)
 		}
 	})

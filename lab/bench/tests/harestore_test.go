@@ -127,5 +127,5 @@ func (x *box) restoresTheLastServer() {
 
 func (x *box) membersOfEtcd() int {
 	x.t.Helper()
-	return strings.Count(x.run(0, "check").Stdout, `"learner"`)
+	return strings.Count(x.run(0, "check", "--fail-on", "never").Stdout, `"learner"`)
 }

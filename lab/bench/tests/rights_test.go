@@ -40,7 +40,7 @@ func TestCheckWithFewRights(t *testing.T) {
 
 	labtest.Must(t, x.n, "install", "-m", "0644", fewRights, "/var/tmp/few.kubeconfig")
 	res, err := x.n.Exec(t.Context(), "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
-		"belay", "check", "--to", labtest.To, "--kubeconfig", "/var/tmp/few.kubeconfig")
+		"belay", "check", "--details", "--to", labtest.To, "--kubeconfig", "/var/tmp/few.kubeconfig")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,64 +11,57 @@ pub struct Prevented {
     pub test: &'static str,
 }
 
-/// Sorted by number.
-pub const PREVENTED: [Prevented; 10] = [
+pub const PREVENTED: [Prevented; 9] = [
     Prevented {
-        case: "F006",
+        case: "a download that is not the release",
         how: "Belay finds the checksum by the exact file name, and never keeps or runs a file that does not match it",
         file: "edge/runner/src/vault/release.rs",
         test: "what_is_not_what_its_sum_says_never_enters_the_cache",
     },
     Prevented {
-        case: "F017",
+        case: "a binary that is overwritten while it runs",
         how: "Belay exchanges file names and never writes into the running file, and every step can be repeated",
         file: "edge/helper/src/tests/exchange.rs",
         test: "a_swap_exchanges_names_and_never_writes_into_the_file_that_runs",
     },
     Prevented {
-        case: "F019",
+        case: "a binary that is cut short",
         how: "Belay checks length and hash of a release after it has read the file again from the disk",
         file: "edge/helper/src/tests/stage.rs",
         test: "truncated_endless_and_mislabelled_artifacts_are_refused_and_leave_nothing",
     },
     Prevented {
-        case: "F065",
+        case: "a backup without its token",
         how: "a backup contains the token, and its receipt says whether that opens the cluster's keys; SQL servers are refused",
         file: "edge/helper/src/tests/backup.rs",
         test: "a_receipt_says_decrypts_only_where_the_saved_token_opens_the_cluster_keys",
     },
     Prevented {
-        case: "F073",
-        how: "refused: a single member cannot diverge, and this version does not upgrade clusters with several",
-        file: "edge/helper/src/tests/etcd.rs",
-        test: "several_members_are_refused_by_name",
-    },
-    Prevented {
-        case: "F089",
+        case: "a datastore that a restore has removed",
         how: "no step removes a datastore: Belay exchanges the two states of a server and keeps the other one beside it",
         file: "edge/helper/src/tests/restore.rs",
         test: "a_restore_is_put_back_to_the_present_exactly",
     },
     Prevented {
-        case: "F096",
+        case: "ids that run out in an SQL database",
         how: "refused: this version does not upgrade clusters on MySQL or PostgreSQL, whose ids end at 2,147,483,647",
         file: "core/checks/tests/checks/check.rs",
         test: "what_belay_cannot_do_cannot_be_accepted",
     },
     Prevented {
-        case: "F123",
+        case: "a script of K3s that removes volumes",
         how: "Belay runs no script of K3s, and removes only files that it made itself",
         file: "xtask/src/checks/construction.rs",
         test: "the_product_starts_no_script_of_k3s_and_no_kubectl",
     },
     Prevented {
-        case: "F147",
+        case: "a version in the wrong notation",
         how: "a single type holds versions, and each place that needs another notation converts it",
         file: "core/facts/src/version.rs",
         test: "a_tag_reads_back_as_itself",
     },
     Prevented {
-        case: "F164",
+        case: "a drain that hangs",
         how: "Belay does not drain nodes, because pods outlive the restart of K3s; it runs kubectl only to make a new version extract its files",
         file: "xtask/src/checks/construction.rs",
         test: "the_product_starts_no_script_of_k3s_and_no_kubectl",
@@ -88,7 +81,7 @@ pub fn markdown() -> Result<String, String> {
     let rows = PREVENTED
         .iter()
         .map(|Prevented { case, how, file, test }| format!("| {case} | {how} | [`{test}`](../{file}) |\n"));
-    Ok(format!("| case | why it needs no rule | test |\n|---|---|---|\n{}", rows.collect::<String>()))
+    Ok(format!("| failure | why it needs no rule | test |\n|---|---|---|\n{}", rows.collect::<String>()))
 }
 
 /// Returns one line for each missing test.
@@ -117,20 +110,20 @@ mod tests {
 
     #[test]
     fn a_missing_or_ignored_test_is_named() {
-        let one = [Prevented { case: "F001", how: "so", file: "a.rs", test: "it_holds" }];
+        let one = [Prevented { case: "a loss", how: "so", file: "a.rs", test: "it_holds" }];
         let with = |text: &str| missing_tests(&one, |_| text.to_owned());
         assert_eq!(with("#[test]\nfn it_holds() {}\n"), [""; 0]);
         assert_eq!(with("#[tokio::test]\n    async fn it_holds() {}\n"), [""; 0]);
         for text in
             ["", "fn it_holds() {}\n", "#[test]\nfn it_holds_no_more() {}\n", "#[test]\n#[ignore]\nfn it_holds() {}\n"]
         {
-            assert_eq!(with(text), ["F001: a.rs has no test `it_holds`"], "{text}");
+            assert_eq!(with(text), ["a loss: a.rs has no test `it_holds`"], "{text}");
         }
     }
 
     #[test]
     fn each_case_is_listed_once_and_has_its_test() {
-        assert!(PREVENTED.windows(2).all(|pair| pair[0].case < pair[1].case), "sorted, each once");
+        assert_eq!(std::collections::BTreeSet::from(PREVENTED.map(|it| it.case)).len(), PREVENTED.len());
         assert!(markdown().is_ok(), "{:?}", markdown());
     }
 
@@ -146,7 +139,7 @@ mod tests {
         }
     }
 
-    /// K3s' uninstall script has removed a user's data (F123), and `kubectl drain` has lost a flag that scripts used (F164). Belay
+    /// K3s' uninstall script has removed a user's data, and `kubectl drain` has lost a flag that scripts used. Belay
     /// starts only K3s itself, programs of systemd, and its own helper. This test fails if a new program is added.
     #[test]
     fn the_product_starts_no_script_of_k3s_and_no_kubectl() {

@@ -8,7 +8,7 @@ use super::build::Machine;
 use super::{read, said, succeed};
 
 /// The files and folders that users need on a machine without the repository.
-const SHIPPED: [&str; 5] = ["ansible", "docs/auto", "docs/commands.md", "docs/monitoring", "docs/rbac"];
+const SHIPPED: [&str; 2] = ["ansible", "docs"];
 
 /// What a release consists of besides its programs; some of it is made by `belay` itself.
 pub(super) struct Pages {

@@ -137,12 +137,12 @@ pub const ALLOWED: [Allowed; 28] = [
     },
     Allowed { file: "edge/node/src/fetch.rs", calls: NEW, why: "fills a file of an unfinished copy, and syncs it" },
     Allowed {
-        file: "face/cli/src/planning/make.rs",
+        file: "edge/operations/src/preparing/upgrade.rs",
         calls: &["write"],
         why: "writes the file that the user names with -o, which is not part of Belay's state and may be a pipe",
     },
     Allowed {
-        file: "face/cli/src/commands/check.rs",
+        file: "edge/operations/src/check.rs",
         calls: &["write"],
         why: "writes the file that the user names with --save-facts or --write-baseline, which may be a pipe",
     },
@@ -154,7 +154,7 @@ pub const ALLOWED: [Allowed; 28] = [
     Allowed {
         file: "face/cli/src/commands/report.rs",
         calls: &["write"],
-        why: "writes the file that the user names with --html, which is not part of Belay's state and may be a pipe",
+        why: "writes the file that the user names with --out, which is not part of Belay's state and may be a pipe",
     },
     Allowed {
         file: "face/cli/src/commands/man.rs",

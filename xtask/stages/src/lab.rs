@@ -29,7 +29,8 @@ const ALONE: [&str; 6] = [
 ];
 
 /// The builds that only some tests need.
-const ALSO_NEEDED: [(&str, &[&str]); 5] = [
+const ALSO_NEEDED: [(&str, &[&str]); 6] = [
+    ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
     ("ansible", &["TestAnsible", "TestAnsibleWithAnAgent"]),
     ("monitoring", &["TestAlertRules", "TestPrometheus"]),
     ("packages", &["TestInstalledPackage"]),

@@ -11,8 +11,8 @@ const ONE_BUILD: &str = "--locked --workspace --features belay/crash-points,bela
 const WITH_BUGS: &str = "--features belay/mutants,belay-helper/mutants,belay-sim/mutants";
 /// The first Kubernetes, and the tags that need no other.
 const ONE_MINOR: &str = "v1.36.2+k3s1 v1.36.3+k3s1 v1.36.3+k3s2 v1.36.40+k3s1";
-const TWO_MINORS: &str = "v1.35.4+k3s1 v1.37.40+k3s1 v1.38.0+k3s1";
-const ALL_MINORS: &str = "v1.33.10+k3s1 v1.33.13+k3s1 v1.34.12+k3s1 v1.35.9+k3s1 v1.36.5+k3s1 v1.37.1+k3s1";
+const TWO_MINORS: &str = "v1.35.4+k3s1 v1.36.5+k3s1 v1.37.40+k3s1 v1.38.0+k3s1";
+const ALL_MINORS: &str = "v1.33.10+k3s1 v1.33.13+k3s1 v1.34.12+k3s1 v1.35.9+k3s1 v1.37.1+k3s1";
 const IN_DIST: &str = "-modfile=v1.36/deps.mod -tags v1.36";
 
 /// Returns all stages. `lab_tests` are the names of the lab's test functions.
@@ -51,7 +51,8 @@ fn builds() -> Vec<Stage> {
         Stage::build("releases-of-two-minors", Go, &releases(TWO_MINORS)),
         Stage::build("releases-of-all-minors", Go, &releases(ALL_MINORS)),
         Stage::build("programs-with-bugs", Cargo, &programs("mutants", WITH_BUGS)),
-        Stage::build("released-programs", Cargo, "xtask/scripts/build-released"),
+        Stage::build("released-programs", Cargo, "xtask/scripts/build-released 6c6a90c released"),
+        Stage::build("released-for-clusters", Cargo, "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
         Stage::build("simulator", Cargo, "cargo build --locked --release -p belay-sim --features mutants"),
         Stage::build("optimised-programs", Cargo, "./dev build"),
         Stage::build("packages", Cargo, "./dev dist"),
@@ -124,10 +125,11 @@ fn long() -> Vec<Stage> {
     // A share takes a sample, as the lab's tests do.
     let elsewhere = |layout| kills(&format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 100}}"));
     let model = "cargo test --locked --release -p belay-engine --test engine -- --ignored --nocapture --test-threads 1";
+    let clusters = "BELAY_SCHEDULES=20000 cargo test --locked --release -p belay-sim --features mutants --test clusters -- --nocapture";
     let properties = format!(r#"PROPTEST_RNG_SEED=$BELAY_SEED {}"#, cargo_test("--lib --bins --tests"));
     let inventories = format!(
         "PATH=$BELAY_CACHE/ansible/bin:$PATH PROPTEST_RNG_SEED=$BELAY_SEED {}",
-        cargo_test("--bin belay -- --ignored like_ansible")
+        cargo_test("--lib -- --ignored like_ansible")
     );
     let unit_bugs = cargo_test(&format!("{WITH_BUGS} --lib --test mutants -- mutants:: a_short_lease"));
     vec![
@@ -139,6 +141,7 @@ fn long() -> Vec<Stage> {
             .after(&["simulator"]),
         Stage::new(All, "bugs-in-the-simulation", Cargo, Check, &simulate("--mutants --schedules 20000"))
             .after(&["simulator"]),
+        Stage::new(All, "cluster-simulation", Cargo, Tests, clusters),
         Stage::new(All, "bugs-in-units", Cargo, Tests, &unit_bugs),
         Stage::new(All, "model", Cargo, Tests, model),
         Stage::new(All, "many-power-cuts", Cargo, Tests, &power_cuts(60)),

@@ -15,7 +15,7 @@ const CARRIERS: [(&str, &str); 8] = [
     ("etcd", "etcd-arg"),
 ];
 
-/// One argument that is in force for one component, and where it is written.
+/// One argument or feature gate that is in force for one component, and where it is written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Argument {
     pub component: &'static str,
@@ -24,15 +24,6 @@ pub(crate) struct Argument {
     /// `true` if the argument has no value, as in K3s.
     pub value: String,
     /// `/etc/rancher/k3s/config.yaml:3`, `environment` or `unit`.
-    pub place: String,
-}
-
-/// One feature gate that is set for one component.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Gate {
-    pub component: &'static str,
-    pub name: String,
-    pub value: String,
     pub place: String,
 }
 
@@ -53,7 +44,7 @@ pub(crate) fn arguments(config: &ConfigFacts) -> Vec<Argument> {
 
 /// Returns the feature gates of every component: those in `feature-gates=A=true,B=false`, and those in the component's own
 /// configuration file.
-pub(crate) fn feature_gates(config: &ConfigFacts, arguments: &[Argument]) -> Vec<Gate> {
+pub(crate) fn feature_gates(config: &ConfigFacts, arguments: &[Argument]) -> Vec<Argument> {
     let has_gates = |argument: &&Argument| argument.name == "feature-gates";
     let gates_of_argument = |argument: &Argument| {
         let (component, place) = (argument.component, argument.place.clone());
@@ -63,13 +54,13 @@ pub(crate) fn feature_gates(config: &ConfigFacts, arguments: &[Argument]) -> Vec
             .filter_map(|part| part.trim().split_once('='))
             .map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()))
             .collect();
-        parts.into_iter().map(move |(name, value)| Gate { component, name, value, place: place.clone() })
+        parts.into_iter().map(move |(name, value)| Argument { component, name, value, place: place.clone() })
     };
     let gate_of_file = |setting: &ComponentSetting| {
         let name = setting.name.strip_prefix("featureGates.")?.to_owned();
         let component = CARRIERS.iter().find(|(component, _)| *component == setting.component)?.0;
         let place = format!("{}:{}", setting.source, setting.line);
-        Some(Gate { component, name, value: setting.value.clone(), place })
+        Some(Argument { component, name, value: setting.value.clone(), place })
     };
     let from_arguments = arguments.iter().filter(has_gates).flat_map(gates_of_argument);
     from_arguments.chain(config.components.iter().filter_map(gate_of_file)).collect()

@@ -19,8 +19,7 @@ pub struct Finding {
     pub fix: String,
     /// The facts behind the finding. If the verdict is `Unknown`, it begins with the missing facts.
     pub evidence: Vec<String>,
-    /// Numbers in the collection of failures from which the rules were made. The repository does not contain it; see
-    /// `sources` for what is public.
+    /// References of the author of a bundle. The rules of the build have none.
     pub cases: Vec<String>,
     pub sources: Vec<String>,
     /// Set only when the policy accepts this risk today.

@@ -20,7 +20,6 @@ pub struct Releases {
     pub as_of: Date,
     pub sources: Vec<String>,
     /// The release in K3s' channel `stable` on the day `as_of`.
-    #[serde(default)]
     pub(crate) stable: Option<K3sVersion>,
     minor: Vec<Minor>,
     component: Vec<Component>,

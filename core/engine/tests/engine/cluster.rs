@@ -108,6 +108,7 @@ fn restore_request(together: Option<Together>) -> RestoreRequest {
         binary: "/binary".into(),
         binary_digest: belay_facts::Digest::of(b"old"),
         binary_size: 1,
+        copy_of: None,
         together,
     };
     RestoreRequest {
@@ -119,6 +120,7 @@ fn restore_request(together: Option<Together>) -> RestoreRequest {
         soak: Span::seconds(20),
         date: "2026-11-24".parse().unwrap(),
         unread: None,
+        backs_up: false,
     }
 }
 

@@ -5,6 +5,7 @@
 mod add_ons;
 mod cluster;
 mod given;
+mod going_back;
 mod later;
 mod planner;
 mod preview;

@@ -23,6 +23,7 @@ fn source() -> RestoreSource {
         binary: "/usr/local/bin/.k3s.belay-2026-11-22-aaaa".into(),
         binary_digest: Digest::of(b"old"),
         binary_size: 70_000_000,
+        copy_of: None,
         together: None,
     }
 }
@@ -37,6 +38,7 @@ fn request(datastore: DatastoreKind) -> RestoreRequest {
         soak: Span::seconds(20),
         date: "2026-11-24".parse().unwrap(),
         unread: None,
+        backs_up: false,
     }
 }
 

@@ -9,4 +9,6 @@ mod given;
 #[cfg(test)]
 mod import;
 #[cfg(test)]
+mod pass;
+#[cfg(test)]
 mod passes;

@@ -62,7 +62,7 @@ async fn each_cause_is_counted_and_a_success_ends_the_outage() {
     assert!(count(|causes| causes.refused) > 0);
     assert!(count(|causes| causes.timeout) > 0);
     assert!(count(|causes| causes.untrusted) > 0);
-    assert_eq!(u64::from(count(belay_cluster::Causes::failed_probes)), measured.failed);
+    assert_eq!(u64::from(count(failed_probes)), measured.failed);
     assert!(measured.outages.iter().all(|outage| outage.seen_to_begin));
     assert!(measured.away >= measured.outages.iter().map(|outage| outage.length).max().unwrap());
 }
@@ -128,4 +128,8 @@ async fn the_highest_revision_is_kept_when_the_revision_decreases() {
     revision.store(1366, Ordering::SeqCst);
     timeout(LONG, lists.wait_for(|(_, low)| *low >= 1)).await.unwrap().unwrap();
     assert_eq!(prober.stop().await.seen_revision, Some(1423));
+}
+
+fn failed_probes(it: &belay_cluster::Causes) -> u32 {
+    [it.refused, it.unreachable, it.timeout, it.untrusted, it.broken, it.severed].iter().chain(it.status.values()).sum()
 }

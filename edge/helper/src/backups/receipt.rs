@@ -9,7 +9,7 @@ use belay_steps::BackedUp;
 use belay_wire::{BackupReceipt, Fault};
 
 use crate::backups::manifest::{MANIFEST, Manifest};
-use crate::datastore::{Datastore, DatastoreError, bootstrap, stored_name};
+use crate::datastore::{Datastore, DatastoreError, bootstrap};
 use crate::facts::token;
 use crate::files::digests::digests_below;
 use crate::files::fault::{Attempt as _, failed};
@@ -28,7 +28,7 @@ pub(crate) fn prove(backup: &BackedUp, within: Duration) -> Result<BackupReceipt
     let mut files = digests_below(path)?;
     files.remove(MANIFEST);
     files.remove(RECEIPT);
-    let datastore = stored_name(manifest.kind);
+    let datastore = manifest.kind.stored_name();
     let stored = files.remove(datastore);
     if stored != Some(manifest.datastore) {
         return Err(failed(format!(

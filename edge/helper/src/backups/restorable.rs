@@ -15,7 +15,7 @@ use crate::backups::receipt::RECEIPT;
 use crate::datastore::home::{Home, SQLITE};
 use crate::datastore::live::{datastore_kind, live_home};
 use crate::datastore::lost::{LISTED, Lost, Since, compare};
-use crate::datastore::{Datastore, save_online, stored_name};
+use crate::datastore::{Datastore, save_online};
 use crate::facts::discovery::Installation;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
@@ -144,7 +144,7 @@ pub(crate) fn difference(places: &Places, what: CopyKind, run: &str, within: Dur
             Datastore::of_home(&Home::copied(&earlier.path, apart), earlier.datastore)
         }
         CopyKind::Backup => {
-            Datastore::stored(&Path::new(&earlier.path).join(stored_name(earlier.datastore)), earlier.datastore)
+            Datastore::stored(&Path::new(&earlier.path).join(earlier.datastore.stored_name()), earlier.datastore)
         }
     };
     let then = then.attempt(|| format!("the datastore in {} could not be read", earlier.path))?;

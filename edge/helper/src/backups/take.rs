@@ -15,7 +15,7 @@ use crate::backups::confirmed::require_confirmed;
 use crate::backups::manifest::{MANIFEST, Manifest};
 use crate::backups::stored_files::StoredFiles;
 use crate::datastore::home::names_in;
-use crate::datastore::{Datastore, save_online, stored_name};
+use crate::datastore::{Datastore, save_online};
 use crate::facts::discovery::Installation;
 use crate::facts::named_files::named_files;
 use crate::files::digests::{digest_file, digests_below};
@@ -60,7 +60,7 @@ pub(crate) fn refuse_rotation(server: &Path) -> Result<(), Fault> {
 fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fault> {
     let server = step.server();
     let secrets = [server.join("tls"), server.join("cred"), server.join("token")];
-    let datastore = to.join(stored_name(step.target().datastore));
+    let datastore = to.join(step.target().datastore.stored_name());
     let files = to.join("files");
     let mut stored = StoredFiles::new(to);
     for attempt in 1.. {
@@ -152,7 +152,7 @@ fn fingerprint(paths: &[PathBuf]) -> Result<Digest, Fault> {
 fn write_manifest(step: &Step<'_>, to: &Path, links: BTreeMap<String, String>) -> Result<(), Fault> {
     let mut files = digests_below(to)?;
     let datastore = files
-        .remove(stored_name(step.target().datastore))
+        .remove(step.target().datastore.stored_name())
         .ok_or_else(|| failed("the copy of the datastore is missing"))?;
     let kind = step.target().datastore;
     let manifest = Manifest { taken_at_unix: step.now().wall / 1000, kind, datastore, files, links };

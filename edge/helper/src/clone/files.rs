@@ -15,7 +15,7 @@ use crate::backups::restorable::{path_in_backup, server_dir_in_backup};
 use crate::clone::Original;
 use crate::datastore::etcd::{Founders, peer_addresses};
 use crate::datastore::home::{Home, SQLITE, names_in};
-use crate::datastore::{Datastore, make, stored_name};
+use crate::datastore::{Datastore, make};
 use crate::files::fault::Attempt as _;
 use crate::files::tree::{TreeCopy, copy_file};
 use crate::node::step::Step;
@@ -86,7 +86,7 @@ impl CloneFiles {
         backup: &Path,
     ) -> Result<Self, Fault> {
         let what = || "the datastore of the clone could not be made";
-        let (server, stored) = (self.data.join("server"), backup.join(stored_name(self.kind)));
+        let (server, stored) = (self.data.join("server"), backup.join(self.kind.stored_name()));
         durable::create_dir(&server.join("db"), 0o700).attempt(what)?;
         let own = name.to_owned();
         let members = if self.kind == DatastoreKind::Etcd { peer_addresses(&stored) } else { Vec::new() };

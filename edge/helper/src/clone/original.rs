@@ -8,7 +8,7 @@ use belay_wire::{BackupReceipt, Fault};
 use crate::backups::restorable::server_dir_in_backup;
 use crate::backups::stored_cluster::{StoredCluster, StoredNode};
 use crate::backups::stored_installation::installation_in_backup;
-use crate::datastore::{Datastore, bootstrap, stored_name};
+use crate::datastore::{Datastore, bootstrap};
 use crate::facts::discovery::Installation;
 use crate::facts::named_files::named_files;
 use crate::facts::token;
@@ -38,7 +38,7 @@ impl Original {
     /// The cluster in the backup. Refuses a backup whose token is not the one of that cluster.
     pub(super) fn cluster_in(step: &Step<'_>, receipt: &BackupReceipt) -> Result<StoredCluster, Fault> {
         let (backup, what) = (Path::new(&receipt.path), || "the backup could not be read");
-        let stored = Datastore::unproven(&backup.join(stored_name(receipt.kind)), receipt.kind).attempt(what)?;
+        let stored = Datastore::unproven(&backup.join(receipt.kind.stored_name()), receipt.kind).attempt(what)?;
         let token = fs::read_to_string(server_dir_in_backup(backup, &step.data_dir())?.join("token")).attempt(what)?;
         // Early releases sealed the keys with the whole token or with none (`migrateTokens` in `pkg/cluster` of K3s).
         let known = [token::password(&token), token.trim(), ""].map(bootstrap::row);

@@ -8,7 +8,6 @@ use belay_wire::Fault;
 use crate::backups::restorable::path_in_backup;
 use crate::clone::Original;
 use crate::datastore::etcd::SEGMENT;
-use crate::datastore::stored_name;
 use crate::facts::disk::disk_facts;
 use crate::facts::memory::memory;
 use crate::facts::process::process_facts;
@@ -42,7 +41,7 @@ impl Needs {
     /// For one start of a stored backup.
     pub(crate) fn of_backup(step: &Step<'_>, backup: &Path) -> Self {
         let binary = size_of(&path_in_backup(backup, &step.binary()));
-        Self { binary, datastore: size_of(&backup.join(stored_name(step.target().datastore))), versions: 1, copies: 1 }
+        Self { binary, datastore: size_of(&backup.join(step.target().datastore.stored_name())), versions: 1, copies: 1 }
     }
 
     /// K3s unpacks programs of about 2.8 times the size of its binary, and writes up to one more datastore when it starts.

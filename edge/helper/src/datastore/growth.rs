@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::{DatastoreKind, Growth, Span};
 
+use crate::datastore::hot_file;
 use crate::datastore::live::live_home;
 use crate::datastore::snapshots::snapshots;
-use crate::datastore::{hot_file, stored_name};
 use crate::facts::discovery::Installation;
 use crate::files::places::Places;
 
@@ -16,7 +16,7 @@ const LEAST: i64 = 24 * 3600;
 /// How the datastore has grown beyond the largest of the copies that are a day old: snapshots that K3s took (not compressed ones), and
 /// backups of Belay's. A database that was defragmented grows back to its size of before, which is no growth.
 pub(crate) fn growth(places: &Places, found: &Installation, kind: DatastoreKind) -> Option<Growth> {
-    let backups = files(&places.state.join("backups")).into_iter().map(|dir| dir.join(stored_name(kind)));
+    let backups = files(&places.state.join("backups")).into_iter().map(|dir| dir.join(kind.stored_name()));
     let mut copies: Vec<PathBuf> = backups.collect();
     if kind == DatastoreKind::Etcd {
         copies.extend(snapshots(found).into_iter().map(|snapshot| PathBuf::from(snapshot.path)));

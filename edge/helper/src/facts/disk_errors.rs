@@ -2,12 +2,12 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _};
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
+use crate::datastore::home::unescaped;
 use crate::files::places::Places;
 
 /// Only the first lines are shown, because they tell what broke first.
@@ -76,26 +76,6 @@ fn mounted_from(places: &Places, path: &Path) -> Option<PathBuf> {
     // btrfs has device numbers of its own, so look for the device by its name.
     let name = fs::canonicalize(source).ok()?.file_name()?.to_os_string();
     fs::canonicalize(places.sys.join("class/block").join(name)).ok()
-}
-
-/// Decodes a path from mountinfo, where `\040` is a space.
-fn unescaped(text: &str) -> PathBuf {
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    while let Some((&first, after)) = rest.split_first() {
-        let octal = after.get(..3).and_then(|digits| std::str::from_utf8(digits).ok());
-        match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()).filter(|_| first == b'\\') {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = after.get(3..).unwrap_or_default();
-            }
-            None => {
-                bytes.push(first);
-                rest = after;
-            }
-        }
-    }
-    PathBuf::from(std::ffi::OsStr::from_bytes(&bytes))
 }
 
 /// The kernel's log. Empty if there is none, `None` if it may not be read.

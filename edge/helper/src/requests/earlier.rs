@@ -10,7 +10,7 @@ use crate::backups::restorable::{find_restorable, server_dir_in_backup};
 use crate::backups::stored_cluster::{StoredCluster, StoredNode};
 use crate::backups::stored_installation::installation_in_backup;
 use crate::datastore::home::Home;
-use crate::datastore::{Datastore, etcd, stored_name};
+use crate::datastore::{Datastore, etcd};
 use crate::facts::credentials::{address, credentials_of};
 use crate::facts::discovery::Installation;
 use crate::files::fault::{Attempt as _, refused};
@@ -30,7 +30,7 @@ pub(crate) fn earlier(places: &Places, what: CopyKind, run: &str) -> Result<Earl
             (path.to_path_buf(), Datastore::of_home(&home, one.datastore), None)
         }
         CopyKind::Backup => {
-            let stored = path.join(stored_name(one.datastore));
+            let stored = path.join(one.datastore.stored_name());
             let server = server_dir_in_backup(path, Path::new(&target.data_dir))?;
             (server, Datastore::stored(&stored, one.datastore), installation_in_backup(places, path))
         }
@@ -48,7 +48,7 @@ pub(crate) fn earlier(places: &Places, what: CopyKind, run: &str) -> Result<Earl
         }
     }
     let members = match (what, one.datastore) {
-        (CopyKind::Backup, DatastoreKind::Etcd) => etcd::peer_addresses(&path.join(stored_name(one.datastore))),
+        (CopyKind::Backup, DatastoreKind::Etcd) => etcd::peer_addresses(&path.join(one.datastore.stored_name())),
         _ => Vec::new(),
     };
     if let [(_, address)] = members.as_slice() {

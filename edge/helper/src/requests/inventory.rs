@@ -12,7 +12,7 @@ use crate::backups::restorable::restorables;
 use crate::datastore::home::SQLITE;
 use crate::datastore::live::{datastore_kind, live_home};
 use crate::datastore::snapshots::snapshots;
-use crate::datastore::{Datastore, DatastoreError, save, stored_name};
+use crate::datastore::{Datastore, DatastoreError, save};
 use crate::facts::discovery::Installation;
 use crate::files::clock::Now;
 use crate::files::fault::{Attempt as _, refused};
@@ -93,7 +93,7 @@ fn latest_copy(places: &Places, found: &Installation, kind: DatastoreKind, now: 
     let backups = restorables(places).into_iter().filter(|one| one.what == CopyKind::Backup && one.datastore == kind);
     let backups = backups.map(|one| InventorySource {
         kind: InventoryKind::Backup,
-        path: Path::new(&one.path).join(stored_name(kind)).to_string_lossy().into_owned(),
+        path: Path::new(&one.path).join(kind.stored_name()).to_string_lossy().into_owned(),
         taken_at_unix: one.taken_at_unix,
     });
     let snapshots = if kind == DatastoreKind::Etcd { snapshots(found) } else { Vec::new() };

@@ -15,7 +15,7 @@ use crate::datastore::bootstrap::shared_files;
 use crate::datastore::etcd::Founders;
 use crate::datastore::home::{ETCD, Home, SQLITE, beside, copy_datastore};
 use crate::datastore::mark::{is_marked, is_of_datastore, mark};
-use crate::datastore::{Datastore, make, refuse_foreign, stored_name};
+use crate::datastore::{Datastore, make, refuse_foreign};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{is_put_aside, never_written_again};
 use crate::facts::discovery::Installation;
@@ -48,7 +48,7 @@ impl Effect for Rebuild {
             return Err(refused("the cluster now uses another kind of datastore than this earlier state"));
         }
         if what == CopyKind::Backup {
-            let stored = Path::new(&earlier.path).join(stored_name(earlier.datastore));
+            let stored = Path::new(&earlier.path).join(earlier.datastore.stored_name());
             let refusal = refuse_foreign(&stored, &step.server(), earlier.datastore, self.founders(step));
             refusal.map_err(|why| refused(why.to_string()))?;
         }
@@ -222,7 +222,7 @@ fn rebuild_from_backup(
     let kind = step.target().datastore;
     let home = home_for_datastore(step, to, apart)?;
     durable::create_dir(&home.server().join("db"), 0o700).attempt(what)?;
-    make(&backup.join(stored_name(kind)), &live, home.server(), kind, asked.founders(step)).attempt(what)?;
+    make(&backup.join(kind.stored_name()), &live, home.server(), kind, asked.founders(step)).attempt(what)?;
     let db = to.join("db");
     // Old directories of etcd, which K3s keeps when it resets etcd. `restore` carries the snapshots over.
     for entry in fs::read_dir(live.join("db")).into_iter().flatten().flatten().filter(|_| apart.is_none()) {

@@ -46,12 +46,12 @@ impl BundleError {
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Self::Fetch(VaultError::Unreachable(..)) => {
-                "offline? copy the bundle and its .minisig to this machine: belay knowledge update --from FILE"
+                "offline? copy the bundle and its .minisig to this machine: belay knowledge update --bundle FILE"
             }
             Self::Fetch(VaultError::File { .. } | VaultError::Status { .. }) => {
-                "name the file of a bundle with its .minisig beside it, or its address: belay knowledge update --from FILE|URL"
+                "name the file of a bundle with its .minisig beside it, or its address: belay knowledge update --bundle FILE|URL"
             }
-            Self::PlainHttp(_) => "use https, or fetch both files yourself: belay knowledge update --from FILE",
+            Self::PlainHttp(_) => "use https, or fetch both files yourself: belay knowledge update --bundle FILE",
             Self::Unsigned { .. } => "put the signature beside the bundle; to sign one yourself: minisign -S -m FILE",
             Self::WrongSignature { .. } => {
                 "nothing was changed. If it is signed by a key that you trust, name that: --key FILE|RW..."
@@ -63,7 +63,7 @@ impl BundleError {
             Self::OtherKey { .. } => "to remove all installed bundles first: belay knowledge remove",
             Self::Ahead { .. } => "is the clock of this machine right? See: date",
             Self::Damaged { .. } => {
-                "install it again (belay knowledge update --from FILE|URL), or: belay knowledge remove"
+                "install it again (belay knowledge update --bundle FILE|URL), or: belay knowledge remove"
             }
             _ => return None,
         })

@@ -38,7 +38,7 @@ impl Known {
         }
         let ages = knowledge.ages(today).into_iter();
         notes.extend(
-            ages.map(|age| format!("{age}; to install a newer bundle: belay knowledge update --from FILE|URL")),
+            ages.map(|age| format!("{age}; to install a newer bundle: belay knowledge update --bundle FILE|URL")),
         );
         Self { knowledge, notes }
     }

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use belay_journal::durable;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Message, Mood};
+use crate::records::json_file;
 use crate::records::state_dir::StateDir;
 
 /// What a message is about.
@@ -24,8 +24,7 @@ pub enum Topic {
 /// Notes the message, and returns what a service that watches for silence must hear of it.
 pub(super) fn with_standing_alarms(state: &StateDir, topic: Topic, message: &Message) -> Message {
     let path = state.path().join("alarms.json");
-    let before: BTreeMap<Topic, String> =
-        std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+    let before: BTreeMap<Topic, String> = json_file::read(&path).ok().flatten().unwrap_or_default();
     let mut alarms = before.clone();
     match (message.mood, topic) {
         (Mood::Began, _) => {}
@@ -35,7 +34,7 @@ pub(super) fn with_standing_alarms(state: &StateDir, topic: Topic, message: &Mes
     }
     if alarms != before {
         // If the disk takes no file, the message still goes out.
-        let _ = durable::replace(&path, &serde_json::to_vec(&alarms).unwrap_or_default(), 0o600);
+        let _ = json_file::write(&path, &alarms);
     }
     if alarms.is_empty() || matches!(message.mood, Mood::Began | Mood::Bad) {
         return message.clone();

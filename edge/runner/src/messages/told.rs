@@ -1,5 +1,4 @@
-use belay_journal::durable;
-
+use crate::records::json_file;
 use crate::records::state_dir::StateDir;
 
 /// How many texts are remembered.
@@ -12,11 +11,11 @@ pub struct Told {
 }
 
 impl Told {
-    /// Reads what was told. Nothing, if that cannot be read.
+    /// Reads what was told. If the file is damaged, people hear it again.
     #[must_use]
     pub fn read(state: &StateDir) -> Self {
         let path = state.path().join("told.json");
-        let texts = std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let texts = json_file::read(&path).ok().flatten().unwrap_or_default();
         Self { path, texts }
     }
 
@@ -30,6 +29,6 @@ impl Told {
         self.texts.push(text.to_owned());
         let surplus = self.texts.len().saturating_sub(REMEMBERED);
         self.texts.drain(..surplus);
-        let _ = durable::replace(&self.path, &serde_json::to_vec(&self.texts).unwrap_or_default(), 0o600);
+        let _ = json_file::write(&self.path, &self.texts);
     }
 }

@@ -1,15 +1,13 @@
 //! The files of upgrades that nobody types. Users and passes write different files, so neither undoes the other.
 
 use std::fs::{File, TryLockError};
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use belay_journal::durable;
 use belay_policy::{Allowance, Approval, Memory, Switch};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use crate::records::error::RunError;
+use crate::records::json_file::{read, write};
 use crate::records::run_dir::{ALLOWANCE, RunDir, file_error};
 use crate::records::state_dir::StateDir;
 
@@ -40,7 +38,7 @@ impl AutoDir {
     }
 
     pub fn keep_switch(&self, switch: &Switch) -> Result<(), RunError> {
-        write(&self.0.join(SWITCH), &to_json(switch))
+        write(&self.0.join(SWITCH), switch)
     }
 
     /// A lost memory is safe: releases wait their whole time again, and plans need a new approval.
@@ -50,16 +48,17 @@ impl AutoDir {
     }
 
     pub fn keep_memory(&self, memory: &Memory) -> Result<(), RunError> {
-        write(&self.0.join(MEMORY), &to_json(memory))
+        write(&self.0.join(MEMORY), memory)
     }
 
+    /// A damaged approval approves nothing.
     #[must_use]
     pub fn approval(&self) -> Option<Approval> {
         read(&self.0.join(APPROVAL)).ok().flatten()
     }
 
     pub fn keep_approval(&self, approval: &Approval) -> Result<(), RunError> {
-        write(&self.0.join(APPROVAL), &to_json(approval))
+        write(&self.0.join(APPROVAL), approval)
     }
 
     /// Where a plan waits for its approval. The name has the id, so nobody approves a newer plan than they have read.
@@ -69,7 +68,8 @@ impl AutoDir {
     }
 
     pub fn keep_plan(&self, id: &str, yaml: &str) -> Result<(), RunError> {
-        write(&self.plan_path(id), yaml.as_bytes())
+        let path = self.plan_path(id);
+        durable::replace(&path, yaml.as_bytes(), 0o600).map_err(file_error("could not write", &path))
     }
 
     /// `None` while another pass is at work. The lock is on the directory itself, so it needs no room on the disk.
@@ -98,22 +98,6 @@ impl RunDir {
     /// If the file cannot be written.
     pub fn keep_allowance(&self, allowance: &Allowance) -> Result<(), RunError> {
         self.make_directory()?;
-        self.write(ALLOWANCE, &to_json(allowance)).map(drop)
+        write(&self.path().join(ALLOWANCE), allowance)
     }
-}
-
-fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, RunError> {
-    match std::fs::read(path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(file_error("could not read", path)),
-    }
-}
-
-fn write(path: &Path, bytes: &[u8]) -> Result<(), RunError> {
-    let made = path.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o700));
-    made.and_then(|()| durable::replace(path, bytes, 0o600)).map_err(file_error("could not write", path))
-}
-
-fn to_json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec_pretty(value).unwrap_or_default()
 }

@@ -134,6 +134,10 @@ impl Book {
         Ok(())
     }
 
+    pub fn directory(&self) -> &std::path::Path {
+        self.dir.path()
+    }
+
     /// Keeps what K3s has logged on this node with the run. The run can do without it.
     pub fn keep_log(&self, log: &str) {
         let _ = self.dir.write(&log_name(self.plan.node()), log.as_bytes());
@@ -150,6 +154,7 @@ impl Book {
     }
 
     fn tell_sinks(&self, record: &Record) {
+        log::debug!("{} journals {}", self.plan.node(), serde_json::json!(record.event));
         for sink in self.sinks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             sink.event(self.plan.node(), record);
         }
@@ -174,9 +179,18 @@ impl Book {
         self.interrupt.clone()
     }
 
+    /// Calls `next` with the reason to halt, if there is one.
+    pub(crate) fn decide(&self, next: impl FnOnce(Option<String>) -> belay_engine::Act) -> belay_engine::Act {
+        let halt = || self.halt_reason();
+        if self.plan.is_restored_together() { self.fleet.decide(halt, next) } else { next(halt()) }
+    }
+
     /// Why the run must halt: a user asked for it, its window has closed, or another node went back.
     #[must_use]
     pub fn halt_reason(&self) -> Option<String> {
+        if self.fleet.must_finish(self.plan.node()) {
+            return None;
+        }
         if self.interrupt.is_halt_requested() {
             return Some(Halt::CtrlC.to_string());
         }

@@ -23,6 +23,12 @@ pub enum RunError {
     Story { run: String, source: IllegalEvent },
     #[error("{what} {path}: {source}")]
     File { what: &'static str, path: String, source: std::io::Error },
+    #[error("{} is damaged: {source}", path.display())]
+    Damaged { path: std::path::PathBuf, source: serde_json::Error },
+    #[error("belay.timer serves a policy with another --state")]
+    TimerTaken,
+    #[error("`systemctl {args}` failed: {why}")]
+    Systemctl { args: String, why: String },
     #[error(
         "the kubeconfig {file} is of another cluster than {node}: it does not have the CA in the node's server-ca.crt"
     )]
@@ -63,6 +69,7 @@ impl RunError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Link(error) => error.hint(),
+            Self::Damaged { path, .. } => Some(format!("look at the disk (dmesg), then remove the file: rm {}", path.display())),
             Self::Manifests { .. } => {
                 Some("name an existing folder of manifests, or one file: --manifests DIR".to_owned())
             }

@@ -44,6 +44,10 @@ impl Holding {
     /// What to type next.
     #[must_use]
     pub fn hint(&self) -> String {
+        format!("{}. `belay status` shows what is going on", self.way_on())
+    }
+
+    fn way_on(&self) -> String {
         let run = &self.run;
         if let Some(later) = &self.later {
             return later.hint(run);

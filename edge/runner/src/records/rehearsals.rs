@@ -6,7 +6,8 @@ use belay_journal::durable;
 use belay_rehearsal::WeeklyDrill;
 
 use crate::records::error::RunError;
-use crate::records::run_dir::{RunDir, file_error};
+use crate::records::json_file;
+use crate::records::run_dir::RunDir;
 use crate::records::state_dir::StateDir;
 
 /// The file of a run with its result.
@@ -31,17 +32,20 @@ impl StateDir {
     }
 
     /// The results of the rehearsals and drills of a cluster, the oldest first.
-    #[must_use]
-    pub fn rehearsals_of(&self, cluster: &str) -> Vec<Rehearsal> {
-        let runs = self.rehearsals().runs().unwrap_or_default();
-        runs.iter().filter_map(RunDir::rehearsal).filter(|past| past.cluster == cluster).collect()
+    ///
+    /// # Errors
+    /// If a result is lost, because it may have been a failure that blocks an upgrade.
+    pub fn rehearsals_of(&self, cluster: &str) -> Result<Vec<Rehearsal>, RunError> {
+        let results = self.rehearsals().runs().unwrap_or_default().into_iter().map(|run| run.rehearsal());
+        let results: Vec<Rehearsal> = results.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+        Ok(results.into_iter().filter(|past| past.cluster == cluster).collect())
     }
 
     /// Removes all but the last rehearsals and drills. What stays after an error goes the next time.
     pub fn forget_old_rehearsals(&self) {
         let mut later = Vec::new();
         for run in self.rehearsals().runs().unwrap_or_default().iter().rev() {
-            let kind = run.rehearsal().map(|past| (past.cluster, past.drill));
+            let kind = run.rehearsal().ok().flatten().map(|past| (past.cluster, past.drill));
             if later.iter().filter(|other| **other == kind).count() >= KEPT && !run.is_held() {
                 let _ = durable::remove_tree(run.path());
             }
@@ -50,10 +54,11 @@ impl StateDir {
     }
 
     /// The servers that Belay drills every week.
-    #[must_use]
-    pub fn weekly_drills(&self) -> Vec<WeeklyDrill> {
-        serde_json::from_slice(&std::fs::read(self.rehearsals().path().join(WEEKLY)).unwrap_or_default())
-            .unwrap_or_default()
+    ///
+    /// # Errors
+    /// If the list is damaged.
+    pub fn weekly_drills(&self) -> Result<Vec<WeeklyDrill>, RunError> {
+        Ok(json_file::read(&self.rehearsals().path().join(WEEKLY))?.unwrap_or_default())
     }
 
     /// Replaces that list.
@@ -61,18 +66,21 @@ impl StateDir {
     /// # Errors
     /// If it cannot be written.
     pub fn keep_weekly_drills(&self, drills: &[WeeklyDrill]) -> Result<(), RunError> {
-        let path = self.rehearsals().path().join(WEEKLY);
-        durable::create_dir(self.rehearsals().path(), 0o700)
-            .and_then(|()| durable::replace(&path, &serde_json::to_vec_pretty(drills)?, 0o600))
-            .map_err(file_error("could not write", &path))
+        json_file::write(&self.rehearsals().path().join(WEEKLY), &drills)
     }
 }
 
 impl RunDir {
     /// The result of this run, if it is a rehearsal or a drill that has one.
-    #[must_use]
-    pub fn rehearsal(&self) -> Option<Rehearsal> {
-        serde_json::from_slice(&std::fs::read(self.path().join(RESULT)).ok()?).ok()
+    ///
+    /// # Errors
+    /// If its file is damaged, and the journal does not tell either.
+    pub fn rehearsal(&self) -> Result<Option<Rehearsal>, RunError> {
+        self.read(RESULT).or_else(|damaged| {
+            let (Ok(story), before) = (self.story(), self.facts("facts.json")) else { return Err(damaged) };
+            let result = before.and_then(|before| belay_rehearsal::result(&story.plan, &story.records, Some(&before)));
+            result.map(Some).ok_or(damaged)
+        })
     }
 
     /// Keeps the result for later checks and plans.
@@ -80,6 +88,6 @@ impl RunDir {
     /// # Errors
     /// If it cannot be written.
     pub fn keep_rehearsal(&self, result: &Rehearsal) -> Result<(), RunError> {
-        self.write(RESULT, &serde_json::to_vec_pretty(result).unwrap_or_default()).map(drop)
+        self.keep(RESULT, result)
     }
 }

@@ -13,6 +13,7 @@ use belay_plan::{ClusterPlan, Outline, Plan, PlanError};
 use jiff::Timestamp;
 
 use crate::records::error::RunError;
+use crate::records::json_file;
 use crate::records::run_journal::NodeRecord;
 
 /// How many bytes are reserved for the journal, which usually has some 100 KiB.
@@ -105,7 +106,7 @@ impl RunDir {
     /// If one of the files cannot be written.
     pub fn create(&self, plan: &str, facts: &Facts) -> Result<Journal, RunError> {
         self.make_directory()?;
-        self.write("facts.json", &serde_json::to_vec_pretty(facts).unwrap_or_default())?;
+        self.keep("facts.json", facts)?;
         self.reserve()?;
         let journal = self.create_journal()?;
         self.write("plan.yaml", plan.as_bytes())?;
@@ -158,6 +159,22 @@ impl RunDir {
         let path = self.0.join(name);
         durable::replace(&path, bytes, 0o600).map_err(file_error("could not write", &path))?;
         Ok(path)
+    }
+
+    /// Reads a JSON file of the run. `None` if it is missing.
+    ///
+    /// # Errors
+    /// If it is damaged.
+    pub fn read<T: serde::de::DeserializeOwned>(&self, name: &str) -> Result<Option<T>, RunError> {
+        json_file::read(&self.0.join(name))
+    }
+
+    /// Replaces a JSON file of the run atomically.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn keep(&self, name: &str, value: &impl serde::Serialize) -> Result<(), RunError> {
+        json_file::write(&self.0.join(name), value)
     }
 
     /// The plan for all nodes of the run.
@@ -270,9 +287,11 @@ impl RunDir {
     }
 
     /// When Belay looks at the cluster again after this run. `None` if it does not.
-    #[must_use]
-    pub fn follow_ups(&self) -> Option<FollowUps> {
-        serde_json::from_slice(&std::fs::read(self.0.join(FOLLOW_UPS)).ok()?).ok()
+    ///
+    /// # Errors
+    /// If the file is damaged.
+    pub fn follow_ups(&self) -> Result<Option<FollowUps>, RunError> {
+        self.read(FOLLOW_UPS)
     }
 
     /// Keeps when Belay looks at the cluster again, and what it found. The run need not exist yet.
@@ -281,7 +300,7 @@ impl RunDir {
     /// If the file cannot be written.
     pub fn keep_follow_ups(&self, follow_ups: &FollowUps) -> Result<(), RunError> {
         self.make_directory()?;
-        self.write(FOLLOW_UPS, &serde_json::to_vec_pretty(follow_ups).unwrap_or_default()).map(|_| ())
+        self.keep(FOLLOW_UPS, follow_ups)
     }
 
     /// Removes what was written ahead for a run that did not begin.
@@ -310,7 +329,7 @@ pub fn folder_of_copies(plan: &Plan) -> PathBuf {
     if plan.way_back.class.is_of_member() { cluster.join(plan.node()) } else { cluster }
 }
 
-pub(super) fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError + use<> {
+pub(crate) fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError + use<> {
     let path = path.display().to_string();
     move |source| RunError::File { what, path, source }
 }

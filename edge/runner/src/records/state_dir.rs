@@ -36,7 +36,7 @@ impl StateDir {
         self.0.join("releases")
     }
 
-    /// Where a backup lies while Belay copies it from one server to the others.
+    /// Where an earlier version may have left a backup that it copied from one server to the others.
     #[must_use]
     pub fn backup_in_transit(&self) -> PathBuf {
         self.0.join("transit")

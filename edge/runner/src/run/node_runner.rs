@@ -150,10 +150,11 @@ impl NodeRunner {
 
     /// Tells the driver the result of the last act, and returns the next one.
     fn next_act(&mut self, answer: Answer) -> Act {
-        let halt = self.book.halt_reason();
-        let journal_failed = self.book.journal_error().is_some();
-        let now = Circumstances { halt: halt.as_deref(), journal_failed, must_wait: self.book.must_wait() };
-        self.driver.next(self.book.plan(), self.book.state(), now, answer)
+        let (book, journal_failed) = (&self.book, self.book.journal_error().is_some());
+        book.decide(|halt| {
+            let now = Circumstances { halt: halt.as_deref(), journal_failed, must_wait: book.must_wait() };
+            self.driver.next(book.plan(), book.state(), now, answer)
+        })
     }
 
     async fn perform(&mut self, act: Act) -> Result<Answer, RunError> {

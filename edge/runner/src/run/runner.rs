@@ -126,6 +126,7 @@ impl Runner {
             run: plan.id.clone(),
             why: "its facts.json is missing or cannot be read".to_owned(),
         })?;
+        let back = back && !plan.nodes.iter().any(|node| fleet.must_finish(node.node()));
         let sinks = share_sinks(sinks);
         let (mut nodes, mut left) = (Vec::new(), None);
         for (position, node, records, state) in open {

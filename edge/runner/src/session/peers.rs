@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use belay_engine::Peer;
-use belay_facts::{EtcdFacts, Span};
+use belay_facts::{Destination, EtcdFacts, Span};
 use belay_node::Link;
 use belay_wire::{Reply, Request};
 use jiff::Timestamp;
@@ -31,6 +31,12 @@ pub struct Peers {
 impl Peers {
     pub(super) fn new(servers: Vec<ServerNode>) -> Self {
         Self { servers: servers.into_iter().map(|server| (server, None)).collect(), ..Self::default() }
+    }
+
+    /// How Belay reaches one of them; `None` for this machine.
+    #[must_use]
+    pub fn destination(&self, name: &str) -> Option<&Destination> {
+        self.servers.iter().find(|(server, _)| server.name == name)?.0.destination.as_ref()
     }
 
     /// How old the last answers are at most. `None` if nobody was asked yet.

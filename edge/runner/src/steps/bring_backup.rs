@@ -18,7 +18,7 @@ use crate::session::{Session, link_fault};
 use crate::vault::digest_of;
 
 /// How long one file may take. The largest is the K3s binary, and K3s runs on meanwhile.
-const FILE_TIMEOUT: Span = Span::seconds(1800);
+pub(crate) const FILE_TIMEOUT: Span = Span::seconds(1800);
 /// Describes the backup. The receipt lists neither itself nor the manifest.
 const RECEIPT: &str = "receipt.json";
 const MANIFEST: &str = "manifest.json";

@@ -4,8 +4,8 @@
 //! machine. If the node is another one, `bring_backup.rs` has fetched the backup before.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -16,19 +16,11 @@ use belay_plan::Step;
 use belay_steps::StepKind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 
 use crate::records::book::Book;
 use crate::records::run_dir::folder_of_copies;
 use crate::session::Session;
-
-/// The file of the datastore in a backup. The receipt names all other files.
-const fn datastore_file(kind: DatastoreKind) -> &'static str {
-    match kind {
-        DatastoreKind::Etcd => "datastore/snapshot.db",
-        DatastoreKind::Sqlite | DatastoreKind::External => "datastore/state.db",
-    }
-}
+use crate::vault::digest_of;
 
 /// The files that describe a backup. The receipt does not list them.
 const DESCRIPTIONS: [&str; 2] = ["manifest.json", "receipt.json"];
@@ -76,7 +68,7 @@ pub fn copy_and_verify(
         copy_fault(kind, format!("the backup could not be copied to {}: {} {error}", to.display(), path.display()))
     };
     let mut expected: BTreeMap<String, Digest> = receipt.files.iter().cloned().collect();
-    expected.insert(datastore_file(receipt.kind).to_owned(), receipt.digest);
+    expected.insert(receipt.kind.stored_name().to_owned(), receipt.digest);
     for name in DESCRIPTIONS {
         let path = from.join(name);
         let (digest, _) = digest_of(&path).map_err(|error| failed(&path, &error))?;
@@ -125,19 +117,6 @@ fn copy_file(from: &Path, into: &Path, name: &str) -> io::Result<()> {
     // Ask the kernel to drop the file from its cache, so that the comparison reads the disk and not memory.
     let _ = rustix::fs::fadvise(&target, 0, None, rustix::fs::Advice::DontNeed);
     durable::sync_parent(&to)
-}
-
-fn digest_of(path: &Path) -> io::Result<(Digest, u64)> {
-    let mut file = File::open(path)?;
-    let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0u64, vec![0u8; 1024 * 1024]);
-    loop {
-        let read = file.read(&mut buffer)?;
-        let Some(chunk) = buffer.get(..read).filter(|chunk| !chunk.is_empty()) else {
-            return Ok((Digest::from_bytes(hash.finalize().into()), bytes));
-        };
-        hash.update(chunk);
-        bytes += read as u64;
-    }
 }
 
 fn copy_fault(kind: FaultKind, message: String) -> Fault {

@@ -22,6 +22,7 @@ use crate::steps::disturbed::add_disturbed;
 use crate::steps::gate::{add_sites, expectation, take_gate};
 use crate::steps::images::{ensure_images, take_images, wanted_images};
 use crate::steps::quorum::{ensure_fresh_quorum, take_quorum};
+use crate::steps::receive_backup::receive_backup;
 use crate::steps::spare_pods::take_spare_pods;
 use crate::steps::vitals;
 
@@ -82,6 +83,7 @@ pub async fn take_step(
             Ok(()) => Ok(take_on_node(session, step, book, artifact).await),
             Err(fault) => Ok(Err(fault)),
         },
+        StepKind::ReceiveBackup => Ok(receive_backup(session, book).await),
         StepKind::CopyBackup => Ok(copy_backup(session, step, book).await),
         StepKind::Start => Ok(start_k3s(session, step, book).await),
         _ => Ok(take_on_node(session, step, book, artifact).await),

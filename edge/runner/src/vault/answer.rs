@@ -12,7 +12,6 @@ struct Answer {
 #[derive(Deserialize)]
 struct Entry {
     name: String,
-    #[serde(default)]
     latest: Option<String>,
 }
 

@@ -17,11 +17,16 @@ mod api;
 mod gather;
 mod made;
 mod node;
+mod rehearsals;
 mod run;
 
 use std::process::ExitCode;
 
-const TESTS: [(&str, fn()); 20] = [
+const TESTS: [(&str, fn()); 21] = [
+    (
+        "a_failed_rehearsal_still_counts_if_its_file_is_damaged",
+        rehearsals::a_failed_rehearsal_still_counts_if_its_file_is_damaged,
+    ),
     ("an_agent_is_upgraded_and_its_gates_ask_the_server", agent::an_agent_is_upgraded_and_its_gates_ask_the_server),
     ("the_link_of_an_agent_to_its_server_is_opened_again", agent::the_link_of_an_agent_to_its_server_is_opened_again),
     (

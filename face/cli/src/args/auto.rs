@@ -27,7 +27,10 @@ pub enum AutoCommand {
         time: Span,
     },
     /// End a pause now
-    Resume,
+    #[command(alias = "resume")]
+    Unpause,
+    /// Approve the plan that a policy with `approval: true` has written; it runs when the policy allows it
+    Approve(ApproveArgs),
     /// Print the policy that the Plans of the system-upgrade-controller amount to
     Import(ImportArgs),
     /// Print the definition of the object UpgradePolicy, for `kubectl apply` or for Git
@@ -48,11 +51,4 @@ pub struct ImportArgs {
 pub struct ApproveArgs {
     /// The file or the id of the plan, as `belay auto status` names it
     pub plan: String,
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct TendArgs {
-    /// Only say what the policy would do now. If an upgrade is due, make its plan; the release stays in --state
-    #[arg(long)]
-    pub dry_run: bool,
 }

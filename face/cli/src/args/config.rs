@@ -37,7 +37,7 @@ pub struct ConfigFixArgs {
     #[command(flatten)]
     pub diff: ConfigDiffArgs,
     /// Write the proposed files below this directory. Belay does not overwrite files that are already there
-    #[arg(long, value_name = "DIR")]
+    #[arg(short = 'o', long, value_name = "DIR")]
     pub out: Option<PathBuf>,
 }
 

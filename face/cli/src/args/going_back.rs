@@ -1,25 +1,33 @@
+//! The options of the commands that make backups, end open runs, and go back.
+
 use std::path::PathBuf;
 
 use belay_facts::Span;
+use belay_operations::request::GoBack;
+use belay_operations::{Mode, Request};
 
-use super::{BackupTo, NodesArgs};
+use super::shared::{BackupTo, ConsentArgs, NodesArgs};
 
-/// Options of the commands that replace the present data with earlier data.
 #[derive(Clone, Debug, clap::Args)]
-pub struct DiscardArgs {
-    /// Confirm that you lose later writes, by typing the time of the commit (rollback) or of the backup (restore).
-    /// Without this option, Belay lists the writes that you would lose, names the time to type, and changes nothing
+pub struct GoBackArgs {
+    /// Confirm that you lose later writes, by typing the time of the commit (rollback) or of the backup (restore). Without it,
+    /// Belay lists the writes that you would lose, names the time to type, and changes nothing. --yes does not replace it
     #[arg(long, value_name = "TIME", value_parser = parse_discard_time)]
-    pub discard_writes_since: Option<jiff::Timestamp>,
-    /// Only make the plan and show it; change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask for confirmation; for scripts. It does not replace --discard-writes-since
-    #[arg(short = 'y', long)]
-    pub yes: bool,
+    discard_writes_since: Option<jiff::Timestamp>,
+    #[command(flatten)]
+    consent: ConsentArgs,
     /// How long all health checks (gates) must keep saying yes to the earlier version before the run commits
     #[arg(long, value_name = "TIME", default_value = "20s")]
-    pub soak: Span,
+    soak: Span,
+    #[command(flatten)]
+    pub nodes: NodesArgs,
+}
+
+impl GoBackArgs {
+    fn request(self, request: impl FnOnce(GoBack) -> Request) -> (Request, Mode) {
+        let Self { discard_writes_since, consent, soak, nodes } = self;
+        (request(GoBack { discard_writes_since, soak, nodes: nodes.into() }), consent.mode())
+    }
 }
 
 /// Accepts only an exact time. `yesterday` would not say which writes the user agrees to lose.
@@ -33,11 +41,15 @@ fn parse_discard_time(text: &str) -> Result<jiff::Timestamp, String> {
 #[derive(Clone, Debug, clap::Args)]
 pub struct RollbackArgs {
     /// The run, such as 2026-11-23-3fa9 [default: the last one]
-    pub run: Option<String>,
+    run: Option<String>,
     #[command(flatten)]
-    pub discard: DiscardArgs,
-    #[command(flatten)]
-    pub nodes: NodesArgs,
+    pub back: GoBackArgs,
+}
+
+impl RollbackArgs {
+    pub fn request(self) -> (Request, Mode) {
+        self.back.request(|back| Request::Rollback { run: self.run, back })
+    }
 }
 
 #[derive(Clone, Debug, clap::Args)]
@@ -46,12 +58,65 @@ pub struct RestoreArgs {
     pub run: Option<String>,
     /// Restore a copy that `--backup-to` made: the newest one in this directory, or that of RUN. The machine does not
     /// need K3s. Belay first copies the backup to the node, also with --dry-run
-    #[arg(long, value_name = "DIR")]
-    pub from: Option<PathBuf>,
+    #[arg(long, alias = "from", value_name = "DIR")]
+    pub backup: Option<PathBuf>,
     #[command(flatten)]
-    pub discard: DiscardArgs,
+    to: BackupTo,
     #[command(flatten)]
-    pub backup: BackupTo,
+    pub back: GoBackArgs,
+}
+
+impl RestoreArgs {
+    pub fn request(self) -> (Request, Mode) {
+        self.back.request(|back| Request::Restore {
+            run: self.run,
+            from: self.backup,
+            backup_to: self.to.backup_to,
+            back,
+        })
+    }
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct BackupArgs {
+    /// Also start the K3s in the backup, as a clone without network and pods beside the live one. This proves that the
+    /// backup boots, and needs as much free memory as K3s uses
+    #[arg(long)]
+    pub boot: bool,
     #[command(flatten)]
-    pub nodes: NodesArgs,
+    to: BackupTo,
+    #[command(flatten)]
+    consent: ConsentArgs,
+}
+
+impl BackupArgs {
+    pub fn request(self) -> (Request, Mode) {
+        (Request::Backup { boots: self.boot, backup_to: self.to.backup_to }, self.consent.mode())
+    }
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct OpenRunArgs {
+    /// The run, such as 2026-11-23-3fa9 [default: the unfinished one]
+    pub run: Option<String>,
+    #[command(flatten)]
+    pub consent: ConsentArgs,
+}
+
+impl OpenRunArgs {
+    pub fn request(self) -> (Request, Mode) {
+        (Request::Resume { run: self.run }, self.consent.mode())
+    }
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct HaltArgs {
+    /// The run, such as 2026-11-23-3fa9 [default: the active one]
+    pub run: Option<String>,
+    /// Do not wait until the run has ended
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Changes nothing: a halt neither asks nor counts down
+    #[arg(short = 'y', long)]
+    pub yes: bool,
 }

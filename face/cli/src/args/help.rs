@@ -1,61 +1,54 @@
-//! The parts of the help that clap cannot derive: groups of commands, examples, and tips for near misses.
+//! The parts of the help that clap cannot derive: the groups of commands, and examples.
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _};
 
 use super::Args;
 
-const GROUPS: [(&str, &[&str]); 6] = [
-    ("Before an upgrade", &["check", "versions", "explain", "config", "rehearse", "drill", "backup"]),
-    ("Upgrade", &["upgrade", "plan", "apply", "auto", "approve"]),
-    ("See what happens", &["watch", "report", "logs", "journal"]),
-    ("When something is wrong", &["halt", "resume", "rollback", "restore", "abandon"]),
-    ("Upkeep", &["notify", "tend", "prune", "knowledge"]),
-    ("For your shell", &["completion", "man"]),
+/// These commands have a line each.
+const MAIN: [(&str, &[&str]); 3] = [
+    ("Look", &["status", "check", "report"]),
+    ("Upgrade", &["rehearse", "upgrade", "auto", "backup"]),
+    ("When something is wrong", &["resume", "halt", "rollback", "restore"]),
 ];
 
-pub(super) const UPGRADE_EXAMPLES: &str = "\
-Examples:
-  belay upgrade --to stable                       this server and its cluster
-  belay upgrade --to 1.36 --dry-run               show the plan for the newest 1.36
-  belay --node root@SERVER upgrade --to stable    from another machine";
+const OTHERS: &str = "\
+More:   plan apply drill watch logs versions explain config notify prune
+Rarely: abandon journal knowledge tend completion man
+
+Begin with `belay status`. `belay help COMMAND` has options and examples.";
+
+const EXAMPLES: [(&str, &[(&str, &str)]); 9] = [
+    ("status", &[("status", "on the server, as root"), ("--node root@SERVER status", "from another machine")]),
+    (
+        "check",
+        &[("check stable", "the risks of the next upgrade"), ("check --since", "what is worse since the last one")],
+    ),
+    ("rehearse", &[("rehearse 1.36", "try the newest 1.36")]),
+    ("upgrade", &[("upgrade stable", "this server and its cluster"), ("upgrade 1.36 --dry-run", "only show the plan")]),
+    ("auto", &[("auto enable", "follow /etc/belay/policy.yaml"), ("auto pause 14d", "begin nothing for two weeks")]),
+    ("backup", &[("backup --backup-to /mnt/nas", "with a copy on another disk")]),
+    ("rollback", &[("rollback", "the last run"), ("rollback --dry-run", "only show the plan")]),
+    ("restore", &[("restore", "list the backups"), ("restore --backup /mnt/nas", "the newest copy there")]),
+    ("report", &[("report --list", "all runs"), ("report --out report.html", "a page to send to somebody")]),
+];
 
 /// Reads the command line of this process. If it is wrong or asks for help, prints that and ends the process.
 pub fn read_command_line() -> Args {
-    let parsed = grouped(Args::command()).try_get_matches().and_then(|matches| Args::from_arg_matches(&matches));
-    parsed.unwrap_or_else(|error| with_tip(error).exit())
+    let parsed = command_with_help().try_get_matches().and_then(|matches| Args::from_arg_matches(&matches));
+    parsed.unwrap_or_else(|error| error.exit())
 }
 
-fn grouped(all: clap::Command) -> clap::Command {
-    let list = |(title, names): &(&str, &[&str])| {
-        let commands = names.iter().filter_map(|name| all.find_subcommand(name));
-        let commands = commands.enumerate().map(|(place, command)| command.clone().display_order(place));
-        let group = clap::Command::new("belay").subcommands(commands).disable_help_subcommand(true);
-        format!("{title}:\n{}\n", group.max_term_width(100).help_template("{subcommands}").render_help())
-    };
-    let lists: String = GROUPS.iter().map(list).collect();
-    all.help_template(format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{lists}Options:\n{{options}}{{after-help}}"
-    ))
-}
-
-fn with_tip(mut error: clap::Error) -> clap::Error {
-    let typed = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
-    let (command, word) = (typed(ContextKind::InvalidSubcommand), typed(ContextKind::InvalidArg));
-    let is_release = |word: &str| {
-        let version = word.trim_start_matches(['v', 'V']);
-        version.starts_with("1.") || ["stable", "latest", "testing"].contains(&word)
-    };
-    let tip = match error.kind() {
-        ErrorKind::InvalidSubcommand if command == "status" => {
-            "`belay report` shows the last run, and `belay auto status` the policy".to_owned()
-        }
-        ErrorKind::InvalidSubcommand if is_release(&command) => format!("a release comes after --to: --to {command}"),
-        ErrorKind::UnknownArgument if is_release(&word) => format!("a release comes after --to: --to {word}"),
-        _ => return error,
-    };
-    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    error
+pub fn command_with_help() -> clap::Command {
+    let all = EXAMPLES.iter().fold(Args::command(), |all, (name, examples)| {
+        let lines: String = examples.iter().map(|(words, what)| format!("\n  belay {words:32}{what}")).collect();
+        all.mut_subcommand(name, |command| command.after_help(format!("Examples:{lines}")))
+    });
+    let line = |name: &&str| Some(format!("  {name:10}{}\n", all.find_subcommand(name)?.get_about()?));
+    let group =
+        |(title, names): &(&str, &[&str])| format!("{title}:\n{}", names.iter().filter_map(line).collect::<String>());
+    let groups: String = MAIN.iter().map(group).collect();
+    let usage = "Usage: belay [--node root@SERVER] [--output json] [-v] COMMAND";
+    all.help_template(format!("{{about}}\n{usage}\n\n{groups}{OTHERS}"))
 }
 
 #[cfg(test)]
@@ -65,28 +58,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_help_lists_every_command_once() {
-        let help = grouped(Args::command()).render_help().to_string();
-        for command in Args::command().get_subcommands() {
-            assert_eq!(
-                help.matches(&format!("\n  {} ", command.get_name())).count(),
-                1,
-                "{}: {help}",
-                command.get_name()
-            );
-        }
+    fn the_help_fits_on_a_screen_and_lists_every_command_once() {
+        let help = command_with_help().render_long_help().to_string();
+        assert!(help.lines().count() <= 24 && help.lines().all(|line| line.len() <= 80), "{help}");
+        let lists = OTHERS.lines().take(2).flat_map(|line| line.split_whitespace().skip(1));
+        let mut listed: Vec<&str> = MAIN.iter().flat_map(|(_, names)| *names).copied().chain(lists).collect();
+        let all = Args::command();
+        let mut all: Vec<&str> = all.get_subcommands().filter(|it| !it.is_hide_set()).map(|it| it.get_name()).collect();
+        listed.sort_unstable();
+        all.sort_unstable();
+        assert_eq!(listed, all);
     }
 
     #[test]
-    fn a_near_miss_gets_a_tip() {
-        for (line, tip) in [
-            ("belay status", "belay auto status"),
-            ("belay upgrade 1.36", "--to 1.36"),
-            ("belay plan stable", "--to stable"),
-            ("belay check v1.36.5+k3s1", "--to v1.36.5+k3s1"),
-        ] {
-            let said = with_tip(Args::try_parse_from(line.split(' ')).unwrap_err()).to_string();
-            assert!(said.contains(tip), "{line}: {said}");
+    fn every_example_is_a_command_line() {
+        for (words, _) in EXAMPLES.iter().flat_map(|(_, examples)| *examples) {
+            Args::try_parse_from(format!("belay {words}").split(' ')).unwrap();
         }
     }
 }

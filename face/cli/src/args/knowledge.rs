@@ -24,8 +24,8 @@ pub enum KnowledgeCommand {
 #[derive(Clone, Debug, clap::Args)]
 pub struct KnowledgeUpdateArgs {
     /// The bundle: a file or an https address
-    #[arg(long, value_name = "FILE|URL")]
-    pub from: Origin,
+    #[arg(long, alias = "from", value_name = "FILE|URL")]
+    pub bundle: Origin,
     /// A public minisign key that you trust: the word that begins with RW, or its file (minisign.pub)
     #[arg(long, value_name = "FILE|RW...")]
     pub key: Option<String>,

@@ -8,6 +8,7 @@ pub enum Output {
     Junit,
     Sarif,
     Markdown,
+    Html,
 }
 
 /// The formats that every command can print.
@@ -15,16 +16,4 @@ pub enum Output {
 pub enum OutputFormat {
     Text,
     Json,
-}
-
-impl Output {
-    /// The format if every command can print it; `None` for the formats of `belay check` alone.
-    #[must_use]
-    pub const fn common_format(self) -> Option<OutputFormat> {
-        match self {
-            Self::Text => Some(OutputFormat::Text),
-            Self::Json => Some(OutputFormat::Json),
-            Self::Junit | Self::Sarif | Self::Markdown => None,
-        }
-    }
 }

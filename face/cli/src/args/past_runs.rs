@@ -1,29 +1,28 @@
 use std::path::PathBuf;
 
-use clap::{Subcommand, ValueEnum};
+use clap::Subcommand;
+
+use super::Output;
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct RunArgs {
+    /// The run, such as 2026-11-23-3fa9 [default: the last one]
+    pub run: Option<String>,
+}
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReportArgs {
     /// The run, such as 2026-11-23-3fa9 [default: the last one]
     pub run: Option<String>,
     /// List all runs instead, oldest first, with their time, their task and their result
-    #[arg(long, conflicts_with_all = ["run", "format", "html"])]
+    #[arg(long, conflicts_with_all = ["run", "format", "out"])]
     pub list: bool,
-    /// The format: markdown for a ticket, junit for a CI, html for one self-contained page [default: as --output]
-    #[arg(long, value_enum)]
-    pub format: Option<ReportFormat>,
+    /// The released spelling of --output
+    #[arg(long, value_enum, hide = true)]
+    pub format: Option<Output>,
     /// Also write the report to this file, as one self-contained HTML page
-    #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ReportFormat {
-    Text,
-    Json,
-    Markdown,
-    Junit,
-    Html,
+    #[arg(short = 'o', long, alias = "html", value_name = "FILE")]
+    pub out: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, clap::Args)]

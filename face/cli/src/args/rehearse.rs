@@ -1,14 +1,15 @@
 use std::path::PathBuf;
 
 use belay_facts::Span;
+use belay_operations::request::Rehearsed;
+use belay_operations::{Error, Mode, Request};
 
-use crate::args::{OwnCheckArgs, SourceArgs};
+use super::shared::{OwnCheckArgs, SourceArgs, TargetArgs};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RehearseArgs {
-    /// The release to try: a tag, or a channel such as stable
-    #[arg(long, value_name = "TAG|CHANNEL")]
-    pub to: String,
+    #[command(flatten)]
+    target: TargetArgs,
     /// How long the new version must stay healthy on the clone
     #[arg(long, value_name = "TIME", default_value = "20s")]
     pub soak: Span,
@@ -21,6 +22,15 @@ pub struct RehearseArgs {
     pub own_checks: OwnCheckArgs,
     #[command(flatten)]
     pub source: SourceArgs,
+}
+
+impl RehearseArgs {
+    pub fn request(self) -> Result<(Request, Mode), Error> {
+        let Self { target, soak, stay, clone, own_checks, source } = self;
+        let release =
+            Rehearsed { to: target.required()?, soak, stays: stay, checks: own_checks.into(), source: source.into() };
+        Ok(clone.request(Some(Box::new(release))))
+    }
 }
 
 #[derive(Clone, Debug, clap::Args)]
@@ -44,4 +54,10 @@ pub struct CloneArgs {
     /// Only make the plan and show it; start no clone
     #[arg(long)]
     pub dry_run: bool,
+}
+
+impl CloneArgs {
+    pub fn request(self, release: Option<Box<Rehearsed>>) -> (Request, Mode) {
+        (Request::Rehearse { release, from: self.backup }, if self.dry_run { Mode::DryRun } else { Mode::Yes })
+    }
 }

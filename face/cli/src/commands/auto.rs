@@ -1,26 +1,24 @@
 //! `belay auto`: switches the policy of this server on and off, and shows what it does. `belay tend` carries it out.
 
+mod approve;
 mod import;
 mod status;
 
 use belay_checks::Wanted;
 use belay_facts::Span;
+use belay_operations::{
+    Context, Error, Exit, defaults::read_defaults, ensure_root_on_server, open_run, recipients, rest_if_done,
+    unattended::Source, unattended::remove_metrics,
+};
 use belay_policy::{Switch, UpgradePolicy};
 use belay_runner::{Clock, policy_definition, timer};
 
+pub use self::approve::approve;
 use self::status::{show_status, show_switch};
 use crate::args::{AutoArgs, AutoCommand, OutputFormat};
-use crate::context::Context;
-use crate::defaults::read_defaults;
-use crate::error::CommandError;
 use crate::output;
-use crate::root::ensure_root_on_server;
-use crate::running::telling::recipients;
-use crate::running::tending::{open_run, rest_if_done};
-use crate::unattended::remove_metrics;
-use crate::unattended::source::Source;
 
-pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError> {
+pub async fn auto(context: &Context, args: &AutoArgs) -> Result<Exit, Error> {
     let verb = args.verb.as_ref().unwrap_or(&AutoCommand::Status);
     if !matches!(verb, AutoCommand::Crd | AutoCommand::Import(_)) {
         ensure_root_on_server(context.node())?;
@@ -35,7 +33,8 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError
         AutoCommand::Pause { time } => {
             set_switch(context, &Switch { paused_until: Some(from_now(*time)?), ..was }, args.dry_run)
         }
-        AutoCommand::Resume => set_switch(context, &Switch { paused_until: None, ..was }, args.dry_run),
+        AutoCommand::Approve(plan) => approve(context, plan, args.dry_run),
+        AutoCommand::Unpause => set_switch(context, &Switch { paused_until: None, ..was }, args.dry_run),
         AutoCommand::Status => {
             if was.enabled && !timer::is_on() {
                 output::print_note(
@@ -45,28 +44,28 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<u8, CommandError
             show_status(context, &was).await
         }
         AutoCommand::Import(import) => import::import(context, import, args.dry_run).await,
-        AutoCommand::Crd => print_definition(context),
+        AutoCommand::Crd => print_definition(),
     }
 }
 
-async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, CommandError> {
+async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exit, Error> {
     warn_of_endless_wait(context, &Source::read().await?.valid_policy(context)?)?;
     warn_of_variables_of_this_shell(&read_defaults()?);
     if recipients()?.is_empty() {
         output::print_note(
-            "warning: nobody will hear of these upgrades\n  next: write /etc/belay/notify.yaml, as docs/commands.md shows",
+            "warning: nobody will hear of these upgrades\n  next: write /etc/belay/notify.yaml, as docs/manual/messages.md shows",
         );
     }
     if !dry_run {
         context.state.auto().keep_switch(switch)?;
-        if !timer::switch_on(context.state.path(), timer::PERIOD).map_err(CommandError::refused)? {
+        if !timer::switch_on(context.state.path(), timer::PERIOD)? {
             output::print_note("warning: this machine has no systemd, so Belay cannot set its timer");
         }
     }
     show_status(context, switch).await
 }
 
-fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(), CommandError> {
+fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(), Error> {
     const THREE_WEEKS: Span = Span::seconds(21 * 24 * 60 * 60);
     match &policy.wanted {
         Wanted::Channel(_) if policy.schedule.minimum_age > THREE_WEEKS => {
@@ -96,7 +95,7 @@ fn warn_of_variables_of_this_shell(defaults: &str) {
     }
 }
 
-fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, CommandError> {
+fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exit, Error> {
     if !dry_run {
         context.state.auto().keep_switch(switch)?;
         rest_if_done(context);
@@ -107,23 +106,23 @@ fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<u8, C
     if let Some(run) = open_run(context)?.filter(|run| run.is_held()) {
         output::print_note(&format!("Run {} goes on. To take it back: belay halt", run.id()));
     }
-    show_switch(context, switch)
+    show_switch(switch)
 }
 
-fn from_now(time: Span) -> Result<jiff::Timestamp, CommandError> {
-    Clock::of_this_machine().wall().checked_add(time.duration()).map_err(CommandError::internal)
+fn from_now(time: Span) -> Result<jiff::Timestamp, Error> {
+    Clock::of_this_machine().wall().checked_add(time.duration()).map_err(Error::internal)
 }
 
-fn print_definition(context: &Context) -> Result<u8, CommandError> {
-    match context.format {
+fn print_definition() -> Result<Exit, Error> {
+    match output::format() {
         OutputFormat::Json => output::json(&policy_definition())?,
         OutputFormat::Text => output::print(&definition_text()?),
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
-fn definition_text() -> Result<String, CommandError> {
-    let yaml = serde_saphyr::to_string(&policy_definition()).map_err(CommandError::internal)?;
+fn definition_text() -> Result<String, Error> {
+    let yaml = serde_saphyr::to_string(&policy_definition()).map_err(Error::internal)?;
     Ok(format!("# Written by `belay auto crd`.\n{yaml}"))
 }
 

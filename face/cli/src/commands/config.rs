@@ -4,20 +4,16 @@
 
 use belay_checks::{Fate, config_diff};
 use belay_facts::Facts;
+use belay_operations::{Context, Error, Exit, gather_facts, read_saved_facts, running_version, target_release};
 use belay_report::Mark;
 
 use crate::args::{ConfigCommand, ConfigDiffArgs, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
-use crate::gathering::facts::{gather_facts, read_saved_facts};
 use crate::output;
-use crate::planning::judge::running_version;
-use crate::planning::target::target_release;
 
 mod fix;
 mod proposal;
 
-pub async fn config(context: &Context, verb: &ConfigCommand) -> Result<u8, CommandError> {
+pub async fn config(context: &Context, verb: &ConfigCommand) -> Result<Exit, Error> {
     match verb {
         ConfigCommand::Diff(args) => diff(context, args).await,
         ConfigCommand::Fix(args) => fix::fix(context, args).await,
@@ -37,7 +33,7 @@ fn show_unread(facts: &Facts) {
 }
 
 /// Prints what the target does with each setting.
-async fn diff(context: &Context, args: &ConfigDiffArgs) -> Result<u8, CommandError> {
+async fn diff(context: &Context, args: &ConfigDiffArgs) -> Result<Exit, Error> {
     let to = target_release(&args.to, &args.channels, &context.known()?.knowledge).await?;
     let facts = match &args.facts {
         Some(file) => read_saved_facts(file)?,
@@ -47,7 +43,7 @@ async fn diff(context: &Context, args: &ConfigDiffArgs) -> Result<u8, CommandErr
     let knowledge = &context.known()?.knowledge;
     let lines: Vec<_> = facts.nodes.iter().flat_map(|node| config_diff(node, &from, &to, knowledge)).collect();
     let unreadable: Vec<&String> = facts.nodes.iter().flat_map(|node| &node.config.unreadable).collect();
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({
             "from": from, "to": to, "as-of": knowledge.removed.as_of, "lines": lines, "unreadable": unreadable,
         }))?,
@@ -63,5 +59,5 @@ async fn diff(context: &Context, args: &ConfigDiffArgs) -> Result<u8, CommandErr
         }
     }
     // A file that could not be read may contain a fatal setting.
-    Ok(u8::from(!unreadable.is_empty() || lines.iter().any(|line| line.fate == Fate::Fatal)))
+    Ok(Exit::no_if(!unreadable.is_empty() || lines.iter().any(|line| line.fate == Fate::Fatal)))
 }

@@ -3,21 +3,15 @@
 //! Writes the request into the run's directory. The process that works on the run reads it there and reacts as it does
 //! to Ctrl-C; this command only waits for the end (ADR 0011).
 
-use std::io::IsTerminal;
-
 use belay_engine::{ClusterEnd, EndState, Event};
 use belay_facts::{Coordinator, Life};
+use belay_operations::{Context, Error, Exit, Kind, is_root, open_link};
 use belay_runner::{Holding, NodeRecord, RunDir, RunError};
 use serde::Serialize;
 
 use crate::args::{HaltArgs, OutputFormat};
-use crate::context::Context;
-use crate::display::Display;
-use crate::error::{CommandError, Kind};
+use crate::display::follow::follow;
 use crate::output;
-use crate::reaching::link::open_link;
-use crate::root::is_root;
-use crate::running::follow::follow;
 
 /// The request and its result, as JSON.
 #[derive(Debug, Serialize)]
@@ -32,7 +26,7 @@ struct Halted {
     why: Option<String>,
 }
 
-pub async fn halt(context: &Context, args: &HaltArgs) -> Result<u8, CommandError> {
+pub async fn halt(context: &Context, args: &HaltArgs) -> Result<Exit, Error> {
     let dir = match find_active_run(context, args.run.as_deref()) {
         Ok(dir) => dir,
         Err(error) => return Err(no_run_here(context, error).await),
@@ -42,20 +36,18 @@ pub async fn halt(context: &Context, args: &HaltArgs) -> Result<u8, CommandError
     let to = find_coordinator(&dir)?;
     let request = dir.request_halt(to)?;
     let mut halted = Halted { run: dir.id(), by: request.by, to: request.to, state: None, why: None };
-    if context.format == OutputFormat::Text {
+    if output::format() == OutputFormat::Text {
         output::print_note(&format!(
             "Asked {} to halt run {}. It finishes or undoes the current step, then goes back.",
             halted.to, halted.run
         ));
     }
     if !args.no_wait {
-        let screen = context.format == OutputFormat::Text;
-        let mut display = screen.then(|| Display::new(&plan, std::io::stderr().is_terminal()));
-        follow(&dir, &plan, &mut display, true).await?;
+        follow(&dir, &plan, true).await?;
         let whole = dir.end().ok().flatten();
         (halted.state, halted.why) = end_to_tell(whole, dir.records_of_all()?).unzip();
     }
-    print_result(context, &halted, args.no_wait)
+    print_result(&halted, args.no_wait)
 }
 
 /// The end that tells how the halt went. In a run of several nodes, the server may have committed before it.
@@ -84,7 +76,7 @@ fn find_active_run(context: &Context, run: Option<&str>) -> Result<RunDir, RunEr
 }
 
 /// The process that works on the run. Fails if there is none, or if it cannot react.
-fn find_coordinator(dir: &RunDir) -> Result<Coordinator, CommandError> {
+fn find_coordinator(dir: &RunDir) -> Result<Coordinator, Error> {
     if let Some(end) = dir.end()? {
         return Err(RunError::Ended { run: dir.id(), state: end.name().to_owned() }.into());
     }
@@ -92,15 +84,15 @@ fn find_coordinator(dir: &RunDir) -> Result<Coordinator, CommandError> {
     let run = &holding.run;
     match (holding.life, holding.by.clone()) {
         (Life::Lives, Some(by)) => Ok(by),
-        (Life::Paused, Some(by)) => Err(CommandError::refused(format!(
-            "{by} works on run {run}, but is paused (SIGSTOP or Ctrl-Z) and cannot react"
-        ))
-        .with_hint(holding.hint())),
-        (Life::Elsewhere, Some(by)) => Err(CommandError::refused(format!(
+        (Life::Paused, Some(by)) => {
+            Err(Error::refused(format!("{by} works on run {run}, but is paused (SIGSTOP or Ctrl-Z) and cannot react"))
+                .with_hint(holding.hint()))
+        }
+        (Life::Elsewhere, Some(by)) => Err(Error::refused(format!(
             "{by} works on run {run}, on another machine, and only a command there can halt it"
         ))
         .with_hint(format!("type on {}: belay halt {run}", by.host))),
-        _ => Err(CommandError::refused(format!(
+        _ => Err(Error::refused(format!(
             "no process works on run {run} now ({}), so there is nothing to halt",
             holding.last
         ))
@@ -109,9 +101,9 @@ fn find_coordinator(dir: &RunDir) -> Result<Coordinator, CommandError> {
 }
 
 /// The error for a run that is not in the state directory. Asks the node whether another machine works on a run there.
-async fn no_run_here(context: &Context, error: RunError) -> CommandError {
+async fn no_run_here(context: &Context, error: RunError) -> Error {
     let missing = matches!(error, RunError::NoRun { .. } | RunError::NoRuns);
-    let original = CommandError::from(error);
+    let original = Error::from(error);
     if !missing {
         return original;
     }
@@ -125,50 +117,45 @@ async fn no_run_here(context: &Context, error: RunError) -> CommandError {
     match held.map(Holding::of_node) {
         Some(holding) => {
             let hint = holding.hint();
-            CommandError::refused(format!(
+            Error::refused(format!(
                 "another machine or another user started the run, so Belay cannot halt it from here: {holding}"
             ))
             .with_hint(hint)
         }
-        None => CommandError::refused(format!("no run is active: {}", original.message))
+        None => Error::refused(format!("no run is active: {}", original.message))
             .with_hint("to see the last run: belay report"),
     }
 }
 
 /// Prints how the run ended, and returns the exit code.
-fn print_result(context: &Context, halted: &Halted, no_wait: bool) -> Result<u8, CommandError> {
+fn print_result(halted: &Halted, no_wait: bool) -> Result<Exit, Error> {
     let run = &halted.run;
-    if context.format == OutputFormat::Json {
+    if output::format() == OutputFormat::Json {
         output::json(halted)?;
     }
     let failed = match halted.state {
         Some(EndState::Restored | EndState::Unchanged | EndState::Abandoned) => None,
         None if no_wait => None,
         Some(EndState::Committed) => Some(
-            CommandError::refused(format!(
-                "it was too late to halt run {run}: it had begun to commit, and has committed"
-            ))
-            .with_hint(format!("to see the result: belay report {run}; to go back: belay rollback {run}")),
+            Error::refused(format!("it was too late to halt run {run}: it had begun to commit, and has committed"))
+                .with_hint(format!("to see the result: belay report {run}; to go back: belay rollback {run}")),
         ),
-        Some(EndState::NeedsHuman) => Some(CommandError {
+        Some(EndState::NeedsHuman) => Some(Error {
             kind: Kind::NeedsHuman,
-            ..CommandError::refused(format!(
-                "run {run} ended and needs a human: {}",
-                halted.why.as_deref().unwrap_or("")
-            ))
-            .with_hint(format!("read what to do with `belay report {run}`, then type `belay resume {run}`"))
+            ..Error::refused(format!("run {run} ended and needs a human: {}", halted.why.as_deref().unwrap_or("")))
+                .with_hint(format!("read what to do with `belay report {run}`, then type `belay resume {run}`"))
         }),
-        None => Some(CommandError {
+        None => Some(Error {
             kind: Kind::NeedsHuman,
-            ..CommandError::refused(format!("{} has ended before run {run} was complete", halted.to))
+            ..Error::refused(format!("{} has ended before run {run} was complete", halted.to))
                 .with_hint(format!("to go back: belay rollback {run}; to continue: belay resume {run}"))
         }),
     };
-    match (failed, context.format) {
+    match (failed, output::format()) {
         // The one JSON document already contains the state.
-        (Some(error), OutputFormat::Json) => Ok(error.exit_code()),
+        (Some(error), OutputFormat::Json) => Ok(error.exit()),
         (Some(error), OutputFormat::Text) => Err(error),
-        (None, OutputFormat::Json) => Ok(0),
+        (None, OutputFormat::Json) => Ok(Exit::Done),
         (None, OutputFormat::Text) => {
             let text = match (halted.state, &halted.why) {
                 (Some(state), Some(why)) => {
@@ -177,7 +164,7 @@ fn print_result(context: &Context, halted: &Halted, no_wait: bool) -> Result<u8,
                 _ => format!("To follow the run until its end: belay watch {run}\n"),
             };
             output::print(&text);
-            Ok(0)
+            Ok(Exit::Done)
         }
     }
 }

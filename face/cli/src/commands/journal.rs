@@ -6,21 +6,19 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::Destination;
 use belay_journal::{JournalError, Tail};
+use belay_operations::{Context, Error, Exit, node_name, open_link};
 use belay_plan::{ClusterPlan, Plan};
 use belay_runner::{NodeAccount, NodeRecord, RunDir};
 use serde_json::Value;
 
 use crate::args::{JournalCommand, JournalSource, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
-use crate::reaching::link::{node_name, open_link};
 use crate::{display, output};
 
 mod verify;
 
-pub async fn journal(context: &Context, verb: &JournalCommand) -> Result<u8, CommandError> {
+pub async fn journal(context: &Context, verb: &JournalCommand) -> Result<Exit, Error> {
     match verb {
-        JournalCommand::Show(args) => show(context, &read_journal(context, args).await?),
+        JournalCommand::Show(args) => show(&read_journal(context, args).await?),
         JournalCommand::Verify(args) => verify::verify(context, args).await,
     }
 }
@@ -34,10 +32,10 @@ struct JournalBytes {
     dir: Option<RunDir>,
 }
 
-async fn read_journal(context: &Context, args: &JournalSource) -> Result<JournalBytes, CommandError> {
+async fn read_journal(context: &Context, args: &JournalSource) -> Result<JournalBytes, Error> {
     if let Some(path) = args.run.as_deref().map(Path::new).filter(|path| path.is_file()) {
         if args.node_side {
-            return Err(CommandError::usage("--node-side needs the name of a run, not a file"));
+            return Err(Error::usage("--node-side needs the name of a run, not a file"));
         }
         return Ok(JournalBytes { bytes: read_file(path)?, name: path.to_owned(), dir: None });
     }
@@ -56,40 +54,40 @@ async fn read_journal(context: &Context, args: &JournalSource) -> Result<Journal
 }
 
 /// Reads the journal that the node keeps of a run.
-async fn read_node_journal(context: &Context, dir: Option<&RunDir>, run: &str) -> Result<JournalBytes, CommandError> {
+async fn read_node_journal(context: &Context, dir: Option<&RunDir>, run: &str) -> Result<JournalBytes, Error> {
     let plan = dir.and_then(|dir| dir.shown_plan().ok());
     let over = context.node_for(plan.as_ref().and_then(|plan| plan.nodes.first()));
     read_journal_of_node(over.as_ref(), run).await
 }
 
-async fn read_journal_of_node(over: Option<&Destination>, run: &str) -> Result<JournalBytes, CommandError> {
+async fn read_journal_of_node(over: Option<&Destination>, run: &str) -> Result<JournalBytes, Error> {
     let node = node_name(over);
     let mut link = open_link(over).await?;
     let bytes = link.journal(run).await?;
     let bytes = bytes.ok_or_else(|| {
-        CommandError::refused(format!("{node} has no journal of run {run}"))
+        Error::refused(format!("{node} has no journal of run {run}"))
             .with_hint("to list the runs of a node, type there: ls /var/lib/belay/node/runs")
     })?;
     Ok(JournalBytes { name: PathBuf::from(format!("{node}:/var/lib/belay/node/runs/{run}/journal")), bytes, dir: None })
 }
 
-fn read_file(path: &Path) -> Result<Vec<u8>, CommandError> {
-    std::fs::read(path).map_err(|error| CommandError::refused(format!("could not read {}: {error}", path.display())))
+fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
+    std::fs::read(path).map_err(|error| Error::refused(format!("could not read {}: {error}", path.display())))
 }
 
-fn show(context: &Context, found: &JournalBytes) -> Result<u8, CommandError> {
+fn show(found: &JournalBytes) -> Result<Exit, Error> {
     let damaged = |error: JournalError| {
         let name = found.dir.as_ref().map_or_else(|| found.name.display().to_string(), RunDir::id);
-        CommandError::refused(error).with_hint(format!("to see which record is damaged: belay journal verify {name}"))
+        Error::refused(error).with_hint(format!("to see which record is damaged: belay journal verify {name}"))
     };
     let (values, tail) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes).map_err(damaged)?;
-    if context.format == OutputFormat::Json {
+    if output::format() == OutputFormat::Json {
         let records: Vec<Value> = values
             .into_iter()
             .map(|record| serde_json::json!({ "seq": record.seq, "hash": record.hash, "record": record.body }))
             .collect();
         output::json(&records)?;
-        return Ok(0);
+        return Ok(Exit::Done);
     }
     let style = output::style();
     let accounts: Vec<NodeAccount> =
@@ -100,7 +98,7 @@ fn show(context: &Context, found: &JournalBytes) -> Result<u8, CommandError> {
         let heading = records.first().map(|first| (first.record.run.clone(), first.record.at));
         let plan = found.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&found.name));
         let plan = plan.ok_or_else(|| {
-            CommandError::refused(format!(
+            Error::refused(format!(
                 "could not show {}: there is no plan.yaml beside it, which describes the steps",
                 found.name.display()
             ))
@@ -122,7 +120,7 @@ fn show(context: &Context, found: &JournalBytes) -> Result<u8, CommandError> {
             "     {bytes} bytes of an incomplete record, which a kill or a power cut left; nothing relied on it\n"
         )));
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 /// The plan that a coordinator keeps beside its journal.

@@ -1,16 +1,15 @@
 //! `belay knowledge`: installs, shows and removes signed bundles of newer risks.
 
 use belay_checks::{Age, Counts, Knowledge};
+use belay_operations::{Context, Error, Exit, today};
 use belay_report::{BundleReport, KnowledgeReport, Mark};
-use belay_runner::knowledge::{BundleError, Installed, KnowledgeStore, Known, SignedBundle, TrustedKey};
+use belay_runner::knowledge::{Installed, KnowledgeStore, Known, SignedBundle, TrustedKey};
 use jiff::civil::Date;
 
 use crate::args::{KnowledgeCommand, KnowledgeUpdateArgs, OutputFormat};
-use crate::context::{Context, today};
-use crate::error::CommandError;
 use crate::output;
 
-pub async fn knowledge(context: &Context, verb: &KnowledgeCommand) -> Result<u8, CommandError> {
+pub async fn knowledge(context: &Context, verb: &KnowledgeCommand) -> Result<Exit, Error> {
     match verb {
         KnowledgeCommand::Update(args) => update(context, args).await,
         KnowledgeCommand::Show => show(context),
@@ -19,13 +18,13 @@ pub async fn knowledge(context: &Context, verb: &KnowledgeCommand) -> Result<u8,
 }
 
 /// Fetches a bundle and installs it if its signature, its content and its serial number are acceptable.
-async fn update(context: &Context, args: &KnowledgeUpdateArgs) -> Result<u8, CommandError> {
+async fn update(context: &Context, args: &KnowledgeUpdateArgs) -> Result<Exit, Error> {
     let key = args.key.as_deref().map(TrustedKey::named).transpose()?;
-    let signed = SignedBundle::fetch(&args.from).await?;
+    let signed = SignedBundle::fetch(&args.bundle).await?;
     let store = KnowledgeStore::in_state_dir(&context.state)?;
-    let build = Knowledge::embedded().map_err(CommandError::internal)?;
+    let build = Knowledge::embedded().map_err(Error::internal)?;
     let installed = store.install(&signed, key.as_ref(), args.allow_older, build, today())?;
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&bundle_report(&installed, today()))?,
         OutputFormat::Text => {
             let text = format!(
@@ -35,12 +34,12 @@ async fn update(context: &Context, args: &KnowledgeUpdateArgs) -> Result<u8, Com
             output::print(&output::style().paragraph(Mark::Yes, &text));
         }
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
-fn show(context: &Context) -> Result<u8, CommandError> {
+fn show(context: &Context) -> Result<Exit, Error> {
     let today = today();
-    let build = Knowledge::embedded().map_err(CommandError::internal)?;
+    let build = Knowledge::embedded().map_err(Error::internal)?;
     let installed = KnowledgeStore::in_state_dir(&context.state)?.installed();
     let Known { knowledge, notes } = Known::load(&context.state, build.clone(), today);
     // The notes name bundles that are outdated or damaged. The list has only those in use.
@@ -53,16 +52,12 @@ fn show(context: &Context) -> Result<u8, CommandError> {
         known: Counts::of_knowledge(&knowledge),
         notes,
     };
-    match context.format {
-        OutputFormat::Json => output::json(&report)?,
-        OutputFormat::Text => output::print(&belay_report::knowledge_text(&report, output::style())),
-    }
-    Ok(0)
+    output::show(&report, || belay_report::knowledge_text(&report, output::style()))
 }
 
-fn remove(context: &Context) -> Result<u8, CommandError> {
+fn remove(context: &Context) -> Result<Exit, Error> {
     let removed = KnowledgeStore::in_state_dir(&context.state)?.remove()?;
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({ "removed": removed }))?,
         OutputFormat::Text if removed => {
             output::print("Removed. Belay now uses only the knowledge that it was built with.\n")
@@ -71,7 +66,7 @@ fn remove(context: &Context) -> Result<u8, CommandError> {
             output::print("No bundle is installed. Belay uses only the knowledge that it was built with.\n")
         }
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 fn bundle_report(installed: &Installed, today: Date) -> BundleReport {
@@ -84,12 +79,5 @@ fn bundle_report(installed: &Installed, today: Date) -> BundleReport {
         from: installed.from.clone(),
         installed_on: installed.installed_on,
         counts: Counts::of_bundle(&installed.bundle),
-    }
-}
-
-impl From<BundleError> for CommandError {
-    fn from(error: BundleError) -> Self {
-        let hint = error.hint();
-        hint.into_iter().fold(Self::refused(&error), Self::with_hint)
     }
 }

@@ -3,32 +3,31 @@
 use std::collections::BTreeSet;
 
 use belay_engine::Event;
+use belay_operations::{Context, Error, Exit};
 use belay_runner::RunDir;
 use belay_vitals::error_kind;
 use serde::Deserialize as _;
 
 use crate::args::{LogsArgs, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
 use crate::output;
 
 mod follow;
 
-pub async fn logs(context: &Context, args: &LogsArgs) -> Result<u8, CommandError> {
+pub async fn logs(context: &Context, args: &LogsArgs) -> Result<Exit, Error> {
     if args.follow {
         return follow::follow(context, args).await;
     }
     let run = context.state.find_to_show(args.run.as_deref())?;
     let logs = run.logs()?;
     if logs.is_empty() {
-        return Err(CommandError::refused(format!("run {} has kept no log", run.id()))
+        return Err(Error::refused(format!("run {} has kept no log", run.id()))
             .with_hint("only runs that started another version keep one; list them with: belay report --list"));
     }
     let known = if args.new { Some(known_errors(&run)?) } else { None };
     let mut nodes = serde_json::Map::new();
     for (node, text) in &logs {
         let lines: Vec<&str> = text.lines().filter(|line| is_wanted(line, known.as_ref())).collect();
-        if context.format == OutputFormat::Json {
+        if output::format() == OutputFormat::Json {
             nodes.insert(node.clone(), serde_json::json!(lines));
             continue;
         }
@@ -39,10 +38,10 @@ pub async fn logs(context: &Context, args: &LogsArgs) -> Result<u8, CommandError
             output::print(&format!("{line}\n"));
         }
     }
-    if context.format == OutputFormat::Json {
+    if output::format() == OutputFormat::Json {
         output::json(&nodes)?;
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 /// Whether a line is printed: any, or only an error that is not `known`.
@@ -51,7 +50,7 @@ fn is_wanted(line: &str, known: Option<&BTreeSet<String>>) -> bool {
 }
 
 /// The kinds of errors that the old version has logged, on all nodes.
-fn known_errors(run: &RunDir) -> Result<BTreeSet<String>, CommandError> {
+fn known_errors(run: &RunDir) -> Result<BTreeSet<String>, Error> {
     let records = run.records()?;
     let known = records.iter().filter_map(|record| match &record.event {
         Event::Outcome { ok: true, proof, .. } => Vec::deserialize(proof.get("known-errors")?).ok(),

@@ -2,17 +2,16 @@
 
 use std::path::Path;
 
-use clap::CommandFactory;
+use belay_operations::{Error, Exit};
 
-use crate::args::Args;
-use crate::error::CommandError;
+use crate::args::command_with_help;
 
-pub fn man(directory: &Path) -> Result<u8, CommandError> {
-    std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(Args::command(), directory)).map_err(
-        |error| {
-            CommandError::refused(format!("could not write man pages to {}: {error}", directory.display()))
+pub fn man(directory: &Path) -> Result<Exit, Error> {
+    std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(command_with_help(), directory))
+        .map_err(|error| {
+            Error::refused(format!("could not write man pages to {}: {error}", directory.display()))
                 .with_hint("name a directory that you may write: belay man ./man")
-        },
-    )?;
-    Ok(0)
+        })?;
+    Ok(Exit::Done)
 }

@@ -1,24 +1,22 @@
 //! `belay notify`: sends a test message to everybody in `notify.yaml`, and prints each answer.
 
+use belay_operations::{Context, Error, Exit, notify_file, recipients, usual_file};
 use belay_report::Mark;
 use belay_runner::leads_into_cluster;
 use belay_runner::messages::{Message, Mood, Topic, deliver_about};
 use serde_json::json;
 
 use crate::args::OutputFormat;
-use crate::context::Context;
-use crate::error::CommandError;
 use crate::output;
-use crate::running::telling::{notify_file, recipients, usual_file};
 
-pub async fn notify(context: &Context) -> Result<u8, CommandError> {
+pub async fn notify(context: &Context) -> Result<Exit, Error> {
     let recipients = recipients()?;
     if recipients.is_empty() {
         let why = match notify_file() {
             Some(file) => format!("{} names nobody to tell", file.display()),
             None => format!("there is no {}, so Belay tells nobody", usual_file().display()),
         };
-        return Err(CommandError::refused(why).with_hint("write such a file; docs/commands.md has an example"));
+        return Err(Error::refused(why).with_hint("write such a file; docs/manual/messages.md has an example"));
     }
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let message = Message {
@@ -33,7 +31,7 @@ pub async fn notify(context: &Context) -> Result<u8, CommandError> {
     let deliveries = deliver_about(&context.state, Topic::Run, &recipients, &message).await;
     let hosts: Vec<String> = recipients.iter().filter_map(|recipient| recipient.host()).collect();
     let inside = leads_into_cluster(context.node(), &hosts).await;
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&json!({ "deliveries": deliveries, "in-this-cluster": inside }))?,
         OutputFormat::Text => {
             for delivery in &deliveries {
@@ -51,5 +49,5 @@ pub async fn notify(context: &Context) -> Result<u8, CommandError> {
             }
         }
     }
-    Ok(u8::from(deliveries.iter().any(|delivery| delivery.error.is_some())))
+    Ok(Exit::no_if(deliveries.iter().any(|delivery| delivery.error.is_some())))
 }

@@ -2,68 +2,50 @@
 
 use std::path::Path;
 
-use crate::args::{OutputFormat, PlanArgs, PlanCommand, PlanVerb};
-use crate::context::Context;
-use crate::error::CommandError;
-use crate::given_file::read_plan;
-use crate::output;
-use crate::planning::make::{Planned, make_plan, print_plan_json, write_plan_file};
-use crate::planning::preview::show_preview;
+use belay_operations::{Context, Error, Exit, Mode, Outcome, Request, operate, read_plan};
 
-pub async fn plan(context: &Context, args: PlanVerb) -> Result<u8, CommandError> {
-    match args.verb {
-        Some(PlanCommand::Show { plan }) => show_plan(context, &plan),
-        None => make_new_plan(context, &args.make).await,
+use crate::args::{PlanCommand, PlanVerb};
+use crate::output;
+use crate::terminal::{details_hint, plan_text, show_outcome, show_plan};
+
+pub async fn plan(context: &Context, args: PlanVerb) -> Result<Exit, Error> {
+    if let Some(PlanCommand::Show { plan }) = args.verb {
+        return show_again(context, &plan);
     }
+    let file = args.make.out.clone();
+    let prepared = match operate(context, &Request::Upgrade(Box::new(args.make.request()?)), Mode::Plan).await? {
+        Outcome::Planned(prepared) => prepared,
+        other => return show_outcome(other),
+    };
+    let (summary, yaml) = (plan_text(&prepared), prepared.plan.to_yaml()?);
+    show_plan(&prepared.plan, || match file {
+        Some(file) => format!("{summary}\nWritten to {0}. Review it, then: belay apply {0}\n", file.display()),
+        None => {
+            // Only the plan goes to standard output, so that the user can redirect it to a file.
+            output::print_note(&summary);
+            yaml
+        }
+    })
 }
 
 /// Shows a plan from a file or a run. Reading it checks its digest, so that the user sees exactly what `belay apply`
 /// would do.
-fn show_plan(context: &Context, name: &str) -> Result<u8, CommandError> {
+fn show_again(context: &Context, name: &str) -> Result<Exit, Error> {
     let file = Path::new(name);
     let plan = if file.is_file() {
         read_plan(file)?
     } else if name.contains(['/', '.']) {
-        return Err(CommandError::refused(format!("there is no plan file {name}"))
+        return Err(Error::refused(format!("there is no plan file {name}"))
             .with_hint("write one with: belay plan --to TAG -o plan.yaml"));
     } else if context.state.auto().plan_path(name).is_file() {
         read_plan(&context.state.auto().plan_path(name))?
     } else {
         let found = context.state.find_to_show(Some(name)).map_err(|error| {
-            CommandError::from(error).with_hint("name the run of the plan, or the file that `belay plan -o` wrote")
+            Error::from(error).with_hint("name the run of the plan, or the file that `belay plan -o` wrote")
         })?;
         found.cluster_plan()?
     };
-    match context.format {
-        OutputFormat::Json => print_plan_json(&plan)?,
-        OutputFormat::Text => {
-            let style = output::style();
-            output::print(&belay_report::cluster_plan_text(&plan, style));
-            output::print(&format!("{}\n", style.dim("  The digest fits the content: nobody edited the plan.")));
-        }
-    }
-    Ok(0)
-}
-
-/// Makes a plan, writes it to the file from `-o`, and prints it.
-async fn make_new_plan(context: &Context, args: &PlanArgs) -> Result<u8, CommandError> {
-    let Planned { plan, preview, .. } = make_plan(context, args).await?;
-    let yaml = plan.to_yaml()?;
-    write_plan_file(args, &yaml)?;
-    match (context.format, &args.out) {
-        (OutputFormat::Json, _) => print_plan_json(&plan)?,
-        (OutputFormat::Text, Some(file)) => {
-            output::print(&belay_report::cluster_plan_text(&plan, output::style()));
-            show_preview(preview.as_ref());
-            output::print(&format!("\nWritten to {0}. Review it, then: belay apply {0}\n", file.display()));
-        }
-        (OutputFormat::Text, None) => {
-            // Only the plan goes to standard output, so that the user can redirect it to a file.
-            if let Some(preview) = &preview {
-                output::print_note(&belay_report::preview_text(preview, output::style()));
-            }
-            output::print(&yaml);
-        }
-    }
-    Ok(0)
+    let style = output::style();
+    let verdict = style.paragraph(belay_report::Mark::Yes, "The digest fits the content: nobody edited the plan.");
+    show_plan(&plan, || format!("{verdict}\n{}{}", belay_report::cluster_plan_text(&plan, style), details_hint()))
 }

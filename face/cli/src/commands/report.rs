@@ -2,52 +2,46 @@
 
 use belay_engine::ClusterEnd;
 use belay_facts::{Life, RehearsalOutcome};
+use belay_operations::{Context, Error, Exit, read_report};
 use belay_report::{Mark, RunAbout, RunLine, RunResult};
 use belay_runner::{RunDir, RunError};
 
-use crate::args::{OutputFormat, ReportArgs, ReportFormat};
-use crate::context::Context;
-use crate::error::CommandError;
-use crate::gathering::report::read_report;
+use crate::args::{Output, OutputFormat, ReportArgs};
 use crate::output;
 
-pub fn report(context: &Context, args: &ReportArgs) -> Result<u8, CommandError> {
+pub fn report(context: &Context, args: &ReportArgs, format: Output) -> Result<Exit, Error> {
     if args.list {
         return list_runs(context);
     }
     let dir = context.state.find_to_show(args.run.as_deref())?;
     let report = read_report(&dir)?;
-    if let Some(file) = &args.html {
+    if let Some(file) = &args.out {
         std::fs::write(file, belay_report::html(&report))
-            .map_err(|error| CommandError::refused(format!("could not write {}: {error}", file.display())))
-            .map_err(|error| error.with_hint("name a file that you may write: --html report.html"))?;
+            .map_err(|error| Error::refused(format!("could not write {}: {error}", file.display())))
+            .map_err(|error| error.with_hint("name a file that you may write: --out report.html"))?;
     }
-    let format = args.format.unwrap_or(match context.format {
-        OutputFormat::Json => ReportFormat::Json,
-        OutputFormat::Text => ReportFormat::Text,
-    });
-    match format {
-        ReportFormat::Json => output::json(&report)?,
-        ReportFormat::Markdown => output::print(&belay_report::markdown(&report)),
-        ReportFormat::Junit => output::print(&belay_report::junit(&report)),
-        ReportFormat::Html => output::print(&belay_report::html(&report)),
-        ReportFormat::Text => {
-            let html = args.html.clone().unwrap_or_else(|| dir.report_path("html"));
+    match args.format.unwrap_or(format) {
+        Output::Json => output::json(&report)?,
+        Output::Markdown => output::print(&belay_report::markdown(&report)),
+        Output::Junit => output::print(&belay_report::junit(&report)),
+        Output::Html => output::print(&belay_report::html(&report)),
+        Output::Text | Output::Sarif => {
+            let html = args.out.clone().unwrap_or_else(|| dir.report_path("html"));
             let place = html.is_file().then(|| html.display().to_string());
             output::print(&belay_report::text(&report, output::style(), place.as_deref()));
         }
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 /// Prints every run in the state directory, oldest first. A run that cannot be read gets a line that says so.
-fn list_runs(context: &Context) -> Result<u8, CommandError> {
+fn list_runs(context: &Context) -> Result<Exit, Error> {
     let mut runs: Vec<RunLine> = context.state.runs()?.iter().map(run_line).collect();
     for rehearsal in context.state.rehearsals().runs()?.iter().map(run_line) {
         let place = runs.iter().position(|run| run.started > rehearsal.started).unwrap_or(runs.len());
         runs.insert(place, rehearsal);
     }
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&runs)?,
         OutputFormat::Text => {
             output::print(&belay_report::runs_text(&runs, output::style()));
@@ -58,7 +52,7 @@ fn list_runs(context: &Context) -> Result<u8, CommandError> {
             }
         }
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 fn run_line(dir: &RunDir) -> RunLine {
@@ -81,7 +75,7 @@ fn fill_run_line(line: &mut RunLine, dir: &RunDir) -> Result<(), RunError> {
     let state = story.state.map_err(|source| RunError::Story { run: dir.id(), source })?;
     let end = if plan.server.is_some() { dir.end()? } else { state.end().map(ClusterEnd::Whole) };
     line.result = match end {
-        Some(end) => match dir.rehearsal() {
+        Some(end) => match dir.rehearsal()? {
             Some(result) if result.outcome == RehearsalOutcome::Held => RunResult::Held,
             Some(_) => RunResult::DidNotHold,
             None => end.into(),

@@ -4,23 +4,20 @@
 
 use belay_checks::{Knowledge, ReleaseGraph, Standing, Survey};
 use belay_facts::K3sVersion;
+use belay_operations::{Context, Error, Exit, learn_rungs, may_exist, target_release, today, unknown_release};
 use belay_runner::vault;
 use serde::Serialize;
 
 use crate::args::{OutputFormat, VersionsArgs};
-use crate::context::{Context, today};
-use crate::error::CommandError;
 use crate::output;
-use crate::planning::components::learn_rungs;
-use crate::planning::target::{may_exist, target_release, unknown_release};
 
-pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<u8, CommandError> {
+pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Error> {
     let knowledge = &context.known()?.knowledge;
     if let Some(tag) = &args.hazards {
-        return print_hazards(context, &target_release(tag, &args.channels, knowledge).await?, knowledge);
+        return print_hazards(&target_release(tag, &args.channels, knowledge).await?, knowledge);
     }
     if let Some(from) = &args.from {
-        return print_ladder(context, &target_release(from, &args.channels, knowledge).await?, args, knowledge).await;
+        return print_ladder(&target_release(from, &args.channels, knowledge).await?, args, knowledge).await;
     }
     let mut notes = Vec::new();
     let channels = match vault::channels(&args.channels).await {
@@ -46,7 +43,7 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<u8, Comm
             }
         }
     }
-    match context.format {
+    match output::format() {
         OutputFormat::Json => {
             #[derive(Serialize)]
             struct Versions<'a> {
@@ -64,20 +61,20 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<u8, Comm
             }
         }
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 /// Prints the known faults of a release.
-fn print_hazards(context: &Context, tag: &K3sVersion, knowledge: &Knowledge) -> Result<u8, CommandError> {
+fn print_hazards(tag: &K3sVersion, knowledge: &Knowledge) -> Result<Exit, Error> {
     let release = knowledge.releases.look_up(tag);
     if !release.known {
-        return Err(CommandError::refused(format!(
+        return Err(Error::refused(format!(
             "{tag} is not in this build's tables of {}, so Belay does not know its faults",
             knowledge.releases.as_of
         ))
         .with_hint("check the tag: `belay versions` lists the newest releases, and https://docs.k3s.io/release-notes has K3s' notes"));
     }
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({
             "tag": tag, "as-of": knowledge.releases.as_of, "hazards": release.hazards,
         }))?,
@@ -86,16 +83,11 @@ fn print_hazards(context: &Context, tag: &K3sVersion, knowledge: &Knowledge) -> 
         }
         OutputFormat::Text => output::print(&belay_report::hazards_text(&release.hazards, output::style())),
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
 /// Prints the upgrades that lead safely from one release to another. Exit code 1 if there is no safe way.
-async fn print_ladder(
-    context: &Context,
-    from: &K3sVersion,
-    args: &VersionsArgs,
-    knowledge: &Knowledge,
-) -> Result<u8, CommandError> {
+async fn print_ladder(from: &K3sVersion, args: &VersionsArgs, knowledge: &Knowledge) -> Result<Exit, Error> {
     if !may_exist(from, knowledge) {
         return Err(unknown_release(from, knowledge));
     }
@@ -112,21 +104,21 @@ async fn print_ladder(
             "Belay's tables have no release after {from}. To ask K3s for one: belay versions --from {from} --to latest"
         ));
     }
-    match (&found, context.format) {
+    match (&found, output::format()) {
         (Ok(route), _) if args.dot => output::print(&belay_report::route_dot(route)),
         (Err(no), _) if args.dot => {
             let hint = no
                 .nearest
                 .as_ref()
                 .map(|nearest| format!("draw the way to the nearest release with a safe one: --to {}", nearest.to));
-            return Err(hint.into_iter().fold(CommandError::refused(no), CommandError::with_hint));
+            return Err(hint.into_iter().fold(Error::refused(no), Error::with_hint));
         }
         (Ok(route), OutputFormat::Json) => output::json(route)?,
         (Err(no), OutputFormat::Json) => output::json(&serde_json::json!({ "no-route": no }))?,
         (Ok(route), OutputFormat::Text) => output::print(&belay_report::route_text(route, output::style())),
         (Err(no), OutputFormat::Text) => output::print(&belay_report::no_route_text(no, output::style())),
     }
-    Ok(u8::from(found.is_err()))
+    Ok(Exit::no_if(found.is_err()))
 }
 
 /// This machine's architecture by the name that K3s gives it.

@@ -1,33 +1,16 @@
 //! `belay watch`: follows a run of another process until its end, then prints the report. Takes no lock and writes
 //! nothing.
 
-use std::io::IsTerminal;
+use belay_operations::{Context, Error, Exit, read_report};
 
-use crate::args::{OutputFormat, RunArgs};
-use crate::context::Context;
-use crate::display::Display;
-use crate::error::CommandError;
-use crate::gathering::report::read_report;
+use crate::args::RunArgs;
+use crate::display::follow::follow;
 use crate::output;
-use crate::running::follow::follow;
 
-pub async fn watch(context: &Context, args: &RunArgs) -> Result<u8, CommandError> {
+pub async fn watch(context: &Context, args: &RunArgs) -> Result<Exit, Error> {
     let dir = context.state.find_to_show(args.run.as_deref())?;
-    let plan = dir.shown_plan()?;
-    {
-        let screen = context.format == OutputFormat::Text;
-        let mut display = screen.then(|| Display::new(&plan, std::io::stderr().is_terminal()));
-        follow(&dir, &plan, &mut display, false).await?;
-        // Dropping the display here removes the progress lines before the report is printed.
-    }
-    let report = read_report(&dir)?;
-    match context.format {
-        OutputFormat::Json => output::json(&report)?,
-        OutputFormat::Text => {
-            let html = dir.report_path("html");
-            let place = html.is_file().then(|| html.display().to_string());
-            output::print(&belay_report::text(&report, output::style(), place.as_deref()));
-        }
-    }
-    Ok(report.exit_code.unwrap_or(0))
+    follow(&dir, &dir.shown_plan()?, false).await?;
+    let (report, page) = (read_report(&dir)?, dir.report_path("html"));
+    output::show(&report, || belay_report::text(&report, output::style(), page.to_str().filter(|_| page.is_file())))?;
+    Ok(report.exit_code.map_or(Exit::Done, Exit::of_code))
 }

@@ -63,7 +63,7 @@ impl Workspace {
 
     /// Checks that this rule blocks the upgrade.
     fn finds(&self, rule: &str, facts: &str) -> CommandOutput {
-        let said = self.belay(&["check", "--to", "v1.36.3+k3s1", "--facts", facts]);
+        let said = self.belay(&["check", "--details", "--to", "v1.36.3+k3s1", "--facts", facts]);
         assert_eq!(said.code, 1, "{}{}", said.out, said.err);
         assert!(said.out.contains(rule), "{rule} is missing: {}", said.out);
         assert!(!self.path("state").exists());
@@ -196,7 +196,6 @@ fn without_root_belay_says_so_and_judges_what_it_could_read() {
     assert!(text.contains("belay-memory-below-1g"), "{}", said.out);
     // Fifty rules need the configuration. Belay gives the reason only once.
     assert_eq!(text.matches(why).count(), 1, "{}", said.out);
-    assert!(text.contains("rules belay check --verbose names them"), "{}", said.out);
     assert!(text.contains("rules could not be checked") && text.contains("fix Run it as root"), "{}", said.out);
 }
 
@@ -329,7 +328,7 @@ fn errors_about_files_and_times_say_what_to_type_next() {
     );
     workspace.refuses(1, "could not write man pages to /proc/x", "belay man ./man", &["man", "/proc/x"]);
     let update = ["knowledge", "update", "--from", "/nope"];
-    workspace.refuses(1, "could not read /nope", "belay knowledge update --from FILE|URL", &update);
+    workspace.refuses(1, "could not read /nope", "belay knowledge update --bundle FILE|URL", &update);
     let save = ["check", "--facts", &facts, "--save-facts", "/nope/facts.json"];
     workspace.refuses(1, "could not write the facts to /nope/facts.json", "an existing directory", &save);
     for verb in ["rollback", "restore"] {
@@ -337,7 +336,7 @@ fn errors_about_files_and_times_say_what_to_type_next() {
         assert!(said.code == 2 && said.err.contains("such as 2026-11-23T16:40:02Z"), "{}", said.err);
         assert!(said.err.contains("without it lists what would be lost"), "{}", said.err);
     }
-    assert!(workspace.belay(&["apply", "--help"]).out.contains("Apply a reviewed plan without a prompt"));
+    assert!(workspace.belay(&["apply", "--help"]).out.contains("Carry out a reviewed plan"));
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn a_bundle_with_a_trusted_key_adds_a_risk_until_it_is_removed() {
     assert_eq!(shown["bundles"][0]["key"], workspace.keys.pk.to_base64());
     assert_eq!(shown["bundles"][0]["counts"]["rules"], 1);
 
-    workspace.check(&[]).has(1, "n1 is on our filer");
+    workspace.check(&["--details"]).has(1, "n1 is on our filer");
     let model = workspace.check(&["--output", "json"]).json();
     assert!(model["findings"].as_array().unwrap().iter().any(|finding| finding["rule"] == "ours-filer"));
     assert_eq!(model["knowledge"]["bundles"][0]["digest"], shown["bundles"][0]["digest"]);

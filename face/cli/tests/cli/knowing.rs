@@ -118,7 +118,9 @@ fn a_check_for_a_target_previews_the_effect_on_workloads() {
     let check = ["--state", state.to_str().unwrap(), "check", "--facts", &saved, "--fail-on", "never"];
     let with = |more: &[&str]| belay(&[&check[..], more].concat());
 
-    let text = with(&["--to", "v1.36.3+k3s1"]);
+    let brief = with(&["v1.36.3+k3s1"]).out;
+    assert!(brief.starts_with("! 1 warning.") && brief.lines().count() <= 24, "{brief}");
+    let text = with(&["--details", "--to", "v1.36.3+k3s1"]);
     assert!(text.code == 0 && text.out.contains("What happens to workloads on n1"), "{}{}", text.out, text.err);
     assert!(text.out.contains("StatefulSet shop/db: data-db-0 in /var/lib/rancher/k3s/storage/"), "{}", text.out);
     let model = json_of(&with(&["--to", "v1.36.3+k3s1", "--output", "json"]));

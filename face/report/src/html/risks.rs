@@ -40,7 +40,7 @@ pub(super) fn risks(report: &Report) -> Markup {
                     @if !finding.evidence.is_empty() { ul { @for seen in &finding.evidence { li { (seen) } } } }
                     p { b { "Fix: " } (steps::with_code(&finding.fix)) }
                     @if let Some(accepted) = &finding.accepted { p { "Accepted by " (accepted.by) " until " (accepted.until) ": " (accepted.reason) } }
-                    p.quiet { code { (finding.rule) } @for case in &finding.cases { " · " (case) } @for source in &finding.sources { " · " (source) } }
+                    p.quiet { code { (finding.rule) } @for source in &finding.sources { " · " (source) } }
                 }
             }
         }

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
-use belay_facts::{ClusterFacts, Facts, NodeFacts, Workload};
+use belay_facts::{ClusterFacts, Facts, NodeFacts};
+use belay_vitals::full_name;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -125,11 +126,7 @@ fn cluster_rows(cluster: &ClusterFacts) -> Vec<Row> {
         row(&node.name, "node", Some(state.join(", ")));
     }
     for workload in cluster.workloads.iter().flatten() {
-        row("workloads", &name(workload), Some(format!("{} of {} ready", workload.ready, workload.desired)));
+        row("workloads", &full_name(workload), Some(format!("{} of {} ready", workload.ready, workload.desired)));
     }
     rows
-}
-
-fn name(workload: &Workload) -> String {
-    format!("{} {}/{}", workload.kind, workload.namespace, workload.name)
 }

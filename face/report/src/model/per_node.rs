@@ -53,12 +53,6 @@ impl NodeReport {
         }
     }
 
-    /// The version that the node has after its run.
-    #[must_use]
-    pub fn version(&self) -> &K3sVersion {
-        if self.result == Some(EndState::Committed) { &self.to } else { &self.from }
-    }
-
     /// Whether a step or a gate of this node made it go back. The others only follow.
     pub(crate) fn is_at_fault(&self) -> bool {
         self.report.turn.as_ref().is_some_and(|turn| !turn.asked && !turn.is_without_fault())

@@ -111,7 +111,7 @@ fn the_explanation_of_a_rule_is_complete() {
         for part in [&rule.id, &rule.title, &rule.means, &rule.fix, &rule.when] {
             assert!(has(part), "{part} is missing: {text}");
         }
-        assert!(rule.sources.iter().chain(&rule.cases).chain(&rule.unknown).all(|part| has(part)), "{text}");
+        assert!(rule.sources.iter().chain(&rule.unknown).all(|part| has(part)), "{text}");
         assert!(has(&rule.as_of.to_string()) && has(&rule.severity.to_string()), "{text}");
     }
 }

@@ -11,5 +11,6 @@ mod model;
 mod preview;
 mod route;
 mod several_servers;
+mod status;
 mod story;
 mod text;

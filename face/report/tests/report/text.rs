@@ -103,7 +103,7 @@ fn resumed_and_committed() {
 #[test]
 fn ascii_on_a_narrow_console() {
     let story = story::kubelet_no();
-    let shown = text(&report(&story), Style { ascii: true, color: false, width: 72 }, Some(HTML_PATH));
+    let shown = text(&report(&story), Style { ascii: true, color: false, width: 72, brief: false }, Some(HTML_PATH));
     assert!(shown.is_ascii(), "{shown}");
     insta::assert_snapshot!(shown.replace(&story.plan.id, "2026-11-23-3fa9"));
 }
@@ -167,7 +167,7 @@ fn finding(rule: &str, severity: Severity, verdict: Verdict, evidence: &[&str]) 
         means: "After the restart the kubelet exits; the API stays green and pods keep running, but the node is lost.".to_owned(),
         fix: "Move the host to cgroup v2, or add `kubelet-arg: fail-cgroupv1=false` to config.yaml on n1 before the upgrade.".to_owned(),
         evidence: evidence.iter().map(|&text| text.to_owned()).collect(),
-        cases: vec!["F103".to_owned()],
+        cases: Vec::new(),
         sources: vec!["KEP-5573".to_owned()],
         accepted: None,
     }
@@ -196,6 +196,16 @@ fn findings() {
     ];
     insta::assert_snapshot!(findings_text(&findings, false, Style::default()));
     insta::assert_snapshot!("findings_none", findings_text(&[], false, Style::default()));
+}
+
+#[test]
+fn brief_findings_lead_with_the_verdict_and_fit_on_a_screen() {
+    let many: Vec<_> =
+        (0..40).map(|rule| finding(&format!("belay-{rule}"), Severity::Block, Verdict::Yes, &["seen"])).collect();
+    let text = findings_text(&many, false, Style { brief: true, ..Style::default() });
+    assert!(text.starts_with("✗ 40 blocking.") && text.lines().count() <= 18, "{text}");
+    let shown = text.matches("[belay-").count();
+    assert!(text.contains("  fix ") && text.ends_with(&format!("and {} more\n", 40 - shown)), "{text}");
 }
 
 /// A single unreadable file affects many rules. It must not fill the screen with a finding for each.

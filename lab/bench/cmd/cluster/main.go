@@ -72,10 +72,14 @@ func measure(ctx context.Context, shape rollout.Shape, runs int, publish bool) e
 	}
 	releases := "the lab's own releases"
 	if release.Real() {
-		releases = "real K3s releases"
+		releases = "real K3s"
 	}
-	table := fmt.Sprintf("%s to %s, %s; servers: %d, agents: %d, runs of each way: %d; %s. Medians, in brackets the fastest and the slowest run.\n\n%s",
-		labtest.From, labtest.To, releases, shape.Servers, shape.Agents, runs, gap.Machine(), shape.Table(made))
+	spread := "Medians, in brackets the fastest and the slowest run"
+	if runs < 3 {
+		spread = "Too few runs for a median"
+	}
+	table := fmt.Sprintf("%s to %s, %s; servers: %d, agents: %d, runs of each way: %d; %s. %s.\n\n%s",
+		labtest.From, labtest.To, releases, shape.Servers, shape.Agents, runs, gap.Machine(), spread, shape.Table(made))
 	fmt.Println(table)
 	if !publish {
 		return nil

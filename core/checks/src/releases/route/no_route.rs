@@ -1,5 +1,3 @@
-use std::fmt;
-
 use belay_facts::K3sVersion;
 use jiff::civil::Date;
 use serde::Serialize;
@@ -7,7 +5,8 @@ use serde::Serialize;
 use super::{Route, Standing};
 
 /// The error that no safe ladder leads to the target.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, thiserror::Error)]
+#[error("no safe way leads from {} to {to}: {why}", .from.tag)]
 #[serde(rename_all = "kebab-case")]
 pub struct NoRoute {
     /// The date of the release tables.
@@ -18,11 +17,3 @@ pub struct NoRoute {
     /// The ladder to the nearest safe release: one of the target's minor, otherwise an older one.
     pub nearest: Option<Route>,
 }
-
-impl fmt::Display for NoRoute {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no safe way leads from {} to {}: {}", self.from.tag, self.to, self.why)
-    }
-}
-
-impl std::error::Error for NoRoute {}

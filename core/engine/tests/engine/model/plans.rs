@@ -58,6 +58,7 @@ pub fn restoring() -> Plan {
         binary: "/y".into(),
         binary_digest: Digest::of(b"new"),
         binary_size: 1,
+        copy_of: None,
         together: None,
     };
     let request = RestoreRequest {
@@ -69,6 +70,7 @@ pub fn restoring() -> Plan {
         soak: Span::seconds(20),
         date: "2026-11-24".parse().unwrap(),
         unread: None,
+        backs_up: false,
     };
     restore_plan(&facts(), request).unwrap()
 }

@@ -1,5 +1,7 @@
 //! What plans of clusters are made from.
 
+pub mod cluster;
+
 use belay_facts::{Destination, Digest, Facts, NodeRole, Span};
 use belay_plan::{Artifact, ClusterRequest, PlanRequest, WayClass};
 

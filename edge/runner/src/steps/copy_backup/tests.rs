@@ -5,7 +5,7 @@ use super::*;
 
 mod share;
 
-const DATASTORE: &str = datastore_file(DatastoreKind::Sqlite);
+const DATASTORE: &str = DatastoreKind::Sqlite.stored_name();
 
 fn backup(dir: &Path) -> serde_json::Value {
     let files = [(DATASTORE, "rows"), ("files/token", "K10abc"), ("manifest.json", "{}"), ("receipt.json", "{}")];

@@ -3,26 +3,23 @@
 use std::path::Path;
 
 use belay_journal::durable;
+use belay_operations::{Context, Error, Exit, ensure_root};
 use belay_policy::{Imported, SucPlan, UpgradePolicy, import_plans, write_policy_file};
 use belay_runner::{Api, open_api};
 
 use crate::args::{ImportArgs, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
 use crate::output;
-use crate::root::ensure_root;
 
 const BY_HAND: &str = "correct the Plans, or write the policy by hand: docs/auto/README.md";
 
-pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Result<u8, CommandError> {
+pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Result<Exit, Error> {
     ensure_root(context.node())?;
-    let (_link, api) = open_api("the server", context.node()).await.map_err(CommandError::refused)?;
-    let (mut plans, nodes) = api.suc_plans().await.map_err(CommandError::refused)?;
+    let (_link, api) = open_api("the server", context.node()).await.map_err(Error::refused)?;
+    let (mut plans, nodes) = api.suc_plans().await.map_err(Error::refused)?;
     let Imported { spec, mut notes } =
-        import_plans(&plans, &nodes).map_err(|why| CommandError::refused(why).with_hint(BY_HAND))?;
-    UpgradePolicy::of_spec(&spec, jiff::tz::db()).map_err(|wrong| {
-        CommandError::refused(format!("the Plans amount to no valid policy: {wrong}")).with_hint(BY_HAND)
-    })?;
+        import_plans(&plans, &nodes).map_err(|why| Error::refused(why).with_hint(BY_HAND))?;
+    UpgradePolicy::of_spec(&spec, jiff::tz::db())
+        .map_err(|wrong| Error::refused(format!("the Plans amount to no valid policy: {wrong}")).with_hint(BY_HAND))?;
     plans.retain(SucPlan::upgrades_k3s);
     if args.take_over {
         ensure_none_at_work(&plans)?;
@@ -40,7 +37,7 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
     } else {
         notes.push(format!("--take-over would disable {names} on {on}."));
     }
-    match context.format {
+    match output::format() {
         OutputFormat::Json => {
             output::json(&serde_json::json!({ "spec": spec, "notes": notes, "taken-over": takes_over }))?
         }
@@ -49,11 +46,11 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
             output::print_note(&format!("\n{}", notes.join("\n")));
         }
     }
-    Ok(0)
+    Ok(Exit::Done)
 }
 
-async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result<(), CommandError> {
-    let failed = |error| CommandError::refused(error).with_hint("type the same command again");
+async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result<(), Error> {
+    let failed = |error| Error::refused(error).with_hint("type the same command again");
     for node in nodes {
         api.disable_plans_on(node, plans).await.map_err(failed)?;
     }
@@ -61,18 +58,18 @@ async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result
     ensure_none_at_work(&api.suc_plans().await.map_err(failed)?.0)
 }
 
-fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), CommandError> {
+fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), Error> {
     let Some(plan) = plans.iter().find(|plan| plan.upgrades_k3s() && !plan.at_work_on().is_empty()) else {
         return Ok(());
     };
-    Err(CommandError::refused(format!("{plan} is at work on {}", plan.at_work_on().join(", ")))
+    Err(Error::refused(format!("{plan} is at work on {}", plan.at_work_on().join(", ")))
         .with_hint(format!("type the same command when its Job has ended: k3s kubectl -n {} get jobs", plan.namespace))
         .with_hint("if the Job has failed for good: import without --take-over, and delete the Plans"))
 }
 
-fn write_new_file(file: &Path, text: &str) -> Result<(), CommandError> {
+fn write_new_file(file: &Path, text: &str) -> Result<(), Error> {
     if file.exists() && !(file.is_file() && std::fs::read(file).is_ok_and(|old| old == text.as_bytes())) {
-        return Err(CommandError::refused(format!("{} exists, with another text", file.display()))
+        return Err(Error::refused(format!("{} exists, with another text", file.display()))
             .with_hint("remove it, or leave out -o"));
     }
     let write = || {
@@ -80,5 +77,5 @@ fn write_new_file(file: &Path, text: &str) -> Result<(), CommandError> {
         file.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o755))?;
         durable::replace(&file, text.as_bytes(), 0o644)
     };
-    write().map_err(|error| CommandError::refused(format!("could not write {}: {error}", file.display())))
+    write().map_err(|error| Error::refused(format!("could not write {}: {error}", file.display())))
 }

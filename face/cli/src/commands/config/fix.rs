@@ -1,26 +1,22 @@
 //! `belay config fix`: proposes changes that keep a node's settings working on the target.
 
 use belay_checks::{Knowledge, config_fix};
+use belay_operations::{Context, Error, Exit, gather_facts, read_saved_facts, running_version, target_release};
 
 use super::proposal::Proposal;
 use super::show_unread;
 use crate::args::{ConfigFixArgs, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
-use crate::gathering::facts::{gather_facts, read_saved_facts};
 use crate::output;
-use crate::planning::judge::running_version;
-use crate::planning::target::target_release;
 
 /// Prints the proposal and writes its files below `--out`. Changes nothing of K3s.
-pub(super) async fn fix(context: &Context, args: &ConfigFixArgs) -> Result<u8, CommandError> {
+pub(super) async fn fix(context: &Context, args: &ConfigFixArgs) -> Result<Exit, Error> {
     let to = target_release(&args.diff.to, &args.diff.channels, &context.known()?.knowledge).await?;
     let facts = match &args.diff.facts {
         Some(file) => read_saved_facts(file)?,
         None => gather_facts(context.node()).await?.facts,
     };
     let from = running_version(&facts)?;
-    let knowledge = Knowledge::embedded().map_err(CommandError::internal)?;
+    let knowledge = Knowledge::embedded().map_err(Error::internal)?;
     let propose = |node| Proposal::of(node, config_fix(node, &from, &to, &knowledge), &to);
     let mut proposals: Vec<Proposal> = facts.nodes.iter().map(propose).collect();
     if let Some(out) = &args.out {
@@ -29,7 +25,7 @@ pub(super) async fn fix(context: &Context, args: &ConfigFixArgs) -> Result<u8, C
         }
     }
     let unreadable: Vec<&String> = facts.nodes.iter().flat_map(|node| &node.config.unreadable).collect();
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({
             "from": from, "to": to, "nodes": proposals, "unreadable": unreadable,
         }))?,
@@ -48,5 +44,5 @@ pub(super) async fn fix(context: &Context, args: &ConfigFixArgs) -> Result<u8, C
     }
     let needs_user = proposals.iter().any(|proposal| !proposal.fix.needs_you.is_empty());
     // A file that could not be read may contain a setting that has to change.
-    Ok(u8::from(needs_user || !unreadable.is_empty()))
+    Ok(Exit::no_if(needs_user || !unreadable.is_empty()))
 }

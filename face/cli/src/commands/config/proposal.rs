@@ -11,10 +11,10 @@ use std::path::{Component, Path, PathBuf};
 
 use belay_checks::{ConfigEdit, ConfigFix, config_patch};
 use belay_facts::{Digest, K3sVersion, NodeFacts};
+use belay_operations::Error;
 use belay_report::{Mark, Style};
 use serde::Serialize;
 
-use crate::error::CommandError;
 use crate::output;
 
 /// K3s' configuration directory. Belay never writes a proposal there.
@@ -100,7 +100,7 @@ impl Proposal {
     }
 
     /// Writes the files below `out`, and fills in the commands that put them in place.
-    pub(super) fn write(&mut self, out: &Path, node: &NodeFacts, to: &K3sVersion) -> Result<(), CommandError> {
+    pub(super) fn write(&mut self, out: &Path, node: &NodeFacts, to: &K3sVersion) -> Result<(), Error> {
         if self.files.is_empty() {
             return Ok(());
         }
@@ -109,7 +109,7 @@ impl Proposal {
         let resolved_dir = resolve_links(&dir);
         if k3s_directories.chain([Path::new(RANCHER)]).any(|own| resolved_dir.starts_with(resolve_links(own))) {
             let why = format!("{} is in K3s' own directory, and Belay does not write proposals there", out.display());
-            return Err(CommandError::refused(why).with_hint("name another directory: --out DIR"));
+            return Err(Error::refused(why).with_hint("name another directory: --out DIR"));
         }
         let write_error = |path: &Path, error: &std::io::Error| {
             let hint = match error.kind() {
@@ -118,7 +118,7 @@ impl Proposal {
                 }
                 _ => "name a directory that you may write: --out DIR",
             };
-            CommandError::refused(format!("could not write {}: {error}", path.display())).with_hint(hint)
+            Error::refused(format!("could not write {}: {error}", path.display())).with_hint(hint)
         };
         fs::create_dir_all(&dir).map_err(|error| write_error(&dir, &error))?;
         for file in &self.files {

@@ -16,7 +16,7 @@ fn write_run(state: &StateDir, story: &Story) -> (RunDir, belay_journal::Journal
 }
 
 fn context(state: StateDir) -> Context {
-    Context::new(state, OutputFormat::Json, None)
+    Context::new(state, None, &crate::terminal::Terminal)
 }
 
 fn open_story() -> Story {
@@ -31,8 +31,8 @@ async fn the_request_names_the_process_that_holds_the_journal() {
     let temp = tempfile::tempdir().unwrap();
     let (dir, journal) = write_run(&StateDir::new(temp.path()), &open_story());
     let context = context(StateDir::new(temp.path()));
-    let args = HaltArgs { run: None, no_wait: true };
-    assert_eq!(halt(&context, &args).await.unwrap(), 0);
+    let args = HaltArgs { run: None, no_wait: true, yes: false };
+    assert_eq!(halt(&context, &args).await.unwrap(), Exit::Done);
     let request = dir.halt_request_for(&belay_journal::this_process()).unwrap();
     assert!(request.by.is_same(&belay_journal::this_process()));
     drop(journal);
@@ -47,7 +47,7 @@ async fn the_end_of_the_run_decides_the_exit_code() {
         let mut story = open_story();
         let (dir, mut journal) = write_run(&StateDir::new(temp.path()), &story);
         let context = context(StateDir::new(temp.path()));
-        let args = HaltArgs { run: None, no_wait: false };
+        let args = HaltArgs { run: None, no_wait: false, yes: false };
         let own = belay_journal::this_process();
         let coordinator = async {
             while dir.halt_request_for(&own).is_none() {
@@ -57,7 +57,7 @@ async fn the_end_of_the_run_decides_the_exit_code() {
             journal.append(story.records.last().unwrap()).unwrap();
         };
         let (halted, ()) = tokio::join!(halt(&context, &args), coordinator);
-        assert_eq!(halted.unwrap(), code, "{state}");
+        assert_eq!(halted.unwrap_or_else(|error| error.exit()).code(), code, "{state}");
     }
 }
 
@@ -90,7 +90,7 @@ fn halt_refuses_a_run_without_an_active_process_here() {
     let story = story::committed();
     let (dir, _journal) = write_run(&StateDir::new(temp.path()), &story);
     let ended = find_coordinator(&dir).unwrap_err();
-    assert!(ended.message.contains("has ended (committed)") && ended.exit_code() == 1, "{ended:?}");
+    assert!(ended.message.contains("has ended (committed)") && ended.exit().code() == 1, "{ended:?}");
 }
 
 /// Regression: after the server had committed, a halt that took an agent back was called too late.

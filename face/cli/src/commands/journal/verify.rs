@@ -5,6 +5,7 @@
 
 use belay_engine::RunState;
 use belay_journal::{JournalError, Tail};
+use belay_operations::{Context, Error, Exit};
 use belay_plan::{ClusterPlan, Plan};
 use belay_runner::{NodeAccount, NodeRecord, RunDir, disagreements};
 use serde::Serialize;
@@ -12,8 +13,6 @@ use serde_json::Value;
 
 use super::{JournalBytes, plan_beside, read_journal, read_journal_of_node};
 use crate::args::{JournalSource, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
 use crate::output;
 
 /// The result for one journal.
@@ -68,7 +67,7 @@ struct Compared {
     not_compared: Option<String>,
 }
 
-pub async fn verify(context: &Context, args: &JournalSource) -> Result<u8, CommandError> {
+pub async fn verify(context: &Context, args: &JournalSource) -> Result<Exit, Error> {
     let journal = read_journal(context, args).await?;
     let coordinator = examine(&journal)?;
     let mut nodes = Vec::new();
@@ -84,12 +83,12 @@ pub async fn verify(context: &Context, args: &JournalSource) -> Result<u8, Comma
     }
     let other_nodes = nodes.split_off(nodes.len().min(1));
     let all = All { coordinator, first: nodes.pop().unwrap_or_default(), other_nodes };
-    match context.format {
+    match output::format() {
         OutputFormat::Json => output::json(&all)?,
         OutputFormat::Text => print_result(&all),
     }
     let whole = all.coordinator.whole && all.nodes().all(Compared::is_whole);
-    Ok(u8::from(!whole))
+    Ok(Exit::no_if(!whole))
 }
 
 /// Compares the journal on a node with that of the coordinator. `name` is `None` for the first node of the run.
@@ -97,8 +96,8 @@ fn compare(
     coordinator: &Verified,
     dir: &RunDir,
     name: Option<&str>,
-    found: Result<JournalBytes, CommandError>,
-) -> Result<Compared, CommandError> {
+    found: Result<JournalBytes, Error>,
+) -> Result<Compared, Error> {
     let found = match found {
         Ok(found) => found,
         Err(error) => return Ok(Compared { not_compared: Some(error.message), ..Compared::default() }),
@@ -121,14 +120,14 @@ impl All {
     }
 }
 
-fn accounts(found: &JournalBytes) -> Result<Vec<NodeAccount>, CommandError> {
-    let (records, _) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes).map_err(CommandError::refused)?;
+fn accounts(found: &JournalBytes) -> Result<Vec<NodeAccount>, Error> {
+    let (records, _) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes).map_err(Error::refused)?;
     Ok(records.iter().filter_map(|record| NodeAccount::from_record(&record.body)).collect())
 }
 
 /// Checks one journal. The chain of hashes shows that nobody has altered a record. A replay shows that the records fit
 /// the plan.
-pub(super) fn examine(found: &JournalBytes) -> Result<Verified, CommandError> {
+pub(super) fn examine(found: &JournalBytes) -> Result<Verified, Error> {
     let mut verified = Verified {
         journal: found.name.display().to_string(),
         side: Side::Coordinator,
@@ -145,7 +144,7 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, CommandError> {
         Err(JournalError::Damaged { record, damage, .. }) => {
             return Ok(verified.with_damage(record, damage.to_string()));
         }
-        Err(error) => return Err(CommandError::refused(error)),
+        Err(error) => return Err(Error::refused(error)),
     };
     verified.records = u64::try_from(records.len()).unwrap_or(u64::MAX);
     verified.last = records.last().map(|record| record.hash.clone());
@@ -171,7 +170,7 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, CommandError> {
         Err(JournalError::Damaged { record, damage, .. }) => {
             return Ok(verified.with_damage(record, damage.to_string()));
         }
-        Err(error) => return Err(CommandError::refused(error)),
+        Err(error) => return Err(Error::refused(error)),
     };
     verified.run = verified.run.or_else(|| records.first().map(|first| first.body.record.run.clone()));
     let plan = found.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&found.name));

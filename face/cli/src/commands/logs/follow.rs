@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use belay_facts::{Destination, Span};
 use belay_node::{Link, LinkError};
+use belay_operations::{Context, Error, Exit, find_run, hosts};
 
 use super::{is_wanted, known_errors};
 use crate::args::{LogsArgs, OutputFormat};
-use crate::context::Context;
-use crate::error::CommandError;
 use crate::output;
-use crate::running::run::{find_run, hosts};
 
 /// How often the nodes are asked.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -30,7 +28,7 @@ struct NodeLog {
 }
 
 /// Never returns, except with an error: Ctrl-C ends the process.
-pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<u8, CommandError> {
+pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<Exit, Error> {
     let (run, ..) = find_run(context, args.run.as_deref())?;
     let plan = run.cluster_plan()?;
     let hosts = hosts(context, &plan);
@@ -56,7 +54,7 @@ pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<u8, Com
                 Ok(lines) => lines
                     .iter()
                     .filter(|line| is_wanted(line, known.as_ref()))
-                    .for_each(|line| print_line(context.format, several.then_some(&node.name), line)),
+                    .for_each(|line| print_line(output::format(), several.then_some(&node.name), line)),
                 Err(_) if was_silent => {}
                 Err(error) if node.last.is_empty() => return Err(error.into()),
                 Err(error) => output::print_note(&format!("{error}; Belay goes on trying")),

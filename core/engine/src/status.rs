@@ -1,0 +1,147 @@
+//! What is going on in a cluster, and the one command that helps most.
+
+use belay_facts::{Coordinator, Destination, K3sVersion, Life};
+use jiff::Timestamp;
+use serde::Serialize;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Status {
+    /// The first one is the node that Belay has asked.
+    pub nodes: Vec<NodeStatus>,
+    /// How Belay has reached that node; `None` if it is this machine.
+    pub ssh: Option<Destination>,
+    /// The systemd unit of K3s on that node.
+    pub unit: String,
+    /// The run that has not ended, or else the last one.
+    pub run: Option<RunStatus>,
+    /// The last proven backup on that node.
+    pub backup: Option<Proven>,
+    pub drill: Option<Proven>,
+    /// `None` if no policy is on.
+    pub policy: Option<PolicyLine>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct NodeStatus {
+    pub name: String,
+    pub is_server: bool,
+    pub version: Option<K3sVersion>,
+    pub state: NodeState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeState {
+    Ready,
+    NotReady,
+    /// K3s runs or starts, and no API answers there.
+    NoApi,
+    Stopped,
+    /// The marker of a half-done exchange keeps K3s from starting.
+    HeldDown,
+    DatastoreDamaged,
+    /// No API tells.
+    Unknown,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct RunStatus {
+    pub run: String,
+    pub says: String,
+    /// What became of the process that works on it. `None` if the run is over.
+    pub open: Option<Life>,
+    pub by: Option<Coordinator>,
+    pub needs_human: bool,
+}
+
+/// A backup or a drill.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Proven {
+    pub run: String,
+    pub at: Timestamp,
+    pub held: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct PolicyLine {
+    pub says: String,
+    pub needs_user: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Advice {
+    /// Whether nothing waits for the user.
+    pub well: bool,
+    pub verdict: String,
+    /// The command to type.
+    pub next: String,
+}
+
+impl Status {
+    /// An open run comes first, because it may be the cause of all other trouble, and it refuses other commands.
+    #[must_use]
+    pub fn advice(&self) -> Advice {
+        let waits_for_user = self.policy.as_ref().filter(|policy| policy.needs_user);
+        let on_nodes = || self.nodes.iter().enumerate().find_map(|(place, node)| self.advice_on_node(node, place == 0));
+        let failed_drill = self.drill.as_ref().filter(|drill| !drill.held);
+        let trouble = (self.run.as_ref().and_then(|run| self.advice_on_run(run)).or_else(on_nodes))
+            .or_else(|| waits_for_user.map(|_| ("The policy waits for you.".into(), "belay auto status".into())))
+            .or_else(|| failed_drill.map(|_| ("The last drill did not hold.".into(), self.belay("drill"))));
+        if let Some((verdict, next)) = trouble {
+            return Advice { well: false, verdict, next };
+        }
+        let mut versions = self.nodes.iter().filter_map(|node| node.version.as_ref());
+        let differ = versions.next().is_some_and(|first| versions.any(|it| it != first));
+        let (verdict, command) = match &self.backup {
+            // Only the report knows whether the user was on the way forward or back.
+            _ if differ && self.run.is_some() => ("All nodes are ready, with different versions.", "report"),
+            None => ("All nodes are ready. There is no backup yet.", "backup"),
+            Some(_) => ("All nodes are ready.", "check stable"),
+        };
+        Advice { well: true, verdict: verdict.to_owned(), next: self.belay(command) }
+    }
+
+    fn belay(&self, command: &str) -> String {
+        format!("belay {command}{}", self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default())
+    }
+
+    fn advice_on_node(&self, node: &NodeStatus, is_asked: bool) -> Option<(String, String)> {
+        let (name, unit) = (&node.name, &self.unit);
+        let restore = self.belay(&format!("restore {}", self.backup.as_ref().map_or("--backup DIR", |it| &it.run)));
+        let there = self.nodes.first().filter(|_| self.ssh.is_some()).map(|it| format!("on {}: ", it.name));
+        let there = there.unwrap_or_default();
+        let (log, start) = (format!("{there}journalctl -u {unit} -e"), format!("{there}systemctl start {unit}"));
+        let (says, next) = match node.state {
+            NodeState::Unknown if is_asked => {
+                ("is an agent. Only a server knows the cluster", "belay status --node root@SERVER".into())
+            }
+            NodeState::Ready | NodeState::Unknown => return None,
+            NodeState::HeldDown => ("has half exchanged data, so Belay holds K3s down", restore),
+            // A restore takes all servers back, though the others may have all data.
+            NodeState::DatastoreDamaged if self.nodes.iter().filter(|it| it.is_server).count() > 1 => {
+                ("has a damaged datastore. Ask another server first", "belay status --node root@SERVER".into())
+            }
+            NodeState::DatastoreDamaged => ("has a damaged datastore", restore),
+            NodeState::Stopped => ("does not run K3s", start),
+            NodeState::NoApi => ("has an API that does not answer", log),
+            NodeState::NotReady if is_asked => ("is not ready", log),
+            NodeState::NotReady => ("is not ready", format!("{there}k3s kubectl describe node {name}")),
+        };
+        Some((format!("{name} {says}."), next))
+    }
+
+    fn advice_on_run(&self, RunStatus { run, open, by, needs_human, .. }: &RunStatus) -> Option<(String, String)> {
+        let (says, next) = match ((*open)?, by) {
+            (Life::Lives, _) => ("is at work", format!("belay watch {run}")),
+            _ if *needs_human => ("needs a human", format!("belay report {run}")),
+            (Life::Paused, Some(by)) => ("is paused", format!("kill -CONT {}", by.pid)),
+            (Life::Elsewhere, Some(by)) => ("belongs to another machine", format!("on {}: belay status", by.host)),
+            _ => ("was interrupted", self.belay(&format!("resume {run}"))),
+        };
+        Some((format!("Run {run} {says}."), next))
+    }
+}

@@ -1,0 +1,170 @@
+//! Plans the rollback of a run that has committed, and the restore of one server. `restored_servers.rs` has that of several.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{Destination, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole, Span, WayClass};
+use belay_steps::{Earlier, Restorable};
+
+use crate::cluster_planner::leads_etcd;
+use crate::present::{changed_address_note, ensure_same_name_and_addresses};
+use crate::{
+    BinaryRestoreRequest, ClusterPlan, Part, Plan, Refusal, RestoreRequest, RestoreSource, Server, Unread,
+    binary_restore_plan, earlier_node, plan_rollback, restore_plan, why_unreadable, with_earlier_cluster,
+};
+
+/// The state of a server that is to come back.
+#[derive(Clone, Debug)]
+pub struct EarlierState {
+    pub copy: Restorable,
+    /// What the copy says about itself.
+    pub server: Earlier,
+    /// The facts of the run that made the copy, since the cluster's API may no longer answer.
+    pub facts: Option<Facts>,
+}
+
+/// A cluster that goes back, and what its nodes have for that.
+#[derive(Clone, Debug)]
+pub struct GoingBack {
+    /// The first node is the server through which Belay reaches the cluster. A plan for earlier data changes them into the
+    /// facts of its run.
+    pub facts: Facts,
+    /// How Belay reaches the nodes that are not this machine.
+    pub ssh: BTreeMap<String, Destination>,
+    /// The earlier binary of each node that gets nothing else back.
+    pub binaries: BTreeMap<String, Restorable>,
+    pub backup_to: Option<String>,
+    pub soak: Span,
+    pub date: jiff::civil::Date,
+    /// What planning has found, and the user must know.
+    pub warnings: Vec<String>,
+}
+
+/// The nodes that get only their earlier binary back: agents, and each of several servers. `committed` has the plans of the
+/// nodes on which the run has committed, and `before` its facts. Without an API no gate could judge them, so there are none.
+///
+/// # Errors
+/// If several servers cannot go back.
+pub fn nodes_to_roll_back<'a>(
+    committed: &[&'a Plan],
+    before: Option<&Facts>,
+    now: &Facts,
+    without: &[String],
+) -> Result<Vec<&'a str>, Refusal> {
+    let member = committed.iter().find(|plan| plan.way_back.class.is_of_member());
+    let Some(cluster) = &now.cluster else {
+        return if member.is_some() { Err(Refusal::NoServerAnswers) } else { Ok(Vec::new()) };
+    };
+    if let Some(server) = member {
+        // The running etcd decides, because a plan may not have known the etcd of its release.
+        let has_last = committed.iter().any(|plan| plan.way_back.class == WayClass::LastMember);
+        let etcd = before.map(|before| Part::etcd_between(before, now, has_last));
+        let is_sure = etcd.as_ref().is_some_and(|etcd| etcd.moved().is_some());
+        if is_sure || has_last && etcd.as_ref().is_none_or(Part::may_move) {
+            let (run, old, new) = (server.id.clone(), server.from.clone(), server.to.clone());
+            return Err(Refusal::EtcdMoved { run, old, new, is_sure });
+        }
+    }
+    let has_new = |plan: &Plan| cluster.nodes.iter().any(|it| it.name == plan.node() && it.kubelet != plan.from.tag());
+    let go_back = committed.iter().filter(|plan| !plan.way_back.class.keeps_copy() && has_new(plan));
+    Ok(go_back.map(|plan| plan.node()).filter(|node| !without.contains(&node.to_lowercase())).collect())
+}
+
+impl GoingBack {
+    /// Plans a rollback that leaves all data as they are.
+    ///
+    /// # Errors
+    /// If the facts of a node are incomplete.
+    pub fn plan_binaries(&self) -> Result<ClusterPlan, Refusal> {
+        let (servers, agents) = self.binary_plans()?.into_iter().partition(|plan| plan.way_back.class.is_of_member());
+        plan_rollback(self.servers(), servers, agents, 1, self.date)
+    }
+
+    /// Plans to bring back the data of the only server, and the binaries of its agents.
+    ///
+    /// # Errors
+    /// If the earlier server cannot serve here.
+    pub fn plan_server(&mut self, earlier: &EarlierState) -> Result<ClusterPlan, Refusal> {
+        if self.has_several_servers(earlier) {
+            return Err(Refusal::OneOfSeveral { run: earlier.copy.run.clone() });
+        }
+        let server = self.first()?.clone();
+        self.ensure_no_newer_agents(&server.name, &earlier.copy.version)?;
+        if let Some(why) = why_unreadable(&server, &earlier.copy) {
+            ensure_same_name_and_addresses(&server, &earlier.server)?;
+            self.warnings.push(format!("{why}; Belay sets aside the remaining data as files"));
+            self.warnings.extend(changed_address_note(&server, &earlier.server));
+        }
+        let agents = self.binary_plans()?;
+        self.facts = with_earlier_cluster(self.facts.clone(), &earlier.server, earlier.facts.clone());
+        let plan = self.data_plan(&server, &earlier.copy, (&earlier.copy).into(), true)?;
+        plan_rollback(self.servers(), vec![plan], agents, 1, self.date)
+    }
+
+    /// Whether the earlier state or the present belongs to several servers.
+    #[must_use]
+    pub fn has_several_servers(&self, earlier: &EarlierState) -> bool {
+        let etcd = self.facts.nodes.first().and_then(|node| node.datastore.as_ref()?.etcd.as_ref());
+        earlier.server.members.len().max(etcd.map_or(0, |etcd| etcd.members.len())) > 1
+    }
+
+    /// Whether earlier data take the place of writes that somebody could miss. They do not if K3s is down and its data cannot be
+    /// read: Belay keeps what is left as files.
+    #[must_use]
+    pub fn loses_writes(&self, copy: &Restorable) -> bool {
+        let runs = |node: &NodeFacts| node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
+        self.facts.nodes.first().is_none_or(|node| why_unreadable(node, copy).is_none() || runs(node))
+    }
+
+    fn ensure_no_newer_agents(&self, server: &str, to: &K3sVersion) -> Result<(), Refusal> {
+        let nodes = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+        let stay = nodes.filter(|node| node.name != server && !self.binaries.contains_key(&node.name));
+        let is_newer = |node: &&KubeNode| node.kubelet.parse::<K3sVersion>().is_ok_and(|it| it.minor > to.minor);
+        let agents: Vec<String> = stay.filter(is_newer).map(|node| node.name.clone()).collect();
+        if agents.is_empty() { Ok(()) } else { Err(Refusal::NewerAgents { agents, to: to.clone() }) }
+    }
+
+    pub(crate) fn first(&self) -> Result<&NodeFacts, Refusal> {
+        self.facts.nodes.first().ok_or(Refusal::Facts)
+    }
+
+    /// The first node counts also if nothing is left of its K3s.
+    pub(crate) fn servers(&self) -> Vec<Server> {
+        let servers =
+            self.facts.nodes.iter().enumerate().filter(|(place, it)| *place == 0 || it.role != NodeRole::Agent);
+        servers.map(|(_, it)| Server { name: it.name.clone(), ssh: self.ssh.get(&it.name).cloned() }).collect()
+    }
+
+    /// The leader of etcd goes last, so that it hands over once.
+    pub(crate) fn binary_plans(&self) -> Result<Vec<Plan>, Refusal> {
+        let kept = |node: &'_ NodeFacts| Some((leads_etcd(node), self.binaries.get_key_value(&node.name)?));
+        let mut nodes: Vec<_> = self.facts.nodes.iter().filter_map(kept).collect();
+        nodes.sort_by_key(|(leads, (name, _))| (*leads, *name));
+        let plan = |(_, (name, copy)): (bool, (&String, &Restorable))| {
+            let (to, ssh) = (copy.version.clone(), self.ssh.get(name).cloned());
+            let request = BinaryRestoreRequest { to, source: copy.into(), ssh, soak: self.soak, date: self.date };
+            binary_restore_plan(&self.facts.of_node(name).ok_or(Refusal::Facts)?, request)
+        };
+        nodes.into_iter().map(plan).collect()
+    }
+
+    pub(crate) fn data_plan(
+        &self,
+        node: &NodeFacts,
+        copy: &Restorable,
+        source: RestoreSource,
+        backs_up: bool,
+    ) -> Result<Plan, Refusal> {
+        let request = RestoreRequest {
+            to: copy.version.clone(),
+            datastore: copy.datastore,
+            source,
+            ssh: self.ssh.get(&node.name).cloned(),
+            backs_up,
+            backup_to: self.backup_to.clone(),
+            soak: self.soak,
+            date: self.date,
+            unread: why_unreadable(node, copy).and_then(|why| Some(Unread { why, earlier_k3s: earlier_node(copy)? })),
+        };
+        restore_plan(&self.facts.of_node(&node.name).ok_or(Refusal::Facts)?, request)
+    }
+}

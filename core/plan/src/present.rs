@@ -1,0 +1,122 @@
+//! The present state of a server to which an earlier state is restored. It may be broken or gone, or be another
+//! machine.
+//!
+//! Decides what of the present can still be read, and whether the earlier server can start here.
+
+use belay_facts::{DatastoreKind, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
+use belay_steps::{Earlier, Restorable};
+
+use crate::{NodeMaterial, Refusal};
+
+/// Why the present state can neither be backed up nor be put back; `None` if it can.
+#[must_use]
+pub fn why_unreadable(node: &NodeFacts, found: &Restorable) -> Option<String> {
+    if node.unit.is_none() || node.role != NodeRole::Server {
+        return Some("there is no K3s server on this machine".to_owned());
+    }
+    if node.binary.as_ref().is_none_or(|binary| binary.version.is_none()) {
+        return Some("the k3s binary is missing or does not start".to_owned());
+    }
+    if node.helper.half_exchanged {
+        return Some("a run was abandoned while it exchanged `server/`".to_owned());
+    }
+    if node.datastore.as_ref().is_some_and(|datastore| datastore.kind != found.datastore) {
+        return Some("the present datastore is of another kind than the one in the backup".to_owned());
+    }
+    datastore_damage(node).map(|damage| format!("the present datastore {damage}"))
+}
+
+/// What is wrong with the datastore of a server, as a clause; `None` if it is whole.
+#[must_use]
+pub fn datastore_damage(node: &NodeFacts) -> Option<String> {
+    let Some(datastore) = &node.datastore else { return Some("is missing".to_owned()) };
+    let is_read = match datastore.kind {
+        DatastoreKind::Sqlite => datastore.revision.is_some_and(|revision| revision > 0),
+        DatastoreKind::Etcd => datastore.etcd.is_some(),
+        DatastoreKind::External => true,
+    };
+    match &datastore.integrity {
+        _ if !is_read => Some("cannot be read".to_owned()),
+        Some(result) if result != "ok" => Some(format!("is damaged: {}", result.lines().next().unwrap_or_default())),
+        _ => None,
+    }
+}
+
+/// The K3s installation to which the earlier state belongs, in the form of a plan.
+#[must_use]
+pub fn earlier_node(found: &Restorable) -> Option<NodeMaterial> {
+    let node = found.of.as_deref()?;
+    Some(NodeMaterial {
+        name: String::new(),
+        version: found.version.clone(),
+        binary: node.binary.clone(),
+        binary_digest: found.binary_digest,
+        unit: node.unit.clone(),
+        unit_digest: Digest::of(b""),
+        timeout_stop: if node.timeout_stop == Span::ZERO { Span::seconds(90) } else { node.timeout_stop },
+        config_digest: None,
+        data_dir: node.data_dir.clone(),
+        datastore: found.datastore,
+        database: node.database.clone(),
+    })
+}
+
+/// The facts with the cluster of the earlier state, since the gates compare the restored server with that one.
+/// `facts_then` are the facts from the run that made the copy.
+#[must_use]
+pub fn with_earlier_cluster(mut facts: Facts, earlier: &Earlier, facts_then: Option<Facts>) -> Facts {
+    // The earlier facts name an image for the test pod of a gate. Only the same machine still has it in its containerd.
+    let same_machine = facts.nodes.first().is_some_and(|node| node.unit.is_some());
+    let known = facts.cluster.take().or_else(|| facts_then.filter(|_| same_machine).and_then(|then| then.cluster));
+    let mut cluster = known.unwrap_or_default();
+    if !earlier.cluster.is_empty() {
+        cluster.id.clone_from(&earlier.cluster);
+    }
+    cluster.ca = Digest::of(earlier.credentials.server_ca.as_bytes());
+    let now = std::mem::take(&mut cluster.nodes);
+    let unknown = |name: &String| KubeNode { name: name.clone(), ..KubeNode::default() };
+    let then = |name: &String| now.iter().find(|node| node.name == *name).cloned().unwrap_or_else(|| unknown(name));
+    cluster.nodes = earlier.nodes.iter().map(then).collect();
+    facts.cluster = Some(cluster);
+    forget_etcd_cluster(&mut facts);
+    facts
+}
+
+/// The restored etcd may get another cluster id.
+pub(crate) fn forget_etcd_cluster(facts: &mut Facts) {
+    facts
+        .nodes
+        .iter_mut()
+        .filter_map(|node| node.datastore.as_mut()?.etcd.as_mut())
+        .for_each(|etcd| etcd.cluster = None);
+}
+
+/// Fails on a machine where the earlier server would not start, or would become another node.
+pub(crate) fn ensure_same_name_and_addresses(node: &NodeFacts, earlier: &Earlier) -> Result<(), Refusal> {
+    if !earlier.named && !earlier.name.is_empty() && earlier.name != node.name {
+        return Err(Refusal::OtherName { now: node.name.clone(), then: earlier.name.clone() });
+    }
+    earlier.needs.iter().try_for_each(|(address, by)| ensure_address(node, address, by))
+}
+
+/// `by` is `etcd`, or the setting that names the address.
+pub(crate) fn ensure_address(node: &NodeFacts, address: &String, by: &str) -> Result<(), Refusal> {
+    let own = node.around.as_ref().and_then(|around| around.addresses.clone());
+    let Some(own) = own.filter(|own| !own.contains(address)) else { return Ok(()) };
+    let why = match by {
+        "etcd" => "etcd finds its server under this address".to_owned(),
+        flag => format!("`{flag}` in its configuration names this address"),
+    };
+    Err(Refusal::OtherAddress { node: node.name.clone(), own, needs: address.clone(), why })
+}
+
+/// A note if this machine has none of the addresses under which agents and users reach the server.
+pub(crate) fn changed_address_note(node: &NodeFacts, earlier: &Earlier) -> Option<String> {
+    let own = node.around.as_ref()?.addresses.as_ref()?;
+    let lost = earlier.addresses.iter().all(|address| !own.contains(address));
+    let address = earlier.addresses.first().filter(|_| lost)?;
+    Some(format!(
+        "agents and kubeconfigs reach this server at {address}, but this machine has {}. Give it that address, or change them",
+        own.join(", ")
+    ))
+}

@@ -1,0 +1,159 @@
+//! Plans the restore of several servers, which begin a new cluster of etcd together from the backup of the first one (ADR 0028).
+
+use belay_facts::{Mutant, NodeFacts, NodeRole, mutated};
+use belay_steps::{Restorable, Together};
+
+use crate::present::{ensure_address, forget_etcd_cluster};
+use crate::{
+    ClusterPlan, EarlierState, GoingBack, Plan, Refusal, RestoreSource, StepKind, plan_whole_restore,
+    with_earlier_cluster,
+};
+
+/// Belay adds this to the highest known revision. The cluster may write until all servers have stopped, and its last revisions
+/// may be lost with a server.
+const REVISION_MARGIN: u64 = 1_000_000;
+
+/// Stands between a run and the server of which it took the backup.
+const OF: &str = "-of-";
+
+/// The members of the present etcd, when some of them are restored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Members {
+    count: usize,
+    /// Those that keep their data: the user left them out, or the backup does not know them.
+    pub stay: Vec<String>,
+    is_served: bool,
+}
+
+impl Members {
+    /// Fails if the old cluster could go on beside the restored one. `running` are those of `stay` on which K3s runs.
+    ///
+    /// # Errors
+    /// Names the servers on which the user must stop K3s.
+    pub fn ensure_no_split(&self, running: &[String]) -> Result<(), Refusal> {
+        let majority = |members: usize| members / 2 + 1;
+        let may_serve = match self.is_served {
+            true if self.stay.len() >= majority(self.count) => &self.stay,
+            false if mutated(Mutant::TrustSilentApi) => return Ok(()),
+            _ => running,
+        };
+        // A boot can start a server on its old data again, while most of the restored ones serve already.
+        let restored = self.count - self.stay.len();
+        let late = restored.saturating_sub(majority(restored));
+        if may_serve.len() + late < majority(self.count) { Ok(()) } else { Err(Refusal::Split(may_serve.to_vec())) }
+    }
+}
+
+/// The revision above which restored servers continue. No client has seen it, so all of them list their objects again.
+#[must_use]
+pub fn restored_revision(present: &[NodeFacts], backup: u64) -> u64 {
+    let present = present.iter().filter_map(|node| node.datastore.as_ref()?.revision).max();
+    if mutated(Mutant::RevisionOfBackup) { backup } else { present.unwrap_or(0).max(backup) + REVISION_MARGIN }
+}
+
+impl GoingBack {
+    /// Turns the facts into those of the restored cluster, so that they name its nodes also without an API. Returns the
+    /// members of the present one.
+    ///
+    /// # Errors
+    /// If the facts have no node.
+    pub fn adopt_earlier_nodes(&mut self, earlier: &EarlierState, without: &[String]) -> Result<Members, Refusal> {
+        let is_left_out = |name: &str| without.contains(&name.to_lowercase());
+        let then: Vec<&str> = earlier.server.members.iter().map(|(name, _)| name.as_str()).collect();
+        let etcd = self.first()?.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
+        // K3s appends a dash and eight digits to the name of the node.
+        let names = etcd.iter().flat_map(|etcd| &etcd.members).map(|it| it.name.as_str());
+        let now: Vec<&str> = names.map(|name| name.rsplit_once('-').map_or(name, |(node, _)| node)).collect();
+        let now = if now.is_empty() { &then } else { &now };
+        let stays = |name: &&&str| is_left_out(name) || !then.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let stay = now.iter().filter(stays).map(|name| (*name).to_owned()).collect();
+        let members = Members { count: now.len(), stay, is_served: self.facts.cluster.is_some() };
+        self.facts = with_earlier_cluster(self.facts.clone(), &earlier.server, earlier.facts.clone());
+        for node in self.facts.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
+            // A node that was lost a moment ago still counts as ready, and no gate may wait for it.
+            node.ready &= !is_left_out(&node.name);
+            let Some(known) = earlier.server.machines.iter().find(|known| known.name == node.name) else { continue };
+            node.address = node.address.take().or_else(|| known.address.clone());
+            if node.roles.is_empty() && known.is_server {
+                node.roles = vec!["control-plane".to_owned(), "etcd".to_owned()];
+            }
+        }
+        Ok(members)
+    }
+
+    /// The agents that would be newer than the restored servers, and the run that has left them their earlier binary.
+    #[must_use]
+    pub fn newer_agents<'a>(&self, backup: &'a Restorable) -> (Vec<String>, &'a str) {
+        let is_newer = |node: &&NodeFacts| {
+            let version = node.binary.as_ref().and_then(|binary| binary.version.as_ref());
+            node.role == NodeRole::Agent && version.is_some_and(|version| *version > backup.version)
+        };
+        let run = backup.run.split_once(OF).map_or(backup.run.as_str(), |(run, _)| run);
+        (self.facts.nodes.iter().filter(is_newer).map(|node| node.name.clone()).collect(), run)
+    }
+
+    /// Plans the restore of all servers in the facts. The first one backs up the present, so that another restore leads back.
+    ///
+    /// # Errors
+    /// If a server cannot be the member of etcd that the backup knows.
+    pub fn plan_servers(
+        &mut self,
+        earlier: &EarlierState,
+        members: &Members,
+        without: Vec<String>,
+    ) -> Result<ClusterPlan, Refusal> {
+        forget_etcd_cluster(&mut self.facts);
+        let (first, servers) = (self.first()?, self.servers());
+        let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
+        let mut plans = Vec::new();
+        for node in self.facts.nodes.iter().filter(|node| names.contains(&node.name)) {
+            let member = earlier.server.members.iter().find(|(name, _)| *name == node.name);
+            let (_, address) = member.ok_or_else(|| Refusal::JoinedLater(node.name.clone()))?;
+            if node.arch != first.arch {
+                let (node, is, needs) = (node.name.clone(), node.arch.clone(), first.arch.clone());
+                return Err(Refusal::OtherArchitecture { node, is, needs });
+            }
+            ensure_address(node, address, "etcd")?;
+            let source = self.backup_on(&node.name, &first.name, &names, &earlier.copy);
+            plans.push(self.data_plan(node, &earlier.copy, source, members.is_served && node.name == first.name)?);
+        }
+        let mut lost: Vec<&String> = earlier.server.members.iter().map(|(name, _)| name).chain(&members.stay).collect();
+        lost.retain(|name| !names.contains(name));
+        let lost = std::collections::BTreeSet::from_iter(lost).into_iter().cloned().collect::<Vec<_>>().join(", ");
+        if !lost.is_empty() {
+            self.warnings.push(format!(
+                "{lost} will not take part, and cannot serve with its old data. To join it to the restored cluster, stop K3s \
+                 there, move /var/lib/rancher/k3s/server/db away, and start it with `server: https://{}:6443` in its configuration",
+                names.first().map_or("", String::as_str)
+            ));
+        }
+        if !plans.iter().flat_map(Plan::steps).any(|step| step.kind == StepKind::Backup) {
+            self.warnings.push(format!(
+                "the cluster does not serve on {}, so Belay cannot back it up",
+                names.first().map_or("", String::as_str)
+            ));
+        }
+        plan_whole_restore(servers, plans, self.binary_plans()?, without, self.date)
+    }
+
+    /// The backup as it lies on a server. The copy on another than the first one has the name of the server of which it was
+    /// taken, because that one may have a backup of its own from the same run. A name in Kubernetes has no underscore.
+    fn backup_on(&self, own: &str, first: &str, servers: &[String], backup: &Restorable) -> RestoreSource {
+        let (run, backup_of) = backup.run.split_once(OF).unwrap_or((&backup.run, first));
+        let together = Together {
+            own: own.to_owned(),
+            backup_of: backup_of.replace('_', "."),
+            servers: servers.to_vec(),
+            revision: restored_revision(&self.facts.nodes, backup.revision),
+        };
+        let mut source = RestoreSource { together: Some(together), ..backup.into() };
+        if own != first {
+            source.run = format!("{run}{OF}{}", backup_of.replace('.', "_"));
+            for path in [&mut source.path, &mut source.binary] {
+                *path = path.replacen(&format!("/{}", backup.run), &format!("/{}", source.run), 1);
+            }
+            source.copy_of = Some((first.to_owned(), backup.run.clone()));
+        }
+        source
+    }
+}

@@ -1,0 +1,176 @@
+//! Decides what the policy wants of the cluster now.
+
+use belay_checks::{Candidate, Obstacle, Releases};
+use belay_facts::K3sVersion;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use crate::{Approval, History, Memory, Outlook, State, Switch, UpgradePolicy, enters_unknown_minor};
+
+/// Everything by which a pass decides, if no run is open.
+#[derive(Clone, Debug)]
+pub struct Situation {
+    pub policy: UpgradePolicy,
+    pub switch: Switch,
+    pub approval: Option<Approval>,
+    pub history: History,
+    /// The release that the policy names.
+    pub release: K3sVersion,
+    /// The releases of the nodes, the oldest first.
+    pub running: Vec<K3sVersion>,
+    /// The path of the plan that waits for an approval, if that file is there.
+    pub proposed_plan: Option<String>,
+    pub now: Timestamp,
+}
+
+#[derive(Clone, Debug)]
+pub enum Decision {
+    /// There is nothing to do now, and this says why.
+    Rest(Outlook),
+    /// Only the time is not right yet. The release can be downloaded meanwhile.
+    Later(Outlook, Box<Work>),
+    /// The upgrade may start, or it needs a plan: for people to approve, or to see whether it is still refused.
+    Work(Box<Work>),
+}
+
+/// An upgrade that the policy wants.
+#[derive(Clone, Debug)]
+pub struct Work {
+    pub situation: Situation,
+    /// The options of `belay upgrade` that it stands for.
+    pub options: Vec<String>,
+    pub needs_approval: bool,
+    /// `None` while it must not start.
+    pub permission: Option<Permission>,
+}
+
+/// The decision that an upgrade may start.
+#[derive(Clone, Debug)]
+pub struct Permission {
+    pub at: Timestamp,
+    pub until: Option<Timestamp>,
+    pub approval: Option<Approval>,
+}
+
+/// Decides, and brings the memory up to date.
+pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) -> Decision {
+    let Situation { policy, switch, approval, history, release, running, proposed_plan, now } = situation.clone();
+    if let Some(oldest) = running.first().filter(|oldest| **oldest >= release) {
+        (memory.proposal, memory.refusal) = (None, None);
+        let newer = if *oldest > release { format!(", which is newer than {release}") } else { String::new() };
+        let left_out = if policy.without.is_empty() { "" } else { "; left out: " };
+        let says = format!("up to date: the cluster runs {oldest}{newer}{left_out}{}", policy.without.join(", "));
+        return Decision::Rest(Outlook::new(State::UpToDate, says).about(&release));
+    }
+    if let Some(outlook) = situation.went_back(&release) {
+        return Decision::Rest(outlook);
+    }
+    let options =
+        [vec![format!("--to={release}")], policy.upgrade_options(now.to_zoned(TimeZone::UTC).date())].concat();
+    let needs_approval = policy.approval || enters_unknown_minor(releases, &running, &release);
+    memory
+        .proposal
+        .take_if(|it| !needs_approval || it.options != options || it.running != running || proposed_plan.is_none());
+    memory.refusal.take_if(|refusal| refusal.options != options);
+    let approval = approval.filter(|approval| memory.proposal.as_ref().is_some_and(|it| it.digest == approval.plan));
+    let candidate = Candidate {
+        release: release.clone(),
+        first_seen: memory.see(&policy.wanted, &release, now),
+        paused_until: switch.paused_until,
+        last_start: history.last_start(&release),
+        lacks_approval: needs_approval && approval.is_none(),
+    };
+    let work = |permission| Box::new(Work { situation, options, needs_approval, permission });
+    let (obstacles, next) = match policy.schedule.may_start(&candidate, now) {
+        belay_checks::Decision::Go { until } => {
+            return Decision::Work(work(Some(Permission { at: now, until, approval })));
+        }
+        belay_checks::Decision::Wait { obstacles, next } => (obstacles, next),
+    };
+    let waiting = Outlook::waiting(&policy.schedule, &obstacles, next).about(&release);
+    if obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::Paused { .. })) {
+        return Decision::Rest(waiting);
+    }
+    if memory.refusal.is_some() {
+        return Decision::Work(work(None));
+    }
+    // Nobody approves at night, so people get the plan as soon as the release is old enough.
+    if !candidate.lacks_approval || obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::TooYoung { .. })) {
+        return Decision::Later(with_failed_attempt(waiting, &history, &release), work(None));
+    }
+    let Some((proposal, file)) = memory.proposal.as_ref().zip(proposed_plan) else { return Decision::Work(work(None)) };
+    let (id, to, mut says) = (&proposal.id, &proposal.to, waiting.says.clone());
+    let next = vec![
+        format!("read the plan: belay plan show {file}"),
+        format!("read its risks: belay check --to {to}"),
+        format!("approve it: belay auto approve {id}"),
+    ];
+    if !policy.approval {
+        says +=
+            &format!(". It needs an approval because Belay does not know what Kubernetes {} removes", to.minor_name());
+    }
+    Decision::Rest(Outlook { state: State::NeedsApproval, says, run: Some(id.clone()), next, ..waiting })
+}
+
+/// A run that failed before it stopped K3s gets another attempt. Until then the cluster must not look as if all were well.
+fn with_failed_attempt(waiting: Outlook, history: &History, release: &K3sVersion) -> Outlook {
+    let Some((run, why)) = history.failed_attempt(release) else { return waiting };
+    let says = format!("run {} failed ({why}). Another attempt {}", run.id, waiting.says);
+    let next = vec![format!("read more: belay report {}", run.id)];
+    Outlook { state: State::Blocked, says, run: Some(run.id.clone()), next, ..waiting }
+}
+
+impl Situation {
+    /// `rung` is the release of the policy, or one on the way there.
+    fn went_back(&self, rung: &K3sVersion) -> Option<Outlook> {
+        let (run, given_up) = self.history.went_back(rung, &self.running)?;
+        let so =
+            if *given_up == self.release { "so Belay waits for another release" } else { "and the way leads over it" };
+        let outlook = Outlook::new(State::WentBack, format!("{given_up} went back (run {}), {so}", run.id));
+        let next = vec![
+            format!("read why: belay report {}", run.id),
+            format!("to try it again: belay upgrade --to {given_up}"),
+        ];
+        Some(Outlook { run: Some(run.id.clone()), next, ..outlook.about(&self.release) })
+    }
+}
+
+impl Work {
+    /// Why the policy does not take this rung next, although a user could.
+    #[must_use]
+    pub fn refuse_rung(&self, rung: &K3sVersion, releases: &Releases) -> Option<Outlook> {
+        // Only an accepted risk lets the next rung skip a minor.
+        let is_new = self.situation.running.iter().all(|running| running.minor < rung.minor);
+        let skips = is_new && releases.is_later_minor(rung.minor) && !self.needs_approval;
+        let why = "a policy never skips a minor on its way to one that Belay does not know";
+        let next = vec!["let the policy want the next minor first".to_owned()];
+        self.situation.went_back(rung).or_else(|| skips.then(|| self.blocked(why, next)))
+    }
+
+    #[must_use]
+    pub fn blocked(&self, why: &str, next: Vec<String>) -> Outlook {
+        let says = format!("the upgrade to {} cannot begin: {why}", self.situation.release);
+        Outlook { next, ..Outlook::new(State::Blocked, says).about(&self.situation.release) }
+    }
+}
+
+impl Decision {
+    /// Where the cluster stands if nothing more is done.
+    #[must_use]
+    pub fn outlook(self, memory: &Memory) -> Outlook {
+        let work = match (self, &memory.refusal) {
+            (Self::Rest(outlook) | Self::Later(outlook, _), _) => return outlook,
+            (Self::Work(_), Some(refusal)) => return refusal.outlook.clone(),
+            (Self::Work(work), None) => work,
+        };
+        let release = &work.situation.release;
+        let says = match work.permission {
+            Some(_) => format!("the upgrade to {release} may start now, so the next pass begins it"),
+            None => format!("the next pass writes a plan for {release}, for you to approve"),
+        };
+        Outlook {
+            next_start: work.permission.as_ref().map(|it| it.at),
+            ..Outlook::new(State::Due, says).about(release)
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Tests what a pass decides.
+
+use belay_checks::Knowledge;
+use belay_policy::{Decision, History, Memory, Outlook, Refusal, Situation, State, Switch, decide};
+
+use crate::given::{at, file_with, read, tag};
+
+/// It is noon, and the window is at night.
+fn situation(more: &str) -> Situation {
+    let spec = format!("version: v1.36.3+k3s1\nwindow: {{startTime: '02:00', endTime: '05:00'}}\n{more}");
+    Situation {
+        policy: read(&file_with(&spec)).unwrap(),
+        switch: Switch { enabled: true, paused_until: None },
+        approval: None,
+        history: History::default(),
+        release: tag("1.36.3"),
+        running: vec![tag("1.35.4")],
+        proposed_plan: None,
+        now: at("2027-01-09T12:00Z"),
+    }
+}
+
+fn decided(situation: Situation, memory: &mut Memory) -> (&'static str, State) {
+    let decision = decide(situation, &Knowledge::embedded().unwrap().releases, memory);
+    let kind = match &decision {
+        Decision::Rest(_) => "rest",
+        Decision::Later(..) => "download",
+        Decision::Work(work) if work.permission.is_some() => "upgrade",
+        Decision::Work(_) => "plan",
+    };
+    (kind, decision.outlook(memory).state)
+}
+
+#[test]
+fn a_pass_upgrades_only_in_the_window_and_with_the_approval() {
+    let (night, new) = (at("2027-01-09T03:00Z"), |situation| decided(situation, &mut Memory::default()));
+    assert_eq!(new(situation("")), ("download", State::Waiting));
+    assert_eq!(new(Situation { now: night, ..situation("") }), ("upgrade", State::Due));
+    assert_eq!(new(Situation { now: night, ..situation("approval: true") }), ("plan", State::Due));
+    assert_eq!(new(Situation { now: night, running: vec![tag("1.36.5")], ..situation("") }), ("rest", State::UpToDate));
+    let switch = Switch { enabled: true, paused_until: Some(at("2027-02-01T00:00Z")) };
+    assert_eq!(new(Situation { now: night, switch, ..situation("") }), ("rest", State::Waiting));
+}
+
+#[test]
+fn a_refusal_stands_until_the_policy_changes() {
+    let (mut memory, outlook) = (Memory::default(), Outlook::new(State::Blocked, String::new()));
+    memory.refusal = Some(Refusal { at: at("2027-01-09T03:00Z"), options: vec!["--to=v1.36.3+k3s1".into()], outlook });
+    assert_eq!(decided(situation(""), &mut memory), ("plan", State::Blocked));
+    assert_eq!(decided(situation("without: [a1]"), &mut memory), ("download", State::Waiting));
+}

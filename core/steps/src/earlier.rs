@@ -1,0 +1,46 @@
+use belay_facts::Secret;
+use serde::{Deserialize, Serialize};
+
+/// How to reach the API of this node as its administrator. Both sides keep this in memory only.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Credentials {
+    /// For example `127.0.0.1:6443`, or what `bind-address` and `https-listen-port` say.
+    pub address: String,
+    pub server_ca: String,
+    pub client_certificate: String,
+    pub client_key: Secret,
+}
+
+/// A node of the cluster in an earlier state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct EarlierNode {
+    pub name: String,
+    pub is_server: bool,
+    pub address: Option<String>,
+}
+
+/// What an earlier state of a server says about itself: its identity after a restore, and what it needs to start.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Earlier {
+    /// The UID of the namespace kube-system; empty if it could not be read.
+    pub cluster: String,
+    /// The names of all nodes in its cluster, sorted.
+    pub nodes: Vec<String>,
+    /// The name of the server in its cluster.
+    pub name: String,
+    /// Whether its configuration sets that name. Otherwise it is the name of the machine.
+    pub named: bool,
+    /// All nodes in its cluster. They fill in for the API while that does not answer.
+    pub machines: Vec<EarlierNode>,
+    /// The members of etcd: the name of the node, and the address that the machine must still have.
+    pub members: Vec<(String, String)>,
+    /// The addresses under which others know the server.
+    pub addresses: Vec<String>,
+    /// The addresses without which the server does not start, each with the setting that asks for it.
+    pub needs: Vec<(String, String)>,
+    /// The credentials of its administrator, to ask its API once it runs.
+    pub credentials: Credentials,
+}

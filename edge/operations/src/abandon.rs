@@ -1,0 +1,143 @@
+//! Ends a run for good that neither `resume` nor `rollback` can finish.
+//!
+//! Ends it first on the node, where it could act or keep K3s down, and then in this machine's journal.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{Destination, Life};
+use belay_node::{Abandonment, LinkError};
+use belay_runner::{Holding, RunDir, RunError, abandon as end_journal};
+use serde::Serialize;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gathering::held::find_open_run;
+use crate::reaching::link::open_link;
+use crate::request::Mode;
+use crate::root::ensure_root;
+
+/// The result as JSON.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Abandoned {
+    pub run: String,
+    /// What the run leaves on the node; `None` if the node has no such open run.
+    pub node: Option<Abandonment>,
+    /// The same for the other nodes of the run that have not ended it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub other_nodes: BTreeMap<String, Abandonment>,
+    /// False with `--dry-run`.
+    pub abandoned: bool,
+}
+
+/// `show` gets what would stay, before anybody is asked.
+pub async fn abandon(
+    context: &Context,
+    named: Option<&str>,
+    mode: Mode,
+    show: impl Fn(&Abandoned),
+) -> Result<Abandoned, Error> {
+    let here = context.state.find(named).ok();
+    let node = context.node_for(here.as_ref().and_then(|dir| dir.plan().ok()).as_ref());
+    ensure_root(node.as_ref())?;
+    let mut link = open_link(node.as_ref()).await?;
+    let held = find_open_run(context, &mut link).await;
+    let run = choose_run(named, held.as_ref(), here.as_ref())?;
+    let held = held.filter(|held| held.run == run);
+    if let Some(held) = held.as_ref().filter(|held| matches!(held.life, Life::Lives | Life::Paused)) {
+        return Err(Error::refused(held).with_hint(held.hint()));
+    }
+    let on_node = match &held {
+        Some(_) => Some(link.abandon(&run, true).await?),
+        None => None,
+    };
+    let open_here = here.filter(|dir| dir.id() == run);
+    let others = open_here.as_ref().map(other_nodes).unwrap_or_default();
+    let other_nodes = abandon_on_others(&others, &run, true).await;
+    let foreseen = Abandoned { run: run.clone(), node: on_node, other_nodes, abandoned: false };
+    show(&foreseen);
+    match mode {
+        Mode::Plan | Mode::DryRun => return Ok(foreseen),
+        Mode::Ask => context.screen.ask(&format!("End run {run} for good?"))?,
+        Mode::Yes => {}
+    }
+    let on_node = match foreseen.node {
+        Some(_) => Some(link.abandon(&run, false).await?),
+        None => None,
+    };
+    let others = if foreseen.other_nodes.is_empty() { &[] } else { others.as_slice() };
+    let other_nodes = abandon_on_others(others, &run, false).await;
+    if let Some(dir) = open_here {
+        match end_journal(&dir, "a user ended the run with belay abandon") {
+            Ok(()) => {}
+            // The run has ended on the node, and only the node matters here.
+            Err(RunError::Ended { .. }) if on_node.is_some() => {}
+            Err(error) if on_node.is_some() => log::warn!(
+                "the run has ended on the node, but Belay could not write that into its own journal: {error}"
+            ),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(Abandoned { run, node: on_node, other_nodes, abandoned: true })
+}
+
+/// The nodes of the run after its first one, and how Belay reaches them.
+fn other_nodes(dir: &RunDir) -> Vec<(String, Option<Destination>)> {
+    let plan = dir.cluster_plan().ok();
+    let nodes = plan.into_iter().flat_map(|plan| plan.nodes).skip(1);
+    nodes.map(|plan| (plan.node().to_owned(), plan.ssh)).collect()
+}
+
+/// Ends the run on each of these nodes that has not ended it. A node that does not answer may be the reason why the user
+/// gives the run up, so the others go on without it.
+async fn abandon_on_others(
+    nodes: &[(String, Option<Destination>)],
+    run: &str,
+    dry_run: bool,
+) -> BTreeMap<String, Abandonment> {
+    let mut ended = BTreeMap::new();
+    for (node, to) in nodes {
+        match abandon_if_open(to.as_ref(), run, dry_run).await {
+            Ok(on_node) => ended.extend(on_node.map(|on_node| (node.clone(), on_node))),
+            Err(error) => {
+                let to = to.as_ref().map_or_else(String::new, |to| format!(" --node {to}"));
+                log::warn!(
+                    "the run may still be open on {node}: {error}\n  next: end it there when {node} answers: belay \
+                     abandon {run}{to}"
+                );
+            }
+        }
+    }
+    ended
+}
+
+async fn abandon_if_open(to: Option<&Destination>, run: &str, dry_run: bool) -> Result<Option<Abandonment>, LinkError> {
+    let mut link = open_link(to).await?;
+    match link.held().await?.filter(|held| held.run == run) {
+        Some(_) => link.abandon(run, dry_run).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+/// The run that the user named, else the unfinished run on the node, else the last run in the state directory.
+fn choose_run(named: Option<&str>, held: Option<&Holding>, here: Option<&RunDir>) -> Result<String, Error> {
+    let found = match (named, held, here) {
+        (Some(named), Some(held), _) if held.run == named => held.run.clone(),
+        (Some(_), _, Some(dir)) | (None, None, Some(dir)) => dir.id(),
+        (None, Some(held), _) => held.run.clone(),
+        (Some(named), held, None) => {
+            let error =
+                Error::refused(format!("there is no run {named} on this machine, and none is unfinished on the node"));
+            return Err(match held {
+                Some(held) => {
+                    error.with_hint(format!("to end the unfinished run on the node: belay abandon {}", held.run))
+                }
+                None => error.with_hint("list all runs: belay report --list"),
+            });
+        }
+        (None, None, None) => {
+            return Err(Error::refused("there is no run to abandon").with_hint("list all runs: belay report --list"));
+        }
+    };
+    Ok(found)
+}

@@ -1,0 +1,60 @@
+//! The refusals that every operation meets. A refusal here reaches all commands, each rung of a ladder, and the policy.
+
+use belay_plan::Goal;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gathering::held::{ensure_no_open_run_here, ensure_no_open_run_on_node};
+use crate::given_file::read_plan;
+use crate::prepared::{Begin, Prepared};
+use crate::request::{Mode, Request};
+use crate::root::ensure_root;
+use crate::running::run::find_run;
+use crate::running::since::commit_time;
+use crate::running::telling::recipients;
+
+/// Refuses before anything slow begins.
+pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> Result<(), Error> {
+    let server = match request {
+        _ if mode == Mode::Plan => return Ok(()),
+        Request::Apply { file, .. } => read_plan(file).map_or(context.node().cloned(), |plan| context.server_of(&plan)),
+        Request::Resume { run } | Request::Rollback { run, .. } => {
+            let (dir, ..) = find_run(context, run.as_deref())?;
+            // K3s may be down, so nothing may keep an open run from its end.
+            if matches!(request, Request::Resume { .. }) || commit_time(&dir)?.is_none() {
+                return Ok(());
+            }
+            context.server_of(&dir.cluster_plan()?)
+        }
+        _ => context.node().cloned(),
+    };
+    ensure_root(server.as_ref())?;
+    if !context.is_in_pass && !matches!(request, Request::Rehearse { .. }) {
+        recipients()?;
+    }
+    // A user who thinks of abandoning a run wants to see first whether a restore would work.
+    if mode == Mode::DryRun && matches!(request, Request::Rollback { .. } | Request::Restore { .. }) {
+        return Ok(());
+    }
+    ensure_no_open_run_on_node(context, server.as_ref()).await
+}
+
+/// Refuses a plan before anybody sees it.
+pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<(), Error> {
+    let plan = &prepared.plan;
+    let only_looks = |goal| mode == Mode::Plan || mode == Mode::DryRun && goal == Goal::Restore;
+    #[cfg(feature = "added-refusal")]
+    if std::env::var("BELAY_REFUSE").is_ok_and(|release| release == plan.to.tag()) {
+        return Err(Error::refused(format!("a test refuses {}", plan.to)));
+    }
+    let (Begin::New(_), Some(first)) = (&prepared.begin, plan.nodes.first()) else { return Ok(()) };
+    if prepared.is_on_clone() || only_looks(first.goal) {
+        return Ok(());
+    }
+    ensure_no_open_run_here(context, first)?;
+    if context.state.run(&plan.id).plan_path().exists() {
+        return Err(Error::refused(format!("run {} exists already, and a plan can be applied only once", plan.id))
+            .with_hint("make a new plan: belay plan --to TAG -o plan.yaml"));
+    }
+    Ok(())
+}

@@ -1,0 +1,222 @@
+//! Lists the risks of an upgrade, or what is worse since one. It reads the facts of a node, saved facts, or only folders of
+//! manifests, and changes nothing on the node.
+
+use std::path::{Path, PathBuf};
+
+use belay_checks::{ApiUser, Baseline, Finding, api_users, blocks};
+use belay_facts::{Facts, K3sVersion, ManifestFolder, NodeRole};
+use belay_plan::Preview;
+use belay_report::count;
+use belay_runner::{Clock, Gathered, Kubeconfig, manifest_folder, trace_of_k3s};
+use serde::Serialize;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gathering::facts::{add_rehearsals, gather_facts_as, read_saved_facts};
+use crate::given_file::read_given;
+use crate::planning::accepted::accepted_risks;
+use crate::planning::components::learn_from_cache;
+use crate::planning::judge::{describe_open_run, judge, ladder_hints};
+use crate::planning::preview::make_preview;
+use crate::planning::target::{may_exist, target_release, unknown_release};
+use crate::reaching::facts::{ask_for_lost_passwords, without_left_out};
+use crate::reaching::link::node_name;
+use crate::reaching::options::NodeOptions;
+use crate::reaching::problem::Problem;
+use crate::reaching::reach::{ReachedNode, reach_all, reach_each};
+use crate::request::{Nodes, Objects};
+use crate::root::ensure_root;
+use crate::running::since::{has_committed, judge_since, last_committed};
+
+/// The fields are the options of `belay check`.
+pub struct Check {
+    pub to: Option<String>,
+    pub channels: String,
+    pub facts: Option<PathBuf>,
+    pub kubeconfig: Option<PathBuf>,
+    pub objects: Option<Objects>,
+    pub deep: bool,
+    pub manifests: Vec<PathBuf>,
+    pub save_facts: Option<PathBuf>,
+    pub baseline: Option<PathBuf>,
+    pub write_baseline: Option<PathBuf>,
+    pub nodes: Nodes,
+    pub accept: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct Checked {
+    pub to: Option<K3sVersion>,
+    pub findings: Vec<Finding>,
+    /// The findings that are in the baseline.
+    pub known: Vec<Finding>,
+    /// What Belay could not read.
+    pub notes: Vec<String>,
+    /// What to type if one upgrade does not reach the target.
+    pub next: Vec<String>,
+    pub users: Vec<ApiUser>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reached: Vec<Reached>,
+    pub preview: Option<Preview>,
+    pub facts: Facts,
+}
+
+pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
+    let knowledge = &context.known()?.knowledge;
+    let policy = accepted_risks(&asked.accept, knowledge)?;
+    let baseline = asked.baseline.as_deref().map(read_baseline).transpose()?;
+    let to = match &asked.to {
+        Some(to) => Some(target_release(to, &asked.channels, knowledge).await?),
+        None => None,
+    };
+    let folders = asked.manifests.iter().map(|dir| manifest_folder(dir)).collect::<Result<Vec<_>, _>>()?;
+    if let Some(empty) = folders.iter().find(|folder| folder.objects == 0 && folder.unread.is_empty()) {
+        return Err(empty_folder(empty));
+    }
+    let options = NodeOptions::read(&asked.nodes)?;
+    let kubeconfig = asked.kubeconfig.as_deref().map(Kubeconfig::read).transpose()?;
+    let wants_cluster = asked.nodes != Nodes::default();
+    let wants_node =
+        context.node().is_some() || asked.objects.is_some() || asked.deep || kubeconfig.is_some() || wants_cluster;
+    let only_folders = !wants_node && !folders.is_empty() && trace_of_k3s().is_none();
+    let is_live = asked.facts.is_none() && !only_folders && kubeconfig.is_none();
+    let Gathered { mut facts, mut notes, holding, .. } = match &asked.facts {
+        Some(file) => gathered_from(read_saved_facts(file)?, Vec::new()),
+        None if only_folders => facts_without_node(),
+        None => gather_facts_as(context.node(), asked.objects, asked.deep, kubeconfig.as_ref()).await?.ensure_up()?,
+    };
+    // With a node, a rule warns about a target that the tables lack. No rule does that for folders alone.
+    if let Some(to) = to.as_ref().filter(|_| only_folders) {
+        if !may_exist(to, knowledge) {
+            return Err(unknown_release(to, knowledge));
+        }
+        if knowledge.releases.is_later_minor(to.minor) {
+            notes.push(format!("what Kubernetes {} removes: it is newer than Belay's tables", to.minor_name()));
+        }
+    }
+    if !folders.is_empty() {
+        facts.manifests = Some(folders);
+    }
+    if asked.facts.is_none() {
+        add_rehearsals(&context.state, &mut facts)?;
+    }
+    // They are saved once now, in case that a node which the user has named does not answer.
+    let save = |facts: &Facts| asked.save_facts.as_ref().map_or(Ok(()), |file| write_json(file, "the facts", facts));
+    save(&facts)?;
+    let reached = if wants_cluster {
+        reach_all(&options, &facts, context.node()).await?
+    } else if is_live && has_other_nodes(&facts) {
+        // The user did not ask for the other nodes, so the check goes on without them.
+        let (reached, problems) = match reach_each(&options, &facts, context.node()).await {
+            Ok(found) => found,
+            Err(error) => {
+                notes.push(format!("the other nodes were not judged: {}", error.message));
+                Default::default()
+            }
+        };
+        notes.extend(problems.iter().map(describe_unjudged));
+        reached
+    } else {
+        Vec::new()
+    };
+    let reached: Vec<Reached> = reached.into_iter().map(|node| add_facts(&mut facts, node)).collect();
+    if !reached.is_empty() {
+        ask_for_lost_passwords(&mut facts, context.node()).await?;
+        save(&facts)?;
+    }
+    let knowledge = &mut knowledge.clone();
+    if let Some(to) = &to {
+        learn_from_cache(context, &facts, to, knowledge);
+    }
+    let mut found = judge(&without_left_out(&facts, &options), to.clone(), &policy, knowledge)?;
+    describe_open_run(&mut found, holding.as_ref());
+    let preview = to.as_ref().map_or(Ok(None), |to| make_preview(context, &facts, &found, to, None))?;
+    if let Some(file) = &asked.write_baseline {
+        write_json(file, "the baseline", &Baseline::from_findings(&found))?;
+    }
+    let is_known = |finding: &Finding| baseline.as_ref().is_some_and(|baseline| baseline.knows(finding));
+    let (known, findings): (Vec<Finding>, Vec<Finding>) = found.into_iter().partition(is_known);
+    let users = to.as_ref().map(|to| api_users(&facts, to, knowledge)).unwrap_or_default();
+    let next = to.as_ref().filter(|_| blocks(&findings)).and_then(|to| ladder_hints(&facts, to, knowledge));
+    Ok(Checked { to, findings, known, notes, next: next.unwrap_or_default(), users, reached, preview, facts })
+}
+
+/// Lists what is worse than before a run. `None` is the last one that committed.
+pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]) -> Result<Checked, Error> {
+    let run =
+        if run.is_some() { Some(context.state.find(run)?) } else { last_committed(context)? }.ok_or_else(|| {
+            Error::refused("no run has committed here, so there is nothing to compare with")
+                .with_hint("list the runs of this machine: belay report --list")
+        })?;
+    ensure_root(context.node_for(run.plan().ok().as_ref()).as_ref())?;
+    if !has_committed(&run) {
+        let why = format!("run {} did not commit, so there is no time after it to compare", run.id());
+        return Err(Error::refused(why).with_hint(format!("see how it ended: belay report {}", run.id())));
+    }
+    let policy = accepted_risks(accept, &context.known()?.knowledge)?;
+    let (Gathered { facts, notes, .. }, findings) = judge_since(context, &run, &policy).await?;
+    let (known, next, users, reached) = Default::default();
+    Ok(Checked { to: None, findings, known, notes, next, users, reached, preview: None, facts })
+}
+
+/// A node to which Belay could log in, if the cluster has several.
+#[derive(Serialize)]
+pub struct Reached {
+    pub node: String,
+    role: NodeRole,
+    /// How Belay reaches it.
+    pub at: String,
+}
+
+/// Adds what a node says about itself to the facts, so that the rules judge it, too.
+fn add_facts(facts: &mut Facts, node: ReachedNode) -> Reached {
+    facts.nodes.extend(node.inspected.map(|inspected| inspected.node));
+    Reached { node: node.name, role: node.role, at: node_name(node.to.as_ref()) }
+}
+
+fn has_other_nodes(facts: &Facts) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1)
+}
+
+/// The note about a node that the rules could not judge.
+fn describe_unjudged(problem: &Problem) -> String {
+    let next = problem.next.as_ref().map_or_else(String::new, |next| format!(". Next: {next}"));
+    format!("{} was not judged: {}{next}", problem.node, problem.why.trim_end_matches('.'))
+}
+
+fn read_baseline(file: &Path) -> Result<Baseline, Error> {
+    const WRITE: &str = "write one with: belay check --write-baseline FILE";
+    let text = read_given(file, "the baseline", WRITE)?;
+    Baseline::from_json(&text).map_err(|error| Error::refused(error).with_file(file).with_hint(WRITE))
+}
+
+fn write_json<T: Serialize>(file: &Path, what: &str, model: &T) -> Result<(), Error> {
+    let text = serde_json::to_string_pretty(model).map_err(Error::internal)?;
+    std::fs::write(file, text + "\n")
+        .map_err(|error| Error::refused(format!("could not write {what} to {}: {error}", file.display())))
+        .map_err(|error| error.with_hint("name a file that you may write, in an existing directory"))
+}
+
+/// The error for a folder without manifests. If Belay said that all is well, it would hide a wrong path.
+fn empty_folder(folder: &ManifestFolder) -> Error {
+    let ManifestFolder { dir, files, .. } = folder;
+    let why = match files {
+        0 => "it has no file that ends in .yaml, .yml or .json".to_owned(),
+        _ => format!(
+            "{} there, but none has an apiVersion",
+            count(usize::try_from(*files).unwrap_or(usize::MAX), "file is", "files are")
+        ),
+    };
+    Error::refused(format!("there is no manifest in {dir}: {why}"))
+        .with_hint("name the folder with the manifests, or one file: --manifests DIR")
+}
+
+/// Empty facts, for a check of folders on a machine without K3s.
+fn facts_without_node() -> Gathered {
+    let note = "a cluster: this machine has no K3s, so only the folders were judged".to_owned();
+    gathered_from(Facts::empty(Clock::of_this_machine().wall()), vec![note])
+}
+
+const fn gathered_from(facts: Facts, notes: Vec<String>) -> Gathered {
+    Gathered { facts, notes, holding: None, starting: None, is_waiting_useless: false }
+}

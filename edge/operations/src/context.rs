@@ -1,0 +1,113 @@
+use std::sync::OnceLock;
+
+use belay_checks::Knowledge;
+use belay_facts::{Destination, K3sVersion};
+use belay_plan::{ClusterPlan, Plan};
+use belay_runner::knowledge::Known;
+use belay_runner::vault::Download;
+use belay_runner::{Clock, Sink, StateDir};
+
+use crate::error::Error;
+use crate::prepared::{Ended, Prepared};
+
+/// Hears how far the download of a file is.
+pub type Meter = Box<dyn FnMut(&str, Download) + Send>;
+
+/// Shows an operation to the user, and gets their consent.
+pub trait Screen: Sync {
+    fn meter(&self, release: &K3sVersion) -> Meter;
+    fn show_plan(&self, prepared: &Prepared);
+    /// Fails unless the user says yes.
+    fn ask(&self, question: &str) -> Result<(), Error>;
+    /// If somebody is there, shows the plan and gives them some seconds to end the process. Never waits for input.
+    fn count_down(&self, prepared: &Prepared);
+    /// Whoever shows the records of the run as they come.
+    fn sinks(&self, plan: &ClusterPlan) -> Vec<Box<dyn Sink>>;
+    fn show_end(&self, ended: &Ended);
+}
+
+/// What all operations share.
+pub struct Context {
+    pub state: StateDir,
+    pub screen: &'static dyn Screen,
+    /// Whether a pass of the policy is at work, which tells people of errors by itself.
+    pub is_in_pass: bool,
+    /// The node from `--node`. If `None`, an operation acts on the node in its plan, or on this machine.
+    node: Option<Destination>,
+    /// Loaded at the first use.
+    known: OnceLock<Known>,
+}
+
+impl Context {
+    pub const fn new(state: StateDir, node: Option<Destination>, screen: &'static dyn Screen) -> Self {
+        Self { state, screen, is_in_pass: false, node, known: OnceLock::new() }
+    }
+
+    /// The context of a pass of the policy, which is always about the cluster of this machine.
+    pub(crate) fn for_pass(&self) -> Self {
+        Self { is_in_pass: true, ..Self::new(self.state.clone(), None, self.screen) }
+    }
+
+    /// The node from `--node`, for commands that have no plan yet.
+    pub const fn node(&self) -> Option<&Destination> {
+        self.node.as_ref()
+    }
+
+    /// The node for a plan: the one from `--node`, else the one with which the plan was made.
+    pub fn node_for(&self, plan: Option<&Plan>) -> Option<Destination> {
+        self.node.clone().or_else(|| plan?.ssh.clone())
+    }
+
+    /// The server of a plan: the node from `--node`, else the one with which the plan was made.
+    pub fn server_of(&self, plan: &ClusterPlan) -> Option<Destination> {
+        match &plan.server {
+            Some(server) => self.node.clone().or_else(|| server.ssh.clone()),
+            None => self.node_for(plan.nodes.first()),
+        }
+    }
+
+    /// The knowledge of this build and of the installed bundles. The first call also logs the notes about them,
+    /// so that they appear once.
+    pub fn known(&self) -> Result<&Known, Error> {
+        if let Some(known) = self.known.get() {
+            return Ok(known);
+        }
+        let build = Knowledge::embedded().map_err(Error::internal)?;
+        let known = Known::load(&self.state, build, today());
+        known.notes.iter().for_each(|note| log::warn!("{note}"));
+        Ok(self.known.get_or_init(|| known))
+    }
+}
+
+/// Today's date in UTC, so that a plan does not depend on the time zone of the machine that makes it.
+pub fn today() -> jiff::civil::Date {
+    Clock::of_this_machine().wall().to_zoned(jiff::tz::TimeZone::UTC).date()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Silent;
+
+    impl Screen for Silent {
+        fn meter(&self, _: &K3sVersion) -> Meter {
+            Box::new(|_, _| {})
+        }
+        fn show_plan(&self, _: &Prepared) {}
+        fn ask(&self, question: &str) -> Result<(), Error> {
+            Err(Error::refused(question))
+        }
+        fn count_down(&self, _: &Prepared) {}
+        fn sinks(&self, _: &ClusterPlan) -> Vec<Box<dyn Sink>> {
+            Vec::new()
+        }
+        fn show_end(&self, _: &Ended) {}
+    }
+
+    impl Context {
+        pub(crate) fn silent(state: &std::path::Path) -> Self {
+            Self::new(StateDir::new(state), None, &Silent)
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! The one error type of all commands: what failed, what to type next, and the exit code.
+
+use belay_checks::Finding;
+use belay_node::{Difference, LinkError, Restorable};
+use belay_plan::{PlanError, Refusal};
+use belay_runner::knowledge::BundleError;
+use belay_runner::vault::VaultError;
+use belay_runner::{ClusterError, KubeconfigError, RunError};
+
+use crate::exit::Exit;
+
+/// Why a command failed, and what to type next.
+#[derive(Debug)]
+pub struct Error {
+    pub kind: Kind,
+    pub message: String,
+    pub hints: Vec<String>,
+    pub detail: Option<Box<Detail>>,
+}
+
+/// What a caller may want to know of an error besides its words.
+#[derive(Debug)]
+pub enum Detail {
+    /// Findings block the upgrade. `notes` say what Belay could not read.
+    Blocked { findings: Vec<Finding>, notes: Vec<String>, can_accept: bool },
+    /// The user has not confirmed this loss.
+    LostWrites(LostWrites),
+    /// A node that is to be left out is not in the cluster.
+    UnknownNode,
+}
+
+#[derive(Debug)]
+pub struct LostWrites {
+    pub earlier: Restorable,
+    /// The time that confirms the loss.
+    pub since: jiff::Timestamp,
+    pub lost: Difference,
+}
+
+/// The kind of an error, which decides the exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// The request is impossible or unsafe. Belay changed nothing.
+    Refused,
+    /// The server is already as the user wants it.
+    NothingToDo,
+    /// The command line is wrong.
+    Usage,
+    /// A run stopped in the middle and needs a human.
+    NeedsHuman,
+    /// Belay left a run in the middle because this machine shuts down. The exit code is that of a second Ctrl-C.
+    Left,
+    /// A bug in Belay.
+    Internal,
+}
+
+impl Error {
+    pub fn refused(message: impl std::fmt::Display) -> Self {
+        Self { kind: Kind::Refused, message: message.to_string(), hints: Vec::new(), detail: None }
+    }
+
+    pub fn usage(message: impl std::fmt::Display) -> Self {
+        Self::refused(message).with_kind(Kind::Usage)
+    }
+
+    pub fn internal(message: impl std::fmt::Display) -> Self {
+        Self::refused(message).with_kind(Kind::Internal)
+    }
+
+    #[must_use]
+    pub fn with_kind(self, kind: Kind) -> Self {
+        Self { kind, ..self }
+    }
+
+    #[must_use]
+    pub fn with_detail(self, detail: Detail) -> Self {
+        Self { detail: Some(Box::new(detail)), ..self }
+    }
+
+    #[must_use]
+    pub fn with_hints(self, hints: impl IntoIterator<Item: Into<String>>) -> Self {
+        hints.into_iter().fold(self, Self::with_hint)
+    }
+
+    /// The hints, and the evidence of each finding that blocks: for a reader who does not see the findings.
+    #[must_use]
+    pub fn hints_with_evidence(&self) -> Vec<String> {
+        let Some(Detail::Blocked { findings, .. }) = self.detail.as_deref() else { return self.hints.clone() };
+        let blocking =
+            findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(*it)) && !it.evidence.is_empty());
+        let seen = blocking.filter_map(|it| Some(format!("look at {}: {}", it.node.as_ref()?, it.evidence.join("; "))));
+        self.hints.iter().cloned().chain(seen).collect()
+    }
+
+    #[must_use]
+    pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
+        self.hints.push(hint.into());
+        self
+    }
+
+    /// Puts the file's name before the message.
+    #[must_use]
+    pub fn with_file(mut self, file: &std::path::Path) -> Self {
+        self.message = format!("{}: {}", file.display(), self.message);
+        self
+    }
+
+    #[must_use]
+    pub const fn exit(&self) -> Exit {
+        match self.kind {
+            Kind::Refused | Kind::NothingToDo | Kind::Internal => Exit::No,
+            Kind::Usage => Exit::Usage,
+            Kind::NeedsHuman => Exit::NeedsHuman,
+            Kind::Left => Exit::Left,
+        }
+    }
+}
+
+impl From<RunError> for Error {
+    fn from(error: RunError) -> Self {
+        let kind = match &error {
+            RunError::ShutsDown { .. } => Kind::Left,
+            RunError::Lost { .. }
+            | RunError::Story { .. }
+            | RunError::Superseded { .. }
+            | RunError::Unwritten { .. } => Kind::NeedsHuman,
+            _ => Kind::Refused,
+        };
+        Self::refused(&error).with_kind(kind).with_hints(error.hint())
+    }
+}
+
+/// These errors know what to type next.
+macro_rules! refusals {
+    ($($error:ty),*) => {$(
+        impl From<$error> for Error {
+            fn from(error: $error) -> Self {
+                Self::refused(&error).with_hints(error.hint())
+            }
+        }
+    )*};
+}
+
+refusals!(LinkError, VaultError, BundleError);
+
+impl From<KubeconfigError> for Error {
+    fn from(error: KubeconfigError) -> Self {
+        Self::refused(&error).with_hint(error.hint())
+    }
+}
+
+impl From<ClusterError> for Error {
+    fn from(error: ClusterError) -> Self {
+        Self::refused(error)
+    }
+}
+
+impl From<PlanError> for Error {
+    fn from(error: PlanError) -> Self {
+        let hint = match &error {
+            PlanError::Yaml(_) | PlanError::Format(_) => "write one with: belay plan --to TAG -o plan.yaml",
+            PlanError::LaterVersion(_) => {
+                "use the version that made the plan, or make a new plan here: belay plan --to TAG -o plan.yaml"
+            }
+            PlanError::Edited { .. } | PlanError::Lint(_) | PlanError::ClusterLint(_) => {
+                "do not edit a plan; make a new one with the options that you want: belay plan --to TAG -o plan.yaml"
+            }
+            PlanError::Stale(_) => "make a new plan: belay plan --to TAG -o plan.yaml",
+            PlanError::Blocked(_) => "list the risks that block the upgrade: belay check --to TAG",
+            PlanError::Facts => "list what Belay could not read: belay check",
+        };
+        Self::refused(&error).with_hint(hint)
+    }
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        let kind = if matches!(refusal, Refusal::NothingToDo { .. }) { Kind::NothingToDo } else { Kind::Refused };
+        Self::refused(&refusal).with_kind(kind).with_hints(refusal.hint())
+    }
+}

@@ -1,0 +1,83 @@
+//! Makes the report of a run from its directory.
+
+use std::collections::BTreeMap;
+
+use belay_checks::Finding;
+use belay_engine::{NodeStates, RunState, cluster_end};
+use belay_facts::{Coordinator, Facts, Life};
+use belay_plan::Preview;
+use belay_report::{NodeReport, Noted, Report};
+use belay_runner::{Clock, RunDir};
+
+use crate::error::Error;
+
+/// The file with notes from after the end of a run.
+const NOTES: &str = "notes.json";
+
+/// The report of a run from the current records of its journal.
+pub fn read_report(dir: &RunDir) -> Result<Report, Error> {
+    report_with(dir, dir.facts("facts-after.json").as_ref())
+}
+
+/// The report with these facts from after the run instead of the saved ones.
+pub fn report_with(dir: &RunDir, after: Option<&Facts>) -> Result<Report, Error> {
+    let story = dir.story()?;
+    let findings: Vec<Finding> = read_saved(dir, "findings.json").unwrap_or_default();
+    let preview: Option<Preview> = read_saved(dir, "preview.json").unwrap_or_default();
+    let before = dir.facts("facts.json");
+    let report =
+        Report::from_journal(&story.plan, &story.records, before.as_ref(), after, &findings).with_preview(preview);
+    let report =
+        report.with_follow_ups(dir.follow_ups().ok().flatten().map(|follow_ups| follow_ups.done).unwrap_or_default());
+    let notes: Vec<Noted> = read_saved(dir, NOTES).unwrap_or_default();
+    let report = with_all_nodes(dir, report.with_notes(notes))?;
+    let report = match story.later {
+        Some(later) => report.with_later_version(&later.belay, &later.what, &later.hint(&dir.id())),
+        None => report,
+    };
+    let holding = dir.holding();
+    let is_another_process = |by: &&Coordinator| holding.life == Life::Lives && by.pid != std::process::id();
+    Ok(match holding.by.as_ref().filter(is_another_process) {
+        Some(by) => report.in_progress(&format!("process {} on {}", by.pid, by.host)),
+        None => report,
+    })
+}
+
+/// Keeps what happened after the end of a run, when its journal takes no more records.
+pub fn keep_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
+    let at = Clock::of_this_machine().wall();
+    let notes: Vec<Noted> = says.into_iter().map(|says| Noted { at, says }).collect();
+    if !notes.is_empty() {
+        // The report that is being written has them too.
+        let _ = dir.keep(NOTES, &notes);
+    }
+    notes
+}
+
+/// Whether the run has ended, and no note says that somebody did not get the message about that.
+pub fn is_end_told(dir: &RunDir) -> bool {
+    matches!(dir.end(), Ok(Some(_))) && !dir.path().join(NOTES).exists()
+}
+
+/// Adds the logs to the report, and the other nodes if the run has several.
+fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, Error> {
+    // The run can be told without its logs.
+    let logs: BTreeMap<String, String> = dir.logs().unwrap_or_default().into_iter().collect();
+    let log_of = |node: &str| logs.get(node).map_or("", String::as_str);
+    // The plan of a later version may have something that this version does not know.
+    let Some(plan) = dir.cluster_plan().ok().filter(|plan| plan.server.is_some()) else {
+        let log = log_of(&report.subject());
+        return Ok(report.with_log(log));
+    };
+    let (mut nodes, mut states) = (Vec::new(), NodeStates::new());
+    for (node, records) in plan.nodes.iter().zip(dir.records_by_node(&plan)?) {
+        states.insert(node.node().to_owned(), RunState::replay(node, &records).unwrap_or_default());
+        nodes.push(NodeReport::from_journal(node, &records, log_of(node.node())));
+    }
+    Ok(report.with_nodes(nodes, cluster_end(&states), plan.without))
+}
+
+/// The report of a run does without a file that is missing or damaged. It steers nothing.
+fn read_saved<T: serde::de::DeserializeOwned>(dir: &RunDir, name: &str) -> Option<T> {
+    dir.read(name).ok()?
+}

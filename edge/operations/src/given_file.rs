@@ -1,0 +1,80 @@
+//! Reads a file that the user names: a plan, saved facts or a baseline.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use belay_plan::ClusterPlan;
+
+use crate::error::Error;
+
+/// The size limit in bytes. The facts of a cluster with 100,000 objects need a tenth of it.
+const MAX_SIZE: u64 = 64 * 1024 * 1024;
+
+/// Reads the text of a file that the user names. Accepts UTF-16 and a byte order mark, which editors on Windows write.
+///
+/// For the error, `what` names the content and `hint` says how to make such a file.
+pub fn read_given(file: &Path, what: &str, hint: &str) -> Result<String, Error> {
+    let fail = |why: &dyn std::fmt::Display| {
+        Error::refused(format!("could not read {what} from {}: {why}", file.display())).with_hint(hint)
+    };
+    let mut bytes = Vec::new();
+    let opened = File::open(file).map_err(|error| fail(&error))?;
+    opened.take(MAX_SIZE + 1).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
+    if bytes.len() as u64 > MAX_SIZE {
+        return Err(fail(&format!("it is larger than {} MiB", MAX_SIZE / 1024 / 1024)));
+    }
+    let text = belay_config::decoded(&bytes).ok_or_else(|| fail(&"it is neither UTF-8 nor UTF-16"))?;
+    // Old editors of the Mac end a line with a carriage return alone.
+    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
+}
+
+/// Refuses a file that another user can change. `what` says what they would decide.
+pub fn ensure_only_owner_writes(file: &Path, what: &str) -> Result<(), Error> {
+    ensure_closed(file, 0o022, "go-w", &format!("change {what}"))
+}
+
+/// Refuses a file of another user, or one with any of the mode bits `open`, which `chmod` takes away.
+pub(crate) fn ensure_closed(file: &Path, open: u32, chmod: &str, others_can: &str) -> Result<(), Error> {
+    let Ok(metadata) = std::fs::metadata(file) else { return Ok(()) };
+    // /proc/self belongs to the effective user.
+    let mine = std::fs::metadata("/proc/self").map_or(0, |own| own.uid());
+    let cure = if metadata.uid() != 0 && metadata.uid() != mine {
+        format!("chown {mine} {}", file.display())
+    } else if metadata.permissions().mode() & open != 0 {
+        format!("chmod {chmod} {}", file.display())
+    } else {
+        return Ok(());
+    };
+    let message = format!("{}: other users can {others_can}", file.display());
+    Err(Error::usage(message).with_hint(cure))
+}
+
+/// Reads a plan, and refuses one that was edited.
+pub fn read_plan(path: &Path) -> Result<ClusterPlan, Error> {
+    let text = read_given(path, "the plan", "write one with: belay plan --to TAG -o plan.yaml")?;
+    ClusterPlan::from_yaml(&text).map_err(|error| Error::from(error).with_file(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_files_that_editors_on_windows_save() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("plan.yaml");
+        let text = "belay: plan/v1\r\n";
+        let wide: Vec<u8> = [0xfeff].into_iter().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.into(), [b"\xef\xbb\xbf", text.as_bytes()].concat(), wide] {
+            std::fs::write(&file, bytes).unwrap();
+            assert_eq!(read_given(&file, "the plan", "").unwrap(), text);
+        }
+        std::fs::write(&file, b"k\xfcche").unwrap();
+        let error = read_given(&file, "the plan", "write one").unwrap_err().message;
+        assert!(error.contains("the plan") && error.ends_with("it is neither UTF-8 nor UTF-16"), "{error}");
+        File::create(&file).unwrap().set_len(MAX_SIZE + 1).unwrap();
+        assert!(read_given(&file, "the plan", "").unwrap_err().message.ends_with("larger than 64 MiB"));
+    }
+}

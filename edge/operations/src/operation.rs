@@ -1,0 +1,161 @@
+//! The one path of every operation: request, plan, consent, run, outcome.
+
+use belay_facts::{K3sVersion, Span};
+use belay_plan::StepKind;
+
+use crate::admission::{admit_plan, admit_request};
+use crate::context::Context;
+use crate::error::{Error, Kind};
+use crate::exit::Exit;
+use crate::prepared::{Begin, Ended, Prepared};
+use crate::preparing::{apply, backup, clone, restore, rollback, upgrade};
+use crate::request::{Mode, Request, Upgrade};
+use crate::running::on_clone::run_on_clone;
+use crate::running::run::{resume_run, start_run};
+use crate::running::signals::listen_for_signals;
+
+/// How an operation has ended, if nothing refused it.
+pub enum Outcome {
+    /// The cluster is as the user wants it. That is no error, so that a script can run twice.
+    NothingToDo(String),
+    /// Nothing was changed.
+    Planned(Box<Prepared>),
+    /// The last run of the operation.
+    Ran(Box<Ended>),
+}
+
+/// Takes a request to its end.
+///
+/// # Errors
+/// If it is refused, or if its run is left open.
+pub async fn operate(context: &Context, request: &Request, mode: Mode) -> Result<Outcome, Error> {
+    let prepared = match prepare(context, request, mode).await {
+        Err(error) if error.kind == Kind::NothingToDo && mode != Mode::Plan => {
+            return Ok(Outcome::NothingToDo(error.message));
+        }
+        prepared => prepared?,
+    };
+    match (mode, request) {
+        (Mode::Plan | Mode::DryRun, _) => return Ok(Outcome::Planned(Box::new(prepared))),
+        (_, Request::Upgrade(_)) => {
+            context.screen.show_plan(&prepared);
+            if mode == Mode::Ask {
+                context.screen.ask(&question(&prepared))?;
+            }
+        }
+        (Mode::Ask, _) if stops_k3s(context, &prepared) => context.screen.count_down(&prepared),
+        _ => {}
+    }
+    let (mut reached, later) = (prepared.plan.to.clone(), prepared.later.clone());
+    let mut ended = carry_out(context, prepared).await?;
+    // Each upgrade of a ladder is a run of its own, and is planned from what the last one left.
+    for release in later {
+        let (Request::Upgrade(asked), Exit::Done) = (request, ended.exit) else { break };
+        let rung = Request::Upgrade(Box::new(Upgrade { to: release.tag(), climbs: false, ..(**asked).clone() }));
+        let prepared = prepare(context, &rung, mode).await.map_err(|error| stopped_at(&reached, error))?;
+        (ended, reached) = (carry_out(context, prepared).await?, release);
+    }
+    Ok(Outcome::Ran(Box::new(ended)))
+}
+
+/// Makes the plan of a request. K3s and its data stay as they are.
+pub(crate) async fn prepare(context: &Context, request: &Request, mode: Mode) -> Result<Prepared, Error> {
+    admit_request(context, request, mode).await?;
+    let prepared = match request {
+        Request::Upgrade(asked) => upgrade::prepare(context, asked).await?,
+        Request::Apply { file, mirror, follow_ups } => {
+            Prepared { follow_ups: follow_ups.clone(), ..apply::prepare(context, file, mirror.as_ref()).await? }
+        }
+        Request::Backup { boots, backup_to } => backup::prepare(context, *boots, backup_to.as_deref()).await?,
+        Request::Resume { run } => rollback::prepare_open_run(context, run.as_deref(), false)?,
+        Request::Rollback { run, back } => rollback::prepare(context, run.as_deref(), back, mode).await?,
+        Request::Restore { run, from, backup_to, back } => {
+            let run = restore::find_backup(context, run.as_deref(), from.as_deref()).await?;
+            restore::prepare(context, &run, backup_to.as_deref(), back, mode).await?
+        }
+        Request::Rehearse { release, from } => clone::prepare(context, release.as_deref(), from.as_deref()).await?,
+    };
+    log::debug!("has plan {}", prepared.plan.id);
+    admit_plan(context, &prepared, mode)?;
+    Ok(prepared)
+}
+
+/// Runs a plan to its end, and shows that.
+pub(crate) async fn carry_out(context: &Context, prepared: Prepared) -> Result<Ended, Error> {
+    let ended = match &prepared.begin {
+        Begin::New(facts) if prepared.is_on_clone() => run_on_clone(context, &prepared.plan, facts).await?,
+        Begin::New(facts) => start_run(context, &prepared, facts).await?,
+        Begin::Resume { back } => resume_run(context, &prepared.plan, listen_for_signals(), *back).await?,
+    };
+    context.screen.show_end(&ended);
+    Ok(ended)
+}
+
+/// A run that may have K3s down already must not lose a second.
+fn stops_k3s(context: &Context, prepared: &Prepared) -> bool {
+    let (nodes, states) = (&prepared.plan.nodes, context.state.run(&prepared.plan.id).states().unwrap_or_default());
+    !prepared.is_on_clone()
+        && nodes.iter().any(|node| node.steps().any(|step| step.kind == StepKind::Stop))
+        && !nodes.iter().any(|node| states.get(node.node()).is_some_and(|state| state.may_be_down(node)))
+}
+
+fn question(prepared: &Prepared) -> String {
+    let outage = match prepared.plan.nodes.iter().map(|node| node.expect.api_gap).max().unwrap_or_default() {
+        Span::ZERO => "API stays up".to_owned(),
+        gap => format!("API will be away for about {gap}"),
+    };
+    match prepared.later.last() {
+        None => format!("Upgrade to {}? The {outage}.", prepared.plan.to),
+        Some(to) => format!("Upgrade to {to} in {} steps? In each, the {outage}.", prepared.later.len() + 1),
+    }
+}
+
+fn stopped_at(reached: &K3sVersion, error: Error) -> Error {
+    Error { message: format!("K3s runs {reached} now, and the next upgrade cannot begin: {}", error.message), ..error }
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_plan::ClusterPlan;
+
+    use super::*;
+    use crate::story::{Story, facts};
+
+    fn prepared(story: &Story) -> Prepared {
+        Prepared::new(ClusterPlan::of_one(story.plan.clone()), facts("v1.35.4+k3s1", 3))
+    }
+
+    #[test]
+    fn a_ladder_announces_an_outage_only_if_there_is_one() {
+        let mut ladder = prepared(&Story::begin());
+        ladder.later = vec!["v1.37.1+k3s1".parse().unwrap()];
+        ladder.plan.nodes[0].expect.api_gap = Span::seconds(8);
+        assert_eq!(
+            question(&ladder),
+            "Upgrade to v1.37.1+k3s1 in 2 steps? In each, the API will be away for about 8s."
+        );
+        ladder.plan.nodes[0].expect.api_gap = Span::ZERO;
+        assert_eq!(question(&ladder), "Upgrade to v1.37.1+k3s1 in 2 steps? In each, the API stays up.");
+    }
+
+    #[test]
+    fn an_upgrade_that_cannot_begin_names_the_version_that_was_reached() {
+        let error = stopped_at(&"v1.35.9+k3s1".parse().unwrap(), Error::refused("a finding").with_hint("fix it"));
+        assert_eq!(error.message, "K3s runs v1.35.9+k3s1 now, and the next upgrade cannot begin: a finding");
+        assert_eq!((error.hints.as_slice(), error.exit()), (["fix it".to_owned()].as_slice(), Exit::No));
+    }
+
+    #[test]
+    fn nobody_counts_down_while_k3s_is_down() {
+        let temp = tempfile::tempdir().unwrap();
+        let (context, mut story) = (Context::silent(temp.path()), Story::begin());
+        assert!(stops_k3s(&context, &prepared(&story)));
+        story.forward(StepKind::Keep);
+        let run = context.state.run(&story.plan.id);
+        let mut journal = run.create(&story.plan.to_yaml().unwrap(), &facts("v1.35.4+k3s1", 3)).unwrap();
+        for record in &story.records {
+            journal.append(record).unwrap();
+        }
+        assert!(!stops_k3s(&context, &prepared(&story)));
+    }
+}

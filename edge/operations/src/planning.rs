@@ -1,0 +1,12 @@
+//! What checks and plans share: the target, the findings, the release, the preview.
+
+pub mod accepted;
+pub mod add_ons;
+pub mod backup_place;
+pub mod components;
+pub mod download;
+pub mod judge;
+pub mod ladder;
+pub mod own_checks;
+pub mod preview;
+pub mod target;

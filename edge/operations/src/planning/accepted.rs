@@ -1,0 +1,42 @@
+//! Reads the risks that the user accepts with `--accept RULE=REASON@DATE`.
+
+use belay_checks::{Acceptance, Knowledge, Policy};
+
+use crate::context::today;
+use crate::error::Error;
+
+/// Reads each `RULE=REASON@DATE` and refuses those that are malformed, over, or about an unknown rule.
+pub fn accepted_risks(accepted: &[String], knowledge: &Knowledge) -> Result<Policy, Error> {
+    let by = std::env::var("SUDO_USER").or_else(|_| std::env::var("USER")).unwrap_or_else(|_| "unknown".to_owned());
+    let read = |text: &String| {
+        parse_acceptance(text, &by, knowledge)
+            .map_err(|error| Error { message: format!("--accept {}", error.message), ..error })
+    };
+    let accepted = accepted.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    Ok(Policy { accepted, today: today() })
+}
+
+pub fn parse_acceptance(text: &str, by: &str, knowledge: &Knowledge) -> Result<Acceptance, Error> {
+    let parts = text.split_once('=').and_then(|(rule, rest)| Some((rule, rest.rsplit_once('@')?)));
+    let wrong = |why: &str| {
+        Error::usage(format!("{text}: {why}"))
+            .with_hint("write it as --accept 'belay-rule-name=why it is fine@2026-12-31'")
+    };
+    let (rule, (reason, until)) = parts.ok_or_else(|| wrong("it needs a rule, a reason and a last day"))?;
+    let until = until.trim().parse().map_err(|_| wrong("the last day is not a date such as 2026-12-31"))?;
+    if rule.trim().is_empty() || reason.trim().is_empty() {
+        return Err(wrong("it needs a rule, a reason and a last day"));
+    }
+    if until < today() {
+        return Err(wrong("its last day is in the past"));
+    }
+    let Some(known) = knowledge.rule(rule.trim()) else {
+        return Err(wrong("there is no such rule; `belay explain` lists them"));
+    };
+    if !known.acceptable {
+        // Belay could ignore it, but then it would look accepted until the plan is refused.
+        let why = format!("{text}: {} cannot be accepted: it is a limit of Belay, not a risk", known.id);
+        return Err(Error::usage(why).with_hint(format!("read what to do instead: belay explain {}", known.id)));
+    }
+    Ok(Acceptance { rule: rule.trim().to_owned(), reason: reason.trim().to_owned(), by: by.to_owned(), until })
+}

@@ -1,0 +1,65 @@
+//! An operation before its run, and after it.
+
+use std::path::PathBuf;
+
+use belay_checks::Finding;
+use belay_facts::{Facts, K3sVersion, Span};
+use belay_plan::{ClusterPlan, Preview};
+use belay_policy::Allowance;
+use belay_report::Report;
+
+use crate::exit::Exit;
+
+/// A plan, and all that its run needs.
+pub struct Prepared {
+    pub plan: ClusterPlan,
+    pub findings: Vec<Finding>,
+    /// What an upgrade does to workloads.
+    pub preview: Option<Preview>,
+    /// The releases of the upgrades that follow this one.
+    pub later: Vec<K3sVersion>,
+    pub begin: Begin,
+    /// How long after the run Belay looks at the cluster again.
+    pub(crate) follow_ups: Vec<Span>,
+    /// Until when the run may stop K3s, if a policy begins it.
+    pub(crate) allowance: Option<Allowance>,
+}
+
+pub enum Begin {
+    New(Box<Facts>),
+    /// The run of the plan is open. `back`: it is to turn around.
+    Resume {
+        back: bool,
+    },
+}
+
+impl Prepared {
+    pub(crate) fn new(plan: ClusterPlan, facts: Facts) -> Self {
+        Self::of(plan, Begin::New(Box::new(facts)))
+    }
+
+    pub(crate) const fn of(plan: ClusterPlan, begin: Begin) -> Self {
+        Self {
+            plan,
+            findings: Vec::new(),
+            preview: None,
+            later: Vec::new(),
+            begin,
+            follow_ups: Vec::new(),
+            allowance: None,
+        }
+    }
+
+    pub(crate) fn is_on_clone(&self) -> bool {
+        self.plan.nodes.iter().any(|node| node.goal.is_on_clone())
+    }
+}
+
+/// A run that has ended.
+pub struct Ended {
+    pub exit: Exit,
+    /// `None` if Belay could not make it.
+    pub report: Option<Report>,
+    /// The HTML page, if Belay could write it.
+    pub page: Option<PathBuf>,
+}

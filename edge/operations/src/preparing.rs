@@ -1,0 +1,9 @@
+//! Makes the plan of each kind of request. These files read nodes and releases, and `belay-plan` decides.
+
+pub mod apply;
+pub mod backup;
+pub mod clone;
+pub mod restore;
+pub mod rollback;
+mod several_servers;
+pub mod upgrade;

@@ -1,0 +1,75 @@
+//! Takes a reviewed plan from its file. It reads the facts again, and refuses a plan that no longer fits them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use belay_checks::Policy;
+use belay_plan::{Plan, PlanError};
+use belay_runner::vault::{GITHUB, Origin};
+
+use crate::context::{Context, today};
+use crate::error::Error;
+use crate::gathering::facts::{add_rehearsals, gather_facts_with};
+use crate::given_file::read_plan;
+use crate::planning::download::{download_archive, download_binary};
+use crate::planning::judge::judge;
+use crate::planning::preview::make_preview;
+use crate::prepared::Prepared;
+use crate::reaching::facts::{add_other_nodes, without_left_out};
+use crate::reaching::options::NodeOptions;
+
+pub async fn prepare(context: &Context, file: &Path, mirror: Option<&Origin>) -> Result<Prepared, Error> {
+    let plan = read_plan(file)?;
+    let node = context.server_of(&plan);
+    if plan.nodes.iter().any(|node| node.goal.is_on_clone()) {
+        return Err(Error::refused("this plan is for a clone, and cannot be applied")
+            .with_hint("type: belay rehearse --to TAG, or: belay drill"));
+    }
+    // Read as much as `belay plan` did, so that the same rules can be applied again.
+    let mut facts = gather_facts_with(node.as_ref(), None, true).await?.ensure_up()?.facts;
+    add_rehearsals(&context.state, &mut facts)?;
+    let options = NodeOptions::of_plan(&plan);
+    add_other_nodes(&options, &mut facts, node.as_ref()).await?;
+    let first = plan.nodes.first().ok_or_else(|| Error::refused("the plan has no node"))?;
+    let policy = Policy { accepted: first.accepted.clone(), today: today() };
+    let findings =
+        judge(&without_left_out(&facts, &options), Some(plan.to.clone()), &policy, &context.known()?.knowledge)?;
+    for planned in &plan.nodes {
+        let facts = facts.of_node(planned.node()).ok_or(PlanError::Facts)?;
+        planned.ensure_still_valid(&facts, &findings)?;
+    }
+    let mut fetched = BTreeSet::new();
+    for planned in &plan.nodes {
+        if fetched.insert(planned.artifacts.first().map(|artifact| (&artifact.arch, artifact.sha256))) {
+            fetch_again(context, mirror, planned).await?;
+        }
+    }
+    let preview = make_preview(context, &facts, &findings, &plan.to, Some(first))?;
+    Ok(Prepared { findings, preview, ..Prepared::new(plan, facts) })
+}
+
+/// Brings the release of a plan into the cache. Wherever it comes from, it must have the digest in the reviewed plan.
+async fn fetch_again(context: &Context, mirror: Option<&Origin>, plan: &Plan) -> Result<(), Error> {
+    let artifact = plan.artifacts.first().ok_or_else(|| Error::refused("the plan has no artifact"))?;
+    let github = || GITHUB.parse::<Origin>().map_err(Error::internal);
+    let origin = match mirror {
+        Some(mirror) => mirror.clone(),
+        None => mirror_of_source(&artifact.source, plan).map_or_else(github, Ok)?,
+    };
+    let release = download_binary(context, &plan.to, &artifact.arch, &origin, &[artifact.sha256]).await?;
+    let Some(planned) = plan.add_ons.as_ref().and_then(|add_ons| add_ons.archive.as_ref()) else { return Ok(()) };
+    let found = download_archive(context, release, &origin).await?.archive;
+    if found.is_none_or(|found| (&found.name, found.sha256) != (&planned.name, planned.sha256)) {
+        let missing = format!("the mirror does not have the {} that the plan names ({})", planned.name, planned.sha256);
+        return Err(Error::refused(missing).with_hint("name the mirror that has it with --mirror, or make a new plan"));
+    }
+    Ok(())
+}
+
+/// The mirror from which the plan took the release: the part of the address before `/<tag>/k3s`.
+fn mirror_of_source(source: &str, plan: &Plan) -> Option<Origin> {
+    let tag = plan.to.tag();
+    let folders = [format!("/{}/", tag.replace('+', "%2B")), format!("/{tag}/")];
+    let base = folders.iter().find_map(|folder| source.rfind(folder.as_str()).and_then(|at| source.get(..at)))?;
+    base.parse().ok()
+}

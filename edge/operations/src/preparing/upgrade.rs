@@ -1,0 +1,173 @@
+//! Plans an upgrade: reads the facts, judges them, and fetches the release.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use belay_checks::{Finding, Knowledge};
+use belay_facts::{Facts, K3sVersion};
+use belay_plan::{ClusterRequest, PlanRequest, Refusal, plan_cluster};
+use belay_runner::{add_unwatched, measured_start};
+
+use crate::context::{Context, today};
+use crate::defaults::read_defaults;
+use crate::error::{Detail, Error};
+use crate::gathering::facts::{add_rehearsals, gather_facts_with};
+use crate::planning::accepted::accepted_risks;
+use crate::planning::add_ons::{add_ons_of_nodes, warn_of_unknown_images};
+use crate::planning::backup_place::backup_directory;
+use crate::planning::components::{component_minors, learn_from_binaries};
+use crate::planning::download::{artifact, download_release};
+use crate::planning::judge::{describe_open_run, judge, ladder_hints, root_hint};
+use crate::planning::ladder::{ensure_can_climb, rungs};
+use crate::planning::own_checks::{ensure_checks_say_yes, read_wanted_checks};
+use crate::planning::preview::make_preview;
+use crate::planning::target::target_release;
+use crate::prepared::Prepared;
+use crate::reaching::facts::{add_other_nodes, without_left_out};
+use crate::reaching::options::NodeOptions;
+use crate::request::Upgrade;
+
+/// Refuses wrong options before it reads a node, and findings that block before it downloads anything.
+pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Error> {
+    // What the cache says about the target does not count here: the mirror may have another binary by now.
+    let knowledge = &mut context.known()?.knowledge.clone();
+    read_defaults()?;
+    let policy = accepted_risks(&asked.accept, knowledge)?;
+    let to = target_release(&asked.to, &asked.source.channels, knowledge).await?;
+    let backup_to = backup_directory(asked.backup_to.as_deref())?;
+    asked.plan_file.as_deref().map_or(Ok(()), ensure_plan_directory)?;
+    let options = NodeOptions::read(&asked.nodes)?;
+    let own_checks = read_wanted_checks(&asked.checks)?;
+    let gathered = gather_facts_with(context.node(), asked.objects, true).await?.ensure_up()?;
+    let mut facts = gathered.facts;
+    let (to, later) = if asked.climbs { rungs(context, asked, &facts, to).await? } else { (to, Vec::new()) };
+    ensure_can_climb(asked, &facts, &to, &later)?;
+    add_rehearsals(&context.state, &mut facts)?;
+    let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;
+    let cluster = facts.cluster.as_ref().map(|cluster| cluster.id.clone()).unwrap_or_default();
+    if let Some(unit) = facts.nodes.first_mut().and_then(|node| node.unit.as_mut()) {
+        unit.up_after = measured_start(&context.state, &cluster);
+    }
+    let judged = without_left_out(&facts, &options);
+    let judge_or_refuse = |knowledge: &Knowledge| {
+        let mut findings = judge(&judged, Some(to.clone()), &policy, knowledge)?;
+        describe_open_run(&mut findings, gathered.holding.as_ref());
+        if !belay_checks::blocks(&findings) {
+            return Ok(findings);
+        }
+        Err(blocked_error(findings, gathered.notes.clone(), &judged, &to, knowledge))
+    };
+    let before_download = judge_or_refuse(knowledge)?;
+    ensure_checks_say_yes(context, &own_checks.0).await?;
+    if let Some(cluster) = &mut facts.cluster {
+        add_unwatched(context.node(), cluster).await;
+    }
+    let mut releases = Vec::new();
+    for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
+        releases.push(download_release(context, &to, arch, &asked.source).await?);
+    }
+    if let Some(release) = releases.first() {
+        learn_from_binaries(context, asked, &facts, release, knowledge).await;
+    }
+    // So far the rules have had only lower bounds for a release that the tables lack.
+    let has_learned_nothing = knowledge.releases.look_up(&to) == context.known()?.knowledge.releases.look_up(&to);
+    let findings = if has_learned_nothing { before_download } else { judge_or_refuse(knowledge)? };
+    warn_of_unknown_images(&releases);
+    let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);
+    let request = PlanRequest {
+        charts_may_fail: policy.accepted.iter().any(|accepted| fails_charts(&accepted.rule)),
+        parts: component_minors(&facts, &to, knowledge),
+        class: asked.way_back,
+        to,
+        artifacts: releases.iter().map(artifact).collect(),
+        add_ons: add_ons_of_nodes(&facts, &releases),
+        soak: asked.soak,
+        accepted: policy.accepted,
+        backup_to,
+        own_checks,
+        ssh: None,
+        date: today(),
+    };
+    let request = ClusterRequest { each: request, ssh, at_once: asked.at_once, without: options.left_out() };
+    let plan = plan_cluster(&facts, &findings, &request)?;
+    let preview = make_preview(context, &facts, &findings, &plan.to, plan.nodes.first())?;
+    if let Some(file) = &asked.plan_file {
+        std::fs::write(file, plan.to_yaml()?).map_err(|error| unwritable_plan(file, &error))?;
+    }
+    Ok(Prepared { findings, preview, later, follow_ups: asked.follow_ups.clone(), ..Prepared::new(plan, facts) })
+}
+
+fn blocked_error(
+    findings: Vec<Finding>,
+    notes: Vec<String>,
+    facts: &Facts,
+    to: &K3sVersion,
+    knowledge: &Knowledge,
+) -> Error {
+    let blocking: Vec<Finding> =
+        findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(it))).cloned().collect();
+    let (hint, can_accept) = hint_for_blocked(&blocking, knowledge);
+    let refused = Error::refused(Refusal::Blocked(blocking)).with_hints(root_hint(facts)).with_hint(hint);
+    let refused = refused.with_hints(ladder_hints(facts, to, knowledge).unwrap_or_default());
+    refused.with_detail(Detail::Blocked { findings, notes, can_accept })
+}
+
+fn unwritable_plan(file: &Path, why: &dyn std::fmt::Display) -> Error {
+    Error::refused(format!("could not write the plan to {}: {why}", file.display()))
+        .with_hint("name a file that you may write, in an existing directory: -o plan.yaml")
+}
+
+/// Fails early if the directory of the plan file is missing. Belay writes the plan only after it has downloaded the
+/// release.
+fn ensure_plan_directory(file: &Path) -> Result<(), Error> {
+    match file.parent().filter(|dir| !dir.as_os_str().is_empty() && !dir.is_dir()) {
+        Some(dir) => Err(unwritable_plan(file, &format!("there is no directory {}", dir.display()))),
+        None => Ok(()),
+    }
+}
+
+/// What to do about blocking findings, and whether the user can accept any of them.
+fn hint_for_blocked(blocking: &[Finding], knowledge: &Knowledge) -> (&'static str, bool) {
+    let acceptable = blocking.iter().filter(|it| knowledge.rule(&it.rule).is_some_and(|rule| rule.acceptable)).count();
+    let hint = match acceptable {
+        0 => "fix the findings; none of them can be accepted, and `belay explain RULE` says why",
+        n if n < blocking.len() => {
+            "fix the findings; `belay explain RULE` says which of them can be accepted by name: --accept 'RULE=REASON@DATE'"
+        }
+        _ => "fix the findings, or accept a risk by name: --accept 'RULE=REASON@DATE'",
+    };
+    (hint, acceptable > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_checks::{Policy, check};
+
+    use super::*;
+    use crate::planning::judge::running_version;
+
+    #[test]
+    fn the_hint_offers_to_accept_only_acceptable_findings() {
+        let knowledge = Knowledge::embedded().unwrap();
+        let base = include_str!("../../../../core/checks/fixtures/base.json");
+        let hint = |change: &dyn Fn(&mut serde_json::Value)| {
+            let mut facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
+            change(&mut facts["nodes"][0]);
+            let facts = Facts::from_json(&facts.to_string()).unwrap();
+            let edge = belay_checks::Edge { from: running_version(&facts).unwrap(), to: "v1.36.3+k3s1".parse().ok() };
+            let policy = Policy { accepted: Vec::new(), today: today() };
+            let mut found = check(&facts, &edge, &knowledge, &policy);
+            found.retain(|finding| belay_checks::blocks(std::slice::from_ref(finding)));
+            hint_for_blocked(&found, &knowledge).0
+        };
+        let openrc = |node: &mut serde_json::Value| node["init"] = "openrc-init".into();
+        let old_host = |node: &mut serde_json::Value| node["cgroup"] = "v1".into();
+        assert!(hint(&openrc).contains("none of them can be accepted"), "{}", hint(&openrc));
+        assert!(hint(&old_host).contains("or accept a risk"), "{}", hint(&old_host));
+        let both = |node: &mut serde_json::Value| {
+            openrc(node);
+            old_host(node);
+        };
+        assert!(hint(&both).contains("which of them"), "{}", hint(&both));
+    }
+}

@@ -1,0 +1,161 @@
+//! Removes what old runs left on the node, and on this machine downloaded releases and kept logs. It refuses while a run is
+//! unfinished, since that run may need the files.
+
+use std::path::{Path, PathBuf};
+
+use belay_journal::durable;
+use belay_runner::Holding;
+use serde::Serialize;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gathering::held::find_open_run;
+use crate::reaching::link::open_link;
+use crate::request::Mode;
+use crate::root::ensure_root;
+
+#[derive(Serialize)]
+pub struct Pruned {
+    pub leftovers: Vec<Item>,
+    /// Paths.
+    pub removed: Vec<String>,
+}
+
+/// `show` gets the list before anybody is asked.
+pub async fn prune(context: &Context, mode: Mode, show: impl Fn(&[Item])) -> Result<Pruned, Error> {
+    ensure_root(context.node())?;
+    let mut link = open_link(context.node()).await?;
+    let here = [cached_files(context)?, kept_logs(context)?].concat();
+    // The node would refuse as well, but only Belay can say whether the other process still runs.
+    if let Some(holding) = find_open_run(context, &mut link).await {
+        return Err(open_run_error(&holding));
+    }
+    let on_node = link.leftovers().await?;
+    let paths = on_node.iter().map(|left| left.path.clone()).collect();
+    let on_node =
+        on_node.into_iter().map(|it| Item { what: it.what.name(), path: it.path, bytes: it.bytes, run: Some(it.run) });
+    let leftovers: Vec<Item> = on_node.chain(here.iter().cloned()).collect();
+    show(&leftovers);
+    match mode {
+        _ if leftovers.is_empty() => return Ok(Pruned { leftovers, removed: Vec::new() }),
+        Mode::Plan | Mode::DryRun => return Ok(Pruned { leftovers, removed: Vec::new() }),
+        Mode::Ask => context.screen.ask("Remove all of this?")?,
+        Mode::Yes => {}
+    }
+    let mut removed: Vec<String> = link.prune(paths).await?.into_iter().map(|left| left.path).collect();
+    for item in here {
+        let path = Path::new(&item.path);
+        let gone = if path.is_dir() { durable::remove_tree(path) } else { durable::remove(path) };
+        gone.map_err(|error| Error::refused(format!("{} could not be removed: {error}", item.path)))?;
+        removed.push(item.path);
+    }
+    Ok(Pruned { leftovers, removed })
+}
+
+/// One file or directory that can be removed.
+#[derive(Clone, Debug, Serialize)]
+pub struct Item {
+    pub what: &'static str,
+    pub path: String,
+    /// The size in bytes.
+    pub bytes: u64,
+    /// `None` for a cached release, which belongs to no run.
+    pub run: Option<String>,
+}
+
+/// The downloaded releases on this machine, and a backup that an earlier version left on its way.
+/// Fails if a run is unfinished, since it may need one of them.
+fn cached_files(context: &Context) -> Result<Vec<Item>, Error> {
+    for run in context.state.runs()? {
+        let is_first_open = run.story().is_ok_and(|story| story.state.is_ok_and(|state| !state.is_over()));
+        if is_first_open || run.states().is_ok_and(|states| states.values().any(|state| !state.is_over())) {
+            return Err(open_run_error(&run.holding()));
+        }
+    }
+    let entries = std::fs::read_dir(context.state.releases()).into_iter().flatten().flatten();
+    let mut releases: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect();
+    releases.sort();
+    let item = |what, path: PathBuf| Item {
+        what,
+        bytes: size_of(&path),
+        path: path.to_string_lossy().into_owned(),
+        run: None,
+    };
+    let transit =
+        Some(context.state.backup_in_transit()).filter(|path| path.exists()).map(|path| item("partial backup", path));
+    Ok(releases.into_iter().map(|path| item("cached release", path)).chain(transit).collect())
+}
+
+/// The logs of K3s that runs have kept on this machine.
+fn kept_logs(context: &Context) -> Result<Vec<Item>, Error> {
+    let mut logs = Vec::new();
+    for run in context.state.runs()? {
+        let item = |path: PathBuf| Item {
+            what: "log of K3s",
+            bytes: size_of(&path),
+            path: path.to_string_lossy().into_owned(),
+            run: Some(run.id()),
+        };
+        logs.extend(run.log_files()?.into_iter().map(|(_, path)| item(path)));
+    }
+    Ok(logs)
+}
+
+/// The error while a run is unfinished. That run may need the files to go back.
+fn open_run_error(holding: &Holding) -> Error {
+    Error::refused(format!("Belay removes nothing while a run is unfinished: {holding}")).with_hint(holding.hint())
+}
+
+/// In bytes, with all that is below it.
+fn size_of(path: &Path) -> u64 {
+    match std::fs::symlink_metadata(path) {
+        Ok(meta) if meta.is_dir() => {
+            std::fs::read_dir(path).into_iter().flatten().flatten().map(|it| size_of(&it.path())).sum()
+        }
+        meta => meta.map_or(0, |meta| meta.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_plan::StepKind;
+
+    use super::*;
+    use crate::story;
+    use crate::story::Story;
+
+    #[test]
+    fn keys_that_an_earlier_version_left_in_transit_are_listed() {
+        let temp = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(temp.path().join("transit/files/tls")).unwrap();
+        std::fs::write(temp.path().join("transit/files/tls/ca.key"), "key").unwrap();
+        let items = cached_files(&Context::silent(temp.path())).unwrap();
+        assert!(matches!(items.as_slice(), [Item { bytes: 3, path, .. }] if path.ends_with("/transit")), "{items:?}");
+    }
+
+    #[test]
+    fn prune_refuses_during_a_run_and_offers_resume_only_if_its_process_is_gone() {
+        let temp = tempfile::tempdir().unwrap();
+        let context = Context::silent(temp.path());
+        let mut story = Story::begin();
+        story.forward(StepKind::Keep);
+        let run = context.state.run(&story.plan.id);
+        let mut journal = run.create(&story.plan.to_yaml().unwrap(), &story::facts("v1.35.4+k3s1", 3)).unwrap();
+        for record in &story.records {
+            journal.append(record).unwrap();
+        }
+        let active = cached_files(&context).unwrap_err();
+        assert!(active.hints.join(" ").contains("belay watch"), "{active:?}");
+        assert!(
+            active.message.contains("Belay removes nothing while a run is unfinished")
+                && !active.hints.join(" ").contains("resume")
+        );
+        drop(journal);
+        let lock = run.path().join("journal.lock");
+        // Another start time: the process with this number is a later one.
+        let gone = std::fs::read_to_string(&lock).unwrap().replace("\"started\":", "\"started\":1");
+        std::fs::write(&lock, gone).unwrap();
+        let left = cached_files(&context).unwrap_err();
+        assert!(left.hints.join(" ").contains("belay resume"), "{left:?}");
+    }
+}

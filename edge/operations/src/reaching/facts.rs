@@ -1,0 +1,116 @@
+//! Adds what the other nodes of a cluster say about themselves to the facts of its server.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{Destination, Facts, KubeNode};
+use belay_runner::gather_passwords;
+
+use super::link::open_link;
+use super::options::NodeOptions;
+use super::problem::refusal;
+use super::reach::reach_each;
+use crate::error::Error;
+
+/// The facts by which the nodes that take part are judged: a node that the user left out may be switched off. Those of
+/// the first server stay, because they are also those of the cluster.
+#[must_use]
+pub fn without_left_out(facts: &Facts, options: &NodeOptions) -> Facts {
+    let mut judged = facts.clone();
+    let first = facts.nodes.first().map(|node| node.name.clone());
+    judged.nodes.retain(|node| Some(&node.name) == first.as_ref() || !options.is_left_out(&node.name));
+    if let Some(cluster) = &mut judged.cluster {
+        let asked = options.with_all_servers(&cluster.nodes);
+        cluster.nodes.retain(|node| !asked.is_left_out(&node.name));
+    }
+    judged
+}
+
+/// Logs in to all nodes of the cluster, and adds their facts. Returns how to reach each that is not this machine. A
+/// cluster of one node needs no login.
+pub async fn add_other_nodes(
+    options: &NodeOptions,
+    facts: &mut Facts,
+    server: Option<&Destination>,
+) -> Result<BTreeMap<String, Destination>, Error> {
+    let nodes = || facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let asked = facts.cluster.as_ref().map_or_else(|| options.clone(), |it| options.with_all_servers(&it.nodes));
+    let others = nodes().filter(|node| !asked.is_left_out(&node.name)).count() > 1;
+    let mut ssh: BTreeMap<String, Destination> =
+        facts.nodes.first().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
+    // A rule refuses servers that share no etcd, and says why. No login would help.
+    let role = |node: &KubeNode, role: &str| node.roles.iter().any(|one| one == role);
+    let servers = nodes().filter(|node| role(node, "control-plane")).count();
+    let is_refused = servers > 1 && nodes().any(|node| role(node, "control-plane") && !role(node, "etcd"));
+    if !others || is_refused {
+        if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| !cluster.nodes.is_empty()) {
+            options.ensure_in_cluster(&cluster.nodes)?;
+        }
+        return Ok(ssh);
+    }
+    let (reached, problems) = reach_each(&asked, facts, server).await?;
+    let (of_left_out, problems): (Vec<_>, Vec<_>) =
+        problems.into_iter().partition(|problem| options.is_left_out(&problem.node));
+    if !problems.is_empty() {
+        let count = reached.len() + problems.len();
+        return Err(refusal(problems, count));
+    }
+    for problem in of_left_out {
+        log::info!(
+            "{} cannot say whether another server may be stopped, so it counts as one that is down: {}",
+            problem.node,
+            problem.why
+        );
+    }
+    for node in reached {
+        if let Some(to) = node.to {
+            ssh.insert(node.name, to);
+        }
+        facts.nodes.extend(node.inspected.map(|inspected| inspected.node));
+    }
+    ask_for_lost_passwords(facts, server).await?;
+    Ok(ssh)
+}
+
+/// A node that has lost its password can join again only if the cluster has forgotten it too.
+pub async fn ask_for_lost_passwords(facts: &mut Facts, server: Option<&Destination>) -> Result<(), Error> {
+    let others = facts.nodes.iter().skip(1);
+    let lost = others.filter(|node| node.around.as_ref().is_some_and(|around| around.node_password == Some(false)));
+    let lost: Vec<String> = lost.map(|node| node.name.clone()).collect();
+    if let Some(cluster) = facts.cluster.as_mut().filter(|_| !lost.is_empty()) {
+        gather_passwords(&mut open_link(server).await?, &lost, cluster).await;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::request::Nodes;
+
+    /// The nodes by which Belay judges if all but `n1` are left out. `servers` says whether each other server is up.
+    fn judged(servers: &[(&str, bool)]) -> Vec<String> {
+        let base = include_str!("../../../../core/checks/fixtures/base.json");
+        let mut facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
+        let node = |name: &str, roles: &[&str], ready: bool| {
+            json!({ "name": name, "uid": "", "roles": roles, "address": null, "kubelet": "v1.35.4+k3s1",
+                "ready": ready, "unschedulable": false, "pressure": [] })
+        };
+        let roles = ["control-plane", "etcd"];
+        let others = servers.iter().map(|(name, ready)| node(name, &roles, *ready));
+        facts["cluster"]["nodes"] =
+            [node("n1", &roles, true), node("agent-1", &[], true)].into_iter().chain(others).collect();
+        let without = servers.iter().map(|(name, _)| (*name).to_owned()).chain(["Agent-1".to_owned()]).collect();
+        let options = NodeOptions::read(&Nodes { without, ..Nodes::default() }).unwrap();
+        let judged = without_left_out(&Facts::from_json(&facts.to_string()).unwrap(), &options);
+        assert_eq!(judged.nodes.len(), 1);
+        judged.cluster.unwrap().nodes.into_iter().map(|node| node.name).collect()
+    }
+
+    #[test]
+    fn a_server_that_is_left_out_still_counts_for_etcd_while_it_is_up() {
+        assert_eq!(judged(&[]), ["n1"]);
+        assert_eq!(judged(&[("n2", true), ("n3", false)]), ["n1", "n2"]);
+    }
+}

@@ -1,0 +1,134 @@
+//! Reads from an Ansible inventory how to log in to the nodes.
+//!
+//! `files` finds what belongs to an inventory, `ini` and `yaml` read it into `groups`, and these give each host its
+//! variables with Ansible's precedence. `login` makes a destination of them. What only Ansible can read, `ansible` asks it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use belay_facts::{Destination, KubeNode};
+
+use self::groups::Groups;
+pub use self::login::{Host, key_file};
+use crate::error::Error;
+
+mod ansible;
+mod files;
+mod groups;
+mod ini;
+mod login;
+mod pattern;
+mod variables;
+mod yaml;
+
+const FORM: &str = "name an inventory like that of k3s-ansible, or the nodes one by one: --host NODE=[USER@]HOST";
+/// The usual names of the group of servers.
+const SERVER_GROUPS: [&str; 8] =
+    ["server", "servers", "master", "masters", "control_plane", "k3s_server", "k3s_servers", "k3s_master"];
+
+/// The hosts of an inventory, each with the variables of its groups.
+#[derive(Clone, Debug)]
+pub struct Inventory {
+    file: PathBuf,
+    hosts: Vec<Host>,
+    /// The places in `hosts` by name and by address, in lower case.
+    by_name: BTreeMap<String, usize>,
+    by_address: BTreeMap<String, usize>,
+    by_short_name: BTreeMap<String, Vec<usize>>,
+    first_server: Option<String>,
+    /// A sentence about each file that could not be read.
+    pub unread: Vec<String>,
+}
+
+impl Inventory {
+    /// Reads a file or a folder, with the `group_vars` and `host_vars` that belong to it.
+    pub fn read(path: &Path) -> Result<Self, Error> {
+        let (mut groups, only_for_ansible) = files::read(path)?;
+        let mut unread = Vec::new();
+        if let Some(first) = only_for_ansible.first() {
+            match ansible::ask(path) {
+                Ok(whole) => groups = whole,
+                Err(why) if groups.is_empty() => {
+                    return Err(Error::refused(format!("{first}, and {why}")).with_hint(ansible::CURE).with_hint(FORM));
+                }
+                Err(why) => {
+                    unread.push(format!(
+                        "Belay uses no login that only Ansible can read: {}; and {why}",
+                        only_for_ansible.join("; ")
+                    ));
+                }
+            }
+        }
+        let inventory = Self::new(path, &groups).map_err(|why| Error::refused(why).with_file(path).with_hint(FORM))?;
+        Ok(Self { unread, ..inventory })
+    }
+
+    fn new(file: &Path, groups: &Groups) -> Result<Self, String> {
+        let hosts = groups.hosts()?;
+        if hosts.is_empty() {
+            return Err("the inventory has no hosts".to_owned());
+        }
+        let (mut by_name, mut by_address, mut by_short_name) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for (place, host) in hosts.iter().enumerate() {
+            by_name.entry(one_spelling(&host.name)).or_insert(place);
+            if let Some(address) = host.address() {
+                by_address.entry(one_spelling(&address)).or_insert(place);
+            }
+            by_short_name.entry(short_name(&host.name)).or_insert_with(Vec::new).push(place);
+        }
+        let first_server = SERVER_GROUPS.iter().find_map(|group| groups.first_host_of(group));
+        Ok(Self { file: file.to_owned(), hosts, by_name, by_address, by_short_name, first_server, unread: Vec::new() })
+    }
+
+    /// The host that is this node, by its name or one of its addresses. Either name may go on with a domain, if no other
+    /// host begins with the same name.
+    pub fn host_of(&self, node: &KubeNode) -> Option<&Host> {
+        let by_short_name = || match self.by_short_name.get(&short_name(&node.name))?.as_slice() {
+            [only] => self.hosts.get(*only).filter(|host| !(host.name.contains('.') && node.name.contains('.'))),
+            _ => None,
+        };
+        let by_address =
+            || node.addresses().find_map(|address| self.hosts.get(*self.by_address.get(&one_spelling(address))?));
+        self.host_at(&node.name).or_else(by_address).or_else(by_short_name)
+    }
+
+    fn host_at(&self, name_or_address: &str) -> Option<&Host> {
+        let key = one_spelling(name_or_address);
+        self.hosts.get(*self.by_name.get(&key).or_else(|| self.by_address.get(&key))?)
+    }
+
+    /// How to reach the server. `typed` is the value of `--node`: it counts as it is if it has a user, and else gets its
+    /// login from here. Without it, the server is the first host in the group of servers.
+    pub fn server(&self, typed: Option<&Destination>) -> Result<Destination, Error> {
+        let Some(typed) = typed else {
+            let host = self.first_server.as_deref().and_then(|name| self.host_at(name)).ok_or_else(|| {
+                Error::refused(format!("this machine has no K3s, and {self} has no group `server` or `master`"))
+                    .with_hint("name a server: --node [USER@]HOST")
+            })?;
+            return host.destination(self, "--node ");
+        };
+        let host = self.host_at(typed.host()).filter(|_| typed.user().is_none());
+        let warn = |error: &Error| log::warn!("{}", error.message);
+        let found = host.and_then(|host| host.destination(self, "--node ").inspect_err(warn).ok());
+        Ok(found.map_or_else(|| typed.clone(), |found| found.clone().with_port(typed.port().or(found.port()))))
+    }
+}
+
+impl fmt::Display for Inventory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.file.display())
+    }
+}
+
+fn one_spelling(name: &str) -> String {
+    name.parse::<IpAddr>().map_or_else(|_| name.to_lowercase(), |address| address.to_string())
+}
+
+fn short_name(name: &str) -> String {
+    name.split('.').next().unwrap_or(name).to_lowercase()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,109 @@
+//! The options `--host`, `--inventory` and `--without`, before Belay knows the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_facts::{Destination, KubeNode};
+use belay_plan::ClusterPlan;
+
+use super::inventory::Inventory;
+use crate::error::{Detail, Error};
+use crate::request::Nodes;
+
+/// What the user says about the nodes of the cluster. The names are in lower case, like those of Kubernetes.
+#[derive(Clone, Debug, Default)]
+pub struct NodeOptions {
+    pub(super) hosts: BTreeMap<String, Destination>,
+    pub(super) inventory: Option<Inventory>,
+    without: BTreeSet<String>,
+}
+
+impl NodeOptions {
+    /// Reads the options and the inventory. Commands call this first, since it needs no node.
+    pub fn read(nodes: &Nodes) -> Result<Self, Error> {
+        let mut hosts = BTreeMap::new();
+        for (node, to) in &nodes.hosts {
+            let node = node.to_lowercase();
+            if let Some(first) = hosts.insert(node.clone(), to.clone()).filter(|first| first != to) {
+                return Err(Error::usage(format!("--host names two addresses for {node}: {first} and {to}"))
+                    .with_hint(format!("name one of them: --host {node}={first}")));
+            }
+        }
+        let inventory = nodes.inventory.as_deref().map(Inventory::read).transpose()?;
+        Ok(Self { hosts, inventory, without: nodes.without.iter().map(|node| node.to_lowercase()).collect() })
+    }
+
+    /// The nodes of a plan, as it says that they are reached. All others are left out.
+    pub fn of_plan(plan: &ClusterPlan) -> Self {
+        let servers = plan.servers.iter().filter_map(|server| Some((server.name.to_lowercase(), server.ssh.clone()?)));
+        let nodes = plan.nodes.iter().filter_map(|node| Some((node.node().to_lowercase(), node.ssh.clone()?)));
+        Self { hosts: servers.chain(nodes).collect(), inventory: None, without: plan.without.iter().cloned().collect() }
+    }
+
+    /// The same options for only these nodes of the cluster. What the options do not say about a node, the plan does.
+    #[must_use]
+    pub fn for_nodes(mut self, names: &[&str], plan: &ClusterPlan, cluster: &[KubeNode]) -> Self {
+        let wanted = |name: &str| names.iter().any(|one| one.eq_ignore_ascii_case(name));
+        for (node, to) in Self::of_plan(plan).hosts.into_iter().filter(|(node, _)| wanted(node)) {
+            if self.inventory.is_none() {
+                self.hosts.entry(node).or_insert(to);
+            }
+        }
+        self.hosts.retain(|node, _| wanted(node));
+        self.without.extend(cluster.iter().map(|node| node.name.to_lowercase()).filter(|node| !wanted(node)));
+        self
+    }
+
+    /// The same options, with each server that the user left out but that is up: before another server is stopped, it has
+    /// to say whether etcd goes on without that one.
+    #[must_use]
+    pub fn with_all_servers(&self, cluster: &[KubeNode]) -> Self {
+        let has_etcd = |node: &&KubeNode| node.roles.iter().any(|role| role == "etcd");
+        let mut options = self.clone();
+        if cluster.iter().filter(has_etcd).count() > 1 {
+            for node in cluster.iter().filter(has_etcd).filter(|node| node.ready) {
+                options.without.remove(&node.name.to_lowercase());
+            }
+        }
+        options
+    }
+
+    /// The same options without what they say about other nodes than these.
+    #[must_use]
+    pub fn only_for(mut self, nodes: &[KubeNode]) -> Self {
+        let is_there = |name: &str| nodes.iter().any(|node| node.name.eq_ignore_ascii_case(name));
+        self.hosts.retain(|node, _| is_there(node));
+        self.without.retain(|node| is_there(node));
+        self
+    }
+
+    /// The same options for only these nodes of the cluster, also if the user has left them out.
+    #[must_use]
+    pub fn reaching_only(&self, names: &[String], cluster: &[KubeNode]) -> Self {
+        let others = cluster.iter().filter(|node| !names.contains(&node.name));
+        Self { without: others.map(|node| node.name.to_lowercase()).collect(), ..self.clone() }.only_for(cluster)
+    }
+
+    pub fn is_left_out(&self, node: &str) -> bool {
+        self.without.contains(&node.to_lowercase())
+    }
+
+    /// The nodes that the user left out.
+    pub fn left_out(&self) -> Vec<String> {
+        self.without.iter().cloned().collect()
+    }
+
+    /// Fails if an option names a node that the cluster does not have.
+    pub fn ensure_in_cluster(&self, nodes: &[KubeNode]) -> Result<(), Error> {
+        let named =
+            self.hosts.keys().map(|node| ("--host", node)).chain(self.without.iter().map(|node| ("--without", node)));
+        for (option, name) in named {
+            if !nodes.iter().any(|node| node.name.to_lowercase() == *name) {
+                let there: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
+                return Err(Error::usage(format!("{option} {name}: the cluster has no such node"))
+                    .with_hint(format!("name one of its nodes: {}", there.join(", ")))
+                    .with_detail(Detail::UnknownNode));
+            }
+        }
+        Ok(())
+    }
+}

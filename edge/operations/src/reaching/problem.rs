@@ -1,0 +1,118 @@
+//! Why a node cannot take part in an upgrade, and what the user types to mend that.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{Digest, NodeRole};
+use belay_node::{Away, Inspected, LinkError};
+
+use super::link::node_name;
+use super::route::Route;
+use crate::error::Error;
+use crate::root::is_root;
+
+/// A reason why a node cannot take part.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Problem {
+    pub node: String,
+    pub why: String,
+    pub next: Option<String>,
+}
+
+impl Problem {
+    /// The problem if no helper answers on the node.
+    pub fn of_link(route: &Route, error: &LinkError) -> Self {
+        let node = &route.node;
+        let next = match error.away() {
+            Some(Away::Refuses) => {
+                Some(format!("start the SSH server of {node}, or name its port: --host {node}=[USER@]HOST:PORT"))
+            }
+            // The node has reported in the last minute, so it is probably only this address that leads nowhere.
+            Some(Away::Silent) if route.ready => {
+                let without = match route.role {
+                    NodeRole::Agent => format!(" If it was switched off just now, leave it out with --without {node}"),
+                    _ => String::new(),
+                };
+                Some(format!(
+                    "name an address of {node} that this machine reaches: --host {node}=[USER@]HOST.{without}"
+                ))
+            }
+            Some(Away::Silent) if route.role == NodeRole::Agent => Some(format!(
+                "start {node}, or leave it out with --without {node}: then it stays at {}, and an agent may be at most \
+                 three minor versions older than its server",
+                route.version
+            )),
+            Some(Away::Silent) => Some(format!("start {node}")),
+            None => error.hint(),
+        };
+        Self { node: node.clone(), why: error.to_string(), next }
+    }
+
+    /// The problem if another machine answers than the node that Belay looks for.
+    pub fn of_identity(route: &Route, found: &Inspected, ca: Option<Digest>) -> Option<Self> {
+        let (node, at) = (&route.node, node_name(route.to.as_ref()));
+        let other_address = || Some(format!("name the address of {node}: --host {node}=[USER@]HOST"));
+        let problem = |why: String, next| Some(Self { node: node.clone(), why, next });
+        if found.node.role == NodeRole::None {
+            return problem(
+                format!("{at} is a machine without K3s, which calls itself {}", found.node.name),
+                other_address(),
+            );
+        }
+        if !found.node.name.eq_ignore_ascii_case(node) {
+            return problem(format!("{at} is the node {}", found.node.name), other_address());
+        }
+        if found.node.role != route.role {
+            let (is, should) = (role_name(found.node.role), role_name(route.role));
+            return problem(format!("{at} runs K3s as {is}, but is {should} in this cluster"), other_address());
+        }
+        let ca_there = found.server_ca.as_ref().map(|ca| Digest::of(ca.as_bytes()));
+        if ca.is_some() && ca_there.is_none() {
+            let why =
+                format!("{at} does not tell to which cluster it belongs: K3s has no copy of the cluster's CA there");
+            return problem(why, Some(format!("restart K3s on {node}, which fetches it")));
+        }
+        if ca.is_some() && ca != ca_there {
+            let next = format!(
+                "name the address of {node}: --host {node}=[USER@]HOST; or restart K3s there, if you have changed the \
+                 cluster's CA since it started"
+            );
+            return problem(format!("{at} belongs to another cluster, which has another CA"), Some(next));
+        }
+        None
+    }
+}
+
+pub const fn role_name(role: NodeRole) -> &'static str {
+    match role {
+        NodeRole::Server => "a server",
+        NodeRole::Agent => "an agent",
+        NodeRole::None => "no node",
+    }
+}
+
+/// One error for all problems. What mends several nodes at once is named once.
+pub fn refusal(mut problems: Vec<Problem>, nodes: usize) -> Error {
+    problems.sort_by(|a, b| a.node.cmp(&b.node));
+    let mut message = format!("{} of {nodes} nodes cannot take part:", problems.len());
+    let mut hints: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for problem in &problems {
+        message.push_str(&format!("\n  {}: {}", problem.node, problem.why));
+        if let Some(next) = &problem.next {
+            hints.entry(next).or_default().push(&problem.node);
+        }
+    }
+    let mut hints: Vec<(Vec<&str>, &str)> = hints.into_iter().map(|(next, nodes)| (nodes, next)).collect();
+    hints.sort_unstable();
+    let error = hints
+        .into_iter()
+        .fold(Error::refused(message), |error, (nodes, next)| error.with_hint(format!("{}: {next}", nodes.join(", "))));
+    // After `sudo belay`, a key that the user has is not one that Belay can use.
+    if is_root() && std::env::var_os("SUDO_USER").is_some() {
+        return error
+            .with_hint("Belay runs as root here and uses root's SSH keys, so type these commands after: sudo -i");
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,33 @@
+//! Checks that this process may change K3s on a node.
+
+use belay_facts::Destination;
+
+use crate::error::Error;
+
+/// Fails without root on this machine, since a run changes units, binaries and data. Over SSH only the remote user
+/// needs root, and the link checks that.
+pub fn ensure_root(node: Option<&Destination>) -> Result<(), Error> {
+    if node.is_some() || is_root() {
+        Ok(())
+    } else {
+        Err(Error::refused("only root can change K3s on this node")
+            .with_hint("type the same command with sudo in front, or reach the node over SSH: --node root@HOST"))
+    }
+}
+
+pub fn is_root() -> bool {
+    // /proc/self belongs to the effective user, so this needs no crate for geteuid().
+    use std::os::unix::fs::MetadataExt;
+    std::fs::metadata("/proc/self").is_ok_and(|meta| meta.uid() == 0)
+}
+
+/// Fails unless root types the command on the server itself, where the timer and the memory of a policy are.
+pub fn ensure_root_on_server(node: Option<&Destination>) -> Result<(), Error> {
+    match node {
+        Some(node) => Err(Error::usage("a policy runs on a server itself, not over --node")
+            .with_hint(format!("install Belay on {node}, and type the command there"))),
+        None if is_root() => Ok(()),
+        None => Err(Error::refused("only root can read and change the policy of this server")
+            .with_hint("type the same command with sudo in front")),
+    }
+}

@@ -1,0 +1,8 @@
+//! Starts and ends runs, and looks after them.
+
+pub mod on_clone;
+pub mod run;
+pub mod signals;
+pub mod since;
+pub mod telling;
+pub mod tending;

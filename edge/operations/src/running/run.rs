@@ -1,0 +1,201 @@
+//! Runs a plan to its end, writes the report, and tells people. The steps themselves are the runner's (`belay_runner`).
+
+use std::path::PathBuf;
+
+use belay_engine::FollowUps;
+use belay_facts::{Destination, Facts, Span};
+use belay_plan::{ClusterPlan, Plan, Server};
+use belay_report::Report;
+use belay_runner::messages::Recipient;
+use belay_runner::vault::cached_path;
+use belay_runner::{Host, Hosts, Interrupt, RunDir, RunError, Runner, ServerNode, timer};
+
+use crate::context::Context;
+use crate::error::{Error, Kind};
+use crate::exit::Exit;
+use crate::gathering::facts::gather_facts;
+use crate::gathering::report::{keep_notes, report_with};
+use crate::prepared::{Ended, Prepared};
+use crate::root::ensure_root;
+use crate::running::signals::listen_for_signals;
+use crate::running::telling::{reachable_recipients, tell_of_begin, tell_of_end, tell_of_error};
+use crate::running::tending::rest_if_done;
+
+/// Finds a run by its name, or the last one, and returns it with the plan of its first node and how to reach that.
+pub fn find_run(context: &Context, run: Option<&str>) -> Result<(RunDir, Plan, Option<Destination>), Error> {
+    let found = context.state.find(run).and_then(|dir| {
+        dir.ensure_known()?;
+        Ok((dir.plan()?, dir))
+    });
+    let node = context.node_for(found.as_ref().ok().map(|(plan, _)| plan));
+    // Check for root before reporting a missing run: other users have a state directory of their own, without root's
+    // runs.
+    ensure_root(node.as_ref())?;
+    let (plan, dir) = found?;
+    Ok((dir, plan, node))
+}
+
+pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) -> Result<Ended, Error> {
+    let Prepared { plan, findings, preview, follow_ups, allowance, .. } = prepared;
+    let dir = context.state.run(&plan.id);
+    let interrupt = listen_for_signals();
+    // They are there before the run is, so that whoever resumes it finds them.
+    match allowance {
+        Some(allowance) => dir.keep_allowance(allowance)?,
+        None => dir.drop_preparations(),
+    }
+    if !follow_ups.is_empty() {
+        dir.keep_follow_ups(&FollowUps { after: follow_ups.clone(), done: Vec::new() })
+            .unwrap_or_else(warn_of_no_follow_ups);
+    }
+    let opened =
+        Runner::open(plan.clone(), &hosts(context, plan), facts, &dir, context.screen.sinks(plan), interrupt).await;
+    if opened.is_err() && !dir.plan_path().exists() {
+        dir.drop_preparations();
+    }
+    let runner = opened?;
+    if let Err(error) = dir.keep("findings.json", findings).and(dir.keep("preview.json", preview)) {
+        log::warn!("the report will lack the findings or the preview: {error}");
+    }
+    let recipients = reachable_recipients().0;
+    tell_of_begin(&recipients, &plan.id);
+    run_to_end(context, &dir, runner, &recipients).await
+}
+
+/// Continues an interrupted run from the last record of its journal. `back`: the user wants it to turn around.
+pub async fn resume_run(
+    context: &Context,
+    plan: &ClusterPlan,
+    interrupt: Interrupt,
+    back: bool,
+) -> Result<Ended, Error> {
+    let dir = context.state.run(&plan.id);
+    let runner = Runner::resume(&dir, &hosts(context, plan), context.screen.sinks(plan), interrupt, back).await?;
+    if back && !runner.goes_back() {
+        return Err(Error::refused(format!(
+            "run {} cannot go back: it has begun to commit, or to set the data of a server aside",
+            plan.id
+        ))
+        .with_hint(format!("to finish the run: belay resume {}", plan.id)));
+    }
+    // K3s may be down, so a wrong file must not keep the run from its end.
+    let (recipients, fault) = reachable_recipients();
+    fault.iter().for_each(|error| log::warn!("not everybody will be told how this run ends: {}", error.message));
+    run_to_end(context, &dir, runner, &recipients).await
+}
+
+async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients: &[Recipient]) -> Result<Ended, Error> {
+    look_after(context, dir, !recipients.is_empty()).unwrap_or_else(warn_of_no_follow_ups);
+    let exit = match runner.run().await {
+        Ok(outcome) => Exit::of_code(outcome.exit_code()),
+        Err(error) => {
+            let error = left_open(dir, error);
+            // A pass may meet the same error every 15 minutes, and tells of it once.
+            if !context.is_in_pass {
+                tell_of_error(&context.state, recipients, &dir.id(), &error).await;
+            }
+            return Err(error);
+        }
+    };
+    let ended = report_end(context, dir, recipients, exit).await;
+    rest_if_done(context);
+    Ok(ended)
+}
+
+/// The runner has started, so the node may be in the middle of a step.
+fn left_open(dir: &RunDir, error: RunError) -> Error {
+    let hint = matches!(error, RunError::Journal(_) | RunError::File { .. })
+        .then(|| format!("free space on the disk or repair it, then type: belay resume {}", dir.id()));
+    let error = Error::from(error).with_hints(hint);
+    if error.kind == Kind::Left { error } else { error.with_kind(Kind::NeedsHuman) }
+}
+
+/// Has `belay tend` look at the cluster again after the run, and tell people if nobody works on the run any more.
+fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(), RunError> {
+    const UNTIL_SILENT: Span = Span::seconds(15 * 60);
+    let first = dir.follow_ups()?.and_then(|follow_ups| follow_ups.after.into_iter().min());
+    first
+        .or(tells_people.then_some(UNTIL_SILENT))
+        .map_or(Ok(()), |first| timer::switch_on(context.state.path(), first).map(drop))
+}
+
+fn warn_of_no_follow_ups(why: RunError) {
+    let by_hand = "look again yourself after the upgrade: belay check --since";
+    log::warn!("Belay will not look at the cluster again by itself: {why}\n  next: {by_hand}");
+}
+
+/// Reads the facts again, and writes the report beside the journal. The run has ended, so an error only leads to a note.
+async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], exit: Exit) -> Ended {
+    let after = match dir.plan() {
+        Ok(plan) => gather_facts(context.node_for(Some(&plan)).as_ref()).await.ok().map(|gathered| gathered.facts),
+        Err(_) => None,
+    };
+    let report = match report_with(dir, after.as_ref()) {
+        Ok(report) => report,
+        Err(error) => {
+            log::info!("the run has ended, but Belay could not make its report: {}", error.message);
+            return Ended { exit, report: None, page: None };
+        }
+    };
+    let untold = tell_of_end(&context.state, recipients, &report).await;
+    let report = report.with_notes(keep_notes(dir, untold));
+    let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
+    let page = write_report(dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
+        let next =
+            format!("free space on the disk or repair it, then write it again: belay report {} --out FILE", dir.id());
+        log::info!("the run has ended, but Belay could not write the report: {error}\n  next: {next}");
+    });
+    Ended { exit, report: Some(report), page: page.ok() }
+}
+
+/// Writes both forms, also if one fails. Returns the path of the page.
+pub fn write_report(dir: &RunDir, report: &Report) -> Result<PathBuf, RunError> {
+    dir.keep("report.json", report).and(dir.write("report.html", belay_report::html(report).as_bytes()))
+}
+
+/// How a run reaches the nodes of its plan. `--node` names another address of the server.
+pub fn hosts(context: &Context, plan: &ClusterPlan) -> Hosts {
+    let named = plan.server.as_ref().map(|server| server.name.as_str());
+    let of_several = if plan.servers.is_empty() { plan.server.as_slice() } else { &plan.servers };
+    let server = |server: &Server| {
+        let is_named = named == Some(&server.name);
+        let other_address = context.node().filter(|_| is_named).cloned();
+        ServerNode { name: server.name.clone(), destination: other_address.or_else(|| server.ssh.clone()) }
+    };
+    let host = |node: &Plan| {
+        let servers: Vec<ServerNode> =
+            of_several.iter().filter(|server| server.name != node.node()).map(server).collect();
+        let is_named = named.is_none_or(|named| named == node.node());
+        let destination = if is_named { context.node_for(Some(node)) } else { node.ssh.clone() };
+        Host { destination, servers, artifact: cached_artifact(context, node) }
+    };
+    plan.nodes.iter().map(|node| (node.node().to_owned(), host(node))).collect()
+}
+
+/// The path of the plan's release in the cache. It may be missing by now; the step `stage` then reports that.
+fn cached_artifact(context: &Context, plan: &Plan) -> PathBuf {
+    let arch = plan.artifacts.first().map_or("", |artifact| artifact.arch.as_str());
+    cached_path(&context.state.releases(), &plan.to, arch).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_runner::StateDir;
+
+    use super::*;
+
+    /// Regression: on a full disk, Belay stopped at the first file of the report, and a good upgrade ended with exit
+    /// code 1.
+    #[test]
+    fn one_unwritable_file_does_not_stop_the_others() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = StateDir::new(root.path()).run("r1");
+        // Even root cannot replace a directory with a file.
+        std::fs::create_dir_all(dir.path().join("report.json/in-the-way")).unwrap();
+        let story = crate::story::committed();
+        let report = Report::from_journal(&story.plan, &story.records, None, None, &[]);
+        let error = write_report(&dir, &report).unwrap_err().to_string();
+        assert!(error.contains("report.json"), "{error}");
+        assert!(std::fs::read_to_string(dir.report_path("html")).unwrap().contains(&story.plan.id));
+    }
+}

@@ -1,0 +1,70 @@
+//! Handles Ctrl-C, SIGTERM and a closed terminal during a run.
+
+use belay_runner::Interrupt;
+
+use crate::exit::Exit;
+
+/// How long the process waits for the run to journal that it stops here.
+const JOURNAL_GRACE: std::time::Duration = std::time::Duration::from_secs(3);
+
+/// Starts the handler of signals.
+///
+/// - First Ctrl-C: the run finishes its current step, then goes back.
+/// - Second Ctrl-C: the process ends at once. `belay resume` continues the run.
+/// - SIGTERM: like Ctrl-C, unless the machine shuts down. Then the process ends soon and the run stays as it is, since
+///   nobody asked to go back, and the shutdown must not wait.
+/// - SIGHUP (the terminal was closed): ignored, since the user may only have lost the connection.
+pub fn listen_for_signals() -> Interrupt {
+    listen("\nLeft the run in the middle. Continue with: belay resume    Go back with: belay rollback")
+}
+
+/// The same for a run on a clone, which nobody has to continue.
+pub fn listen_for_signals_on_clone() -> Interrupt {
+    listen("\nLeft the run. The node removes the clone by itself.")
+}
+
+/// `left` is the message after the second Ctrl-C.
+fn listen(left: &'static str) -> Interrupt {
+    use tokio::signal::unix::{SignalKind, signal};
+    let interrupt = Interrupt::default();
+    let sender = interrupt.clone();
+    tokio::spawn(async move {
+        let (Ok(mut int), Ok(mut term)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate())) else {
+            return;
+        };
+        let mut hangup = signal(SignalKind::hangup()).ok();
+        let mut times = 0;
+        loop {
+            let hung_up = async {
+                match hangup.as_mut() {
+                    Some(hangup) => hangup.recv().await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                _ = int.recv() => times += 1,
+                _ = term.recv() => {
+                    // If systemd does not say, leave the run as it is. Belay gives up a good version only if the user
+                    // asks.
+                    if belay_runner::shuts_down().await.unwrap_or(true) {
+                        sender.request_leave();
+                        tokio::time::sleep(JOURNAL_GRACE).await;
+                        std::process::exit(Exit::Left.code().into());
+                    }
+                    times += 1;
+                }
+                _ = hung_up => continue,
+            }
+            if times == 1 {
+                sender.request_halt();
+                log::info!(
+                    "\nStopping: Belay finishes the current step, then goes back. Press Ctrl-C again to leave the run as it is."
+                );
+            } else {
+                log::info!("{}", left);
+                std::process::exit(Exit::Left.code().into());
+            }
+        }
+    });
+    interrupt
+}

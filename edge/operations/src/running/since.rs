@@ -1,0 +1,54 @@
+//! Compares a cluster with the time before a run that has committed, and judges what is worse.
+
+use belay_checks::{Finding, Policy};
+use belay_engine::{ClusterEnd, EndState, Event};
+use belay_plan::{ClusterPlan, Goal};
+use belay_runner::{Gathered, Host, RunDir, ServerNode, gather_since};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gathering::facts::gather_facts;
+use crate::planning::judge::judge;
+use crate::running::run::hosts;
+
+/// The last run that changed the cluster and committed. Backups change nothing.
+pub fn last_committed(context: &Context) -> Result<Option<RunDir>, Error> {
+    Ok(context
+        .state
+        .runs()?
+        .into_iter()
+        .rev()
+        .find(|run| has_committed(run) && run.plan().is_ok_and(|plan| plan.goal != Goal::Backup)))
+}
+
+/// When the first node of a run that has ended committed. `None` if it has not, or if the run was only a backup. While agents are
+/// at work, the run itself goes back, although its server has committed.
+pub fn commit_time(run: &RunDir) -> Result<Option<jiff::Timestamp>, Error> {
+    let end = run.records()?.into_iter().rfind(|it| matches!(it.event, Event::End { state: EndState::Committed, .. }));
+    let Some(end) = end else { return Ok(None) };
+    Ok((run.plan()?.goal != Goal::Backup && run.end()?.is_some()).then_some(end.at))
+}
+
+pub fn has_committed(run: &RunDir) -> bool {
+    matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Committed))))
+}
+
+/// Reads how the cluster has fared since the run, and returns what is worse.
+pub async fn judge_since(context: &Context, run: &RunDir, policy: &Policy) -> Result<(Gathered, Vec<Finding>), Error> {
+    let plan = run.cluster_plan()?;
+    let first = plan.nodes.first().map_or("", |node| node.node());
+    let server = ServerNode {
+        name: plan.server.as_ref().map_or(first, |server| &server.name).to_owned(),
+        destination: context.server_of(&plan),
+    };
+    let mut gathered = gather_facts(server.destination.as_ref()).await?;
+    gather_since(run, &nodes_of(context, &plan), &server, &mut gathered).await?;
+    let findings = judge(&gathered.facts, None, policy, &context.known()?.knowledge)?;
+    Ok((gathered, findings))
+}
+
+/// The nodes of a run, and how Belay reaches them.
+pub fn nodes_of(context: &Context, plan: &ClusterPlan) -> Vec<ServerNode> {
+    let of_host = |(name, host): (String, Host)| ServerNode { name, destination: host.destination };
+    hosts(context, plan).into_iter().map(of_host).collect()
+}

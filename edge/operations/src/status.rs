@@ -1,0 +1,128 @@
+//! Reads what is going on in the cluster. It waits for nothing, so that it answers also while K3s is down.
+
+use belay_engine::{ClusterEnd, EndState, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
+use belay_facts::{CopyKind, Facts, KubeNode, NodeFacts, NodeRole, RehearsalOutcome};
+use belay_plan::datastore_damage;
+use belay_policy::State;
+use belay_runner::{Clock, Holding, RunDir, gather, timer};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gathering::report::read_report;
+use crate::planning::judge::running_version;
+use crate::reaching::link::open_link;
+use crate::root::ensure_root;
+
+pub async fn status(context: &Context) -> Result<Status, Error> {
+    ensure_root(context.node())?;
+    let mut link = open_link(context.node()).await?;
+    let gathered = gather(&mut link, &Clock::of_this_machine(), None).await?;
+    let (facts, copies) = (&gathered.facts, link.restorables().await?);
+    let own = facts.nodes.first().filter(|node| node.unit.is_some());
+    let Some(own) = own else { return Err(running_version(facts).err().unwrap_or(belay_plan::Refusal::Facts.into())) };
+    // Without an API, the last run on this node knows the others.
+    let mut runs = context.state.runs()?.into_iter().rev();
+    let last =
+        runs.find_map(|run| Some((run.facts("facts.json").filter(|then| is_same_cluster(facts, own, then))?, run)));
+    let cluster = facts.cluster.as_ref().or(last.as_ref().and_then(|(then, _)| then.cluster.as_ref()));
+    let others = cluster.iter().flat_map(|it| &it.nodes).filter(|node| node.name != own.name);
+    let others = others.map(|node| other_node(node, facts.cluster.is_some()));
+    let backup = copies.iter().rfind(|copy| copy.what == CopyKind::Backup);
+    let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
+    let drill = rehearsals.into_iter().rfind(|past| past.drill);
+    Ok(Status {
+        nodes: std::iter::once(own_node(own, facts)).chain(others).collect(),
+        ssh: context.node().cloned(),
+        unit: own.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
+        run: run_status(context, gathered.holding.as_ref(), last.as_ref().map(|(_, run)| run)),
+        backup: backup.map(|backup| Proven { run: backup.run.clone(), at: backup.taken_at(), held: true }),
+        drill: drill.map(|drill| Proven {
+            run: drill.run,
+            at: drill.at,
+            held: drill.outcome == RehearsalOutcome::Held,
+        }),
+        policy: context.node().is_none().then(|| policy_line(context)).flatten(),
+    })
+}
+
+fn is_same_cluster(now: &Facts, own: &NodeFacts, then: &Facts) -> bool {
+    match (&now.cluster, &then.cluster) {
+        (Some(now), Some(then)) => now.id == then.id,
+        _ => then.nodes.iter().any(|node| node.name == own.name),
+    }
+}
+
+fn own_node(node: &NodeFacts, facts: &Facts) -> NodeStatus {
+    let is_server = node.role != NodeRole::Agent;
+    let runs = node.unit.as_ref().is_some_and(|unit| matches!(unit.active_state.as_str(), "active" | "activating"));
+    let in_api = facts.cluster.as_ref().map(|cluster| cluster.nodes.iter().all(|it| it.name != node.name || it.ready));
+    let state = match in_api {
+        _ if !runs && node.helper.half_exchanged => NodeState::HeldDown,
+        // One read of a busy datastore may fail while its API serves.
+        None if is_server && datastore_damage(node).is_some() => NodeState::DatastoreDamaged,
+        Some(_) if node.datastore.as_ref().and_then(|it| it.integrity.as_ref()).is_some_and(|it| it != "ok") => {
+            NodeState::DatastoreDamaged
+        }
+        _ if !runs => NodeState::Stopped,
+        Some(true) => NodeState::Ready,
+        Some(false) => NodeState::NotReady,
+        None if is_server => NodeState::NoApi,
+        None => NodeState::Unknown,
+    };
+    NodeStatus {
+        name: node.name.clone(),
+        is_server,
+        version: node.binary.as_ref().and_then(|it| it.version.clone()),
+        state,
+    }
+}
+
+fn other_node(node: &KubeNode, is_current: bool) -> NodeStatus {
+    let state = if node.ready { NodeState::Ready } else { NodeState::NotReady };
+    NodeStatus {
+        name: node.name.clone(),
+        is_server: node.roles.iter().any(|role| matches!(role.as_str(), "control-plane" | "etcd")),
+        version: node.kubelet.parse().ok().filter(|_| is_current),
+        state: if is_current { state } else { NodeState::Unknown },
+    }
+}
+
+/// The run that the node holds comes first: another machine may have begun it.
+fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) -> Option<RunStatus> {
+    let dir = match held {
+        Some(held) if !context.state.run(&held.run).plan_path().is_file() => {
+            return Some(RunStatus {
+                run: held.run.clone(),
+                says: held.to_string(),
+                open: Some(held.life),
+                by: held.by.clone(),
+                needs_human: false,
+            });
+        }
+        Some(held) => context.state.run(&held.run),
+        None => last?.clone(),
+    };
+    let end = dir.end();
+    let needs_human = matches!(end, Ok(Some(ClusterEnd::Whole(EndState::NeedsHuman))));
+    let open = (held.is_some() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
+    let says = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
+    Some(RunStatus {
+        run: dir.id(),
+        says,
+        open: open.as_ref().map(|it| it.life),
+        by: open.and_then(|it| it.by),
+        needs_human,
+    })
+}
+
+/// What the last pass has found. `belay auto status` looks anew.
+fn policy_line(context: &Context) -> Option<PolicyLine> {
+    let auto = context.state.auto();
+    let (says, needs_user) = match auto.memory().last_pass.map(|pass| pass.outlook) {
+        _ if !auto.wants_passes() => return None,
+        _ if !timer::is_on() => ("on, but belay.timer does not run".to_owned(), true),
+        Some(outlook) => (outlook.says, outlook.state.is_stalled() || outlook.state == State::NeedsApproval),
+        None => ("on, and has made no pass yet".to_owned(), false),
+    };
+    Some(PolicyLine { says, needs_user })
+}

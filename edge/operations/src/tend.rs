@@ -1,0 +1,209 @@
+//! Makes the upgrade, the follow-up or the drill that is due, and tells people if nobody works on a run any
+//! more. `belay.timer` has that done by `belay tend`, and so does a node that has acted alone.
+
+use belay_checks::{Policy, Verdict};
+use belay_engine::FollowUp;
+use belay_policy::{Outlook, State};
+use belay_report::{count, date_and_time, planned_duration};
+use belay_runner::messages::{Message, Mood, Recipient, Told, Topic, deliver, deliver_about};
+use belay_runner::{Clock, LeftRun, RunDir, publish_worse, remove_leftover_pods};
+
+use crate::context::{Context, today};
+use crate::error::Error;
+use crate::exit::Exit;
+use crate::request::Mode;
+use crate::root::ensure_root;
+use crate::running::since::{judge_since, nodes_of};
+use crate::running::telling::{reachable_recipients, show_failures};
+use crate::running::tending::{Followed, followed_run, open_run, rest_if_done};
+use crate::unattended::{foresee_pass, make_pass};
+use crate::weekly::make_due_drill;
+
+/// What `belay tend` did.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Tended {
+    pub says: String,
+    pub follow_up: Option<FollowUp>,
+    /// How the pass of the policy has ended.
+    pub policy: Option<Outlook>,
+    #[serde(skip)]
+    pub exit: Exit,
+}
+
+impl Tended {
+    fn saying(says: impl Into<String>) -> Self {
+        Self { says: says.into(), follow_up: None, policy: None, exit: Exit::Done }
+    }
+}
+
+/// `show_pass` hears of the pass at once, because what follows may take long.
+pub async fn tend(context: &Context, mode: Mode, show_pass: impl Fn(&Outlook)) -> Result<Tended, Error> {
+    ensure_root(context.node())?;
+    let (is_dry_run, is_on) = (mode == Mode::DryRun, context.state.auto().wants_passes());
+    let (policy, exit) = match (is_dry_run, is_on) {
+        (true, _) => Some(foresee_pass(context, true).await),
+        (false, true) => Some(make_pass(context, mode).await?),
+        (false, false) => None,
+    }
+    .unzip();
+    policy.iter().for_each(show_pass);
+    let tended = match (is_dry_run, is_on) {
+        (true, true) => Tended::saying("Nothing was changed (--dry-run)."),
+        (true, false) => Tended::saying("Nothing was changed (--dry-run). The policy is off until: belay auto enable"),
+        // The pass has told people of the run that is in the way.
+        (false, _) if policy.as_ref().is_some_and(|it| it.state == State::NeedsHuman) => {
+            Tended::saying("everything else waits")
+        }
+        (false, _) => match look_after(context).await {
+            Ok(tended) => tended,
+            Err(error) => {
+                tell_once(context, &reachable_recipients().0, "Belay cannot look after this cluster", &error).await;
+                return Err(error);
+            }
+        },
+    };
+    Ok(Tended { policy, exit: tended.exit.max(exit.unwrap_or(Exit::Done)), ..tended })
+}
+
+async fn look_after(context: &Context) -> Result<Tended, Error> {
+    // This server may have had its turn in a run whose pods another server still needs.
+    if !context.state.runs()?.iter().any(RunDir::is_held) {
+        for pod in remove_leftover_pods("this server", context.node()).await {
+            log::info!("removed {pod}, which an earlier run had left");
+        }
+    }
+    let (recipients, fault) = reachable_recipients();
+    if let Some(fault) = fault {
+        log::warn!("Belay cannot tell everybody: {}", fault.message);
+        tell_once(context, &recipients, "Belay cannot tell everybody", &fault).await;
+    }
+    let open = open_run(context)?;
+    let left = match LeftRun::on_this_node().await {
+        Some(left) => Some(left),
+        None => open.as_ref().and_then(LeftRun::in_directory),
+    };
+    if let Some(left) = left {
+        return tell_of_left_run(context, &recipients, left).await;
+    }
+    if let Some(run) = open {
+        return Ok(Tended::saying(format!("run {} has not ended, so Belay looks again later", run.id())));
+    }
+    let Some(Followed { run, ended, mut follow_ups }) = followed_run(context)? else {
+        rest_if_done(context);
+        let idle = if context.state.auto().wants_passes() {
+            "nothing else is due"
+        } else if context.state.weekly_drills()?.is_empty() {
+            "there is nothing to look after"
+        } else {
+            "no weekly drill is due yet"
+        };
+        return drill_or_say(context, &recipients, idle).await;
+    };
+    let now = Clock::of_this_machine().wall();
+    let nodes = nodes_of(context, &run.cluster_plan()?);
+    let Some(after) = follow_ups.due(ended, now) else {
+        publish_worse(&run.id(), &nodes, None).await;
+        return drill_or_say(context, &recipients, &format!("no follow-up of run {} is due yet", run.id())).await;
+    };
+    let done = FollowUp { after, at: now, worse: find_worse(context, &run).await };
+    follow_ups.done.push(done.clone());
+    run.keep_follow_ups(&follow_ups)?;
+    publish_worse(&run.id(), &nodes, u64::try_from(done.worse.len()).ok()).await;
+    let when = format!("{} after run {} ({})", planned_duration(after), run.id(), date_and_time(ended));
+    let text = match done.worse.as_slice() {
+        [] => format!("{when}, nothing is worse than before it"),
+        worse => format!("{when}, {} worse: {}", count(worse.len(), "thing is", "things are"), worse.join("; ")),
+    };
+    deliver_about(&context.state, Topic::FollowUp, &recipients, &message_about(&run.id(), &done, &text)).await;
+    rest_if_done(context);
+    Ok(Tended { follow_up: Some(done), ..Tended::saying(text) })
+}
+
+/// Tells those who can be reached, once, of a fault that stays until somebody mends it.
+async fn tell_once(context: &Context, recipients: &[Recipient], what: &str, fault: &Error) {
+    let text = format!("{what}: {}", fault.message);
+    let mut told = Told::read(&context.state);
+    if !told.has(&text) {
+        let (run, state) = (String::new(), String::new());
+        let message = Message { event: "misconfigured", run, state, text, next: fault.hints.clone(), mood: Mood::Bad };
+        if deliver(recipients, &message).await.iter().any(|delivery| delivery.error.is_none()) {
+            told.remember(&message.text);
+        }
+    }
+}
+
+/// Makes the weekly drill if one is due, and otherwise says `idle`.
+async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, Error> {
+    let Some(message) = make_due_drill(context).await? else { return Ok(Tended::saying(idle)) };
+    show_failures(&deliver_about(&context.state, Topic::Drill, recipients, &message).await);
+    Ok(Tended::saying(message.text))
+}
+
+fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
+    let is_worse = !done.worse.is_empty();
+    let next = [format!("belay check --since {run}"), format!("to go back: belay rollback {run}")];
+    Message {
+        event: if is_worse { "worse" } else { "as-before" },
+        run: run.to_owned(),
+        state: "committed".to_owned(),
+        text: text.to_owned(),
+        next: if is_worse { next.to_vec() } else { Vec::new() },
+        mood: if is_worse { Mood::Bad } else { Mood::Routine },
+    }
+}
+
+/// Tells people once about a run that nobody works on. The exit code is 1 if nobody could be told, so that systemd calls again.
+async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: LeftRun) -> Result<Tended, Error> {
+    let mut told = Told::read(&context.state);
+    let mut exit = Exit::Done;
+    if !recipients.is_empty() && !told.has(&left.says) {
+        let message = Message {
+            event: if left.alone { "alone" } else { "left" },
+            run: left.run,
+            state: String::new(),
+            text: left.says.clone(),
+            next: vec![left.next],
+            mood: Mood::Bad,
+        };
+        let deliveries = deliver_about(&context.state, Topic::Run, recipients, &message).await;
+        if deliveries.iter().any(|delivery| delivery.error.is_none()) {
+            told.remember(&left.says);
+        } else {
+            exit = Exit::No;
+        }
+        show_failures(&deliveries);
+    }
+    Ok(Tended { exit, ..Tended::saying(left.says) })
+}
+
+/// What is worse than before the run, one text for each finding. If Belay cannot find out, that is worse, too.
+async fn find_worse(context: &Context, run: &RunDir) -> Vec<String> {
+    let policy = Policy { accepted: Vec::new(), today: today() };
+    let (gathered, findings) = match judge_since(context, run, &policy).await {
+        Ok(judged) => judged,
+        Err(error) => return vec![format!("Belay could not look: {}", error.message)],
+    };
+    let silent = gathered.facts.cluster.is_none().then(|| "the API of K3s does not answer".to_owned());
+    let sure = findings.iter().filter(|finding| finding.verdict == Verdict::Yes);
+    silent
+        .into_iter()
+        .chain(sure.map(|finding| format!("{} ({})", finding.title, finding.evidence.join(", "))))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_damaged_list_of_drills_is_an_error_and_no_end_of_the_drills() {
+        let temp = tempfile::tempdir().unwrap();
+        let context = Context::silent(temp.path());
+        assert!(make_due_drill(&context).await.unwrap().is_none());
+        context.state.keep_weekly_drills(&[]).unwrap();
+        std::fs::write(temp.path().join("rehearsals/weekly.json"), "[{\0\0").unwrap();
+        let error = make_due_drill(&context).await.unwrap_err();
+        assert!(error.message.contains("weekly.json is damaged") && !error.hints.is_empty(), "{error:?}");
+    }
+}

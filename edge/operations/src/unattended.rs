@@ -1,0 +1,15 @@
+//! Upgrades that nobody types (ADR 0033). `pass` has the order of what happens at each call of the timer.
+
+mod announce;
+mod look;
+mod open_run;
+mod pass;
+mod request;
+mod rung;
+mod source;
+
+pub use announce::remove_metrics;
+pub use pass::foresee_pass;
+pub(crate) use pass::make_pass;
+pub use request::upgrade_by_settings;
+pub use source::Source;

@@ -1,0 +1,108 @@
+//! Makes the state of the policy known: to people, to Prometheus, and in the status of its object.
+
+use std::path::Path;
+
+use belay_journal::metrics_file;
+use belay_policy::{Memory, Outlook, PolicyStatus, State};
+use belay_runner::messages::{Message, Mood, Recipient, Topic, deliver_about};
+use belay_runner::{Clock, StateDir, open_api};
+
+use crate::running::telling::{reachable_recipients, show_failures};
+
+const METRICS: &str = "belay-policy.prom";
+
+/// Tells people if the state has changed. A service that watches for silence hears of every pass. Returns whether anybody
+/// got news.
+pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
+    let Some(outlook) = memory.last_pass.as_ref().map(|pass| &pass.outlook) else { return false };
+    // A run pings by itself.
+    if outlook.state == State::Running || memory.is_in_short_outage() {
+        return false;
+    }
+    let (mut recipients, _) = reachable_recipients();
+    let is_news = memory.news().is_some();
+    recipients.retain(|recipient| is_news || Recipient::watches_for_silence(recipient));
+    let release = outlook.release.as_ref().map(|release| format!(" for {release}")).unwrap_or_default();
+    let message = Message {
+        event: "policy",
+        run: outlook.run.clone().unwrap_or_default(),
+        state: state_name(outlook),
+        text: format!("Policy of {}{release}: {}", belay_journal::this_process().host, outlook.says),
+        next: outlook.next.clone(),
+        mood: if outlook.state.is_stalled() { Mood::Bad } else { Mood::Good },
+    };
+    let deliveries = deliver_about(state, Topic::Policy, &recipients, &message).await;
+    show_failures(&deliveries);
+    is_news && deliveries.iter().any(|delivery| delivery.error.is_none())
+}
+
+fn state_name(outlook: &Outlook) -> String {
+    serde_json::json!(outlook.state).as_str().unwrap_or_default().to_owned()
+}
+
+/// Adds to the outlook that `notify.yaml` is wrong. That holds up no upgrade, but nobody must take the silence for peace.
+pub fn with_fault_of_notify_file(mut outlook: Outlook) -> Outlook {
+    if let (_, Some(fault)) = reachable_recipients() {
+        outlook.next.push(format!("not everybody hears of upgrades until you correct {}", fault.message));
+    }
+    outlook
+}
+
+/// Writes the last pass for Prometheus. Nothing depends on that, so errors are ignored.
+pub fn write_metrics(memory: &Memory) {
+    if let (Some(pass), Some(directory)) = (&memory.last_pass, metrics_file::directory(Path::new("/"))) {
+        let _ = metrics_file::publish(&directory, METRICS, &metrics_text(&pass.outlook, pass.at));
+    }
+}
+
+/// A policy that is off must raise no alert.
+pub fn remove_metrics() {
+    if let Some(directory) = metrics_file::directory(Path::new("/")) {
+        let _ = belay_journal::durable::remove(&directory.join(METRICS));
+    }
+}
+
+fn metrics_text(outlook: &Outlook, at: jiff::Timestamp) -> String {
+    let release = outlook.release.as_ref().map(ToString::to_string).unwrap_or_default();
+    format!(
+        "# HELP belay_policy Whether the policy is stalled, with its state.\n# TYPE belay_policy gauge\n\
+         belay_policy{{state=\"{}\",release=\"{release}\"}} {}\n\
+         # HELP belay_policy_last_pass_timestamp_seconds When the last pass of the policy was.\n\
+         # TYPE belay_policy_last_pass_timestamp_seconds gauge\nbelay_policy_last_pass_timestamp_seconds {}\n",
+        state_name(outlook),
+        u8::from(outlook.state.is_stalled()),
+        at.as_second(),
+    )
+}
+
+/// Writes the last pass into the status, if the policy is an object. If that fails, the next pass tries again.
+pub async fn write_status(memory: &Memory, generation: Option<i64>) {
+    let (Some(pass), Some(generation)) = (&memory.last_pass, generation) else { return };
+    let write = async {
+        let (_link, api) = open_api("this node", None).await?;
+        let before = api.policy_object().await?.and_then(|object| object.status);
+        let status = PolicyStatus::new(&pass.outlook, generation, before.as_ref(), Clock::of_this_machine().wall());
+        if before.is_some_and(|before| {
+            before == status || before.observed_generation == generation && memory.is_in_short_outage()
+        }) {
+            return Ok(());
+        }
+        Ok::<_, belay_runner::RunError>(api.write_policy_status(&status).await?)
+    };
+    if let Err(why) = write.await {
+        log::warn!("the status of the policy is out of date: {why}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blocked_policy_has_a_metric() {
+        let text = |state| metrics_text(&Outlook::new(state, String::new()), "2026-01-01T00:00:00Z".parse().unwrap());
+        assert!(text(State::Blocked).contains("\nbelay_policy{state=\"blocked\",release=\"\"} 1\n"));
+        assert!(text(State::Waiting).contains("\nbelay_policy{state=\"waiting\",release=\"\"} 0\n"));
+        assert!(text(State::Waiting).ends_with("_timestamp_seconds 1767225600\n"));
+    }
+}

@@ -1,0 +1,80 @@
+//! Finds out what the policy wants of the cluster now. This changes nothing, and costs two requests.
+
+use belay_checks::Wanted;
+use belay_facts::K3sVersion;
+use belay_policy::{Decision, Memory, Outlook, Situation, State, decide};
+use belay_runner::vault::{CHANNELS, resolve_channel};
+use belay_runner::{Clock, open_api};
+
+use super::open_run::{outlook_of_unfinished, read_history};
+use super::source::Source;
+use crate::context::Context;
+use crate::defaults::read_defaults;
+use crate::error::{Error, Kind};
+
+/// Also returns the generation of the policy, if it is an object.
+pub async fn look(context: &Context, memory: &mut Memory) -> (Decision, Option<i64>) {
+    let source = Source::read().await;
+    let generation = source.as_ref().ok().and_then(Source::generation);
+    let found = find(context, source, memory).await.unwrap_or_else(|error| {
+        let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
+        Decision::Rest(outlook_of_error(state, error))
+    });
+    (found, generation)
+}
+
+pub fn outlook_of_error(state: State, error: Error) -> Outlook {
+    Outlook { next: error.hints, ..Outlook::new(state, error.message) }
+}
+
+async fn find(context: &Context, source: Result<Source, Error>, memory: &mut Memory) -> Result<Decision, Error> {
+    let history = read_history(context)?;
+    if let Some(run) = history.unfinished() {
+        return Ok(Decision::Rest(outlook_of_unfinished(context, run)));
+    }
+    let policy = source?.valid_policy(context)?;
+    // With a wrong file, the release would come from another place than the user has chosen.
+    read_defaults()?;
+    if Clock::of_this_machine().awaits_time_server() {
+        return Err(Error::refused("this machine has just booted, and no time server has set its clock yet"));
+    }
+    let (running, auto) = (running_releases(&policy.without).await?, context.state.auto());
+    let proposed_plan =
+        memory.proposal.as_ref().map(|proposal| auto.plan_path(&proposal.id)).filter(|file| file.exists());
+    let situation = Situation {
+        release: wanted_release(context, &policy.wanted).await?,
+        switch: auto.switch().map_err(|error| Error::usage(error).with_hint("write it again: belay auto enable"))?,
+        approval: auto.approval(),
+        proposed_plan: proposed_plan.map(|file| file.display().to_string()),
+        now: Clock::of_this_machine().wall(),
+        policy,
+        history,
+        running,
+    };
+    Ok(decide(situation, &context.known()?.knowledge.releases, memory))
+}
+
+async fn running_releases(without: &[String]) -> Result<Vec<K3sVersion>, Error> {
+    let unanswered = |why: &dyn std::fmt::Display| {
+        Error::refused(format!("the cluster does not say which release it runs: {why}"))
+            .with_hint("on a server, type: belay check")
+    };
+    let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(&error))?;
+    let running = api.running_releases(without).await.map_err(|error| unanswered(&error))?;
+    if running.is_empty() { Err(unanswered(&"no node reports a version of K3s")) } else { Ok(running) }
+}
+
+/// Unlike `--to`, this never falls back on Belay's own table: the channel may have withdrawn that release.
+async fn wanted_release(context: &Context, wanted: &Wanted) -> Result<K3sVersion, Error> {
+    match wanted {
+        Wanted::Release(tag) => Ok(tag.clone()),
+        Wanted::Patch(first) => Ok(context.known()?.knowledge.releases.newest_build(first)),
+        Wanted::Channel(name) => {
+            let server = std::env::var("BELAY_CHANNELS").unwrap_or_else(|_| CHANNELS.to_owned());
+            resolve_channel(&server, name).await.map_err(|error| {
+                Error::refused(error)
+                    .with_hint("check the name of the channel, and BELAY_CHANNELS in /etc/default/belay")
+            })
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Reads the runs of this machine's cluster, and finishes one that nobody works on.
+
+use belay_policy::{History, Outlook, PastRun, State};
+use belay_runner::{Clock, RunDir};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::exit::Exit;
+use crate::gathering::report::read_report;
+use crate::running::run::resume_run;
+use crate::running::signals::listen_for_signals;
+
+/// Leaves out the runs that this machine made for other clusters. It also leaves out a run that cannot be read: its
+/// node knows whether it has ended, and refuses a second one.
+pub fn read_history(context: &Context) -> Result<History, Error> {
+    let read = |dir: &RunDir| {
+        let plan = dir.cluster_plan().ok().filter(|plan| context.server_of(plan).is_none())?;
+        PastRun::new(&plan, &dir.states().ok()?, dir.allowance().ok().flatten())
+    };
+    Ok(History(context.state.runs()?.iter().filter_map(read).collect()))
+}
+
+fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
+    run.is_for_a_pass(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())
+}
+
+/// Returns the exit code of the run, if there was one to finish. This needs neither the API nor a valid policy.
+pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
+    let history = read_history(context)?;
+    let Some(run) = history.unfinished().filter(|run| is_for_a_pass(context, run)) else { return Ok(None) };
+    let dir = context.state.run(&run.id);
+    if dir.is_held() {
+        return Ok(None);
+    }
+    // The moment that a user or the policy chose for this run has passed. The next run gets a new decision.
+    let interrupt = listen_for_signals();
+    interrupt.forbid_stops();
+    let ended = resume_run(context, &dir.cluster_plan()?, interrupt, false).await?;
+    context.screen.show_end(&ended);
+    Ok(Some(ended.exit))
+}
+
+/// What to say about a run that has not ended, or that needs a human.
+pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
+    let (id, dir) = (&run.id, context.state.run(&run.id));
+    // The lock of the journal names this process even after it has ended the run.
+    let is_at_work = dir.is_held() && dir.holding().by.is_some_and(|by| by.pid != std::process::id());
+    let (state, says, next) = if is_at_work {
+        (State::Running, format!("run {id} is at work"), format!("follow it: belay watch {id}"))
+    } else if is_for_a_pass(context, run) {
+        (
+            State::Running,
+            format!("run {id} was interrupted, and the next pass ends it"),
+            format!("to end it now: belay resume {id}"),
+        )
+    } else {
+        let verdict = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
+        (State::NeedsHuman, format!("run {id} needs a human: {verdict}"), format!("read what to do: belay report {id}"))
+    };
+    Outlook { run: Some(id.clone()), next: vec![next], ..Outlook::new(state, says).about(&run.to) }
+}

@@ -1,0 +1,211 @@
+//! One pass of the policy: it finishes an open run, then upgrades or says why not.
+
+use std::ops::ControlFlow;
+
+use belay_facts::K3sVersion;
+use belay_policy::{Allowance, Decision, EarlyDownload, Memory, Outlook, Permission, Proposal, Refusal, State, Work};
+use belay_runner::{AutoDir, Clock, StateDir};
+
+use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
+use super::look::{look, outlook_of_error};
+use super::open_run::finish_open_run;
+use super::rung::{download_next_rung, outlook_of_refusal, prepare_next_rung};
+use crate::context::Context;
+use crate::error::{Error, Kind};
+use crate::exit::Exit;
+use crate::gathering::report::is_end_told;
+use crate::operation::carry_out;
+use crate::prepared::Prepared;
+use crate::request::Mode;
+
+const WITHOUT_DISK: &str = "/run/belay-policy";
+
+struct Pass<'a> {
+    context: &'a Context,
+    mode: Mode,
+    memory: Memory,
+    /// The generation of the object at the last look.
+    generation: Option<i64>,
+    /// The exit code of the run that this pass has worked on.
+    exit: Option<Exit>,
+}
+
+/// Returns where the cluster stands afterwards, and the exit code.
+pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit), Error> {
+    let auto = context.state.auto();
+    let Some(_lock) = auto.lock_for_pass()? else {
+        return Ok((Outlook::new(State::Running, "another pass is at work".to_owned()), Exit::Done));
+    };
+    let mut pass = Pass { context: &context.for_pass(), mode, memory: auto.memory(), generation: None, exit: None };
+    let (outlook, exit) = match pass.work().await {
+        Ok(outlook) => {
+            pass.note_what_its_run_told(&outlook);
+            let exit = pass.exit.unwrap_or_else(|| exit_of(&outlook));
+            (outlook, exit)
+        }
+        Err(error) if error.kind == Kind::Left => return Err(error),
+        Err(error) => {
+            // The object must hear of it too.
+            pass.look().await;
+            (outlook_of_error(State::NeedsHuman, error), Exit::NeedsHuman)
+        }
+    };
+    let outlook = with_fault_of_notify_file(outlook);
+    let Err(error) = pass.announce(&outlook, &auto).await else {
+        // So that people hear of the next failure of the disk too.
+        let _ = belay_journal::durable::remove_tree(WITHOUT_DISK.as_ref());
+        return Ok((outlook, exit));
+    };
+    // The disk is full or read-only. People must hear of that, and only once.
+    let (outlook, in_memory) = (outlook_of_error(State::NeedsHuman, error), StateDir::new(WITHOUT_DISK).auto());
+    pass.memory = in_memory.memory();
+    pass.announce(&outlook, &in_memory).await?;
+    Ok((outlook, Exit::NeedsHuman))
+}
+
+/// What a pass would do now. `with_plan`: if an upgrade is due, also make its plan and show it.
+pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit) {
+    let context = &context.for_pass();
+    let mut memory = context.state.auto().memory();
+    let outlook = match look(context, &mut memory).await.0 {
+        Decision::Work(work) if with_plan => match prepare_next_rung(context, &work).await {
+            ControlFlow::Break(outlook) => outlook,
+            ControlFlow::Continue(prepared) => {
+                context.screen.show_plan(&prepared);
+                memory.refusal = None;
+                memory.proposal.take_if(|proposal| !proposal.covers(&prepared.plan));
+                look(context, &mut memory).await.0.outlook(&memory)
+            }
+        },
+        found => found.outlook(&memory),
+    };
+    let exit = exit_of(&outlook);
+    (with_fault_of_notify_file(outlook), exit)
+}
+
+impl Pass<'_> {
+    async fn work(&mut self) -> Result<Outlook, Error> {
+        self.exit = finish_open_run(self.context).await?;
+        let mut found = self.look().await;
+        if let Decision::Later(_, work) = &found
+            && self.download_early(work).await
+        {
+            found = self.look().await;
+        }
+        let is_just_refused =
+            self.memory.refusal.as_ref().is_some_and(|it| it.is_fresh(Clock::of_this_machine().wall()));
+        if let Decision::Work(work) = &found
+            && (work.permission.is_some() || !is_just_refused)
+        {
+            self.memory.refusal = None;
+            if let ControlFlow::Break(outlook) = self.upgrade_or_propose(work).await? {
+                let (at, options) = (Clock::of_this_machine().wall(), work.options.clone());
+                self.memory.refusal = Some(Refusal { at, options, outlook: outlook.clone() });
+                return Ok(outlook);
+            }
+            found = self.look().await;
+        }
+        Ok(found.outlook(&self.memory))
+    }
+
+    /// On a slow line, the download would use up the window. Returns whether it has tried, which may take hours.
+    async fn download_early(&mut self, work: &Work) -> bool {
+        let now = || Clock::of_this_machine().wall();
+        let is_pruned = |rung: &K3sVersion| !self.context.state.releases().join(rung.tag()).exists();
+        let last = self.memory.download.as_ref().filter(|last| !last.got.as_ref().is_some_and(is_pruned));
+        if last.is_some_and(|last| last.settles(&work.situation.release, &work.situation.running, now())) {
+            return false;
+        }
+        // This is no state of the policy. If it still fails in the window, the policy is blocked, and says why.
+        let got = download_next_rung(self.context, work).await.inspect_err(|error| {
+            log::warn!("the download before the window has failed: {}", error.message);
+        });
+        let (release, running) = (work.situation.release.clone(), work.situation.running.clone());
+        self.memory.download = Some(EarlyDownload { at: now(), release, running, got: got.ok() });
+        true
+    }
+
+    /// Breaks with the reason if it can do neither.
+    async fn upgrade_or_propose(&mut self, work: &Work) -> Result<ControlFlow<Outlook>, Error> {
+        let prepared = match prepare_next_rung(self.context, work).await {
+            ControlFlow::Continue(prepared) => prepared,
+            ControlFlow::Break(outlook) => return Ok(ControlFlow::Break(outlook)),
+        };
+        let (auto, plan) = (self.context.state.auto(), &prepared.plan);
+        if work.needs_approval && !self.memory.proposal.as_ref().is_some_and(|proposal| proposal.covers(plan)) {
+            auto.keep_plan(&plan.id, &plan.to_yaml()?)?;
+            self.memory.proposal = Some(Proposal::new(plan, work.situation.running.clone(), work.options.clone()));
+            return Ok(ControlFlow::Continue(()));
+        }
+        // The download may have taken hours. Meanwhile the window may have closed, or a user may have said no.
+        let permission = match self.look().await {
+            Decision::Work(now)
+                if (&now.options, &now.situation.running) == (&work.options, &work.situation.running)
+                    && auto.wants_passes() =>
+            {
+                now.permission
+            }
+            _ => None,
+        };
+        let Some(permission) = permission else { return Ok(ControlFlow::Continue(())) };
+        match self.run(work, permission, prepared).await {
+            Ok(()) => Ok(ControlFlow::Continue(())),
+            Err(error) if matches!(error.kind, Kind::Left | Kind::NeedsHuman) => Err(error),
+            Err(error) => Ok(ControlFlow::Break(outlook_of_refusal(work, error))),
+        }
+    }
+
+    async fn run(&mut self, work: &Work, permission: Permission, prepared: Prepared) -> Result<(), Error> {
+        let plan = &prepared.plan;
+        let screen = self.context.screen;
+        if self.mode == Mode::Ask {
+            screen.count_down(&prepared);
+        }
+        screen.show_plan(&prepared);
+        let running = Outlook::new(State::Running, format!("run {} upgrades to {}", plan.id, plan.to));
+        let running = Outlook { run: Some(plan.id.clone()), ..running.about(&work.situation.release) };
+        self.announce(&running, &self.context.state.auto()).await?;
+        let boot = Clock::of_this_machine().boot_id().to_owned();
+        let allowance = Allowance {
+            target: work.situation.release.clone(),
+            given: permission.at,
+            until: permission.until,
+            boot,
+            approval: permission.approval,
+        };
+        self.exit = Some(carry_out(self.context, Prepared { allowance: Some(allowance), ..prepared }).await?.exit);
+        Ok(())
+    }
+
+    async fn look(&mut self) -> Decision {
+        let found;
+        (found, self.generation) = look(self.context, &mut self.memory).await;
+        found
+    }
+
+    /// A run tells people how it ended. The state is news if it says more, such as the next start, or if that message was lost.
+    fn note_what_its_run_told(&mut self, outlook: &Outlook) {
+        if self.exit.is_some() {
+            let follows_from_end = matches!(outlook.state, State::UpToDate | State::WentBack | State::NeedsHuman);
+            let is_told = follows_from_end && self.context.state.find(None).is_ok_and(|run| is_end_told(&run));
+            self.memory.told = is_told.then(|| outlook.clone());
+        }
+    }
+
+    /// Tells nothing that it cannot remember in `dir`, because every pass would tell that again.
+    async fn announce(&mut self, outlook: &Outlook, dir: &AutoDir) -> Result<(), Error> {
+        self.memory.note_pass(outlook.clone(), Clock::of_this_machine().wall());
+        dir.keep_memory(&self.memory)?;
+        write_status(&self.memory, self.generation).await;
+        write_metrics(&self.memory);
+        if tell_of_pass(&self.context.state, &self.memory).await {
+            self.memory.told = Some(outlook.clone());
+            dir.keep_memory(&self.memory)?;
+        }
+        Ok(())
+    }
+}
+
+fn exit_of(outlook: &Outlook) -> Exit {
+    if outlook.state == State::Invalid { Exit::Usage } else { Exit::Done }
+}

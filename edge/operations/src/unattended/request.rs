@@ -1,0 +1,59 @@
+//! Turns what the policy wants into the request of an upgrade.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use belay_facts::{K3sVersion, WayClass};
+use belay_policy::UpgradePolicy;
+use belay_runner::vault::{CHANNELS, GITHUB};
+
+use crate::context::today;
+use crate::error::Error;
+use crate::request::{Checks, FOLLOW_UPS, Nodes, SOAK, Source, Upgrade};
+
+pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgrade, Error> {
+    let usual = upgrade_by_settings(to, &|name| std::env::var(name).ok())?;
+    Ok(Upgrade {
+        soak: policy.soak.unwrap_or(usual.soak),
+        nodes: Nodes { without: policy.without.clone(), ..usual.nodes },
+        backup_to: policy.backup_to.as_ref().map(Into::into),
+        accept: policy.accepted_on(today()).map(|(_, entry)| entry.clone()).collect(),
+        ..usual
+    })
+}
+
+/// One upgrade, with the settings of `/etc/default/belay` as `setting` tells them.
+pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<String>) -> Result<Upgrade, Error> {
+    let text = |name, usual: &str| setting(name).unwrap_or_else(|| usual.to_owned());
+    let is_on = |name| match text(name, "no").to_lowercase().as_str() {
+        "y" | "yes" | "t" | "true" | "on" | "1" => Ok(true),
+        "n" | "no" | "f" | "false" | "off" | "0" => Ok(false),
+        other => read(name, other),
+    };
+    let follow_ups: Result<_, _> =
+        text("BELAY_FOLLOW_UP", FOLLOW_UPS).split(',').map(|it| read("BELAY_FOLLOW_UP", it)).collect();
+    Ok(Upgrade {
+        to: to.tag(),
+        climbs: false,
+        plan_file: None,
+        soak: read("the soak", SOAK)?,
+        way_back: WayClass::Keep,
+        objects: None,
+        nodes: Nodes { inventory: setting("BELAY_INVENTORY").map(Into::into), ..Nodes::default() },
+        at_once: 1,
+        checks: Checks { file: setting("BELAY_CHECKS").map(Into::into), skip: Vec::new() },
+        backup_to: None,
+        source: Source {
+            mirror: read("BELAY_MIRROR", &text("BELAY_MIRROR", GITHUB))?,
+            sha256: Vec::new(),
+            allow_plain_http: is_on("BELAY_ALLOW_PLAIN_HTTP")?,
+            channels: text("BELAY_CHANNELS", CHANNELS),
+        },
+        accept: Vec::new(),
+        follow_ups: if is_on("BELAY_NO_FOLLOW_UP")? { Vec::new() } else { follow_ups? },
+    })
+}
+
+fn read<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Error> {
+    text.parse().map_err(|why| Error::usage(format!("{name}: {why}")).with_hint("correct it in /etc/default/belay"))
+}

@@ -1,0 +1,86 @@
+//! The weekly drills: `belay drill --weekly` begins them, and `belay tend` makes them.
+
+use belay_rehearsal::WeeklyDrill;
+use belay_runner::messages::{Message, Mood};
+use belay_runner::{Clock, timer};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::exit::Exit;
+use crate::operation::{Outcome, carry_out, prepare};
+use crate::prepared::{Ended, Prepared};
+use crate::request::{Mode, Request};
+use crate::root::ensure_root;
+use crate::running::tending::rest_if_done;
+
+const DRILL: Request = Request::Rehearse { release: None, from: None };
+
+/// Drills now, and from now on every week.
+pub async fn begin(context: &Context) -> Result<Outcome, Error> {
+    let prepared = prepare(context, &DRILL, Mode::Yes).await?;
+    note_drill(context, Some(false))?;
+    if timer::switch_on(context.state.path(), timer::PERIOD)? {
+        log::info!("belay.timer repeats this drill every week. To end that: belay drill --no-weekly\n");
+    } else {
+        log::warn!(
+            "without root and systemd on this machine, Belay cannot set its timer\n  next: have cron call `belay tend` every day\n"
+        );
+    }
+    Ok(Outcome::Ran(Box::new(drill(context, prepared).await?)))
+}
+
+pub fn end(context: &Context) -> Result<(), Error> {
+    ensure_root(context.node())?;
+    note_drill(context, None)?;
+    rest_if_done(context);
+    Ok(())
+}
+
+/// Notes that the node is drilled now, and whether that drill has held. `None`: it is not drilled any more.
+fn note_drill(context: &Context, held: Option<bool>) -> Result<(), Error> {
+    let lost = |error: &_| log::warn!("{error}. Begin the weekly drills of other servers again");
+    let mut drills = context.state.weekly_drills().inspect_err(lost).unwrap_or_default();
+    drills.retain(|drill| drill.node.as_ref() != context.node());
+    drills.extend(held.map(|held| WeeklyDrill {
+        node: context.node().cloned(),
+        begun: Clock::of_this_machine().wall(),
+        held,
+    }));
+    Ok(context.state.keep_weekly_drills(&drills)?)
+}
+
+async fn drill(context: &Context, prepared: Prepared) -> Result<Ended, Error> {
+    let ended = carry_out(context, prepared).await?;
+    // The user may have ended the weekly drills meanwhile.
+    if ended.exit == Exit::Done && context.state.weekly_drills()?.iter().any(|it| it.node.as_ref() == context.node()) {
+        note_drill(context, Some(true))?;
+    }
+    Ok(ended)
+}
+
+/// Makes one drill that is due, and returns what to tell people about it.
+pub(crate) async fn make_due_drill(context: &Context) -> Result<Option<Message>, Error> {
+    let now = Clock::of_this_machine().wall();
+    let Some(due) = context.state.weekly_drills()?.into_iter().find(|drill| drill.is_due(now)) else { return Ok(None) };
+    let (server, again) = match &due.node {
+        Some(node) => (node.to_string(), format!("belay drill --node {node}")),
+        None => (belay_journal::this_process().host, "belay drill".to_owned()),
+    };
+    let context = &Context::new(context.state.clone(), due.node, context.screen);
+    // Before the drill, so that one which takes the machine down is not repeated after every boot.
+    note_drill(context, Some(false))?;
+    let (held, (run, says)) = match async { drill(context, prepare(context, &DRILL, Mode::Yes).await?).await }.await {
+        Ok(ended) => {
+            (ended.exit == Exit::Done, ended.report.map(|report| (report.run, report.verdict)).unwrap_or_default())
+        }
+        Err(error) => (false, (String::new(), format!("The way back could not be drilled: {}.", error.message))),
+    };
+    Ok(Some(Message {
+        event: "drilled",
+        run,
+        state: if held { "held" } else { "did-not-hold" }.to_owned(),
+        text: format!("Weekly drill of {server}: {says}"),
+        next: if held { Vec::new() } else { vec![again] },
+        mood: if held { Mood::Routine } else { Mood::Bad },
+    }))
+}

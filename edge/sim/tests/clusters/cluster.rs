@@ -1,0 +1,142 @@
+//! The nodes, their etcd and its clients, and what must hold for them.
+
+use belay_engine::{Peer, keeps_quorum};
+use belay_facts::{EtcdFacts, EtcdMember};
+use belay_plan::ClusterPlan;
+
+use crate::given::{self, AGENTS, REVISIONS};
+use crate::node::{Data, Node};
+use crate::scenario::{Scenario, Task};
+
+/// The writes that the backup has, and one that came after it.
+const IN_BACKUP: [u64; 2] = [1, 2];
+const AT_THE_BEGINNING: [u64; 3] = [1, 2, 3];
+
+pub struct Cluster {
+    pub scenario: Scenario,
+    pub nodes: Vec<Node>,
+    /// The members of the restored etcd.
+    restored: usize,
+    /// The revision of the present and of the restored etcd. It also names a write.
+    revisions: [u64; 2],
+    acknowledged: [Vec<u64>; 2],
+    pub backup_of_present: Option<Vec<u64>>,
+    /// The node on which the new version never gets well.
+    pub bad_on: Option<usize>,
+}
+
+impl Cluster {
+    pub fn new(scenario: Scenario, plan: &ClusterPlan) -> Self {
+        let node = |name: String| {
+            let (is_server, writes) = (name.starts_with('n'), AT_THE_BEGINNING.to_vec());
+            let mut node = Node {
+                is_server,
+                has_power: true,
+                is_up: true,
+                has_backup: name == "n1",
+                writes,
+                name,
+                ..Node::default()
+            };
+            if let Task::Restore { is_first_broken, left_out } = &scenario.task {
+                node.has_power = left_out.get(&node.name) != Some(&false);
+                if *is_first_broken && node.name == "n1" {
+                    node.data = Data::Broken;
+                }
+                node.is_up = node.has_power && node.data != Data::Broken;
+            }
+            node
+        };
+        let nodes =
+            given::server_names(scenario.servers).into_iter().chain(AGENTS.map(String::from)).map(node).collect();
+        let restored = plan.nodes.iter().filter(|node| node.is_restored_together()).count();
+        let acknowledged = [AT_THE_BEGINNING.to_vec(), IN_BACKUP.to_vec()];
+        Self {
+            scenario,
+            nodes,
+            restored,
+            revisions: [REVISIONS.0, 0],
+            acknowledged,
+            backup_of_present: None,
+            bad_on: None,
+        }
+    }
+
+    fn voters(&self, data: Data) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(move |node| node.is_server && node.is_up && node.data == data)
+    }
+
+    pub fn serves(&self, data: Data) -> bool {
+        self.voters(data).count() > if data == Data::Restored { self.restored } else { self.scenario.servers } / 2
+    }
+
+    /// A majority brings its members up to date, and takes a write of a client.
+    pub fn serve_clients(&mut self, writes: bool) {
+        for data in [Data::Present, Data::Restored] {
+            if self.serves(data) {
+                let mut log = self.voters(data).map(|node| &node.writes).max_by_key(|log| log.len()).unwrap().clone();
+                if writes {
+                    self.revisions[data as usize] += 1;
+                    log.push(self.revisions[data as usize]);
+                    self.acknowledged[data as usize].push(self.revisions[data as usize]);
+                }
+                self.nodes
+                    .iter_mut()
+                    .filter(|it| it.is_up && it.data == data)
+                    .for_each(|it| it.writes.clone_from(&log));
+            }
+        }
+    }
+
+    /// What the real rule says about a stop of this server.
+    pub fn may_stop(&self, n: usize) -> Result<String, String> {
+        let member = |node: &Node| EtcdMember { id: node.name.clone(), name: node.name.clone(), learner: false };
+        let servers = || self.nodes.iter().filter(|node| node.is_server);
+        let etcd = serde_json::json!({ "members": servers().map(member).collect::<Vec<_>>(), "alarms": [] });
+        let etcd = EtcdFacts { healthy: Some(self.serves(Data::Present)), ..serde_json::from_value(etcd).unwrap() };
+        let told = |node: &Node| (node.name.clone(), node.is_up.then(|| etcd.clone()).ok_or_else(|| "down".to_owned()));
+        keeps_quorum(&etcd, &servers().filter(|node| node.name != self.nodes[n].name).map(told).collect::<Vec<Peer>>())
+    }
+
+    /// A server takes the backup in the place of its data.
+    pub fn restore(&mut self, n: usize, revision: u64) -> Result<(), String> {
+        let is_kept = |writes: &Vec<u64>| AT_THE_BEGINNING.iter().all(|write| writes.contains(write));
+        ensure(
+            !self.scenario.is_served() || self.backup_of_present.as_ref().is_some_and(is_kept),
+            "no backup has the present",
+        )?;
+        ensure(self.nodes[n].has_backup, "a server lacks the backup that it restores")?;
+        ensure(revision > self.revisions[0], "clients have seen the revision at which the restored cluster begins")?;
+        self.revisions[1] = self.revisions[1].max(revision);
+        let node = &mut self.nodes[n];
+        (node.data, node.has_target, node.writes) = (Data::Restored, true, IN_BACKUP.to_vec());
+        Ok(())
+    }
+
+    /// What must hold at every moment.
+    pub fn check(&self) -> Result<(), String> {
+        ensure(!(self.serves(Data::Present) && self.serves(Data::Restored)), "two clusters serve")?;
+        if matches!(self.scenario.task, Task::Restore { .. }) {
+            return Ok(());
+        }
+        let (servers, agents) = self.nodes.split_at(self.scenario.servers);
+        ensure(servers.iter().filter(|node| node.held).count() <= 1, "Belay holds two servers down")?;
+        let is_new = |node: &Node| node.has_target == (self.scenario.task != Task::Rollback);
+        ensure(servers.iter().all(is_new) || !agents.iter().any(is_new), "an agent is newer than a server")
+    }
+
+    /// What must hold when the run has ended, and the faults are over.
+    pub fn check_end(&self, plan: &ClusterPlan) -> Result<(), String> {
+        let servers = || self.nodes.iter().filter(|node| node.is_server && plan.node(&node.name).is_some());
+        let data = if servers().any(|node| node.data == Data::Restored) { Data::Restored } else { Data::Present };
+        ensure(data == Data::Present || servers().all(|node| node.data == data), "only some servers are restored")?;
+        ensure(servers().all(|node| node.is_up || node.data == Data::Broken), "a server stays down")?;
+        ensure(self.serves(data) || data == Data::Present && !self.scenario.is_served(), "the cluster does not serve")?;
+        let has_all = |node: &Node| node.writes == self.acknowledged[data as usize];
+        ensure(!self.serves(data) || self.voters(data).all(has_all), "an acknowledged write is lost")
+    }
+}
+
+pub fn ensure(holds: bool, otherwise: &str) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(otherwise.to_owned()) }
+}

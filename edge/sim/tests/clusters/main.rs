@@ -1,0 +1,62 @@
+//! Simulates upgrades, rollbacks and restores of three and five servers with two agents, with kills and power cuts.
+//!
+//! Planners, loops, the order of the nodes and the rule of the quorum are the real ones. A node is only what the cluster sees of it:
+//! `belay-sim` has its disks and journals. `BELAY_SCHEDULES` and `BELAY_SEED` choose the schedules.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test stops where it fails")]
+
+mod cluster;
+mod coordinator;
+#[path = "../../../../core/plan/tests/plan/given/cluster.rs"]
+mod given;
+mod node;
+mod scenario;
+mod schedule;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use scenario::Plans;
+use schedule::live;
+
+/// A deliberate bug is switched on for the whole process.
+static ALONE: Mutex<()> = Mutex::new(());
+
+fn setting(name: &str, usual: u64) -> u64 {
+    std::env::var(name).map_or(usual, |value| value.parse().unwrap())
+}
+
+#[test]
+fn no_schedule_loses_the_quorum_or_a_write() {
+    let _alone = ALONE.lock();
+    let (mut plans, mut ends) = (Plans::default(), BTreeMap::<String, u64>::new());
+    let (mut seed, schedules) = (setting("BELAY_SEED", 1), setting("BELAY_SCHEDULES", 150));
+    while ends.values().sum::<u64>() < schedules {
+        match live(seed, &mut plans) {
+            Ok(end) => end.into_iter().for_each(|end| *ends.entry(end).or_default() += 1),
+            Err(broken) => panic!("{broken}\nTo repeat it: BELAY_SEED={seed} BELAY_SCHEDULES=1"),
+        }
+        seed += 1;
+    }
+    println!("{schedules} schedules with faults: {ends:#?}");
+    for end in ["upgrade committed", "rollback committed", "restore committed"].into_iter().filter(|_| schedules >= 150)
+    {
+        assert!(ends.contains_key(end), "no {end}");
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn each_deliberate_bug_in_the_rules_of_a_cluster_is_found() {
+    use belay_facts::Mutant::*;
+    let _alone = ALONE.lock();
+    for bug in [CountOwnVote, NoTurns, RollBackServersFirst, RestoreBeforeAllStopped, TrustSilentApi, RevisionOfBackup]
+    {
+        belay_facts::mutate(Some(bug));
+        let mut plans = Plans::default();
+        let found = (1..20_000).find_map(|seed| Some((seed, live(seed, &mut plans).err()?)));
+        belay_facts::mutate(None);
+        let (seed, broken) = found.unwrap_or_else(|| panic!("{bug} was not found"));
+        println!("{bug}: seed {seed}: {}", broken.lines().last().unwrap());
+    }
+}

@@ -1,0 +1,95 @@
+//! What a schedule begins with: a cluster, what the user asks of it, and the plan for that.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use belay_plan::{ClusterPlan, Plan, nodes_to_roll_back};
+use belay_sim::Dice;
+
+use crate::given::{self, AGENTS, NEW, OLD};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Task {
+    Upgrade {
+        moves_etcd: bool,
+    },
+    Rollback,
+    /// `left_out` says of each such server whether it runs or is lost.
+    Restore {
+        is_first_broken: bool,
+        left_out: BTreeMap<String, bool>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Scenario {
+    pub servers: usize,
+    pub task: Task,
+}
+
+/// The plans that were made so far. `None` if Belay refuses.
+#[derive(Default)]
+pub struct Plans(BTreeMap<Scenario, Option<Rc<ClusterPlan>>>);
+
+impl Plans {
+    pub fn of(&mut self, scenario: &Scenario) -> Option<Rc<ClusterPlan>> {
+        self.0.entry(scenario.clone()).or_insert_with(|| scenario.plan().map(Rc::new)).clone()
+    }
+}
+
+impl Scenario {
+    pub fn choose(dice: &mut Dice) -> Self {
+        let servers = if dice.once_in(4) { 5 } else { 3 };
+        let task = match dice.below(3) {
+            0 => Task::Upgrade { moves_etcd: dice.once_in(3) },
+            1 => Task::Rollback,
+            _ => {
+                let last = given::server_names(servers).into_iter().rev().take(dice.place(3));
+                Task::Restore {
+                    left_out: last.map(|name| (name, dice.once_in(2))).collect(),
+                    is_first_broken: dice.once_in(3),
+                }
+            }
+        };
+        Self { servers, task }
+    }
+
+    pub const fn name(&self) -> &'static str {
+        match self.task {
+            Task::Upgrade { .. } => "upgrade",
+            Task::Rollback => "rollback",
+            Task::Restore { .. } => "restore",
+        }
+    }
+
+    /// Whether the API of the first server answers at the beginning.
+    pub fn is_served(&self) -> bool {
+        let Task::Restore { is_first_broken, left_out } = &self.task else { return true };
+        !is_first_broken && self.servers - left_out.values().filter(|runs| !**runs).count() > self.servers / 2
+    }
+
+    fn plan(&self) -> Option<ClusterPlan> {
+        let servers = self.servers;
+        match &self.task {
+            Task::Upgrade { moves_etcd } => Some(given::upgrade(servers, *moves_etcd)),
+            Task::Rollback => {
+                let run = given::upgrade(servers, false);
+                let committed: Vec<&Plan> = run.nodes.iter().collect();
+                let (before, now) = (given::facts(servers, OLD), given::facts(servers, NEW));
+                let nodes = nodes_to_roll_back(&committed, Some(&before), &now, &[]).unwrap();
+                Some(given::going_back(servers, &nodes).plan_binaries().unwrap())
+            }
+            Task::Restore { is_first_broken, left_out } => {
+                let (mut back, backup) = (given::going_back(servers, &AGENTS), given::backup(servers));
+                back.facts.cluster.take_if(|_| !self.is_served());
+                back.facts.nodes[0].datastore.take_if(|_| *is_first_broken);
+                back.facts.nodes.retain(|node| !left_out.contains_key(&node.name));
+                let without: Vec<String> = left_out.keys().cloned().collect();
+                let running: Vec<String> = without.iter().filter(|name| left_out[*name]).cloned().collect();
+                let members = back.adopt_earlier_nodes(&backup, &without).unwrap();
+                members.ensure_no_split(&running).ok()?;
+                Some(back.plan_servers(&backup, &members, without).unwrap())
+            }
+        }
+    }
+}

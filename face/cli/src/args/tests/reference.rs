@@ -1,0 +1,76 @@
+//! Keeps the manual true: its reference is the help of all commands, and each of its command lines is one that Belay reads.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::{command_with_help, parse};
+
+fn manual() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/manual")
+}
+
+fn add_options(page: &mut String, command: &clap::Command, are_global: bool) {
+    let shown = |it: &&clap::Arg| !it.is_hide_set() && it.is_global_set() == are_global;
+    let rows = command.get_arguments().filter(shown).map(|option| {
+        let value = option.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
+        let value = value.unwrap_or_else(|| option.get_id().as_str().to_uppercase());
+        let name = match option.get_long() {
+            Some(long) if option.get_action().takes_values() => format!("--{long} {value}"),
+            Some(long) => format!("--{long}"),
+            None => value,
+        };
+        let short = option.get_short().map(|short| format!("`-{short}`, ")).unwrap_or_default();
+        let usual =
+            option.get_default_values().first().map(|it| format!(" [default: {}]", it.display())).unwrap_or_default();
+        let variable = option.get_env().map(|it| format!(" [variable: {}]", it.display())).unwrap_or_default();
+        format!("- {short}`{name}`: {}{usual}{variable}\n", option.get_help().unwrap())
+    });
+    let rows: String = rows.collect();
+    page.extend((!rows.is_empty()).then(|| format!("\n{rows}")));
+}
+
+fn add_commands(page: &mut String, parent: &clap::Command, words: &str) {
+    for command in parent.get_subcommands().filter(|it| !it.is_hide_set()) {
+        let words = format!("{words} {}", command.get_name());
+        *page += &format!("\n## {words}\n\n{}\n", command.get_long_about().or(command.get_about()).unwrap());
+        [false, true].into_iter().for_each(|are_global| add_options(page, command, are_global));
+        add_commands(page, command, &words);
+    }
+}
+
+#[test]
+fn the_reference_is_the_help_of_all_commands() {
+    let mut page = "# Reference\n\nEvery command and option, as `belay help` has them. [Scripts](scripts.md) has the exit codes.\n\n\
+                    ## Options of every command\n"
+        .to_owned();
+    add_options(&mut page, &command_with_help(), true);
+    add_commands(&mut page, &command_with_help(), "belay");
+    let file = manual().join("reference.md");
+    if std::env::var_os("BELAY_WRITE_REFERENCE").is_some() {
+        fs::write(&file, &page).unwrap();
+    }
+    assert!(fs::read_to_string(file).unwrap() == page, "type: BELAY_WRITE_REFERENCE=1 ./dev test rust");
+}
+
+#[test]
+fn every_command_line_of_the_manual_is_read() {
+    let mut lines = 0;
+    for file in
+        fs::read_dir(manual()).unwrap().map(|it| it.unwrap().path()).filter(|it| it.extension().unwrap() == "md")
+    {
+        let text = fs::read_to_string(&file).unwrap();
+        for line in text.split(['`', '\n']).filter(|it| it.starts_with("belay ") && !it.starts_with("belay help")) {
+            let line = line.split(['#', '>']).next().unwrap();
+            let wrong = parse(line).err().filter(|error| {
+                use clap::error::ErrorKind::*;
+                !matches!(
+                    error.kind(),
+                    MissingRequiredArgument | DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand
+                )
+            });
+            assert!(wrong.is_none(), "{}: {line}: {wrong:?}", file.display());
+            lines += 1;
+        }
+    }
+    assert!(lines > 100, "{lines}");
+}

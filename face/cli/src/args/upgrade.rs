@@ -1,0 +1,155 @@
+//! The options of `belay upgrade`, `plan` and `apply`.
+
+use std::path::PathBuf;
+
+use belay_facts::{Span, WayClass};
+use belay_operations::request::{FOLLOW_UPS, SOAK, Upgrade};
+use belay_operations::{Error, Mode, Request};
+use belay_runner::vault::Origin;
+use clap::{Subcommand, ValueEnum};
+
+use super::shared::{AcceptArgs, BackupTo, ConsentArgs, NodesArgs, Objects, OwnCheckArgs, SourceArgs, TargetArgs};
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct UpgradeArgs {
+    #[command(flatten)]
+    consent: ConsentArgs,
+    #[command(flatten)]
+    pub plan: PlanArgs,
+    #[command(flatten)]
+    follow_ups: FollowUpArgs,
+}
+
+impl UpgradeArgs {
+    /// A user at a terminal who names no release gets a plan for `stable`, and the question. A script has to name one.
+    pub fn request(mut self, is_terminal: bool) -> Result<(Request, Mode), Error> {
+        if is_terminal && !self.consent.yes && self.plan.target.clone().named().is_none() {
+            log::info!("You named no release, so Belay plans for the latest one in K3s' channel stable.");
+            self.plan.target.release = Some("stable".to_owned());
+        }
+        let upgrade = Upgrade { climbs: true, follow_ups: self.follow_ups.times(), ..self.plan.request()? };
+        Ok((Request::Upgrade(Box::new(upgrade)), self.consent.mode()))
+    }
+}
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct PlanVerb {
+    #[command(subcommand)]
+    pub verb: Option<PlanCommand>,
+    #[command(flatten)]
+    pub make: PlanArgs,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum PlanCommand {
+    /// Show a plan from its file or its run, and check that nobody edited it
+    Show {
+        /// A plan file, or a run such as 2026-11-23-3fa9
+        #[arg(value_name = "FILE|RUN")]
+        plan: String,
+    },
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct PlanArgs {
+    #[command(flatten)]
+    target: TargetArgs,
+    /// Write the plan to this file, for review and for `belay apply`. `belay upgrade` writes it before it asks for
+    /// confirmation
+    #[arg(short = 'o', long = "out", value_name = "FILE")]
+    pub out: Option<PathBuf>,
+    /// How long all health checks (gates) must keep saying yes before the run commits
+    #[arg(long, value_name = "TIME", default_value = SOAK)]
+    pub soak: Span,
+    /// How to go back after the new version has run. keep: put back the copy of the data from the stop; later writes
+    /// are set aside. binary: exchange only the program and keep the data; if a gate then says no, put back the copy
+    /// after all. binary needs Kubernetes, etcd, kine and containerd to stay on their minor versions
+    #[arg(long, value_enum, value_name = "CLASS", default_value_t = WayBack::Keep)]
+    pub way_back: WayBack,
+    /// Also read the cluster's objects, as `belay check --objects` does, for more risks and a better preview
+    #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
+        default_missing_value = "latest")]
+    pub objects: Option<Objects>,
+    /// Stop this many agents at the same time, after the server and the first agent
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    at_once: usize,
+    #[command(flatten)]
+    backup: BackupTo,
+    #[command(flatten)]
+    accept: AcceptArgs,
+    #[command(flatten)]
+    pub nodes: NodesArgs,
+    #[command(flatten)]
+    own_checks: OwnCheckArgs,
+    #[command(flatten)]
+    source: SourceArgs,
+}
+
+impl PlanArgs {
+    pub fn request(self) -> Result<Upgrade, Error> {
+        Ok(Upgrade {
+            to: self.target.required()?,
+            climbs: false,
+            plan_file: self.out,
+            soak: self.soak,
+            way_back: if self.way_back == WayBack::Binary { WayClass::Binary } else { WayClass::Keep },
+            objects: self.objects.map(Into::into),
+            nodes: self.nodes.into(),
+            at_once: self.at_once,
+            checks: self.own_checks.into(),
+            backup_to: self.backup.backup_to,
+            source: self.source.into(),
+            accept: self.accept.accept,
+            follow_ups: Vec::new(),
+        })
+    }
+}
+
+/// The ways back that a user can choose; ADR 0009 describes both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum WayBack {
+    Keep,
+    Binary,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct ApplyArgs {
+    /// The file that `belay plan -o` wrote
+    plan: PathBuf,
+    #[command(flatten)]
+    consent: ConsentArgs,
+    /// Get the release from here instead of from where the plan found it. It must have the digest in the plan
+    #[arg(long, value_name = "URL|DIR", env = "BELAY_MIRROR")]
+    mirror: Option<Origin>,
+    #[command(flatten)]
+    follow_ups: FollowUpArgs,
+}
+
+impl ApplyArgs {
+    pub fn request(self) -> (Request, Mode) {
+        (
+            Request::Apply { file: self.plan, mirror: self.mirror, follow_ups: self.follow_ups.times() },
+            self.consent.mode(),
+        )
+    }
+}
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "After the upgrade")]
+pub struct FollowUpArgs {
+    /// After the upgrade, compare the cluster with the time before it, as `belay check --since` does, when these times have
+    /// passed
+    #[arg(long, value_name = "TIMES", value_delimiter = ',', default_value = FOLLOW_UPS, env = "BELAY_FOLLOW_UP")]
+    pub follow_up: Vec<Span>,
+    /// Do not look at the cluster again after the upgrade
+    #[arg(long, env = "BELAY_NO_FOLLOW_UP", value_parser = clap::builder::BoolishValueParser::new())]
+    pub no_follow_up: bool,
+}
+
+impl FollowUpArgs {
+    /// The times after which to look again.
+    pub fn times(&self) -> Vec<Span> {
+        if self.no_follow_up { Vec::new() } else { self.follow_up.clone() }
+    }
+}

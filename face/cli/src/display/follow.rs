@@ -1,0 +1,92 @@
+//! Shows a run of another process by reading its journal.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use belay_engine::{Event, Record};
+use belay_facts::Span;
+use belay_operations::Error;
+use belay_plan::{ClusterPlan, Plan};
+use belay_runner::{Clock, Progress, RunDir, Sink};
+
+use crate::display::Display;
+use crate::output;
+
+/// How often Belay looks for new records.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Shows a run until it ends. With `until_released`, also returns if the process that works on the run is gone.
+pub async fn follow(dir: &RunDir, plan: &ClusterPlan, until_released: bool) -> Result<(), Error> {
+    let mut display = output::is_text().then(|| Display::new(plan));
+    let clock = Clock::of_this_machine();
+    let mut seen = 0;
+    let mut size = 0;
+    let mut noted_release = false;
+    // The intent of the current step of each node, by its name.
+    let mut current: BTreeMap<String, Record> = BTreeMap::new();
+    loop {
+        let new_size = std::fs::metadata(dir.journal_path()).map_or(0, |meta| meta.len());
+        if new_size != size {
+            size = new_size;
+            let records = dir.records_of_all()?;
+            for one in records.iter().skip(seen) {
+                let (node, record) = (one.node_in(plan), &one.record);
+                if let Some(display) = &mut display {
+                    display.event(node, record);
+                }
+                update_current(&mut current, node, record);
+            }
+            seen = records.len();
+            // Other nodes of the run may still be at work.
+            let is_over = || !matches!(dir.end(), Ok(None));
+            if records.last().is_some_and(|one| matches!(one.record.event, Event::End { .. })) && is_over() {
+                return Ok(());
+            }
+        }
+        if !dir.is_held() && until_released {
+            return Ok(());
+        }
+        if !noted_release && !dir.is_held() {
+            noted_release = true;
+            output::print_note(&format!(
+                "No process works on this run now. Continue with: belay resume {0}    Go back with: belay rollback {0}",
+                dir.id()
+            ));
+        }
+        if let Some(display) = display.as_mut() {
+            let intents = current.iter().filter_map(|(node, record)| Some((plan.node(node)?, record)));
+            intents
+                .filter_map(|(plan, record)| step_progress(plan, record, &clock))
+                .for_each(|progress| display.progress(&progress));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Remembers the intent of the step that is active on the node after this record.
+fn update_current(current: &mut BTreeMap<String, Record>, node: &str, record: &Record) {
+    match &record.event {
+        Event::Intent { .. } => {
+            current.insert(node.to_owned(), record.clone());
+        }
+        Event::Outcome { .. }
+        | Event::Probed { .. }
+        | Event::Turn { .. }
+        | Event::Superseded { .. }
+        | Event::End { .. } => {
+            current.remove(node);
+        }
+        _ => {}
+    }
+}
+
+/// The duration of the current step. The journal does not say what the step is doing, nor whether the API answers.
+fn step_progress(plan: &Plan, intent: &Record, clock: &Clock) -> Option<Progress> {
+    let Event::Intent { step, .. } = &intent.event else { return None };
+    // Uptimes can only be compared within one boot of one machine.
+    let elapsed = (intent.boot == clock.boot_id())
+        .then(|| clock.since_boot().as_millis().saturating_sub(intent.up))
+        .map_or(Span::ZERO, Span::millis);
+    let deadline = plan.any_step(step).map_or(Span::ZERO, |step| step.deadline);
+    Some(Progress { step: step.clone(), doing: String::new(), done: 0, total: 0, elapsed, deadline, api: None })
+}

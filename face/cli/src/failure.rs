@@ -1,0 +1,72 @@
+//! Prints why a command failed, and what to type next.
+
+use belay_operations::{Detail, Error, Exit, LostWrites};
+use belay_report::{LostObject, Mark, findings_text, sorted_by_author};
+use serde_json::json;
+
+use crate::output::{self, print, print_note};
+
+/// How many lost objects the screen lists. JSON output has all of them.
+const MAX_SHOWN: usize = 20;
+
+pub fn show_error(error: &Error, as_json: bool) -> Exit {
+    let style = output::style();
+    let hints = if output::is_text() { error.hints.clone() } else { error.hints_with_evidence() };
+    let mut model = json!({ "error": { "message": error.message, "next": hints } });
+    match error.detail.as_deref() {
+        Some(Detail::Blocked { findings, notes, .. }) if output::is_text() => {
+            print(&(findings_text(findings, !style.brief, style) + &unread_text(notes)));
+        }
+        Some(Detail::LostWrites(loss)) if output::is_text() => print_lost_objects(loss),
+        Some(Detail::LostWrites(LostWrites { earlier, since, lost })) => {
+            model = json!({
+                "error": model.get("error"), "earlier": earlier, "discard-writes-since": since,
+                "lost": lost_objects(lost), "lost-complete": lost.complete, "uncounted": lost.uncounted,
+            });
+        }
+        _ => {}
+    }
+    if as_json {
+        print(&format!("{model:#}\n"));
+    }
+    let red = anstyle::Style::new().bold().fg_color(Some(anstyle::AnsiColor::Red.into()));
+    print_note(&format!("{red}error:{red:#} {}", error.message));
+    hints.iter().for_each(|hint| print_note(&format!("  next: {hint}")));
+    if hints.iter().any(|hint| hint.contains("docs/")) {
+        print_note("  docs/ is in /usr/share/doc/belay if you have installed the package, and else in Belay's source.");
+    }
+    error.exit()
+}
+
+/// What Belay could not read.
+pub fn unread_text(notes: &[String]) -> String {
+    let style = output::style();
+    notes.iter().map(|note| format!("{} {}\n", style.dim("not read:"), style.plain(note))).collect()
+}
+
+fn print_lost_objects(LostWrites { lost, .. }: &LostWrites) {
+    let (style, objects) = (output::style(), lost_objects(lost));
+    for object in sorted_by_author(&objects).into_iter().take(MAX_SHOWN) {
+        print(&style.paragraph(Mark::Plain, &format!("{:13} {}", object.change.replace('-', " "), object.display())));
+    }
+    let more = objects.len().saturating_sub(MAX_SHOWN) as u64 + lost.unlisted;
+    if more > 0 {
+        print(&style.paragraph(Mark::Plain, &format!("and {more} more; --output json lists all")));
+    }
+    if !lost.complete && !objects.is_empty() {
+        print(
+            &style.paragraph(Mark::Unsure, "The datastore no longer has all changes, so this list may be incomplete."),
+        );
+    }
+}
+
+fn lost_objects(lost: &belay_node::Difference) -> Vec<LostObject> {
+    let convert = |belay_node::LostObject { resource, namespace, name, change, key, .. }| LostObject {
+        resource,
+        namespace,
+        name,
+        change: json!(change).as_str().unwrap_or_default().to_owned(),
+        key,
+    };
+    lost.objects.iter().cloned().map(convert).collect()
+}

@@ -1,5 +1,0 @@
-//! Reads the facts of a node and the report of a run.
-
-pub mod facts;
-pub mod report;
-pub mod stored_copy;

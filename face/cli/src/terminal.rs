@@ -1,0 +1,140 @@
+//! Shows an operation at the terminal, and gets the user's consent.
+
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use belay_checks::{Finding, Severity};
+use belay_facts::K3sVersion;
+use belay_operations::{Begin, Ended, Error, Exit, Outcome, Prepared, Screen};
+use belay_plan::{ClusterPlan, StepKind};
+use belay_report::{Mark, cluster_plan_text, count, past_rehearsals_text, preview_text};
+use belay_runner::Sink;
+
+use crate::display::Display;
+use crate::display::meter::Meter;
+use crate::output;
+
+/// Seconds.
+const COUNTDOWN: u64 = 5;
+/// How many warnings a brief plan names.
+const MAX_WARNINGS: usize = 3;
+
+pub struct Terminal;
+
+impl Screen for Terminal {
+    fn meter(&self, release: &K3sVersion) -> belay_operations::Meter {
+        let mut meter = Meter::new(release);
+        Box::new(move |name, state| meter.show(name, state))
+    }
+
+    fn show_plan(&self, prepared: &Prepared) {
+        if output::is_text() {
+            output::print(&plan_text(prepared));
+        }
+    }
+
+    fn ask(&self, question: &str) -> Result<(), Error> {
+        if !std::io::stdin().is_terminal() {
+            return Err(Error::refused("Belay cannot ask for confirmation: the input is not a terminal")
+                .with_hint("add --yes, or first see what would happen: add --dry-run"));
+        }
+        output::print_note(&format!("\n{question} Type yes: "));
+        match std::io::stdin().lines().next().and_then(Result::ok).map(|answer| answer.trim().to_ascii_lowercase()) {
+            Some(answer) if answer == "yes" || answer == "y" => Ok(()),
+            _ => Err(Error::refused("not confirmed; nothing was changed")),
+        }
+    }
+
+    fn count_down(&self, prepared: &Prepared) {
+        if std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
+            output::print_note(&plan_text(prepared));
+            output::print_note("This stops K3s. Press Ctrl-C to leave it as it is; --yes skips the countdown.");
+            for left in (1..=COUNTDOWN).rev() {
+                output::print_note(&format!("{left} …"));
+                std::thread::sleep(Duration::from_secs(1));
+            }
+        }
+    }
+
+    fn sinks(&self, plan: &ClusterPlan) -> Vec<Box<dyn Sink>> {
+        // Only the display names the kubeconfig of a clone that stays.
+        let stays = plan.nodes.iter().any(|node| node.steps().any(|step| step.kind == StepKind::Stay));
+        if output::is_text() || stays { vec![Box::new(Display::new(plan))] } else { Vec::new() }
+    }
+
+    fn show_end(&self, ended: &Ended) {
+        if let Some(report) = ended.report.as_ref().filter(|_| output::is_text()) {
+            output::print(&belay_report::text(
+                report,
+                output::style(),
+                ended.page.as_ref().and_then(|page| page.to_str()),
+            ));
+        }
+    }
+}
+
+/// Prints what the screen has not shown yet. JSON output is one document, so it has only the last run.
+pub fn show_outcome(outcome: Outcome) -> Result<Exit, Error> {
+    match outcome {
+        Outcome::NothingToDo(says) => {
+            output::show(&serde_json::json!({ "nothing-to-do": says }), || format!("{says}\n"))
+        }
+        Outcome::Planned(prepared) => {
+            show_plan(&prepared.plan, || plan_text(&prepared) + "\nNothing was changed (--dry-run).\n")
+        }
+        Outcome::Ran(ended) => {
+            ended.report.iter().try_for_each(|report| output::show(report, String::new).map(drop))?;
+            Ok(ended.exit)
+        }
+    }
+}
+
+/// The JSON of the plan of one node has the same fields as in earlier versions.
+pub fn show_plan(plan: &ClusterPlan, text: impl FnOnce() -> String) -> Result<Exit, Error> {
+    match plan.nodes.as_slice() {
+        [node] if plan.server.is_none() => output::show(node, text),
+        _ => output::show(plan, text),
+    }
+}
+
+/// The verdict, the plan, and what it does to workloads.
+pub fn plan_text(prepared: &Prepared) -> String {
+    let Prepared { plan, findings, preview, later, begin, .. } = prepared;
+    let style = output::style();
+    let is_warning = |finding: &&Finding| finding.severity == Severity::Warn && finding.accepted.is_none();
+    let warnings: Vec<&Finding> = findings.iter().filter(is_warning).collect();
+    let mut text = match begin {
+        Begin::Resume { back: true } => {
+            style.paragraph(Mark::Back, "The run of this plan turns around, and undoes its steps.")
+        }
+        Begin::Resume { back: false } => {
+            style.paragraph(Mark::Known, "The run of this plan goes on where it was interrupted.")
+        }
+        Begin::New(facts) => {
+            let verdict = format!("The plan is ready, with {}.", count(warnings.len(), "warning", "warnings"));
+            let verdict = style.paragraph(if warnings.is_empty() { Mark::Yes } else { Mark::Unsure }, &verdict);
+            verdict + &past_rehearsals_text(facts, Some(&plan.to), false, style)
+        }
+    };
+    if style.brief {
+        let line = |it: &&Finding| style.paragraph(Mark::Unsure, &format!("{} [{}]", it.title, it.rule));
+        text.extend(warnings.iter().take(MAX_WARNINGS).map(line));
+    } else if !findings.is_empty() {
+        text += &belay_report::findings_text(findings, true, style);
+    }
+    if !later.is_empty() {
+        let all: Vec<String> = std::iter::once(&plan.to).chain(later).map(ToString::to_string).collect();
+        let says = format!("{} upgrades, one after another: {}.", all.len(), all.join(", "));
+        let each =
+            "Each has its own backup, gates and soak. If one goes back, Belay stops there. This is the first one:";
+        text += &style.paragraph(Mark::Known, &format!("{says} {each}"));
+    }
+    let gap = if style.brief { "" } else { "\n" };
+    let preview = preview.as_ref().map(|preview| format!("{gap}{}", preview_text(preview, style))).unwrap_or_default();
+    format!("{text}\n{}{preview}{}", cluster_plan_text(plan, style), details_hint())
+}
+
+pub fn details_hint() -> String {
+    let style = output::style();
+    if style.brief { style.dim("  To see all of it, add --details") + "\n" } else { String::new() }
+}

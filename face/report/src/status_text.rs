@@ -1,0 +1,58 @@
+//! What is going on, and what to type, on one screen.
+
+use belay_engine::{NodeState, NodeStatus, Proven, Status};
+
+use crate::{Mark, Style, count, date_and_time};
+
+/// More nodes do not fit. Those that are not ready come first then.
+const MAX_NODES: usize = 8;
+
+#[must_use]
+pub fn status_text(status: &Status, style: Style) -> String {
+    let advice = status.advice();
+    let row = |label, text: &str| style.row(label, 8, text);
+    let mut text = style.paragraph(if advice.well { Mark::Yes } else { Mark::No }, &advice.verdict) + "\n";
+    let mut nodes: Vec<&NodeStatus> = status.nodes.iter().collect();
+    let shown = if style.brief { MAX_NODES } else { nodes.len() };
+    if nodes.len() > shown {
+        nodes.sort_by_key(|node| node.state == NodeState::Ready);
+    }
+    let longest = nodes.iter().take(shown).map(|node| node.name.chars().count()).max().unwrap_or(0);
+    for node in nodes.iter().take(shown) {
+        let (role, (mark, state)) = (if node.is_server { "server" } else { "agent" }, describe(node.state));
+        let version = node.version.as_ref().map_or_else(|| "?".to_owned(), ToString::to_string);
+        let line = format!("{:longest$}  {role:6}  {version:14}  {state}", node.name);
+        text += &format!("{} {}\n", style.mark(mark), style.plain(&line));
+    }
+    if nodes.len() > shown {
+        text += &format!("  and {}; --details lists all\n", count(nodes.len() - shown, "other node", "other nodes"));
+    }
+    let proven = |last: &Option<Proven>, held: &str| match last {
+        Some(last) => {
+            format!("{}, {} (run {})", date_and_time(last.at), if last.held { held } else { "did not hold" }, last.run)
+        }
+        None => "none yet".to_owned(),
+    };
+    text += "\n";
+    text += &row(
+        "run",
+        &status.run.as_ref().map_or("none yet".to_owned(), |it| format!("{}: {}", it.run, style.cut(&it.says, 240))),
+    );
+    text += &row("backup", &proven(&status.backup, "proven"));
+    text += &row("drill", &proven(&status.drill, "held"));
+    text +=
+        &row("policy", &style.cut(status.policy.as_ref().map_or("off on this machine", |policy| &policy.says), 240));
+    format!("{text}\n{} {}\n", style.bold("Next:"), style.plain(&advice.next))
+}
+
+const fn describe(state: NodeState) -> (Mark, &'static str) {
+    match state {
+        NodeState::Ready => (Mark::Yes, "ready"),
+        NodeState::NotReady => (Mark::No, "not ready"),
+        NodeState::NoApi => (Mark::No, "API does not answer"),
+        NodeState::Stopped => (Mark::No, "K3s is stopped"),
+        NodeState::HeldDown => (Mark::No, "K3s is held down"),
+        NodeState::DatastoreDamaged => (Mark::No, "datastore is damaged"),
+        NodeState::Unknown => (Mark::Unsure, "not known without the API"),
+    }
+}

@@ -1,0 +1,61 @@
+package tests
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/labtest"
+)
+
+// TestBegunByAReleaseInACluster: 6013cfd3 begins the upgrade of a server and an
+// agent, and is killed while the agent is down. This build reads that run,
+// finishes it and takes it back. It also turns such a run around.
+func TestBegunByAReleaseInACluster(t *testing.T) {
+	t.Parallel()
+	x := newBoxOver(t, lab.Options{Agents: 1}, local)
+	x.meets()
+
+	run := x.leftByTheRelease()
+	x.run(0, "resume")
+	x.allRun(labtest.To, labtest.To)
+	x.run(0, "journal", "verify", run)
+	x.run(0, "rollback", run, "--soak", "1s", "--discard-writes-since", x.since("rollback", run))
+	x.allRun(labtest.From, labtest.From)
+
+	x.leftByTheRelease()
+	x.run(3, "rollback")
+	x.allRun(labtest.To, labtest.From)
+}
+
+// leftByTheRelease returns the run, and leaves this build installed.
+func (x *box) leftByTheRelease() string {
+	t := x.t
+	t.Helper()
+	program, helper, err := belay.Built()
+	if err != nil {
+		t.Fatal(err)
+	}
+	released := filepath.Join(filepath.Dir(program), "released/for-clusters")
+	if err := x.n.InstallBelay(t.Context(), released+"/belay", released+"/belay-helper"); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := x.b.LastRun(t.Context()) // fails as long as there is none
+	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := x.waitFor(before, "outcome", "a1.stop", 5*time.Minute)
+	if err := p.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = p.Wait()
+	if err := x.n.InstallBelay(t.Context(), program, helper); err != nil {
+		t.Fatal(err)
+	}
+	expectWords(t, x.types("belay status"), "Next: belay resume "+run)
+	x.run(0, "report", run)
+	return run
+}
