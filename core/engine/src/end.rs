@@ -1,10 +1,9 @@
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// How a run ended. The engine decides this, except for `Abandoned`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{}", self.name())]
 pub enum EndState {
     /// The new version runs, and the gates said yes throughout the soak.
     Committed,
@@ -38,11 +37,5 @@ impl EndState {
             (Self::Restored | Self::Unchanged, false) => 3,
             (Self::NeedsHuman, _) => 4,
         }
-    }
-}
-
-impl fmt::Display for EndState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

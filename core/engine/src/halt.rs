@@ -1,14 +1,15 @@
-use std::fmt;
-
 /// A request to halt a run. The cause of everything that follows from it ends with the text of this request, so
 /// that a report can tell that nothing had failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Halt {
     /// Ctrl-C in the terminal of the run, or SIGTERM.
+    #[display("{}", CTRL_C)]
     CtrlC,
     /// The command `belay halt`, with the user who typed it.
+    #[display("{HALTED_BY}{by}{WITH_COMMAND}")]
     Command { by: String },
     /// The policy that began the run does not let it stop K3s any more.
+    #[display("{}", OUTSIDE_WINDOW)]
     OutsideWindow,
 }
 
@@ -29,16 +30,6 @@ impl Halt {
         }
         let (_, by) = why.strip_suffix(WITH_COMMAND)?.rsplit_once(HALTED_BY)?;
         Some(Self::Command { by: by.to_owned() })
-    }
-}
-
-impl fmt::Display for Halt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::CtrlC => f.write_str(CTRL_C),
-            Self::OutsideWindow => f.write_str(OUTSIDE_WINDOW),
-            Self::Command { by } => write!(f, "{HALTED_BY}{by}{WITH_COMMAND}"),
-        }
     }
 }
 

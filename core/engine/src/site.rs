@@ -71,8 +71,9 @@ impl fmt::Display for SiteAnswer {
 }
 
 /// How a site answered before the upgrade, how it answers now, and how long it was away in between.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{}{}", self.url, if self.ipv6 { " over IPv6" } else { "" })]
 pub struct WatchedSite {
     pub url: String,
     /// It was asked at an IPv6 address.
@@ -98,12 +99,6 @@ impl WatchedSite {
     pub fn describe_change(&self) -> String {
         let now = self.now.as_ref().map_or_else(|| "nothing".to_owned(), SiteAnswer::to_string);
         format!("{self} answered {} before, and answers {now} now", self.before)
-    }
-}
-
-impl fmt::Display for WatchedSite {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.url, if self.ipv6 { " over IPv6" } else { "" })
     }
 }
 

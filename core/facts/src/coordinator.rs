@@ -1,11 +1,10 @@
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// Identifies the process that drives a run. The system reuses process ids, so the boot and the start time belong to
 /// the identity.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{} on {} (process {})", self.user, self.host, self.pid)]
 pub struct Coordinator {
     /// The user who started it: `root`, or `root for anna` with sudo.
     pub user: String,
@@ -31,12 +30,6 @@ impl Coordinator {
     pub fn since(&self) -> jiff::Timestamp {
         let millis = i64::try_from(self.since).unwrap_or(0);
         jiff::Timestamp::from_second(millis / 1000).unwrap_or_default()
-    }
-}
-
-impl fmt::Display for Coordinator {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} on {} (process {})", self.user, self.host, self.pid)
     }
 }
 

@@ -1,10 +1,9 @@
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// A copy of an earlier state of the server that the node has and can restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{}", self.name())]
 pub enum CopyKind {
     /// The copy of `server/` that an upgrade made while K3s was stopped. It has every write up to the stop.
     Kept,
@@ -19,11 +18,5 @@ impl CopyKind {
             Self::Kept => "kept",
             Self::Backup => "backup",
         }
-    }
-}
-
-impl fmt::Display for CopyKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

@@ -6,7 +6,8 @@ use sha2::{Digest as _, Sha256};
 
 /// A SHA-256 digest. It is written as `sha256:` and 64 hexadecimal digits; the digits alone, as in
 /// `sha256sum-amd64.txt`, are read too.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("sha256:{}", self.hex())]
 pub struct Digest([u8; 32]);
 
 /// A text that is not a SHA-256 digest.
@@ -49,12 +50,6 @@ pub fn canonical_json<T: Serialize>(value: &T) -> Option<String> {
     // off.
     let value = serde_json::to_value(value).ok()?;
     serde_json::to_string(&value).ok()
-}
-
-impl fmt::Display for Digest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "sha256:{}", self.hex())
-    }
 }
 
 impl fmt::Debug for Digest {

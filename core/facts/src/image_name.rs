@@ -1,10 +1,9 @@
-use std::fmt;
-
 /// The registry of an image whose name has none.
 const DEFAULT_REGISTRY: &str = "docker.io";
 
 /// The name of a container image with a tag, in the full form in which containerd lists it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{}/{}:{}", self.registry, self.path, self.tag)]
 pub struct ImageName {
     registry: String,
     /// Such as `rancher/klipper-lb`.
@@ -56,12 +55,6 @@ impl ImageName {
             path: format!("{folder}{}", original.short()),
             tag: original.tag.clone(),
         }
-    }
-}
-
-impl fmt::Display for ImageName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}:{}", self.registry, self.path, self.tag)
     }
 }
 

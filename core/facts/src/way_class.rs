@@ -1,10 +1,9 @@
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// How a run restores the earlier state once another version may have written to the datastore.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{}", self.name())]
 pub enum WayClass {
     /// Class K: put the copy of `server/` back that was made while K3s was stopped. It has every write that K3s
     /// acknowledged before the stop.
@@ -72,11 +71,5 @@ impl WayClass {
             Self::Untouched => "untouched",
             Self::Aside => "aside",
         }
-    }
-}
-
-impl fmt::Display for WayClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::str::FromStr;
 
 use belay_facts::Span;
@@ -17,7 +16,8 @@ pub struct Expect {
 }
 
 /// A size in the notation of plan files, such as `1229MiB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{}MiB", self.0)]
 pub struct Mebibytes(pub u64);
 
 impl Mebibytes {
@@ -30,12 +30,6 @@ impl Mebibytes {
     #[must_use]
     pub const fn bytes(self) -> u64 {
         self.0.saturating_mul(1024 * 1024)
-    }
-}
-
-impl fmt::Display for Mebibytes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}MiB", self.0)
     }
 }
 

@@ -1,10 +1,9 @@
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// A question about the cluster's health. The run continues only if the answer is yes. Gates are asked in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{}", self.name())]
 pub enum GateName {
     /// Is it the same cluster, by the UID of kube-system, the CA and the set of nodes? If not, Belay stops K3s at once.
     Identity,
@@ -88,11 +87,5 @@ impl GateName {
             Self::Checks => "checks",
             Self::Probe => "probe",
         }
-    }
-}
-
-impl fmt::Display for GateName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

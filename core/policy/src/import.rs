@@ -18,7 +18,8 @@ const KNOWN_KEYS: &str = "version channel window concurrency drain cordon nodeSe
                           tolerations imagePullSecrets jobActiveDeadlineSecs priorityClassName exclusive";
 
 /// A Plan as the API has it, but without secrets in the address of its channel.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("Plan {}/{}", self.namespace, self.name)]
 pub struct SucPlan {
     pub namespace: String,
     pub name: String,
@@ -114,12 +115,6 @@ impl SucPlan {
     fn texts(&self, path: &str) -> Vec<String> {
         let values = self.body.pointer(path).and_then(Value::as_array).into_iter().flatten();
         values.filter_map(Value::as_str).map(str::to_owned).collect()
-    }
-}
-
-impl std::fmt::Display for SucPlan {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Plan {}/{}", self.namespace, self.name)
     }
 }
 

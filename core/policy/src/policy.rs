@@ -1,7 +1,5 @@
 //! Checks what users wrote, in the same way for the file and for the object.
 
-use std::fmt;
-
 use belay_checks::{Freeze, PASS_PERIOD, Schedule, Wanted, Window};
 use belay_facts::Span;
 use jiff::civil::{Date, Time};
@@ -28,11 +26,15 @@ pub struct UpgradePolicy {
 }
 
 /// A place below `spec`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Field {
+    #[display("spec.{_0}")]
     Spec(&'static str),
+    #[display("spec.window.{_0}")]
     Window(&'static str),
+    #[display("spec.freeze[{_0}]")]
     Freeze(usize),
+    #[display("spec.accept[{_0}]")]
     Accept(usize),
 }
 
@@ -168,16 +170,5 @@ fn read_freeze(spec: &FreezeSpec) -> Result<Freeze, String> {
 impl Field {
     pub fn wrong(self, why: impl Into<String>) -> WrongField {
         WrongField { field: self, why: why.into() }
-    }
-}
-
-impl fmt::Display for Field {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Spec(key) => write!(f, "spec.{key}"),
-            Self::Window(key) => write!(f, "spec.window.{key}"),
-            Self::Freeze(index) => write!(f, "spec.freeze[{index}]"),
-            Self::Accept(index) => write!(f, "spec.accept[{index}]"),
-        }
     }
 }

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use serde::Serialize;
 
 /// A user of an API version that the target no longer serves or has deprecated. Somebody has to change this user.
@@ -36,16 +34,20 @@ pub enum ApiFate {
 }
 
 /// Where Belay found the user.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "lowercase")]
 pub enum ApiSource {
     /// A file in a folder that the caller named with `--manifests`.
     File,
     /// A file in `server/manifests` on a node.
+    #[display("K3s manifest")]
     Node,
     /// The newest revision of a Helm release.
+    #[display("Helm release")]
     Release,
     /// `kubectl apply`, recognised by its annotation and by its managed fields.
+    #[display("kubectl apply")]
     Apply,
     /// Another field manager.
     Manager,
@@ -53,18 +55,4 @@ pub enum ApiSource {
     Requests,
     /// A template in a folder of `--manifests`. Nobody knows what it renders to.
     Template,
-}
-
-impl fmt::Display for ApiSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::File => "file",
-            Self::Node => "K3s manifest",
-            Self::Release => "Helm release",
-            Self::Apply => "kubectl apply",
-            Self::Manager => "manager",
-            Self::Requests => "requests",
-            Self::Template => "template",
-        })
-    }
 }

@@ -1,7 +1,6 @@
 //! The hosts and paths of Ingresses, of Traefik's IngressRoutes and of HTTPRoutes.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::ResourceExt as _;
@@ -11,7 +10,8 @@ use serde_json::Value;
 use super::traefik_rule::alternatives;
 
 /// A host with a path.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{}{}", self.host, self.path)]
 pub struct Place {
     /// Empty if the site answers for every host.
     pub host: String,
@@ -33,12 +33,6 @@ impl Place {
 
     pub(super) fn root() -> Self {
         Self::new("", "/")
-    }
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.host, self.path)
     }
 }
 

@@ -4,7 +4,6 @@
 //! variables with Ansible's precedence. `login` makes a destination of them. What only Ansible can read, `ansible` asks it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -29,7 +28,8 @@ const SERVER_GROUPS: [&str; 8] =
     ["server", "servers", "master", "masters", "control_plane", "k3s_server", "k3s_servers", "k3s_master"];
 
 /// The hosts of an inventory, each with the variables of its groups.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, derive_more::Display)]
+#[display("{}", self.file.display())]
 pub struct Inventory {
     file: PathBuf,
     hosts: Vec<Host>,
@@ -113,12 +113,6 @@ impl Inventory {
         let warn = |error: &Error| log::warn!("{}", error.message);
         let found = host.and_then(|host| host.destination(self, "--node ").inspect_err(warn).ok());
         Ok(found.map_or_else(|| typed.clone(), |found| found.clone().with_port(typed.port().or(found.port()))))
-    }
-}
-
-impl fmt::Display for Inventory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.file.display())
     }
 }
 

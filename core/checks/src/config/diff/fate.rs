@@ -1,13 +1,13 @@
-use std::fmt;
-
 use serde::Serialize;
 
 /// What the target does with a setting, worst last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "lowercase")]
 pub enum Fate {
     Unchanged,
     /// The target reads it, but its effect or its default differs.
+    #[display("changed default")]
     ChangedDefault,
     /// Neither the running version nor the target reads it.
     Ignored,
@@ -17,17 +17,4 @@ pub enum Fate {
     Gone,
     /// The target does not start with it.
     Fatal,
-}
-
-impl fmt::Display for Fate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unchanged => "unchanged",
-            Self::ChangedDefault => "changed default",
-            Self::Ignored => "ignored",
-            Self::Unknown => "unknown",
-            Self::Gone => "gone",
-            Self::Fatal => "fatal",
-        })
-    }
 }

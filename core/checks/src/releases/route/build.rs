@@ -1,5 +1,3 @@
-use std::fmt;
-
 use belay_facts::{DatastoreKind, K3sVersion};
 
 use super::Standing;
@@ -22,7 +20,8 @@ pub(super) struct Build {
 }
 
 /// A version of etcd: major, minor, patch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{}.{}.{}", self.0, self.1, self.2)]
 pub(super) struct Etcd(pub(super) u32, pub(super) u32, pub(super) u32);
 
 impl Etcd {
@@ -32,12 +31,6 @@ impl Etcd {
             (Some(Some(major)), Some(Some(minor)), Some(Some(patch)), None) => Some(Self(major, minor, patch)),
             _ => None,
         }
-    }
-}
-
-impl fmt::Display for Etcd {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.0, self.1, self.2)
     }
 }
 
