@@ -25,9 +25,7 @@ impl WrittenCommand {
                 (words, sign)
             }
             ListOrOne::One(line) => {
-                // `shlex` would make an empty word of a line that goes on.
-                let words =
-                    shlex::split(&line.replace(" \\\n", " ")).ok_or("the command has an open quote; close it")?;
+                let words = split_words(&line).ok_or("the command has an open quote; close it")?;
                 let sign = shell_sign(line.trim(), words.iter().any(|word| SHELLS.contains(&program_name(word))));
                 (words, sign)
             }
@@ -42,6 +40,16 @@ impl WrittenCommand {
             None => Ok(words),
         }
     }
+}
+
+/// `shlex` would make an empty word of a line that goes on, so it gets each line alone, unless a quote is still open.
+fn split_words(text: &str) -> Option<Vec<String>> {
+    let (mut words, mut open) = (Vec::new(), String::new());
+    for line in text.split(" \\\n") {
+        open += line;
+        open = shlex::split(&open).map(|more| words.extend(more)).map_or(open + " \\\n", |()| String::new());
+    }
+    open.is_empty().then_some(words)
 }
 
 fn program_name(word: &str) -> &str {
@@ -153,6 +161,11 @@ mod tests {
         ] {
             assert_eq!(line(text).map(|words| words.len()), Ok(words), "{text}");
         }
+    }
+
+    #[test]
+    fn a_line_that_goes_on_inside_quotes_stays_as_it_is() {
+        assert_eq!(line("echo \\\n  'a \\\nb'"), Ok(vec!["echo".to_owned(), "a \\\nb".to_owned()]));
     }
 
     proptest! {

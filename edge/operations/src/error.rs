@@ -24,7 +24,7 @@ pub enum Detail {
     /// Findings block the upgrade. `notes` say what Belay could not read.
     Blocked { findings: Vec<Finding>, notes: Vec<String>, can_accept: bool },
     /// The user has not confirmed this loss.
-    LostWrites(LostWrites),
+    LostWrites(Box<LostWrites>),
     /// A node that is to be left out is not in the cluster.
     UnknownNode,
 }

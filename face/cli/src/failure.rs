@@ -18,7 +18,8 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
             print(&(findings_text(findings, !style.brief, style) + &unread_text(notes)));
         }
         Some(Detail::LostWrites(loss)) if output::is_text() => print_lost_objects(loss),
-        Some(Detail::LostWrites(LostWrites { earlier, since, lost })) => {
+        Some(Detail::LostWrites(loss)) => {
+            let LostWrites { earlier, since, lost } = &**loss;
             model = json!({
                 "error": model.get("error"), "earlier": earlier, "discard-writes-since": since,
                 "lost": lost_objects(lost), "lost-complete": lost.complete, "uncounted": lost.uncounted,

@@ -230,10 +230,5 @@ fn with_part(file: &Path, part: &str) -> PathBuf {
 /// Every mount point that this process sees.
 fn mounts(places: &Places) -> Vec<PathBuf> {
     let mounts = fs::read_to_string(places.proc.join("self/mountinfo")).unwrap_or_default();
-    mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(unescaped).collect()
-}
-
-/// Decodes a path from mountinfo, where the kernel escapes these four characters.
-pub(crate) fn unescaped(text: &str) -> PathBuf {
-    text.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\").into()
+    mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(crate::files::places::mount_point).collect()
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use crate::datastore::home::unescaped;
 use crate::files::places::Places;
+use crate::files::places::mount_point;
 
 /// Only the first lines are shown, because they tell what broke first.
 const SHOWN: usize = 3;
@@ -64,7 +64,7 @@ fn mounted_from(places: &Places, path: &Path) -> Option<PathBuf> {
     let over = mounts.lines().filter_map(|line| {
         let (mount, source) = line.split_once(" - ")?;
         let mut fields = mount.split(' ').skip(2);
-        let (number, point) = (fields.next()?, unescaped(fields.nth(1)?));
+        let (number, point) = (fields.next()?, mount_point(fields.nth(1)?));
         path.starts_with(&point)
             .then(|| (point.as_os_str().len(), number, source.split(' ').nth(1).unwrap_or_default()))
     });

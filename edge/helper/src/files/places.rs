@@ -146,3 +146,8 @@ impl Places {
         self.run.join("belay/lease")
     }
 }
+
+/// Decodes a path from mountinfo, where the kernel escapes these four characters.
+pub(crate) fn mount_point(text: &str) -> PathBuf {
+    text.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\").into()
+}

@@ -110,7 +110,7 @@ pub async fn ensure_loss_is_confirmed(
     Err(Error::refused(format!("{wrong_time}going back to {} as of {} loses {what}", copy.version, copy.taken_at()))
         .with_hint(format!("to go back and lose them, type the time of the {moment}: {command}"))
         .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
-        .with_detail(Detail::LostWrites(LostWrites { earlier: copy.clone(), since, lost })))
+        .with_detail(Detail::LostWrites(Box::new(LostWrites { earlier: copy.clone(), since, lost }))))
 }
 
 /// The error if the node no longer has the copy. It names what else leads back.

@@ -27,7 +27,7 @@ pub async fn leads_into_cluster(node: Option<&Destination>, hosts: &[String]) ->
 pub async fn add_unwatched(node: Option<&Destination>, cluster: &mut ClusterFacts) {
     let read = async {
         let (_link, api) = open_api("the server", node).await?;
-        Ok::<_, crate::RunError>(api.published().await?)
+        Ok::<_, crate::records::error::RunError>(api.published().await?)
     };
     let of_nodes = cluster.nodes.iter().flat_map(KubeNode::addresses).cloned().collect();
     cluster.unwatched = match read.await {

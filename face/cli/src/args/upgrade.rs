@@ -115,7 +115,7 @@ pub enum WayBack {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ApplyArgs {
-    /// The file that `belay plan -o` wrote
+    /// The file that `belay plan -o FILE` wrote
     plan: PathBuf,
     #[command(flatten)]
     consent: ConsentArgs,
