@@ -4,6 +4,7 @@
 //! attempts, and the end states. `belay-steps` declares what each step is. The engine does no I/O: others act and tell
 //! it the result.
 
+mod accord;
 mod budget;
 mod cluster;
 mod command;
@@ -23,6 +24,7 @@ mod state;
 mod status;
 mod unknown;
 
+pub use accord::Accord;
 pub use budget::{MAX_RESUMES, MAX_TRIES};
 pub use cluster::{ClusterEnd, NodeStates, Permit, cluster_end, must_finish, permit};
 pub use command::Command;

@@ -283,6 +283,11 @@ impl RunState {
                 };
                 Command::End { state: EndState::Committed, why: why.to_owned() }
             }
+            // A boot has started the new version after the turn.
+            Some((reached, _)) if !plan.can_go_back_from(*reached) => Command::End {
+                state: EndState::NeedsHuman,
+                why: "the new version has run, so this server cannot go back".into(),
+            },
             Some((reached, cause)) if *reached == Reached::Prepared || plan.way_back.class == WayClass::Aside => {
                 Command::End { state: EndState::Unchanged, why: cause.why.clone() }
             }

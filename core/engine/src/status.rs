@@ -39,7 +39,7 @@ pub enum NodeState {
     /// K3s runs or starts, and no API answers there.
     NoApi,
     Stopped,
-    /// The marker of a half-done exchange keeps K3s from starting.
+    /// A run has stopped K3s, or its marker keeps K3s from starting.
     HeldDown,
     DatastoreDamaged,
     /// No API tells.

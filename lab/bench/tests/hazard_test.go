@@ -291,44 +291,28 @@ func (h *hazard) restoring() {
 	h.hush()
 	h.dismiss()
 	h.save("committed")
-	for range 3 {
-		h.reset("committed")
-		h.both()
-		since := h.since("rollback", upgrade)
-		known := h.runs()
-		p, err := h.b.Start(t.Context(), "rollback", upgrade, "--discard-writes-since", since)
-		if err != nil {
-			t.Fatal(err)
-		}
-		runs, err := h.n.HostPath(belay.NodeState + "/runs")
-		if err != nil {
-			t.Fatal(err)
-		}
-		spin(t, "the intent of the restore", func() bool {
-			path := newRun(runs, known)
-			if path == "" {
-				return false
-			}
-			h.run = filepath.Base(filepath.Dir(path))
-			journal, err := os.ReadFile(path)
-			return err == nil && bytes.Contains(journal, []byte(`"intent":{"step":"n1.restore"`))
-		})
-		h.remember()
-		if err := h.n.PowerCut(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		_, _ = p.Wait()
-		marker, err := h.n.Inode(t.Context(), k3s.DataDir+"/.belay-put-back")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if marker != 0 {
-			h.save("restore")
-			return
-		}
-		t.Log("the restore was over before the power went; once more")
+	h.reset("committed")
+	h.both()
+	since, known, usual := h.since("rollback", upgrade), h.runs(), h.b.Env
+	// The node journals its intent after it has made the marker.
+	labtest.Must(t, h.n, "sh", "-c",
+		`mkdir /crash && printf 'belay,belay-helper\t1\tbelay-helper\tafter intent n1.restore\n' >/crash/kill`)
+	h.b.Env = append(usual, "BELAY_CRASH_POINTS=/crash")
+	h.box.run(137, "rollback", upgrade, "--discard-writes-since", since)
+	h.b.Env = usual
+	runs, err := h.n.HostPath(belay.NodeState + "/runs")
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("three restores were over before the power went")
+	h.run = filepath.Base(filepath.Dir(newRun(runs, known)))
+	h.remember()
+	if err := h.n.PowerCut(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if marker, err := h.n.Inode(t.Context(), k3s.DataDir+"/.belay-put-back"); err != nil || marker == 0 {
+		t.Fatalf("the restore has no marker: %v", err)
+	}
+	h.save("restore")
 }
 
 // both notes the two things that will be exchanged.

@@ -180,9 +180,13 @@ impl Book {
     }
 
     /// Calls `next` with the reason to halt, if there is one.
-    pub(crate) fn decide(&self, next: impl FnOnce(Option<String>) -> belay_engine::Act) -> belay_engine::Act {
-        let halt = || self.halt_reason();
-        if self.plan.is_restored_together() { self.fleet.decide(halt, next) } else { next(halt()) }
+    pub(crate) fn decide(&self, next: impl FnOnce(Option<&str>) -> belay_engine::Act) -> belay_engine::Act {
+        match self.plan.is_restored_together().then(|| self.fleet.accord()) {
+            Some(mut accord) => {
+                accord.decide(self.fleet.must_finish(self.plan.node()), self.halt_reason().as_deref(), next)
+            }
+            None => next(self.halt_reason().as_deref()),
+        }
     }
 
     /// Why the run must halt: a user asked for it, its window has closed, or another node went back.

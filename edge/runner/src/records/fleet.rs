@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use belay_engine::{Act, ClusterEnd, Command, NodeStates, Permit, RunState, cluster_end, must_finish, permit};
+use belay_engine::{Accord, ClusterEnd, NodeStates, Permit, RunState, cluster_end, must_finish, permit};
 use belay_plan::{ClusterPlan, StepKind};
 
 /// The states of all nodes of one run. Every book adds its own after each record.
@@ -13,8 +13,7 @@ pub struct Fleet {
     states: Arc<Mutex<NodeStates>>,
     /// Whether the run of a node was left open, so that nobody may wait for it any longer.
     is_left: Arc<AtomicBool>,
-    /// Whether a server has decided to give up its data. The states tell that only after the journal has it.
-    gives_up: Arc<Mutex<bool>>,
+    accord: Arc<Mutex<Accord>>,
 }
 
 impl Fleet {
@@ -25,7 +24,7 @@ impl Fleet {
             plan: Arc::new(plan),
             states: Arc::new(Mutex::new(states)),
             is_left: Arc::default(),
-            gives_up: Arc::default(),
+            accord: Arc::default(),
         }
     }
 
@@ -42,16 +41,9 @@ impl Fleet {
         must_finish(&self.plan, &self.lock(), node)
     }
 
-    /// Servers that are restored together decide one at a time, so that a halt turns all of them around or none.
-    pub(crate) fn decide(
-        &self,
-        halt: impl FnOnce() -> Option<String>,
-        next: impl FnOnce(Option<String>) -> Act,
-    ) -> Act {
-        let mut gives_up = self.gives_up.lock().unwrap_or_else(PoisonError::into_inner);
-        let act = next(halt().filter(|_| !*gives_up));
-        *gives_up |= matches!(&act, Act::Begin(Command::Do { step, .. }) if step.kind == StepKind::Restore);
-        act
+    /// Servers that are restored together decide one at a time.
+    pub(crate) fn accord(&self) -> MutexGuard<'_, Accord> {
+        self.accord.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The proofs of a step on all nodes that have taken it.
@@ -75,25 +67,5 @@ impl Fleet {
 
     fn lock(&self) -> MutexGuard<'_, NodeStates> {
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use belay_plan::Plan;
-
-    use super::*;
-
-    #[test]
-    fn no_halt_counts_once_a_server_has_decided_to_give_up_its_data() {
-        let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/6c6a90c/runs");
-        let run = std::fs::read_dir(samples).unwrap().next().unwrap().unwrap().path();
-        let plan = Plan::from_yaml(&std::fs::read_to_string(run.join("plan.yaml")).unwrap()).unwrap();
-        let step = belay_plan::Step { kind: StepKind::Restore, ..plan.steps().next().unwrap().clone() };
-        let fleet = Fleet::new(ClusterPlan::of_one(plan));
-        let halts = || fleet.decide(|| Some("Ctrl-C".into()), |why| why.map_or(Act::Wait, |why| Act::Leave { why }));
-        assert!(matches!(halts(), Act::Leave { .. }));
-        fleet.decide(|| None, |_| Act::Begin(Command::Do { step, attempt: 1 }));
-        assert!(matches!(halts(), Act::Wait));
     }
 }

@@ -152,7 +152,7 @@ impl NodeRunner {
     fn next_act(&mut self, answer: Answer) -> Act {
         let (book, journal_failed) = (&self.book, self.book.journal_error().is_some());
         book.decide(|halt| {
-            let now = Circumstances { halt: halt.as_deref(), journal_failed, must_wait: book.must_wait() };
+            let now = Circumstances { halt, journal_failed, must_wait: book.must_wait() };
             self.driver.next(book.plan(), book.state(), now, answer)
         })
     }

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use belay_engine::{
-    Act, Answer, Circumstances, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState, Record,
-    RunState, must_finish, permit,
+    Accord, Act, Answer, Circumstances, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState,
+    Record, RunState, must_finish, permit,
 };
 use belay_facts::Span;
 use belay_plan::{ClusterPlan, Plan, Step, StepKind};
@@ -30,6 +30,7 @@ pub struct Coordinator {
     /// Empty while no process works on the run.
     parts: Vec<Part>,
     is_left: bool,
+    accord: Accord,
     pub is_halted: bool,
     pub trace: Vec<String>,
 }
@@ -45,6 +46,7 @@ impl Coordinator {
             states: NodeStates::new(),
             parts: Vec::new(),
             is_left: false,
+            accord: Accord::Open,
             is_halted: false,
             trace: Vec::new(),
         };
@@ -72,7 +74,7 @@ impl Coordinator {
     /// Like `Runner::resume`.
     pub fn resume(&mut self, back: bool) {
         let back = back && !self.plan.nodes.iter().any(|node| must_finish(&self.plan, &self.states, node.node()));
-        (self.parts, self.is_left, self.is_halted) = (Vec::new(), false, false);
+        (self.parts, self.is_left, self.is_halted, self.accord) = (Vec::new(), false, false, Accord::Open);
         for node in &self.plan.clone().nodes {
             let is_over = self.states[node.node()].end().is_some_and(|end| end != EndState::NeedsHuman);
             if !is_over {
@@ -97,14 +99,17 @@ impl Coordinator {
         let (node, part) = (&self.plan.nodes[place], &mut self.parts[place]);
         let (state, permit) = (&self.states[node.node()], permit(&self.plan, &self.states, node.node()));
         let halt = match &permit {
-            _ if must_finish(&self.plan, &self.states, node.node()) => None,
             _ if self.is_halted => Some("Ctrl-C"),
             Permit::GoBack { why } => Some(why.as_str()),
             Permit::Wait if self.is_left && state.may_be_down(node) => Some("another server cannot be reached"),
             Permit::Go | Permit::Wait => None,
         };
-        let now = Circumstances { halt, journal_failed: false, must_wait: permit == Permit::Wait };
-        part.driver.next(node, state, now, std::mem::replace(&mut part.answer, Answer::Done))
+        let mut next = |halt: Option<&str>| {
+            let now = Circumstances { halt, journal_failed: false, must_wait: permit == Permit::Wait };
+            part.driver.next(node, state, now, std::mem::replace(&mut part.answer, Answer::Done))
+        };
+        let is_bound = must_finish(&self.plan, &self.states, node.node());
+        if node.is_restored_together() { self.accord.decide(is_bound, halt, next) } else { next(halt) }
     }
 
     /// Does one act for a node of the plan. While it has `patience`, it may wait for what is missing.

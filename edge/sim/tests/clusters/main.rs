@@ -60,3 +60,17 @@ fn each_deliberate_bug_in_the_rules_of_a_cluster_is_found() {
         println!("{bug}: seed {seed}: {}", broken.lines().last().unwrap());
     }
 }
+
+/// In this schedule one server has decided to go back, and the journal does not say so yet.
+#[test]
+fn no_server_gives_up_its_data_while_another_one_turns() {
+    let _alone = ALONE.lock();
+    live(1_798_291_424, &mut Plans::default()).unwrap();
+}
+
+/// In this schedule a boot starts the last member of etcd with the new version, while the user rolls it back.
+#[test]
+fn a_server_that_could_not_go_back_is_not_called_restored() {
+    let _alone = ALONE.lock();
+    assert_eq!(live(1_798_297_582, &mut Plans::default()), Ok(Some("upgrade needs-human".to_owned())));
+}

@@ -93,13 +93,15 @@ fn strike(cluster: &mut Cluster, belay: &mut Coordinator, (all, one): (&[usize],
     }
 }
 
-/// The end of each node is true of it. Only the last member of etcd may be left to a human, with a release that is bad there.
+/// The end of each node is true of it. Only the last member of etcd may be left to a human, with a release that is bad there, or
+/// if a boot has made it too late to go back.
 fn check_end(cluster: &Cluster, belay: &Coordinator, nodes: &[usize]) -> Result<(), String> {
     for (plan, n) in belay.plan.nodes.iter().zip(nodes) {
         let is_true = match belay.states[plan.node()].end().unwrap() {
             EndState::Committed => cluster.nodes[*n].has_target,
             EndState::Restored | EndState::Unchanged => !cluster.nodes[*n].has_target,
-            _ => plan.way_back.class == WayClass::LastMember && cluster.bad_on == Some(*n),
+            _ if plan.way_back.class != WayClass::LastMember => false,
+            _ => cluster.bad_on == Some(*n) || belay.states[plan.node()].turn().is_some() && cluster.nodes[*n].started,
         };
         ensure(is_true, &format!("the end of {} is wrong", plan.node()))?;
     }

@@ -98,10 +98,11 @@ impl Lost {
     pub(crate) fn given_up_sentence(&self) -> Option<String> {
         let n = self.objects.len().saturating_add(usize::try_from(self.unlisted).unwrap_or(usize::MAX));
         let (objects, place) = (crate::count(n, "object", "objects"), &self.abandoned);
-        self.given_up.then(|| {
-            format!(
+        self.given_up.then(|| match n {
+            0 => format!("The data from before the restore are kept in {place}."),
+            _ => format!(
                 "{objects} written since then are no longer in the cluster (listed in the report), but kept in {place}."
-            )
+            ),
         })
     }
 

@@ -1,0 +1,31 @@
+//! Servers that are restored together all give up their data, or all keep them.
+
+use belay_plan::StepKind;
+
+use crate::{Act, Command};
+
+/// What the first of these servers has decided. The journal tells it too late: a turn is first told to the node.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Accord {
+    #[default]
+    Open,
+    GiveUp,
+    Keep,
+}
+
+impl Accord {
+    /// Takes the next act of one server, which `next` makes from the reason to halt. `is_bound`: see [`crate::must_finish`].
+    pub fn decide(&mut self, is_bound: bool, halt: Option<&str>, next: impl FnOnce(Option<&str>) -> Act) -> Act {
+        let act = next(match self {
+            Self::Open if !is_bound => halt,
+            Self::Keep if !is_bound => halt.or(Some("another server keeps its data")),
+            _ => None,
+        });
+        *self = match (*self, &act) {
+            (Self::Open, Act::Begin(Command::Do { step, .. })) if step.kind == StepKind::Restore => Self::GiveUp,
+            (Self::Open, Act::Begin(Command::Turn { .. })) => Self::Keep,
+            (accord, _) => accord,
+        };
+        act
+    }
+}
