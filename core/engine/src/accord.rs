@@ -4,7 +4,7 @@ use belay_plan::StepKind;
 
 use crate::{Act, Command};
 
-/// What the first of these servers has decided. The journal tells it too late: a turn is first told to the node.
+/// What the first of these servers has decided. The journal tells it only some acts later.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Accord {
     #[default]

@@ -275,7 +275,8 @@ impl Driver {
     /// know by itself that it goes back.
     fn begin_turn(&mut self, plan: &Plan, reached: Reached, cause: TurnCause) -> Act {
         self.lost_connections = 0;
-        if reached == Reached::Prepared || mutated(Mutant::TurnNotTold) {
+        // The other servers of a restore go by the journal, so no node may know of a turn that it lacks.
+        if reached == Reached::Prepared || plan.is_restored_together() || mutated(Mutant::TurnNotTold) {
             return self.enter(Phase::MeasureTurn(reached, cause), Act::Measure);
         }
         self.tell_turn(plan, reached, cause)

@@ -1,10 +1,9 @@
-use std::fmt;
-
 macro_rules! mutants {
     ($($name:ident, $kebab:literal, $what:literal;)*) => {
         /// A realistic bug that test builds can switch on (feature `mutants`). A test suite that still passes with the
         /// bug proves nothing about that behaviour. `docs/reliability.md` says which suite finds it.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+        #[display("{}", self.name())]
         #[repr(u8)]
         pub enum Mutant {
             $(#[doc = $what] $name,)*
@@ -92,12 +91,6 @@ mutants! {
     SwapUnverified, "swap-unverified", "the new binary is not verified again right before the swap";
     StartHalfRestored, "start-half-restored", "at boot K3s is started although the put-back failed";
     BackupWithoutKeep, "backup-without-keep", "`keep` uses the online backup instead of a stopped copy";
-}
-
-impl fmt::Display for Mutant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 /// Whether this bug is switched on. Without the feature `mutants` it is constantly false, and the compiler removes the

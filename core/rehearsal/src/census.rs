@@ -1,5 +1,4 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 /// Everything that an API server serves at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,7 +9,8 @@ pub struct Census {
 }
 
 /// A kind of objects, as URLs and rules name it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{plural}{}{group}", if group.is_empty() { "" } else { "." })]
 pub struct Resource {
     /// Empty for the core group.
     pub group: String,
@@ -63,12 +63,6 @@ impl Resource {
 
     pub(crate) fn is_transient(&self) -> bool {
         TRANSIENT.contains(&(self.group.as_str(), self.plural.as_str()))
-    }
-}
-
-impl fmt::Display for Resource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.group.is_empty() { f.write_str(&self.plural) } else { write!(f, "{}.{}", self.plural, self.group) }
     }
 }
 

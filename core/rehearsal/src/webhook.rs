@@ -1,7 +1,6 @@
 //! Whether an admission webhook would be asked about a write. No webhook can answer on a clone, so Belay works it out.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::Deserialize;
 
@@ -43,6 +42,8 @@ struct Requirement {
 }
 
 /// An object that K3s has created or changed.
+#[derive(derive_more::Display)]
+#[display("{} {resource} {name}", if *creates { "creates" } else { "changes" })]
 pub(crate) struct Write<'a> {
     pub resource: &'a Resource,
     pub name: &'a str,
@@ -53,12 +54,6 @@ pub(crate) struct Write<'a> {
 impl Write<'_> {
     fn namespace(&self) -> Option<&str> {
         self.name.split_once('/').map(|(namespace, _)| namespace)
-    }
-}
-
-impl fmt::Display for Write<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", if self.creates { "creates" } else { "changes" }, self.resource, self.name)
     }
 }
 

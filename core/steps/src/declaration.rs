@@ -1,7 +1,5 @@
 //! The form in which every step declares itself, and the table of all steps for `docs/steps.md`.
 
-use std::fmt;
-
 use belay_facts::Span;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -47,12 +45,6 @@ pub trait NodeStep {
 
     /// The proof in the form that the node's own journal records.
     fn journalled(proof: &Self::Proof) -> Proof;
-}
-
-impl fmt::Display for StepKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 /// Explains the words in the table.

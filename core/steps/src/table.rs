@@ -12,6 +12,8 @@ macro_rules! steps {
 
         /// The kinds of steps, on the way forward and on the way back.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+        #[derive(derive_more::Display)]
+        #[display("{}", self.name())]
         pub enum StepKind {
             $(#[serde(rename = $name)] $kind,)*
         }

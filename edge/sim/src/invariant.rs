@@ -1,9 +1,8 @@
-use std::fmt;
-
 macro_rules! invariants {
     ($($name:ident, $label:literal, $what:literal;)*) => {
         /// What must hold after every simulated step.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+        #[display("{}", self.name())]
         pub enum Invariant {
             $(#[doc = $what] $name,)*
         }
@@ -45,12 +44,6 @@ invariants! {
     GuardKeepsVouched, "G2-guard-keeps-vouched", "the guard does not take back what the gates have said yes to";
     GuardLeaves, "G3-guard-leaves", "nothing of a run that has ended wakes up later";
     TurnTold, "I9-turn-told", "a node whose run goes back knows it by itself, before the coordinator's journal does";
-}
-
-impl fmt::Display for Invariant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 /// An invariant that was broken.

@@ -44,7 +44,7 @@ fn tally(report: &Report) -> String {
     match (done, nodes.as_slice()) {
         (1, [only]) => format!("{} runs {version}{gates}.", only.node),
         (0, [_]) => "No other node was part of this run.".to_owned(),
-        (0, _) => format!("None of its {} nodes has committed to {version}.", nodes.len()),
+        (0, _) => format!("None of the {} nodes has committed to {version}.", nodes.len()),
         _ => format!("{done} of {} run {version}{gates}.", count(nodes.len(), "node", "nodes")),
     }
 }

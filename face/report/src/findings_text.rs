@@ -53,7 +53,9 @@ fn shortened(parts: &[String]) -> String {
         if used == 0 || used + part.lines().count() <= BRIEF_LINES.0 {
             out.push_str(part);
         } else if used < BRIEF_LINES.1 {
-            out.extend(part.split_inclusive('\n').take(1));
+            // A title ends with the name of its rule.
+            let title = part.split_inclusive("]\n").next().filter(|title| title.ends_with("]\n"));
+            out.extend(title.or(part.split_inclusive('\n').next()));
         } else {
             return format!("{out}  and {} more", parts.len() - shown);
         }
@@ -143,7 +145,10 @@ fn full_finding(finding: &Finding, style: Style) -> String {
     if finding.evidence.len() > MAX_EVIDENCE {
         line("", &format!("and {} more", finding.evidence.len() - MAX_EVIDENCE));
     }
-    line("fix", &finding.fix);
+    // Without its meaning, the fix of what may not be so could do harm.
+    if !(style.brief && finding.verdict == Verdict::Unknown) {
+        line("fix", &finding.fix);
+    }
     out
 }
 

@@ -18,6 +18,8 @@ pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
             Show::Bytes => value.as_u64().map(size),
             Show::SomeBytes => value.as_u64().filter(|bytes| *bytes > 0).map(size),
             Show::Span => value.as_str().and_then(|text| text.parse::<Span>().ok()).map(duration),
+            // An empty list of a datastore that could not be read says nothing.
+            Show::Objects if proof.get("lost-complete") == Some(&Value::Bool(false)) && value.get(0).is_none() => None,
             Show::Objects => value.as_array().map(|objects| count(objects.len(), "object", "objects")),
             Show::Leftovers => value.as_array().and_then(|paths| kept_files(paths)),
         };

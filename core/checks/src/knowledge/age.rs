@@ -1,10 +1,9 @@
-use std::fmt;
-
 use jiff::civil::Date;
 use serde::Serialize;
 
 /// A warning about old knowledge, which lacks the problems that were found since.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, derive_more::Display)]
+#[display("{of} is from {date} ({days} days ago) and lacks problems found since then")]
 pub struct Age {
     pub of: Aged,
     pub date: Date,
@@ -12,10 +11,12 @@ pub struct Age {
 }
 
 /// The knowledge that is old.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Aged {
+    #[display("this build's knowledge")]
     Build,
+    #[display("the knowledge bundle")]
     Bundle,
 }
 
@@ -33,15 +34,5 @@ impl Age {
     pub(crate) fn warning(of: Aged, date: Date, today: Date) -> Option<Self> {
         let days = Self::in_days(date, today);
         (days > Self::WARNS).then_some(Self { of, date, days })
-    }
-}
-
-impl fmt::Display for Age {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self.of {
-            Aged::Build => "this build's knowledge",
-            Aged::Bundle => "the knowledge bundle",
-        };
-        write!(f, "{what} is from {} ({} days ago) and lacks problems found since then", self.date, self.days)
     }
 }

@@ -68,7 +68,9 @@ impl RunState {
                 return Some(turn(Reached::Prepared, ""));
             }
             let own = self.reached(plan);
-            let reached = own.max(tale.reached());
+            // The guard goes back only while it can, so the node never got the request that passes that point.
+            let reached =
+                if tale.turned && !plan.can_go_back_from(own) { tale.reached() } else { own.max(tale.reached()) };
             // This journal is an older copy and lacks what was done since, so the run can only go back.
             if reached > own && tale.ended.is_none() {
                 return Some(turn(

@@ -21,7 +21,7 @@ pub struct Cluster {
     revisions: [u64; 2],
     acknowledged: [Vec<u64>; 2],
     pub backup_of_present: Option<Vec<u64>>,
-    /// The node on which the new version never gets well.
+    /// The node on which the new version never gets well. In a restore, K3s does not stop there.
     pub bad_on: Option<usize>,
 }
 

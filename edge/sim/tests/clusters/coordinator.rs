@@ -147,6 +147,9 @@ impl Coordinator {
                 let found = if node.is_done(step.kind) { ProbeState::Done } else { ProbeState::NotDone };
                 Answer::Found(fence.map(|()| (found, Value::Null, String::new())))
             }
+            Act::TellTurn { .. } if plan.is_restored_together() => {
+                return Err("a server knows of a turn that the others cannot read in the journal".to_owned());
+            }
             Act::TellTurn { class, .. } => Answer::Told(fence.map(|()| node.turned = Some(*class))),
             Act::AskNode => Answer::NodeMemory(link.map(|()| node.taken = false).map(|()| Some(node.tale()))),
             Act::StandDown { .. } => {
@@ -221,6 +224,7 @@ fn take(
         StepKind::Gate | StepKind::Soak if node.has_target == goes_back || node.has_target && is_bad => {
             return Ok(fault(FaultKind::GateNo, "not well"));
         }
+        StepKind::Stop if is_bad && plan.is_restored_together() => return Ok(fault(FaultKind::Failed, "K3s hangs")),
         StepKind::Backup => cluster.backup_of_present = Some(node.writes.clone()),
         StepKind::ReceiveBackup => node.has_backup = true,
         StepKind::ArmGuard => node.armed = true,

@@ -57,15 +57,25 @@ fn each_deliberate_bug_in_the_rules_of_a_cluster_is_found() {
         let found = (1..20_000).find_map(|seed| Some((seed, live(seed, &mut plans).err()?)));
         belay_facts::mutate(None);
         let (seed, broken) = found.unwrap_or_else(|| panic!("{bug} was not found"));
+        assert!(live(seed, &mut Plans::default()).is_ok(), "seed {seed} fails without {bug}, too");
         println!("{bug}: seed {seed}: {}", broken.lines().last().unwrap());
     }
 }
 
-/// In this schedule one server has decided to go back, and the journal does not say so yet.
 #[test]
-fn no_server_gives_up_its_data_while_another_one_turns() {
-    let _alone = ALONE.lock();
-    live(1_798_291_424, &mut Plans::default()).unwrap();
+fn the_first_server_that_decides_binds_the_others() {
+    use belay_engine::{Accord, Act, Command, TurnCause};
+    use belay_plan::{Reached, Step, StepKind};
+    let step = Step { kind: StepKind::Restore, ..given::upgrade(3, false).nodes[0].steps().next().unwrap().clone() };
+    let cause = TurnCause { step: None, asked: true, why: String::new(), fault: None };
+    let halts_after = |first: Command, halt| {
+        let mut accord = Accord::Open;
+        accord.decide(false, None, |_| Act::Begin(first));
+        let next = |why: Option<&str>| why.map_or(Act::Wait, |_| Act::LeaveWithoutJournal);
+        !matches!(accord.decide(false, halt, next), Act::Wait)
+    };
+    assert!(!halts_after(Command::Do { step, attempt: 1 }, Some("Ctrl-C")));
+    assert!(halts_after(Command::Turn { reached: Reached::Stopped, cause }, None));
 }
 
 /// In this schedule a boot starts the last member of etcd with the new version, while the user rolls it back.
@@ -73,4 +83,11 @@ fn no_server_gives_up_its_data_while_another_one_turns() {
 fn a_server_that_could_not_go_back_is_not_called_restored() {
     let _alone = ALONE.lock();
     assert_eq!(live(1_798_297_582, &mut Plans::default()), Ok(Some("upgrade needs-human".to_owned())));
+}
+
+/// In this schedule the last member of etcd never gets the request to start, and its guard goes back.
+#[test]
+fn the_way_back_of_a_guard_counts_also_on_the_last_member() {
+    let _alone = ALONE.lock();
+    assert_eq!(live(2212, &mut Plans::default()), Ok(Some("upgrade halted".to_owned())));
 }

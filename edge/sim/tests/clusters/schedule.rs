@@ -28,6 +28,8 @@ fn run(cluster: &mut Cluster, belay: &mut Coordinator, dice: &mut Dice) -> Resul
     let nodes: Vec<usize> = (0..plan.nodes.len()).map(index).collect();
     if matches!(cluster.scenario.task, Task::Upgrade { .. }) && dice.once_in(3) {
         cluster.bad_on = dice.pick(&nodes);
+    } else if plan.nodes[0].is_restored_together() && dice.once_in(8) {
+        cluster.bad_on = Some(nodes[0]);
     }
     // A restore has its servers at work side by side, so it is over much sooner.
     let moments = nodes.len() as u64
