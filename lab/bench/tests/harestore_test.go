@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -127,5 +128,16 @@ func (x *box) restoresTheLastServer() {
 
 func (x *box) membersOfEtcd() int {
 	x.t.Helper()
-	return strings.Count(x.run(0, "check", "--fail-on", "never").Stdout, `"learner"`)
+	var checked struct {
+		Facts struct {
+			Nodes []struct {
+				Datastore struct{ Etcd struct{ Members []any } }
+			}
+		}
+	}
+	r := x.run(0, "check", "--fail-on", "never")
+	if err := json.Unmarshal([]byte(r.Stdout), &checked); err != nil || len(checked.Facts.Nodes) == 0 {
+		x.t.Fatalf("the check has no facts of a node: %v", err)
+	}
+	return len(checked.Facts.Nodes[0].Datastore.Etcd.Members)
 }
