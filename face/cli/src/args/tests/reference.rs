@@ -54,7 +54,7 @@ fn the_reference_is_the_help_of_all_commands() {
 
 #[test]
 fn every_command_line_of_the_manual_is_read() {
-    let mut lines = 0;
+    let (mut lines, mut refused) = (0, Vec::new());
     for file in
         fs::read_dir(manual()).unwrap().map(|it| it.unwrap().path()).filter(|it| it.extension().unwrap() == "md")
     {
@@ -63,14 +63,17 @@ fn every_command_line_of_the_manual_is_read() {
             let line = line.split(['#', '>']).next().unwrap();
             let wrong = parse(line).err().filter(|error| {
                 use clap::error::ErrorKind::*;
-                !matches!(
-                    error.kind(),
-                    MissingRequiredArgument | DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand
-                )
+                // A sentence may name an option without its value.
+                let lacks_value = error.kind() == InvalidValue && line.rsplit(' ').next().unwrap().starts_with('-');
+                !lacks_value
+                    && !matches!(
+                        error.kind(),
+                        MissingRequiredArgument | DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand
+                    )
             });
-            assert!(wrong.is_none(), "{}: {line}: {wrong:?}", file.display());
+            refused.extend(wrong.map(|error| format!("{}: {line}: {}", file.display(), error.kind())));
             lines += 1;
         }
     }
-    assert!(lines > 100, "{lines}");
+    assert!(lines > 100 && refused.is_empty(), "{lines} lines: {refused:#?}");
 }
