@@ -18,10 +18,9 @@ import (
 // deep data directory would not fit into a socket address (108 bytes).
 const KineSocket = "unix://kine.sock"
 
-// KineArgs are what kine is started with. Without an endpoint it serves
-// db/state.db.
-func KineArgs(etcdVersion, endpoint string) []string {
-	return []string{"--emulated-etcd-version=" + etcdVersion, "--endpoint=" + endpoint}
+// KineArgs are what kine is started with.
+func KineArgs(etcdVersion string) []string {
+	return []string{"--emulated-etcd-version=" + etcdVersion}
 }
 
 // SQLiteRows are the keys below a prefix of db/state.db of the working
@@ -31,7 +30,7 @@ func SQLiteRows(ctx context.Context, etcdVersion, prefix string) (rows map[strin
 	if err != nil {
 		return nil, err
 	}
-	kine := exec.Command(program, KineArgs(etcdVersion, "")...)
+	kine := exec.Command(program, KineArgs(etcdVersion)...)
 	runtime.LockOSThread() // the signal comes when the thread that forked ends
 	defer runtime.UnlockOSThread()
 	kine.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -44,7 +43,7 @@ func SQLiteRows(ctx context.Context, etcdVersion, prefix string) (rows map[strin
 			failed = err
 		}
 	}()
-	store, err := DialKine(ctx)
+	store, err := DialKine(ctx, KineSocket)
 	if err != nil {
 		return nil, err
 	}
@@ -56,9 +55,9 @@ func SQLiteRows(ctx context.Context, etcdVersion, prefix string) (rows map[strin
 // of etcd as Kubernetes needs.
 type KineStore struct{ client *clientv3.Client }
 
-// DialKine waits until kine answers at its socket.
-func DialKine(ctx context.Context) (*KineStore, error) {
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{KineSocket}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+// DialKine waits until kine answers at its socket, or an external etcd at its addresses.
+func DialKine(ctx context.Context, endpoints ...string) (*KineStore, error) {
+	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
 	}

@@ -1,8 +1,7 @@
-// kine over SQLite, a program of its own: it asks for newer k8s.io modules than
+// kine, a program of its own: it asks for newer k8s.io modules than
 // Kubernetes 1.33 and 1.34 can bear, so one build of it serves all minors.
 //
-//	kine --emulated-etcd-version=3.6.14     serves db/state.db of the working directory
-//	kine --endpoint=sqlite:///srv/k3s.db    serves another file, a relative one from there too
+// It serves db/state.db of the working directory, or what KINE_ENDPOINT names. That is no flag, because it may have a password.
 package main
 
 import (
@@ -17,8 +16,11 @@ import (
 	"time"
 
 	"github.com/k3s-io/kine/pkg/drivers"
+	_ "github.com/k3s-io/kine/pkg/drivers/mysql"
+	_ "github.com/k3s-io/kine/pkg/drivers/pgsql"
 	_ "github.com/k3s-io/kine/pkg/drivers/sqlite" // registers the default driver
 	"github.com/k3s-io/kine/pkg/server"
+	"github.com/k3s-io/kine/pkg/tls"
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
@@ -30,10 +32,9 @@ const socket = "kine.sock"
 
 func main() {
 	emulated := flag.String("emulated-etcd-version", "", "version to report")
-	from := flag.String("endpoint", "", "what to serve, as K3s' datastore-endpoint has it")
 	flag.Parse()
 	logrus.SetFormatter(&logrus.TextFormatter{DisableColors: true, FullTimestamp: true})
-	if err := serve(*emulated, *from); err != nil {
+	if err := serve(*emulated, os.Getenv("KINE_ENDPOINT")); err != nil {
 		logrus.Errorf("kine: %v", err)
 		os.Exit(1)
 	}
@@ -51,6 +52,7 @@ func serve(emulated, from string) error {
 	defer closeDatabase()
 	_, backend, err := drivers.New(open, &database, &drivers.Config{
 		Endpoint:         from,
+		BackendTLSConfig: tls.Config{CAFile: os.Getenv("KINE_CA_FILE")},
 		CompactInterval:  5 * time.Minute,
 		CompactTimeout:   5 * time.Second,
 		CompactMinRetain: 1000,

@@ -58,7 +58,7 @@ func (v *server) addOns(ctx context.Context) error {
 			}
 		}
 		if helm {
-			helmController{api, v.NodeName, v.member != nil, addons.JobImage(v.release.Tag)}.run(ctx)
+			helmController{api, v.NodeName, v.storage.isShared, addons.JobImage(v.release.Tag)}.run(ctx)
 		}
 	}()
 	return nil

@@ -2,10 +2,9 @@ package server
 
 import (
 	"fmt"
+	"maps"
 	"sort"
 	"strings"
-
-	"belay.test/dist/components"
 )
 
 // arguments merges a component's flags with the user's *-arg ones, which win.
@@ -28,7 +27,7 @@ func arguments(own map[string]string, user []string) []string {
 const issuer = "https://kubernetes.default.svc.cluster.local"
 
 // The flags are K3s' own, as its log shows them.
-func (s *settings) apiServer(tag string, etcd bool) []string {
+func (s *settings) apiServer(tag string, datastore storage) []string {
 	own := map[string]string{
 		"version":                            tag,
 		"advertise-address":                  s.advertise,
@@ -42,7 +41,6 @@ func (s *settings) apiServer(tag string, etcd bool) []string {
 		"enable-admission-plugins":           "NodeRestriction",
 		"enable-aggregator-routing":          "true",
 		"enable-bootstrap-token-auth":        "true",
-		"etcd-servers":                       components.KineSocket,
 		"kubelet-certificate-authority":      s.TLS("server-ca.crt"),
 		"kubelet-client-certificate":         s.TLS("client-kube-apiserver.crt"),
 		"kubelet-client-key":                 s.TLS("client-kube-apiserver.key"),
@@ -65,19 +63,14 @@ func (s *settings) apiServer(tag string, etcd bool) []string {
 		"tls-cert-file":                      s.TLS("serving-kube-apiserver.crt"),
 		"tls-private-key-file":               s.TLS("serving-kube-apiserver.key"),
 	}
-	if etcd {
-		own["etcd-servers"] = components.EtcdEndpoint
-		own["etcd-cafile"] = s.TLS("etcd", "server-ca.crt")
-		own["etcd-certfile"] = s.TLS("etcd", "client.crt")
-		own["etcd-keyfile"] = s.TLS("etcd", "client.key")
-	}
+	maps.Copy(own, datastore.flags)
 	if s.encrypted() {
 		own["encryption-provider-config"] = s.Cred("encryption-config.json")
 	}
 	return arguments(own, s.values.List("kube-apiserver-arg"))
 }
 
-func (s *settings) controllerManager(tag string, etcd bool) []string {
+func (s *settings) controllerManager(tag string, isShared bool) []string {
 	config := s.Cred("controller.kubeconfig")
 	own := map[string]string{
 		"version":                                tag,
@@ -93,7 +86,7 @@ func (s *settings) controllerManager(tag string, etcd bool) []string {
 		"kube-api-qps":                           "100",                            // the default ServiceAccount after 3 s instead of 8
 		"kube-api-burst":                         "200",
 		"kubeconfig":                             config,
-		"leader-elect":                           fmt.Sprint(etcd), // off only where one server is all there can be
+		"leader-elect":                           fmt.Sprint(isShared), // off only where one server is all there can be
 		"profiling":                              "false",
 		"root-ca-file":                           s.TLS("server-ca.crt"),
 		"secure-port":                            "10257",
@@ -113,7 +106,7 @@ func (s *settings) controllerManager(tag string, etcd bool) []string {
 	return arguments(own, s.values.List("kube-controller-manager-arg"))
 }
 
-func (s *settings) scheduler(tag string, etcd bool) []string {
+func (s *settings) scheduler(tag string, isShared bool) []string {
 	config := s.Cred("scheduler.kubeconfig")
 	return arguments(map[string]string{
 		"version":                                tag,
@@ -122,7 +115,7 @@ func (s *settings) scheduler(tag string, etcd bool) []string {
 		"authentication-tolerate-lookup-failure": "true",
 		"bind-address":                           "127.0.0.1",
 		"kubeconfig":                             config,
-		"leader-elect":                           fmt.Sprint(etcd),
+		"leader-elect":                           fmt.Sprint(isShared),
 		"profiling":                              "false",
 		"secure-port":                            "10259",
 		"tls-cert-file":                          s.TLS("kube-scheduler", "kube-scheduler.crt"),

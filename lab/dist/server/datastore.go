@@ -5,12 +5,26 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/sirupsen/logrus"
 
 	"belay.test/dist/components"
 	"belay.test/dist/face/bootstrap"
 )
+
+// storage is how the API server reaches the datastore, and whether other servers may use it too.
+type storage struct {
+	flags    map[string]string
+	isShared bool
+}
+
+func (s *settings) etcdStorage(servers string) storage {
+	return storage{isShared: true, flags: map[string]string{
+		"etcd-servers": servers, "etcd-cafile": s.TLS("etcd", "server-ca.crt"),
+		"etcd-certfile": s.TLS("etcd", "client.crt"), "etcd-keyfile": s.TLS("etcd", "client.key"),
+	}}
+}
 
 // datastore settles who we are and brings the datastore up, before anything
 // else may use it. An empty server/db makes a new, empty cluster without a
@@ -23,8 +37,14 @@ func (v *server) datastore(ctx context.Context) error {
 	if err := os.Chdir(v.Server()); err != nil { // kine's socket is relative
 		return err
 	}
+	if v.values.Bool("disable-etcd") {
+		return v.etcdOfOthers(ctx)
+	}
 	if v.member, err = chooseEtcd(v.settings); err != nil {
 		return err
+	}
+	if v.member != nil {
+		v.storage = v.etcdStorage(components.EtcdEndpoint)
 	}
 	switch {
 	case v.member == nil:
@@ -36,16 +56,24 @@ func (v *server) datastore(ctx context.Context) error {
 	}
 }
 
-// endpoint is what kine is told: `sqlite://` and a path, with what SQLite is to
-// be told behind a question mark. Without one it is db/state.db.
+// endpoint names SQLite's file, a database server, or the members of an external etcd. Without one the data are in db/state.db.
 func (s *settings) endpoint() string { return s.values.Text("datastore-endpoint", "") }
 
+// kineDatastore also serves an external etcd, which takes the same requests without a kine.
 func (v *server) kineDatastore(ctx context.Context) error {
-	var err error
-	if v.kine, err = v.set.Start("kine", components.KineArgs(v.release.Etcd, v.endpoint())...); err != nil {
-		return err
+	servers := v.endpoint()
+	if !strings.HasPrefix(servers, "http") {
+		servers = components.KineSocket
+		err := errors.Join(os.Setenv("KINE_ENDPOINT", v.endpoint()), os.Setenv("KINE_CA_FILE", v.values.Text("datastore-cafile", "")))
+		if err == nil {
+			v.kine, err = v.set.Start("kine", components.KineArgs(v.release.Etcd)...)
+		}
+		if err = errors.Join(err, os.Unsetenv("KINE_ENDPOINT")); err != nil {
+			return err
+		}
 	}
-	store, err := components.DialKine(ctx)
+	v.storage = storage{flags: map[string]string{"etcd-servers": servers}, isShared: v.endpoint() != "" && !strings.HasPrefix(v.endpoint(), "sqlite")}
+	store, err := components.DialKine(ctx, strings.Split(servers, ",")...)
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,9 @@ func (n *node) describe(ctx context.Context) {
 		"node.kubernetes.io/instance-type":      "k3s",
 		"beta.kubernetes.io/instance-type":      "k3s",
 	}
+	if n.values.Bool("disable-apiserver") {
+		delete(labels, "node-role.kubernetes.io/control-plane")
+	}
 	annotations := map[string]string{}
 	if n.etcd != nil {
 		annotations["etcd.k3s.cattle.io/node-name"] = n.etcd.name

@@ -53,7 +53,11 @@ func (s *settings) issue(password string) error {
 	if err := s.WriteKubeconfigs(s.apiPort); err != nil {
 		return err
 	}
-	if err := s.WriteAdminKubeconfig(s.kubeMode); err != nil {
+	admin := s.Layout
+	if s.values.Bool("disable-apiserver") {
+		admin.Port = s.apiPort // the balancer's
+	}
+	if err := admin.WriteAdminKubeconfig(s.kubeMode); err != nil {
 		return err
 	}
 	logrus.Infof("Wrote kubeconfig %s", s.Kubeconfig)

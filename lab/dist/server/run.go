@@ -36,7 +36,8 @@ type server struct {
 	password string
 	set      *children.Set
 	front    *front.Front
-	member   *member // nil with kine
+	member   *member // nil without an etcd of its own
+	storage  storage
 
 	kine, etcd, api, controllers, scheduler, kubelet *children.Child
 }
@@ -105,7 +106,7 @@ func (v *server) start(ctx context.Context) error {
 		logrus.Info("ETCD server is now running")
 	}
 	if v.values.Bool("disable-apiserver") {
-		return ready()
+		return v.withoutAPI(ctx)
 	}
 	if err := v.controlPlane(ctx); err != nil {
 		return err
@@ -137,6 +138,7 @@ func (v *server) listen() error {
 	if v.front, err = front.New(v.Layout, v.password, v.apiPort, db); err != nil {
 		return err
 	}
+	v.front.HasNoAPI = v.values.Bool("disable-apiserver")
 	listener, err := v.front.Listen(net.JoinHostPort(v.bind, strconv.Itoa(v.Port)))
 	if err != nil {
 		return err
@@ -153,7 +155,7 @@ func (v *server) listen() error {
 // needs it.
 func (v *server) controlPlane(ctx context.Context) error {
 	var err error
-	args := v.apiServer(v.release.Tag, v.member != nil)
+	args := v.apiServer(v.release.Tag, v.storage)
 	logrus.Infof("Running kube-apiserver %s", strings.Join(args, " "))
 	if v.api, err = v.set.Start("kube-apiserver", args...); err != nil {
 		return err
@@ -162,14 +164,14 @@ func (v *server) controlPlane(ctx context.Context) error {
 		return err
 	}
 	if !v.values.Bool("disable-controller-manager") {
-		args := v.controllerManager(v.release.Tag, v.member != nil)
+		args := v.controllerManager(v.release.Tag, v.storage.isShared)
 		logrus.Infof("Running kube-controller-manager %s", strings.Join(args, " "))
 		if v.controllers, err = v.set.Start("kube-controller-manager", args...); err != nil {
 			return err
 		}
 	}
 	if !v.values.Bool("disable-scheduler") {
-		args := v.settings.scheduler(v.release.Tag, v.member != nil)
+		args := v.settings.scheduler(v.release.Tag, v.storage.isShared)
 		logrus.Infof("Running kube-scheduler %s", strings.Join(args, " "))
 		if v.scheduler, err = v.set.Start("kube-scheduler", args...); err != nil {
 			return err

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 
@@ -105,10 +104,7 @@ func refuse(v options.Values) error {
 	case reset && v.Given("server"):
 		return errors.New("cannot perform cluster-reset while server URL is set - remove server from configuration before resetting")
 	}
-	if endpoint := v.Text("datastore-endpoint", ""); endpoint != "" && !strings.HasPrefix(endpoint, "sqlite://") {
-		return errors.New("of --datastore-endpoint only sqlite:// is in this build of the bench distribution yet")
-	}
-	for _, name := range []string{"disable-etcd", "rootless", "docker"} {
+	for _, name := range []string{"rootless", "docker"} {
 		if v.Bool(name) {
 			return fmt.Errorf("--%s is not in this build of the bench distribution yet", name)
 		}

@@ -29,6 +29,9 @@ import (
 
 // Front serves clients.
 type Front struct {
+	// HasNoAPI is for a server with only etcd, which answers 503 instead.
+	HasNoAPI bool
+
 	layout    identity.Layout
 	password  string
 	clientCAs *x509.CertPool
@@ -136,6 +139,10 @@ func reverse(target *url.URL, config *tls.Config) *httputil.ReverseProxy {
 
 // proxy forwards to kube-apiserver.
 func (f *Front) proxy(w http.ResponseWriter, r *http.Request) {
+	if f.HasNoAPI {
+		Status(w, http.StatusServiceUnavailable, "ServiceUnavailable", "apiserver disabled")
+		return
+	}
 	for name := range r.Header {
 		if strings.HasPrefix(strings.ToLower(name), "x-remote-") {
 			r.Header.Del(name)
