@@ -1,7 +1,6 @@
 //! Servers that are restored together all give up their data, or all keep them.
 
-use belay_plan::StepKind;
-
+use crate::cluster::GIVE_UP_DATA;
 use crate::{Act, Command};
 
 /// What the first of these servers has decided. The journal tells it only some acts later.
@@ -22,7 +21,7 @@ impl Accord {
             _ => None,
         });
         *self = match (*self, &act) {
-            (Self::Open, Act::Begin(Command::Do { step, .. })) if step.kind == StepKind::Restore => Self::GiveUp,
+            (Self::Open, Act::Begin(Command::Do { step, .. })) if GIVE_UP_DATA.contains(&step.kind) => Self::GiveUp,
             (Self::Open, Act::Begin(Command::Turn { .. })) => Self::Keep,
             (accord, _) => accord,
         };

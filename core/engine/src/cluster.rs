@@ -30,6 +30,9 @@ pub type NodeStates = BTreeMap<String, RunState>;
 pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
     let (Some(own), Some(state)) = (plan.node(node), states.get(node)) else { return Permit::Wait };
     let is_alone = plan.nodes.len() == 1;
+    if must_finish(plan, states, node) && state.end().is_none() && comes_after_others(plan, states, own) {
+        return Permit::Wait;
+    }
     // From `arm-guard` on the node may act alone, so it goes on to its end without a pause.
     let is_bound =
         has_begun(own, state, StepKind::ArmGuard) || state.has_begun_reboot(own) || must_finish(plan, states, node);
@@ -48,6 +51,11 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
     }
     if own.is_restored_together() && is_stopped(own, state) {
         // Nobody gives up its data before all are stopped. Until then K3s can start again everywhere as it was.
+        if comes_after_others(plan, states, own) {
+            return Permit::Wait;
+        } else if has_step(own, StepKind::Hold) {
+            return Permit::Go;
+        }
         let mut together = plan.nodes.iter().filter(|other| other.is_restored_together());
         let all = together.all(|other| states.get(other.node()).is_some_and(|state| is_stopped(other, state)));
         return if all || mutated(Mutant::RestoreBeforeAllStopped) { Permit::Go } else { Permit::Wait };
@@ -72,6 +80,39 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
             || others().all(|(other, state)| state.end().is_some() || is_prepared(other, state))
     };
     if (is_next || mutated(Mutant::NoTurns)) && all_prepared() { Permit::Go } else { Permit::Wait }
+}
+
+/// Whether a stopped server that is restored together with others must let them go first.
+fn comes_after_others(plan: &ClusterPlan, states: &NodeStates, own: &Plan) -> bool {
+    let lacks = |node: &Plan, kind| {
+        has_step(node, kind)
+            && states.get(node.node()).is_none_or(|state| state.proof(&format!("{}.{kind}", node.node())).is_none())
+    };
+    let mut others = plan.nodes.iter().filter(|other| other.is_restored_together() && other.node() != own.node());
+    if has_step(own, StepKind::ExchangeRows) {
+        // It can tell that no kine is connected only when all others are held down.
+        others.any(|other| lacks(other, StepKind::Hold))
+    } else if has_step(own, StepKind::Hold) {
+        !lacks(own, StepKind::Hold) && others.any(|other| lacks(other, StepKind::ExchangeRows))
+    } else {
+        // A server with only the control plane ends at its start if no server with etcd answers.
+        let has_etcd = |node: &Plan| node.material.touched.iter().any(|it| it.datastore.is_embedded());
+        let is_open = |node: &Plan| states.get(node.node()).is_none_or(|state| state.end().is_none());
+        !has_etcd(own) && others.any(|other| has_etcd(other) && is_open(other) && lacks(other, StepKind::Start))
+    }
+}
+
+/// Whether the servers with only etcd must give up a version that they have committed: a node has refused it, and no API
+/// server has it, so their kubelets are a minor ahead. Kubernetes does not allow that.
+#[must_use]
+pub fn has_etcd_ahead(plan: &ClusterPlan, states: &NodeStates) -> bool {
+    let is_committed = |node: &&Plan| states.get(node.node()).and_then(RunState::end) == Some(EndState::Committed);
+    let is_refused = states.values().any(|state| state.turn().is_some_and(|(_, cause)| cause.step.is_some()));
+    let stays_behind = |node: &Plan| node.has_api() && node.from.minor < node.to.minor;
+    cluster_end(states) == Some(ClusterEnd::Halted)
+        && is_refused
+        && plan.nodes.iter().any(stays_behind)
+        && plan.nodes.iter().filter(is_committed).all(Plan::has_only_etcd)
 }
 
 /// The agents that may go back now, although the journal may not say so yet.
@@ -126,8 +167,9 @@ pub fn has_passed_gates(node: &str, state: &RunState) -> bool {
 /// it kept its own, the servers would be of two clusters.
 #[must_use]
 pub fn must_finish(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
-    let gave_up =
-        |other: &Plan| states.get(other.node()).is_some_and(|state| has_begun(other, state, StepKind::Restore));
+    let gave_up = |other: &Plan| {
+        states.get(other.node()).is_some_and(|state| GIVE_UP_DATA.iter().any(|kind| has_begun(other, state, *kind)))
+    };
     plan.node(node).is_some_and(Plan::is_restored_together) && plan.nodes.iter().any(gave_up)
 }
 
@@ -203,8 +245,11 @@ fn is_stopped(plan: &Plan, state: &RunState) -> bool {
 
 /// Whether a node may have to wait for others before this step.
 pub(crate) fn may_wait_before(kind: StepKind) -> bool {
-    ends_preparation(kind) || matches!(kind, StepKind::Restore)
+    ends_preparation(kind) || matches!(kind, StepKind::Restore | StepKind::Hold)
 }
+
+/// With the first of these steps, servers that are restored together give up their data.
+pub(crate) const GIVE_UP_DATA: [StepKind; 2] = [StepKind::ExchangeRows, StepKind::Restore];
 
 /// The first of these steps comes right before the stop. A restore asks nothing before, so it has no `baseline`; one
 /// that cannot go back has no `arm-guard` either.
@@ -217,4 +262,8 @@ fn ends_preparation(kind: StepKind) -> bool {
 
 fn has_begun(plan: &Plan, state: &RunState, kind: StepKind) -> bool {
     plan.steps().any(|step| step.kind == kind && state.has_begun(&step.id))
+}
+
+fn has_step(plan: &Plan, kind: StepKind) -> bool {
+    plan.steps().any(|step| step.kind == kind)
 }

@@ -26,7 +26,9 @@ mod unknown;
 
 pub use accord::Accord;
 pub use budget::{MAX_RESUMES, MAX_TRIES};
-pub use cluster::{ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_passed_gates, must_finish, permit};
+pub use cluster::{
+    ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_etcd_ahead, has_passed_gates, must_finish, permit,
+};
 pub use command::Command;
 pub use dns_probe::DnsProbe;
 pub use driver::{Act, Answer, Circumstances, Driver, Finding};
@@ -38,7 +40,7 @@ pub use gate::{GateAnswer, Outage, Verdict};
 pub use halt::Halt;
 pub use node_probe::NodeProbe;
 pub use patience::{Patience, WaitingIsPointless};
-pub use quorum::{Peer, keeps_quorum};
+pub use quorum::{Peer, keeps_api, keeps_quorum};
 pub use site::{Site, SiteAnswer, WatchedSite};
 pub use state::{IllegalEvent, NodeTale, RunState, StepState};
 pub use status::{Advice, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};

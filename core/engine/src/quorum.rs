@@ -1,4 +1,4 @@
-//! Whether etcd goes on without one of its servers.
+//! Whether etcd and the API go on without one of their servers.
 
 use belay_facts::{EtcdFacts, Mutant, mutated};
 
@@ -19,6 +19,9 @@ pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
         let name = if learner.name.is_empty() { "a server that has not started yet" } else { &learner.name };
         return Err(format!("{name} joins etcd, and has no vote yet"));
     }
+    if voters == 1 {
+        return Ok("this is the only member of etcd, so the API stops until it is back".to_owned());
+    }
     let applied = peers.iter().filter_map(|(_, etcd)| etcd.as_ref().ok()?.applied).chain(own.applied).max();
     let problems: Vec<String> = peers
         .iter()
@@ -36,6 +39,22 @@ pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
             .to_owned(),
         _ => format!("{well} of {voters} servers of etcd are well without this one, and {needed} are enough"),
     })
+}
+
+/// Decides whether a server with the API may be stopped, by what the other ones say: why their API is not ready.
+///
+/// # Errors
+/// If there are others, and none of them is ready.
+pub fn keeps_api(others: &[(String, Option<String>)]) -> Result<String, String> {
+    if let Some((name, _)) = others.iter().find(|(_, why)| why.is_none()) {
+        return Ok(format!("the API of {name} is ready, and goes on without this one"));
+    }
+    let problems: Vec<String> =
+        others.iter().filter_map(|(name, why)| Some(format!("{name}: {}", why.as_ref()?))).collect();
+    match problems.as_slice() {
+        [] => Ok("no other server has the API, so it stops until this one is back".to_owned()),
+        _ => Err(format!("no other API is ready: {}", problems.join("; "))),
+    }
 }
 
 /// Why a server does not count, as a clause that follows its name.
@@ -120,6 +139,14 @@ mod tests {
             why.ends_with("etcd needs 2 healthy servers besides this one, and has 1: n2 does not answer: no route"),
             "{why}"
         );
+    }
+
+    #[test]
+    fn one_api_stays_up_if_there_are_two() {
+        let (down, up) = (("n2".to_owned(), Some("no route".to_owned())), ("n3".to_owned(), None));
+        assert_eq!(keeps_api(std::slice::from_ref(&down)).unwrap_err(), "no other API is ready: n2: no route");
+        assert!(keeps_api(&[down, up]).unwrap().contains("n3"));
+        assert!(keeps_api(&[]).unwrap().contains("stops until this one is back"));
     }
 
     #[test]

@@ -144,8 +144,7 @@ impl Facts {
         let known = self.nodes.iter().filter(|node| node.role == NodeRole::Server).filter_map(version);
         let is_here = |name: &str| self.nodes.iter().any(|node| node.name == name);
         let others = self.cluster.iter().flat_map(|cluster| &cluster.nodes);
-        let others =
-            others.filter(|node| node.roles.iter().any(|role| role == "control-plane") && !is_here(&node.name));
+        let others = others.filter(|node| node.is_server() && !is_here(&node.name));
         let oldest = known.chain(others.filter_map(|node| node.kubelet.parse().ok())).min();
         oldest.or_else(|| self.nodes.iter().find_map(version))
     }

@@ -9,6 +9,7 @@ mod chat;
 mod cluster;
 mod coordinator;
 mod copy_kind;
+mod datastore_kind;
 mod destination;
 mod digest;
 mod disk_room;
@@ -26,6 +27,7 @@ mod node;
 mod node_pods;
 mod rehearsal;
 mod secret;
+mod server_role;
 mod since;
 mod span;
 mod surroundings;
@@ -44,6 +46,7 @@ pub use cluster::{
 };
 pub use coordinator::{Coordinator, Life};
 pub use copy_kind::CopyKind;
+pub use datastore_kind::{DatastoreKind, ExternalFacts};
 pub use destination::{Destination, DestinationError};
 pub use digest::{Digest, DigestError, canonical_json};
 pub use disk_room::why_no_room;
@@ -65,8 +68,7 @@ pub use mutant::mutate;
 pub use mutant::{Mutant, mutated};
 pub use node::{
     BinaryFacts, CertificateFacts, Cgroup, ComponentSetting, ConfigFacts, ConfigKey, DataLink, DatastoreFacts,
-    DatastoreKind, DiskFacts, EtcdFacts, EtcdMember, HelperFacts, MemoryFacts, NodeFacts, NodeRole, ProcessFacts,
-    UnitFacts,
+    DiskFacts, EtcdFacts, EtcdMember, HelperFacts, MemoryFacts, NodeFacts, NodeRole, ProcessFacts, UnitFacts,
 };
 pub use node_pods::{HeldLease, NodePod, NodePods, NodeVolume, PodPart};
 pub use rehearsal::{ComparedObjects, GoneApi, Rehearsal, RehearsalOutcome, RehearsedStart};

@@ -2,7 +2,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BootstrapFacts, Digest, EncryptionFacts, Growth, K3sVersion, Span, Surroundings, UserlandFacts};
+use crate::{
+    BootstrapFacts, DatastoreKind, Digest, EncryptionFacts, ExternalFacts, Growth, K3sVersion, Span, Surroundings,
+    UserlandFacts,
+};
 
 mod merge;
 
@@ -213,25 +216,10 @@ pub struct ConfigKey {
     pub append: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum DatastoreKind {
-    Sqlite,
-    Etcd,
-    External,
-}
-
-impl DatastoreKind {
-    /// The file of the datastore within a backup.
-    #[must_use]
-    pub const fn stored_name(self) -> &'static str {
-        if matches!(self, Self::Etcd) { "datastore/snapshot.db" } else { "datastore/state.db" }
-    }
-}
-
 /// The database that stores the cluster's objects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatastoreFacts {
+    /// `sqlite`, `etcd` or `external`. The last stands for every datastore that is not on this node.
     pub kind: DatastoreKind,
     /// The file or directory; `None` for an external datastore, because its address may contain a password.
     pub path: Option<String>,
@@ -246,6 +234,9 @@ pub struct DatastoreFacts {
     /// Details of embedded etcd; `None` for any other datastore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<EtcdFacts>,
+    /// Details of PostgreSQL, MySQL or an external etcd; `None` for any other datastore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external: Option<ExternalFacts>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapFacts>,
     /// Measured against K3s' etcd snapshots and Belay's backups; `None` if none of them is a day old.

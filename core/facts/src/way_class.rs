@@ -20,6 +20,9 @@ pub enum WayClass {
     /// The same, but only until the new version has started. It is the last server with the old minor version of etcd.
     /// Once it runs the new one, etcd moves on all servers, and the old binary refuses to start.
     LastMember,
+    /// Put only the binary back. The node is a server whose data stay elsewhere: in a database, or in the etcd of other
+    /// servers (ADR 0042).
+    External,
     /// The run does not touch K3s, so there is nothing to restore.
     Untouched,
     /// There is no way back, because the present state could not be read. The run sets it aside as files and only goes
@@ -43,15 +46,15 @@ impl WayClass {
         match self {
             Self::Keep => &[Undo::Copy],
             Self::Binary => &[Undo::Binary, Undo::Copy],
-            Self::Swap | Self::Member => &[Undo::Binary],
+            Self::Swap | Self::Member | Self::External => &[Undo::Binary],
             Self::Untouched | Self::Aside | Self::LastMember => &[],
         }
     }
 
-    /// Whether the node is one of several servers, which all have the data.
+    /// Whether the node is a server whose data are not its own alone.
     #[must_use]
     pub const fn is_of_member(self) -> bool {
-        matches!(self, Self::Member | Self::LastMember)
+        matches!(self, Self::Member | Self::LastMember | Self::External)
     }
 
     /// Whether a copy of the stopped server is made before another version starts.
@@ -68,6 +71,7 @@ impl WayClass {
             Self::Swap => "swap",
             Self::Member => "member",
             Self::LastMember => "last-member",
+            Self::External => "external",
             Self::Untouched => "untouched",
             Self::Aside => "aside",
         }

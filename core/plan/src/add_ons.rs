@@ -1,6 +1,6 @@
 //! What an upgrade does to K3s' add-ons: which of them get another image, and which images a node needs for that.
 
-use belay_facts::{ClusterFacts, ImageName, NodeFacts, NodeRole, Workload};
+use belay_facts::{ClusterFacts, ImageName, NodeFacts, Workload};
 use belay_steps::{ImageArchive, StepKind};
 use serde::{Deserialize, Serialize};
 
@@ -102,8 +102,8 @@ impl AddOns {
         images.sort();
         images.dedup();
         replaced.dedup();
-        // The upgrade of an agent replaces no add-on.
-        let is_server = node.role == NodeRole::Server;
+        // Only a server with the API replaces add-ons.
+        let is_server = node.has_api();
         let spare_dns = spare_dns(cluster).filter(|_| is_server);
         let changes = |old: &ImageName| old.short() == BALANCER && !images.contains(&old.to_string());
         let spare_balancers = is_server && running.iter().any(|(_, old)| changes(old));

@@ -53,7 +53,7 @@ pub struct Server {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Group {
-    /// `server`, `servers`, `canary` or `agents`.
+    /// `etcd`, `server`, `servers`, `canary` or `agents`.
     pub name: String,
     pub nodes: Vec<String>,
     /// How many of them may be stopped at the same time.

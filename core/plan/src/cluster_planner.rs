@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_checks::Finding;
 use belay_facts::{Destination, Facts, K3sVersion, Mutant, NodeFacts, NodeRole, mutated};
 
-use crate::member::servers_with;
+use crate::member::{members_with, servers_with};
 use crate::waves::groups_of_upgrade;
 use crate::{ClusterPlan, Group, Plan, PlanRequest, Refusal, Server, WayClass, plan};
 
@@ -33,10 +33,10 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
     let mut included: Vec<&NodeFacts> =
         facts.nodes.iter().filter(|node| !request.without.contains(&node.name)).collect();
     // K3s hands etcd's leadership over when the leader stops. If it goes last, that happens once.
-    included.sort_by_key(|node| (leads_etcd(node), &node.name));
+    included.sort_by_key(|node| (node.has_only_etcd(), leads_etcd(node), &node.name));
     let of_role = |role: NodeRole| included.iter().copied().filter(move |node| node.role == role);
     let servers = of_role(NodeRole::Server).count();
-    if servers > 1 && of_role(NodeRole::Server).any(|node| servers_with(node) < servers) {
+    if servers > 1 && of_role(NodeRole::Server).any(|node| servers_with(facts, node) < servers) {
         return Err(Refusal::Servers(servers));
     }
     let to = &request.each.to;
@@ -66,8 +66,7 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
         .collect();
     let is_planned = |node: &&NodeFacts| plans.iter().any(|plan| plan.node() == node.name);
     let agents: Vec<&NodeFacts> = of_role(NodeRole::Agent).filter(is_planned).collect();
-    let of_servers: Vec<&str> = of_role(NodeRole::Server).filter(is_planned).map(|node| node.name.as_str()).collect();
-    let mut order = Vec::from_iter(group(group_of_servers(servers.len()), &of_servers, 1));
+    let mut order = groups_of_servers(servers.len(), plans.iter().filter(|plan| plan.way_back.class != WayClass::Swap));
     order.extend(groups_of_upgrade(&agents, &request.canaries, request.at_once));
     for plan in plans.iter_mut().filter(|plan| order.iter().any(|group| group.goes_on_beside(plan.node()))) {
         plan.soak_only_own_node();
@@ -101,10 +100,11 @@ fn last_with_old_etcd<'a>(
     request: &PlanRequest,
 ) -> Option<&'a String> {
     let moves = request.parts.iter().any(|part| part.name == "etcd" && part.may_move());
-    let servers: Vec<&NodeFacts> = servers.collect();
-    let members = facts.nodes.iter().map(servers_with).max().unwrap_or(0);
+    let mut servers: Vec<&NodeFacts> = servers.filter(|node| members_with(node) > 0).collect();
+    servers.sort_by_key(|node| node.has_api());
+    let members = facts.nodes.iter().map(members_with).max().unwrap_or(0);
     let last = servers.iter().rfind(|node| version_of(node).is_none_or(|version| *version < request.to))?;
-    (moves && members > 1 && servers.len() == members).then_some(&last.name)
+    (moves && servers_with(facts, last) > 1 && servers.len() == members).then_some(&last.name)
 }
 
 /// Makes the plan that takes a cluster back to its earlier version. No agent may be newer than its server, so the agents
@@ -129,8 +129,7 @@ pub fn plan_rollback(
     let mut order: Vec<Group> = groups_of_agents(&names, at_once).collect();
     if let Some(plan) = of_servers.first() {
         let place = if plan.to < plan.from && !mutated(Mutant::RollBackServersFirst) { order.len() } else { 0 };
-        let names: Vec<&str> = of_servers.iter().map(Plan::node).collect();
-        order.splice(place..place, group(group_of_servers(servers.len()), &names, 1));
+        order.splice(place..place, groups_of_servers(servers.len(), of_servers.iter()));
     }
     // A run keeps what belongs to all nodes under the first one of its plan.
     let nodes: Vec<Plan> = of_servers.into_iter().chain(agents).collect();
@@ -160,6 +159,15 @@ pub fn plan_whole_restore(
 
 const fn group_of_servers(count: usize) -> &'static str {
     if count > 1 { "servers" } else { "server" }
+}
+
+/// Those with only etcd go first. On the way forward an API server may need the newer etcd, and on the way back their kubelets
+/// must not stay newer than it.
+fn groups_of_servers<'a>(count: usize, plans: impl Iterator<Item = &'a Plan> + Clone) -> Vec<Group> {
+    let named = |only_etcd: bool| -> Vec<&str> {
+        plans.clone().filter(|plan| plan.has_only_etcd() == only_etcd).map(Plan::node).collect()
+    };
+    group("etcd", &named(true), 1).into_iter().chain(group(group_of_servers(count), &named(false), 1)).collect()
 }
 
 /// One agent alone, and then the others.

@@ -51,7 +51,9 @@ impl Goal {
             Self::Reboot => belay_steps::REBOOT,
         };
         let is_optional = |kind: &StepKind| match kind {
-            StepKind::Backup | StepKind::ProveBackup => matches!(way_back, WayClass::Aside | WayClass::Swap),
+            StepKind::Backup | StepKind::ProveBackup => {
+                matches!(way_back, WayClass::Aside | WayClass::Swap | WayClass::External)
+            }
             StepKind::Quorum => !way_back.is_of_member(),
             _ => OPTIONAL.contains(kind),
         };
@@ -62,10 +64,25 @@ impl Goal {
     }
 }
 
-/// The steps that a plan has only if the user wants them, or the cluster's add-ons or storage need them.
-const OPTIONAL: [StepKind; 11] = {
+/// The steps that a plan has only if the user wants them, or the cluster's add-ons or storage or database need them.
+const OPTIONAL: [StepKind; 14] = {
     use StepKind::*;
-    [ReceiveBackup, Images, Kured, Storage, SparePods, Hooks, Update, Drain, BootBackup, CopyBackup, Stay]
+    [
+        ReceiveBackup,
+        Images,
+        Kured,
+        Storage,
+        SparePods,
+        Hooks,
+        Update,
+        Drain,
+        BootBackup,
+        CopyBackup,
+        Stay,
+        LoadRows,
+        Hold,
+        ExchangeRows,
+    ]
 };
 
 /// Swaps two steps in test builds in which such a bug is switched on.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Destination, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole, Span, WayClass};
+use belay_facts::{DatastoreKind, Destination, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole, Span, WayClass};
 use belay_steps::{Earlier, Restorable};
 
 use crate::cluster_planner::leads_etcd;
-use crate::present::{changed_address_note, ensure_same_name_and_addresses};
+use crate::present::{changed_address_note, ensure_database_takes, ensure_same_name_and_addresses};
 use crate::{
     BinaryRestoreRequest, ClusterPlan, Part, Plan, Refusal, RestoreRequest, RestoreSource, Server, Unread,
     binary_restore_plan, earlier_node, plan_rollback, restore_plan, why_unreadable, with_earlier_cluster,
@@ -100,11 +100,21 @@ impl GoingBack {
         plan_rollback(self.servers(), vec![plan], agents, 1, self.date)
     }
 
-    /// Whether the earlier state or the present belongs to several servers.
+    /// # Errors
+    /// If the earlier state or the present is in an external datastore, and Belay cannot restore the one to the other.
+    pub fn ensure_database_takes(&self, earlier: &EarlierState) -> Result<(), Refusal> {
+        ensure_database_takes(self.first()?, &earlier.copy)
+    }
+
+    /// Whether the earlier state or the present belongs to several servers, or may do so, as an external database.
     #[must_use]
     pub fn has_several_servers(&self, earlier: &EarlierState) -> bool {
         let etcd = self.facts.nodes.first().and_then(|node| node.datastore.as_ref()?.etcd.as_ref());
+        let is_split = earlier.copy.datastore == DatastoreKind::Etcd
+            && earlier.server.machines.iter().any(|node| node.roles == ["control-plane"]);
         earlier.server.members.len().max(etcd.map_or(0, |etcd| etcd.members.len())) > 1
+            || is_split
+            || earlier.copy.datastore.is_sql_server()
     }
 
     /// Whether earlier data take the place of writes that somebody could miss. They do not if K3s is down and its data cannot be

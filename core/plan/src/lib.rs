@@ -67,7 +67,7 @@ pub use preview::{
     Basis, Expected, Fate, Hold, MeasuredRun, MeasuredStep, Preview, PreviewRequest, Range, ToldBy, WorkloadPreview,
 };
 pub use reboot_planner::{Reboot, RebootRequest, concerns_reboot, plan_reboot};
-pub use refusal::Refusal;
+pub use refusal::{Refusal, etcd_restore_commands};
 pub use rehearsal_planner::{CLONE, RehearsalRequest, rehearsal_plan};
 pub use restore_planner::{BinaryRestoreRequest, RestoreRequest, Unread, binary_restore_plan, restore_plan};
 pub use restore_source::RestoreSource;

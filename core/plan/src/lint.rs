@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_facts::{Span, WayClass};
+use belay_facts::{DatastoreKind, Span, WayClass};
 
 use crate::lease::shortest_lease;
 use crate::{AddOns, Goal, Plan, Step, StepKind};
@@ -52,13 +52,19 @@ impl Plan {
     /// The optional steps that this plan must have.
     pub(crate) fn wanted_steps(&self) -> Vec<StepKind> {
         let has = |kind| self.steps().any(|step| step.kind == kind);
-        let backs_up = self.backup_to.is_some() || has(StepKind::Backup);
+        let datastore = self.material.touched.first().map_or(DatastoreKind::External, |node| node.datastore);
+        let has_database = self.way_back.class == WayClass::External && datastore != DatastoreKind::External;
+        let backs_up = self.backup_to.is_some() || has(StepKind::Backup) || has_database;
+        let exchanges_rows = has(StepKind::LoadRows) || has(StepKind::ExchangeRows);
         let optional = [
             (StepKind::ReceiveBackup, self.restore.as_ref().is_some_and(|source| source.copy_of.is_some())),
             (StepKind::Backup, backs_up),
             (StepKind::ProveBackup, backs_up),
             (StepKind::CopyBackup, self.backup_to.is_some()),
             (StepKind::BootBackup, self.boot_backup),
+            (StepKind::LoadRows, exchanges_rows),
+            (StepKind::Hold, datastore.is_sql_server()),
+            (StepKind::ExchangeRows, exchanges_rows),
             (StepKind::Stay, has(StepKind::Stay)),
         ];
         let wanted = optional.into_iter().filter_map(|(kind, is_wanted)| is_wanted.then_some(kind));
@@ -86,9 +92,11 @@ impl Plan {
         let fits = match self.way_back.class {
             class if self.goal.is_on_clone() => class == WayClass::Keep,
             class if self.goal == Goal::Reboot => {
-                matches!(class, WayClass::Untouched | WayClass::Swap | WayClass::Member)
+                matches!(class, WayClass::Untouched | WayClass::Swap | WayClass::Member | WayClass::External)
             }
-            WayClass::Keep | WayClass::Swap | WayClass::Member | WayClass::LastMember => self.goal != Goal::Backup,
+            WayClass::Keep | WayClass::Swap | WayClass::Member | WayClass::LastMember | WayClass::External => {
+                self.goal != Goal::Backup
+            }
             WayClass::Binary => self.goal == Goal::Upgrade && same_minor,
             WayClass::Untouched => self.goal == Goal::Backup,
             WayClass::Aside => self.goal == Goal::Restore,

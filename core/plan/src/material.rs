@@ -110,7 +110,7 @@ impl NodeMaterial {
             timeout_stop: unit.timeout_stop,
             config_digest: node.config.digest,
             data_dir: node.data_dir.clone(),
-            datastore: datastore.map_or(DatastoreKind::External, |datastore| datastore.kind),
+            datastore: datastore.map_or(DatastoreKind::External, |datastore| datastore.exact_kind()),
             database: datastore.and_then(|datastore| datastore.endpoint_file.clone()),
         })
     }

@@ -1,37 +1,98 @@
-//! Plans the upgrade of one of several servers: the others have the same data, and go on without it.
+//! Plans the upgrade of a server whose data are not its own alone: they stay, and other servers may go on without it.
 
-use belay_facts::{NodeFacts, NodeRole, Span, WayClass};
+use belay_facts::{DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole, Span, WayClass};
 
 use crate::planner::{Measures, USUAL_GATES_TIME, whole_seconds};
-use crate::{Expect, Part, WayBack};
+use crate::{Expect, Part, StepKind, WayBack};
 
-/// How many servers share the datastore of this node: the members of etcd. 0 for an agent, 1 for a single server.
-pub(crate) fn servers_with(node: &NodeFacts) -> usize {
-    let etcd = node.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
-    match node.role {
-        NodeRole::Server => etcd.map_or(1, |etcd| etcd.members.len().max(1)),
-        NodeRole::Agent | NodeRole::None => 0,
+fn kube_nodes(facts: &Facts) -> impl Iterator<Item = &KubeNode> {
+    facts.cluster.iter().flat_map(|cluster| &cluster.nodes)
+}
+
+fn kind_of(node: &NodeFacts) -> Option<DatastoreKind> {
+    node.datastore.as_ref().map(|datastore| datastore.exact_kind())
+}
+
+/// How many members the embedded etcd of this node has; 0 if it has none.
+pub(crate) fn members_with(node: &NodeFacts) -> usize {
+    node.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref()).map_or(0, |etcd| etcd.members.len())
+}
+
+/// Whether some server has only etcd, or only the control plane.
+fn is_split(facts: &Facts) -> bool {
+    kube_nodes(facts).any(KubeNode::has_etcd) && kube_nodes(facts).any(|node| node.has_api() != node.has_etcd())
+}
+
+/// How many servers share the datastore of this node. 0 for an agent, 1 for a single server.
+pub(crate) fn servers_with(facts: &Facts, node: &NodeFacts) -> usize {
+    let in_cluster = kube_nodes(facts).filter(|node| node.is_server()).count();
+    match (node.role, kind_of(node)) {
+        (NodeRole::Agent | NodeRole::None, _) => 0,
+        (_, Some(DatastoreKind::Sqlite) | None) => 1,
+        (_, Some(DatastoreKind::Etcd)) if !is_split(facts) => members_with(node).max(1),
+        _ => members_with(node).max(in_cluster).max(1),
+    }
+}
+
+/// Whether the API goes on while this server is down. Two members of etcd are no majority without each other.
+pub(crate) fn keeps_api(facts: &Facts, node: &NodeFacts) -> bool {
+    let has_other_api = kube_nodes(facts).any(|other| other.has_api() && other.ready && other.name != node.name);
+    match kind_of(node) {
+        Some(DatastoreKind::Sqlite) | None => false,
+        Some(DatastoreKind::Etcd) => members_with(node) > 2 && (has_other_api || !is_split(facts)),
+        Some(_) => has_other_api,
     }
 }
 
 /// The class of the way back on this node. `asked` counts for a single server, and says whether one of several is the
 /// last with its minor version of etcd.
-pub(crate) fn way_class(node: &NodeFacts, asked: WayClass) -> WayClass {
-    match servers_with(node) {
+pub(crate) fn way_class(facts: &Facts, node: &NodeFacts, asked: WayClass) -> WayClass {
+    match servers_with(facts, node) {
         0 => WayClass::Swap,
+        _ if kind_of(node).is_some_and(|kind| !kind.is_embedded()) => WayClass::External,
         1 => asked,
         _ if asked == WayClass::LastMember => asked,
         _ => WayClass::Member,
     }
 }
 
+/// The steps that back this node up. An agent has none, nor has a server with only the control plane.
+pub(crate) fn backup_steps(node: &NodeFacts) -> Vec<StepKind> {
+    let has_data = kind_of(node).is_some_and(|kind| kind != DatastoreKind::External);
+    if has_data { vec![StepKind::Backup, StepKind::ProveBackup] } else { Vec::new() }
+}
+
 impl Measures {
-    /// With three servers the API goes on. Two are no majority without each other, so both stop answering.
-    pub(crate) fn expect_of_member(&self, servers: usize) -> Expect {
+    pub(crate) fn expect_of_member(&self, keeps_api: bool) -> Expect {
         let restart = Span::seconds(3) + self.last_start();
         let alone = self.expect();
-        let api_gap = if servers > 2 { Span::ZERO } else { whole_seconds(restart) };
+        let api_gap = if keeps_api { Span::ZERO } else { whole_seconds(restart) };
         Expect { api_gap, ..alone }
+    }
+
+    /// Across minors the old version need not read what the new one has stored (ADR 0009), so the plan names the backup too.
+    pub(crate) fn way_back_of_external(&self, node: &NodeFacts, from: &K3sVersion, to: &K3sVersion) -> WayBack {
+        let (data, restore) = match kind_of(node) {
+            Some(DatastoreKind::External) => ("the etcd of other servers", "`belay restore` on one of them"),
+            Some(DatastoreKind::ExternalEtcd) => ("an external etcd", "you restore the snapshot by hand, which"),
+            _ => ("an external database", "`belay restore`"),
+        };
+        let (old, new) = (from.minor_name(), to.minor_name());
+        let loses = if from.minor < to.minor {
+            format!(
+                "nothing by the old binary. If {old} cannot read what {new} has stored, {restore} brings the backup back, \
+                 and loses all that was written since"
+            )
+        } else {
+            "nothing".to_owned()
+        };
+        WayBack {
+            class: WayClass::External,
+            estimate: whole_seconds(Span::seconds(3) + self.last_start() + USUAL_GATES_TIME),
+            point_of_no_return: None,
+            why: format!("the data are in {data}, so only the binary goes back"),
+            loses,
+        }
     }
 
     pub(crate) fn way_back_of_member(&self, class: WayClass, servers: usize, parts: &[Part]) -> WayBack {
@@ -47,6 +108,7 @@ impl Measures {
                  it has, the files of all servers move when this one starts, and the old etcd does not start on them any \
                  more. Until then the old binary goes back"
             ),
+            None if servers == 1 => "other servers work on its etcd, so only the binary goes back".to_owned(),
             None => format!("one of {servers} servers: the others have the same data, so only the binary goes back"),
         };
         WayBack {

@@ -251,10 +251,23 @@ impl Plan {
         self.waves.iter().flat_map(|wave| &wave.steps)
     }
 
-    /// Whether the plan restores one of several servers, which begin a new cluster of etcd together.
+    /// Whether the plan restores one of several servers, which begin a new cluster of etcd together, or a
+    /// server of an external database.
     #[must_use]
     pub fn is_restored_together(&self) -> bool {
         self.restore.as_ref().is_some_and(|source| source.together.is_some())
+    }
+
+    /// Whether the node has an API that the gates ask.
+    #[must_use]
+    pub fn has_api(&self) -> bool {
+        self.steps().any(|step| step.gates.contains(&crate::GateName::Readyz))
+    }
+
+    /// Whether the node is a server with only etcd.
+    #[must_use]
+    pub fn has_only_etcd(&self) -> bool {
+        self.way_back.class.is_of_member() && !self.has_api()
     }
 
     /// Whether the run makes a backup on the node.

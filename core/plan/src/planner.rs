@@ -12,7 +12,7 @@ use belay_steps::Sizes;
 
 use crate::draft::{Draft, only_node};
 use crate::lease::set_lease;
-use crate::member::{servers_with, way_class};
+use crate::member::{backup_steps, keeps_api, members_with, servers_with, way_class};
 use crate::refusal::{Refusal, ensure_clone_can_start};
 use crate::{
     AddOns, Artifact, Expect, GateName, Goal, Material, Mebibytes, OwnCheck, Part, Plan, Step, StepKind, WayBack,
@@ -64,9 +64,8 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         Refusal::Artifact { tag: request.to.clone(), arch: node.arch.clone(), node: node.name.clone() }
     })?;
     let measures = Measures::of(node, artifact.size, request.soak);
-    let is_agent = node.role == NodeRole::Agent;
-    let (class, servers) = (way_class(node, request.class), servers_with(node));
-    let backup_to = request.backup_to.clone().filter(|_| !is_agent);
+    let (class, backups) = (way_class(facts, node, request.class), backup_steps(node));
+    let backup_to = request.backup_to.clone().filter(|_| !backups.is_empty());
     let (mut gates, not_asked) = askable_gates(facts);
     gates.retain(|gate| *gate != GateName::Charts || !request.charts_may_fail);
     gates.push(GateName::Posture);
@@ -74,12 +73,12 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         gates.push(GateName::Checks);
     }
     let add_ons = request.add_ons.get(&node.name).cloned();
-    if add_ons.is_some() && !is_agent {
+    if add_ons.is_some() && node.has_api() {
         gates.push(GateName::AddOns);
     }
     gates.sort();
     let copies = backup_to.as_ref().map(|_| StepKind::CopyBackup);
-    let wanted: Vec<StepKind> = add_ons.iter().flat_map(AddOns::steps).chain(copies).collect();
+    let wanted: Vec<StepKind> = add_ons.iter().flat_map(AddOns::steps).chain(backups).chain(copies).collect();
     let draft = Draft {
         goal: Goal::Upgrade,
         add_ons,
@@ -89,12 +88,13 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         restore: None,
         way_back: match class {
             WayClass::Swap => measures.way_back_of_agent(),
-            class if class.is_of_member() => measures.way_back_of_member(class, servers, &request.parts),
+            WayClass::External => measures.way_back_of_external(node, &from, &request.to),
+            class if class.is_of_member() => measures.way_back_of_member(class, members_with(node), &request.parts),
             _ => measures.way_back(&from, request, node)?,
         },
         expect: match class {
             WayClass::Swap => measures.expect_of_agent(),
-            class if class.is_of_member() => measures.expect_of_member(servers),
+            class if class.is_of_member() => measures.expect_of_member(keeps_api(facts, node)),
             _ => measures.expect(),
         },
         accepted: request.accepted.clone(),
@@ -128,6 +128,9 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusa
     let BackupRequest { ssh, backup_to, boots, date } = request;
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
+    if node.has_only_control_plane() {
+        return Err(Refusal::no_data(facts, node));
+    }
     if boots {
         ensure_clone_can_start(node)?;
     }
@@ -175,13 +178,15 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusa
 pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
     let cluster = facts.cluster.as_ref();
     let is_agent = facts.nodes.iter().all(|node| node.role == NodeRole::Agent);
-    let has_peers = facts.nodes.iter().any(|node| servers_with(node) > 1);
+    let has_peers = facts.nodes.iter().any(|node| servers_with(facts, node) > 1);
+    let has_only_etcd = facts.nodes.iter().any(NodeFacts::has_only_etcd);
     // On a single server, this gate would have nobody to ask.
     let gates = GateName::ALL.into_iter().filter(|gate| match gate {
         GateName::Peers => has_peers,
         // The planner adds these gates if the user has checks, or the cluster has add-ons.
         GateName::Checks | GateName::AddOns => false,
         GateName::Objects => false,
+        GateName::Readyz | GateName::Charts | GateName::Routes | GateName::Probe => !has_only_etcd,
         // Only an upgrade has it. A restore must be able to bring back a version that is less secure.
         GateName::Posture => false,
         _ => true,
@@ -213,7 +218,7 @@ impl Measures {
     pub(crate) fn of(node: &NodeFacts, binary: u64, soak: Span) -> Self {
         Self(Sizes {
             binary,
-            datastore: node.datastore.as_ref().filter(|d| d.kind != DatastoreKind::External).map_or(0, |d| d.size),
+            datastore: node.datastore.as_ref().map_or(0, |d| d.size),
             timeout_stop: node.unit.as_ref().map_or(Span::seconds(90), |unit| unit.timeout_stop),
             last_start: last_start(node).unwrap_or(Span::seconds(30)),
             soak,

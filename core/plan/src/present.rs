@@ -6,6 +6,7 @@
 use belay_facts::{DatastoreKind, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
 use belay_steps::{Earlier, Restorable};
 
+use crate::restored_servers::REVISION_MARGIN;
 use crate::{NodeMaterial, Refusal};
 
 /// Why the present state can neither be backed up nor be put back; `None` if it can.
@@ -20,18 +21,51 @@ pub fn why_unreadable(node: &NodeFacts, found: &Restorable) -> Option<String> {
     if node.helper.half_exchanged {
         return Some("a run was abandoned while it exchanged `server/`".to_owned());
     }
-    if node.datastore.as_ref().is_some_and(|datastore| datastore.kind != found.datastore) {
+    if node.datastore.as_ref().is_some_and(|datastore| !takes_part(node, datastore.exact_kind(), found.datastore)) {
         return Some("the present datastore is of another kind than the one in the backup".to_owned());
     }
     datastore_damage(node).map(|damage| format!("the present datastore {damage}"))
+}
+
+/// Whether a server with the `present` kind of datastore can take part in the restore of the `earlier` kind.
+pub(crate) fn takes_part(node: &NodeFacts, present: DatastoreKind, earlier: DatastoreKind) -> bool {
+    present == earlier || node.has_only_control_plane() && earlier == DatastoreKind::Etcd
+}
+
+/// Fails if the earlier state or the present is in an external datastore, and this server cannot restore the one to the other.
+pub(crate) fn ensure_database_takes(node: &NodeFacts, copy: &Restorable) -> Result<(), Refusal> {
+    let external = node.datastore.as_ref().and_then(|datastore| datastore.external.as_ref());
+    let name = node.name.clone();
+    match external {
+        _ if copy.datastore == DatastoreKind::ExternalEtcd => {
+            Err(Refusal::ExternalEtcd { snapshot: format!("{}/{}", copy.path, copy.datastore.stored_name()) })
+        }
+        None if copy.datastore.is_sql_server() => Err(Refusal::NoDatabase(name)),
+        None => Ok(()),
+        Some(external) if external.kind != copy.datastore => {
+            Err(Refusal::Datastore { node: name, what: copy.what, run: copy.run.clone() })
+        }
+        Some(external) => {
+            // A database that answers may have lost its table.
+            let silent = external.problem.clone().filter(|_| external.version.is_none());
+            let lacks = (!external.lacks.is_empty()).then(|| format!("its login lacks {}", external.lacks.join(", ")));
+            let is_used_up = external.ids_left.is_some_and(|left| left < 2 * REVISION_MARGIN);
+            let used_up =
+                is_used_up.then(|| "its ids are used up; start K3s once with KINE_SCHEMA_MIGRATION=1".to_owned());
+            let why = external.missing_client.clone().or(silent).or(lacks).or(used_up);
+            why.map_or(Ok(()), |why| Err(Refusal::Database { node: name, address: external.address.clone(), why }))
+        }
+    }
 }
 
 /// What is wrong with the datastore of a server, as a clause; `None` if it is whole.
 #[must_use]
 pub fn datastore_damage(node: &NodeFacts) -> Option<String> {
     let Some(datastore) = &node.datastore else { return Some("is missing".to_owned()) };
-    let is_read = match datastore.kind {
-        DatastoreKind::Sqlite => datastore.revision.is_some_and(|revision| revision > 0),
+    let is_read = match datastore.exact_kind() {
+        DatastoreKind::Sqlite | DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
+            datastore.revision.is_some_and(|revision| revision > 0)
+        }
         DatastoreKind::Etcd => datastore.etcd.is_some(),
         DatastoreKind::External => true,
     };

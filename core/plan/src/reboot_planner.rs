@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster_planner::leads_etcd;
 use crate::draft::{Draft, only_node};
 use crate::host_work::hooks_of;
-use crate::member::{servers_with, way_class};
+use crate::member::{backup_steps, keeps_api, way_class};
 use crate::planner::{Measures, askable_gates};
 use crate::{
     ClusterPlan, DrainRequest, Expect, GateName, Goal, Group, Material, Mebibytes, OwnCheck, Plan, Refusal, Server,
@@ -119,7 +119,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest) -> Result<Plan, Refusal> {
     if node.unit.as_ref().is_some_and(|unit| !unit.enabled) {
         return Err(Refusal::NotEnabled { node: node.name.clone(), unit: touched.unit.clone() });
     }
-    let (class, ssh) = (way_class(node, WayClass::Untouched), request.ssh.get(&node.name).cloned());
+    let (class, ssh) = (way_class(facts, node, WayClass::Untouched), request.ssh.get(&node.name).cloned());
     let (mut gates, mut not_asked) = askable_gates(facts);
     // No chart changes. After its own boot, Belay may lack the user's SSH agent, and so cannot ask the other servers.
     let is_asked = |gate: &GateName| *gate != GateName::Charts && (*gate != GateName::Peers || ssh.is_some());
@@ -128,12 +128,14 @@ fn plan_node(facts: &Facts, request: &RebootRequest) -> Result<Plan, Refusal> {
     gates.extend((!request.own_checks.0.is_empty()).then_some(GateName::Checks));
     gates.sort();
     let measures = Measures::of(node, node.binary.as_ref().map_or(0, |binary| binary.size), request.soak);
-    let backup_to = request.backup_to.clone().filter(|_| class != WayClass::Swap);
-    let wanted = Vec::from_iter(backup_to.as_ref().map(|_| StepKind::CopyBackup));
+    let mut wanted = backup_steps(node);
+    let backs_up = !wanted.is_empty();
+    let backup_to = request.backup_to.clone().filter(|_| backs_up);
+    wanted.extend(backup_to.as_ref().map(|_| StepKind::CopyBackup));
     let mut steps = measures.steps(&node.name, (Goal::Reboot, class), (&gates, &not_asked), &wanted);
     steps.iter_mut().filter(|step| step.kind == StepKind::Gate).for_each(|step| step.deadline = GATE_PATIENCE);
     let usual = if class == WayClass::Swap { measures.expect_of_agent() } else { measures.expect() };
-    let is_the_api = (1..=2).contains(&servers_with(node));
+    let is_the_api = class != WayClass::Swap && !keeps_api(facts, node);
     let undoable = if request.update { "a system update or a reboot" } else { "a reboot" };
     let draft = Draft {
         goal: Goal::Reboot,
@@ -152,7 +154,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest) -> Result<Plan, Refusal> {
         expect: Expect {
             api_gap: if is_the_api { usual.api_gap + USUAL_BOOT } else { Span::ZERO },
             duration: usual.duration + USUAL_BOOT,
-            disk: Mebibytes::of_bytes(if class == WayClass::Swap { 0 } else { measures.size_of_backup() }),
+            disk: Mebibytes::of_bytes(if backs_up { measures.size_of_backup() } else { 0 }),
         },
         backup_to,
         boot_backup: false,

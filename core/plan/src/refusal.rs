@@ -1,5 +1,5 @@
 use belay_checks::{Finding, Verdict};
-use belay_facts::{K3sVersion, NodeFacts};
+use belay_facts::{Facts, K3sVersion, NodeFacts};
 
 /// Why there is no plan.
 #[derive(Debug, thiserror::Error)]
@@ -24,9 +24,7 @@ pub enum Refusal {
     NoExec(String),
     #[error("the facts describe {0} nodes, and this can be done on a cluster of one node only")]
     Nodes(usize),
-    #[error(
-        "the cluster has {0} servers that do not all share one embedded etcd, and Belay cannot upgrade such a cluster"
-    )]
+    #[error("the cluster has {0} servers that do not all share one datastore, and Belay cannot upgrade such a cluster")]
     Servers(usize),
     #[error("no way back of class binary from {from} to {to}: {}", .against.join("; "))]
     Binary { from: K3sVersion, to: K3sVersion, against: Vec<String> },
@@ -49,13 +47,41 @@ pub enum Refusal {
     OtherAddress { node: String, own: Vec<String>, needs: String, why: String },
     #[error("{node} is a machine of the kind {is}, and the binary in the backup is for {needs}")]
     OtherArchitecture { node: String, is: String, needs: String },
+    #[error("{node} has only the control plane: the cluster's data are on the servers with etcd")]
+    NoData { node: String, with_etcd: String },
+    #[error("Belay does not restore an etcd that is not K3s' own")]
+    ExternalEtcd { snapshot: String },
+    #[error("the backup is of an external database, and the configuration of K3s on {0} names none of that kind")]
+    NoDatabase(String),
+    #[error("{node} cannot restore the database {address}: {why}")]
+    Database { node: String, address: String, why: String },
+    #[error("K3s still runs on {}, and would go on with the restored database", .0.join(", "))]
+    StillRuns(Vec<String>),
     #[error("{0} joined the cluster after this backup was made")]
     JoinedLater(String),
     #[error("{} would go on as the old cluster while the others are restored", .0.join(", "))]
     Split(Vec<String>),
 }
 
+/// How people restore a snapshot of an external etcd. The higher revision makes every watcher list again.
+#[must_use]
+pub fn etcd_restore_commands(snapshot: &str) -> String {
+    format!(
+        "stop K3s on all servers, and etcd on all members. Copy {snapshot} to each member, and type there: `etcdutl snapshot restore \
+         snapshot.db --bump-revision 1000000000 --mark-compacted --data-dir NEW --name NAME --initial-advertise-peer-urls URL \
+         --initial-cluster NAME=URL,…`. Start etcd on the directory NEW, and then K3s in the version of the backup"
+    )
+}
+
 impl Refusal {
+    /// For a server with only the control plane, which can be neither backed up nor cloned.
+    #[must_use]
+    pub fn no_data(facts: &Facts, node: &NodeFacts) -> Self {
+        let with_etcd = facts.cluster.iter().flat_map(|cluster| &cluster.nodes).find(|other| other.has_etcd());
+        let with_etcd = with_etcd.map_or("SERVER", |other| other.address.as_deref().unwrap_or(&other.name));
+        Self::NoData { node: node.name.clone(), with_etcd: with_etcd.to_owned() }
+    }
+
     /// What to type next.
     #[must_use]
     pub fn hint(&self) -> Option<String> {
@@ -99,6 +125,17 @@ impl Refusal {
             Self::OtherArchitecture { node, .. } => format!("restore the others without it: --without {node}"),
             Self::JoinedLater(node) => stop_for_good(std::slice::from_ref(node)),
             Self::Split(nodes) => stop_for_good(nodes),
+            Self::NoData { with_etcd, .. } => {
+                format!("type the same command on one of them, or add: --node root@{with_etcd}")
+            }
+            Self::ExternalEtcd { snapshot } => etcd_restore_commands(snapshot),
+            Self::NoDatabase(node) => format!(
+                "install K3s on {node} with the backup's token and with `datastore-endpoint`, then type the same command again"
+            ),
+            Self::Database { .. } => "mend that, then type the same command again".to_owned(),
+            Self::StillRuns(nodes) => {
+                format!("stop it on {}: systemctl stop k3s. Then type the same command again", nodes.join(", "))
+            }
             Self::NobodyAsks | Self::Artifact { .. } | Self::Nodes(_) | Self::Servers(_) | Self::Datastore { .. } => {
                 return None;
             }

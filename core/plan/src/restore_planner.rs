@@ -5,8 +5,9 @@ use belay_facts::{CopyKind, DatastoreKind, Destination, Facts, K3sVersion, NodeF
 use belay_steps::Together;
 
 use crate::draft::{Draft, only_node};
-use crate::member::servers_with;
+use crate::member::{backup_steps, keeps_api, members_with, way_class};
 use crate::planner::{Measures, USUAL_GATES_TIME, askable_gates, whole_seconds};
+use crate::present::takes_part;
 use crate::{Artifact, GateName, Goal, Material, NodeMaterial, Plan, Refusal, RestoreSource, StepKind, WayBack};
 
 /// What the user wants to restore, and what Belay found for it.
@@ -52,7 +53,7 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refu
         None => Material::of(facts).ok_or(Refusal::Facts)?,
     };
     let (node, touched) = only_node(facts, &material)?;
-    if touched.datastore != datastore {
+    if !takes_part(node, touched.datastore, datastore) {
         return Err(Refusal::Datastore { node: node.name.clone(), what: source.what, run: source.run });
     }
     let measures = Measures::of(node, source.binary_size, soak);
@@ -71,12 +72,16 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refu
     gates.retain(|gate| !incomparable.contains(gate));
     not_asked.retain(|gate| !incomparable.contains(gate));
     not_asked.extend(incomparable);
-    let way_back = way_back(&measures, unread.as_ref(), source.together.as_ref());
+    let way_back = way_back(&measures, unread.as_ref(), source.together.as_ref(), datastore);
     let backs_up = unread.is_none() && (backs_up || source.together.is_none());
     let backup_to = backup_to.filter(|_| backs_up);
     let mut wanted = if backs_up { vec![StepKind::Backup, StepKind::ProveBackup] } else { Vec::new() };
     wanted.extend(backup_to.as_ref().map(|_| StepKind::CopyBackup));
     wanted.extend(source.copy_of.as_ref().map(|_| StepKind::ReceiveBackup));
+    if datastore.is_sql_server() {
+        wanted.push(StepKind::Hold);
+        wanted.extend([StepKind::LoadRows, StepKind::ExchangeRows].into_iter().filter(|_| source.copy_of.is_none()));
+    }
     let draft = Draft {
         add_ons: None,
         goal: Goal::Restore,
@@ -116,14 +121,15 @@ pub struct BinaryRestoreRequest {
 pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Result<Plan, Refusal> {
     let BinaryRestoreRequest { to, source, ssh, soak, date } = request;
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
-    let (node, _) = only_node(facts, &material)?;
+    let (node, touched) = only_node(facts, &material)?;
     let measures = Measures::of(node, source.binary_size, soak);
     let (gates, not_asked) = askable_gates(facts);
-    let servers = servers_with(node);
-    let (way_back, expect) = match servers {
-        0 => (measures.way_back_of_agent(), measures.expect_of_agent()),
-        1 => return Err(Refusal::Facts),
-        _ => (measures.way_back_of_member(WayClass::Member, servers, &[]), measures.expect_of_member(servers)),
+    let of_server = measures.expect_of_member(keeps_api(facts, node));
+    let (way_back, expect) = match way_class(facts, node, WayClass::Keep) {
+        WayClass::Swap => (measures.way_back_of_agent(), measures.expect_of_agent()),
+        WayClass::External => (measures.way_back_of_external(node, &touched.version, &to), of_server),
+        WayClass::Member => (measures.way_back_of_member(WayClass::Member, members_with(node), &[]), of_server),
+        _ => return Err(Refusal::Facts),
     };
     let draft = Draft {
         add_ons: None,
@@ -133,7 +139,7 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
         artifacts: vec![binary_of(&source, node)],
         expect,
         wave: "restore",
-        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &[]),
+        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &backup_steps(node)),
         way_back,
         restore: Some(source),
         backup_to: None,
@@ -160,16 +166,25 @@ fn binary_of(source: &RestoreSource, node: &NodeFacts) -> Artifact {
     }
 }
 
-fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Together>) -> WayBack {
-    if let Some(together) = together {
-        let servers = count_of(together.servers.len());
+fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Together>, kind: DatastoreKind) -> WayBack {
+    if together.is_some() {
+        let (step, why) = if kind.is_sql_server() {
+            (
+                StepKind::ExchangeRows,
+                "until every server has stopped and no kine is connected, K3s starts again as it was. Then the database \
+                 exchanges all rows at once, and keeps the present ones in a table of their own",
+            )
+        } else {
+            (
+                StepKind::Restore,
+                "until every server has stopped, K3s starts again as it was. Then each sets its present data aside as files",
+            )
+        };
         return WayBack {
             class: WayClass::Aside,
             estimate: Span::ZERO,
-            point_of_no_return: Some("restore".to_owned()),
-            why: format!(
-                "until {servers} stopped, K3s starts again as it was. Then each sets its present data aside as files"
-            ),
+            point_of_no_return: Some(step.to_string()),
+            why: why.to_owned(),
             loses: "nothing".to_owned(),
         };
     }
@@ -191,15 +206,14 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
     }
 }
 
-fn count_of(servers: usize) -> String {
-    if servers == 1 { "the server has".to_owned() } else { format!("all {servers} servers have") }
-}
-
 /// The material of a plan for a server that cannot be read. It comes from the node as far as possible, and otherwise
 /// from the K3s that is restored.
 fn material_of_unread(facts: &Facts, node: &NodeFacts, then: &NodeMaterial) -> Option<Material> {
     let cluster = facts.cluster.as_ref()?;
     let mut touched = NodeMaterial { name: node.name.clone(), ..then.clone() };
+    if node.has_only_control_plane() {
+        touched.datastore = DatastoreKind::External;
+    }
     if let Some(unit) = &node.unit {
         touched.unit.clone_from(&unit.name);
         touched.unit_digest = unit.digest;

@@ -1,4 +1,5 @@
-//! Plans the restore of several servers, which begin a new cluster of etcd together from the backup of the first one (ADR 0028).
+//! Plans the restore of several servers, which begin a new cluster of etcd together from the backup of the first one (ADR 0028),
+//! and that of the servers of an external database (ADR 0042).
 
 use belay_facts::{Mutant, NodeFacts, NodeRole, mutated};
 use belay_steps::{Restorable, Together};
@@ -11,7 +12,7 @@ use crate::{
 
 /// Belay adds this to the highest known revision. The cluster may write until all servers have stopped, and its last revisions
 /// may be lost with a server.
-const REVISION_MARGIN: u64 = 1_000_000;
+pub(crate) const REVISION_MARGIN: u64 = 1_000_000;
 
 /// Stands between a run and the server of which it took the backup.
 const OF: &str = "-of-";
@@ -23,6 +24,8 @@ pub struct Members {
     /// Those that keep their data: the user left them out, or the backup does not know them.
     pub stay: Vec<String>,
     is_served: bool,
+    /// They are the servers of an external database, so none of them may go on.
+    pub share_database: bool,
 }
 
 impl Members {
@@ -31,6 +34,9 @@ impl Members {
     /// # Errors
     /// Names the servers on which the user must stop K3s.
     pub fn ensure_no_split(&self, running: &[String]) -> Result<(), Refusal> {
+        if self.share_database {
+            return if running.is_empty() { Ok(()) } else { Err(Refusal::StillRuns(running.to_vec())) };
+        }
         let majority = |members: usize| members / 2 + 1;
         let may_serve = match self.is_served {
             true if self.stay.len() >= majority(self.count) => &self.stay,
@@ -51,6 +57,19 @@ pub fn restored_revision(present: &[NodeFacts], backup: u64) -> u64 {
     if mutated(Mutant::RevisionOfBackup) { backup } else { present.unwrap_or(0).max(backup) + REVISION_MARGIN }
 }
 
+/// The members of etcd in the earlier state, or its servers if they shared an external database.
+fn servers_with_data(earlier: &EarlierState) -> Vec<&str> {
+    let of_database =
+        earlier.server.machines.iter().filter(|it| earlier.copy.datastore.is_sql_server() && !it.roles.is_empty());
+    let members = earlier.server.members.iter().map(|(name, _)| name.as_str());
+    members.chain(of_database.map(|it| it.name.as_str())).collect()
+}
+
+fn ensure_same_kind_of_database(node: &NodeFacts, copy: &Restorable) -> Result<(), Refusal> {
+    let is_same = node.datastore.as_ref().is_some_and(|datastore| datastore.exact_kind() == copy.datastore);
+    if is_same { Ok(()) } else { Err(Refusal::NoDatabase(node.name.clone())) }
+}
+
 impl GoingBack {
     /// Turns the facts into those of the restored cluster, so that they name its nodes also without an API. Returns the
     /// members of the present one.
@@ -59,23 +78,26 @@ impl GoingBack {
     /// If the facts have no node.
     pub fn adopt_earlier_nodes(&mut self, earlier: &EarlierState, without: &[String]) -> Result<Members, Refusal> {
         let is_left_out = |name: &str| without.contains(&name.to_lowercase());
-        let then: Vec<&str> = earlier.server.members.iter().map(|(name, _)| name.as_str()).collect();
+        let share_database = earlier.copy.datastore.is_sql_server();
+        let then = servers_with_data(earlier);
         let etcd = self.first()?.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
         // K3s appends a dash and eight digits to the name of the node.
         let names = etcd.iter().flat_map(|etcd| &etcd.members).map(|it| it.name.as_str());
-        let now: Vec<&str> = names.map(|name| name.rsplit_once('-').map_or(name, |(node, _)| node)).collect();
+        let mut now: Vec<&str> = names.map(|name| name.rsplit_once('-').map_or(name, |(node, _)| node)).collect();
+        let nodes = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+        now.extend(nodes.filter(|node| share_database && node.is_server()).map(|node| node.name.as_str()));
         let now = if now.is_empty() { &then } else { &now };
         let stays = |name: &&&str| is_left_out(name) || !then.iter().any(|it| it.eq_ignore_ascii_case(name));
         let stay = now.iter().filter(stays).map(|name| (*name).to_owned()).collect();
-        let members = Members { count: now.len(), stay, is_served: self.facts.cluster.is_some() };
+        let members = Members { count: now.len(), stay, is_served: self.facts.cluster.is_some(), share_database };
         self.facts = with_earlier_cluster(self.facts.clone(), &earlier.server, earlier.facts.clone());
         for node in self.facts.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
             // A node that was lost a moment ago still counts as ready, and no gate may wait for it.
             node.ready &= !is_left_out(&node.name);
             let Some(known) = earlier.server.machines.iter().find(|known| known.name == node.name) else { continue };
             node.address = node.address.take().or_else(|| known.address.clone());
-            if node.roles.is_empty() && known.is_server {
-                node.roles = vec!["control-plane".to_owned(), "etcd".to_owned()];
+            if node.roles.is_empty() {
+                node.roles.clone_from(&known.roles);
             }
         }
         Ok(members)
@@ -105,22 +127,35 @@ impl GoingBack {
         forget_etcd_cluster(&mut self.facts);
         let (first, servers) = (self.first()?, self.servers());
         let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
+        let restored = || self.facts.nodes.iter().filter(|node| names.contains(&node.name));
+        let with_data: Vec<String> =
+            restored().filter(|node| !node.has_only_control_plane()).map(|node| node.name.clone()).collect();
         let mut plans = Vec::new();
-        for node in self.facts.nodes.iter().filter(|node| names.contains(&node.name)) {
-            let member = earlier.server.members.iter().find(|(name, _)| *name == node.name);
-            let (_, address) = member.ok_or_else(|| Refusal::JoinedLater(node.name.clone()))?;
+        for node in restored() {
+            if members.share_database {
+                ensure_same_kind_of_database(node, &earlier.copy)?;
+            } else if !node.has_only_control_plane() {
+                let member = earlier.server.members.iter().find(|(name, _)| *name == node.name);
+                let (_, address) = member.ok_or_else(|| Refusal::JoinedLater(node.name.clone()))?;
+                ensure_address(node, address, "etcd")?;
+            }
             if node.arch != first.arch {
                 let (node, is, needs) = (node.name.clone(), node.arch.clone(), first.arch.clone());
                 return Err(Refusal::OtherArchitecture { node, is, needs });
             }
-            ensure_address(node, address, "etcd")?;
-            let source = self.backup_on(&node.name, &first.name, &names, &earlier.copy);
+            let source = self.backup_on(&node.name, &first.name, &with_data, &earlier.copy);
             plans.push(self.data_plan(node, &earlier.copy, source, members.is_served && node.name == first.name)?);
         }
-        let mut lost: Vec<&String> = earlier.server.members.iter().map(|(name, _)| name).chain(&members.stay).collect();
-        lost.retain(|name| !names.contains(name));
-        let lost = std::collections::BTreeSet::from_iter(lost).into_iter().cloned().collect::<Vec<_>>().join(", ");
-        if !lost.is_empty() {
+        let mut lost = servers_with_data(earlier);
+        lost.extend(members.stay.iter().map(String::as_str));
+        lost.retain(|name| !names.iter().any(|it| it == name));
+        let lost = Vec::from_iter(std::collections::BTreeSet::from_iter(lost)).join(", ");
+        if !lost.is_empty() && members.share_database {
+            self.warnings.push(format!(
+                "{lost} will not take part. Keep K3s stopped there until the restore has ended, and start it with {}",
+                earlier.copy.version
+            ));
+        } else if !lost.is_empty() {
             self.warnings.push(format!(
                 "{lost} will not take part, and cannot serve with its old data. To join it to the restored cluster, stop K3s \
                  there, move /var/lib/rancher/k3s/server/db away, and start it with `server: https://{}:6443` in its configuration",

@@ -17,7 +17,8 @@ pub struct Credentials {
 #[serde(rename_all = "kebab-case")]
 pub struct EarlierNode {
     pub name: String,
-    pub is_server: bool,
+    /// `control-plane`, `etcd`, both, or none for an agent.
+    pub roles: Vec<String>,
     pub address: Option<String>,
 }
 

@@ -36,6 +36,7 @@ steps! {
     BootBackup "boot-backup" boot_backup => Booted(BootProof) "booted",
     CopyBackup "copy-backup" copy_backup,
     Rebuild "rebuild" rebuild => Rebuilt(RebuildProof) "rebuilt",
+    LoadRows "load-rows" load_rows => Loaded(LoadProof) "loaded",
     Kured "kured" kured,
     Storage "storage" storage,
     Baseline "baseline" baseline,
@@ -46,6 +47,8 @@ steps! {
     ArmGuard "arm-guard" arm_guard => Armed(ArmProof) "armed",
     Quorum "quorum" quorum,
     Stop "stop" stop => Stopped(StopProof) "stopped",
+    Hold "hold" hold => Held(HoldProof) "held",
+    ExchangeRows "exchange-rows" exchange_rows => RowsExchanged(RowsProof) "rows-exchanged",
     Keep "keep" keep => Kept(KeepProof) "kept",
     Swap "swap" swap => Swapped(SwapProof) "swapped",
     Restore "restore" restore => Restored(PutBackSummary) "restored",
@@ -95,7 +98,7 @@ pub const UPGRADE_WITHOUT_DATA: &[StepKind] = {
     &[Fence, Stage, Images, Kured, Storage, Baseline, Hooks, Drain, ArmGuard, Stop, Swap, Start, Gate, Soak, Commit]
 };
 
-/// The steps of an upgrade on one of several servers. They all have the data, so there is no stopped copy.
+/// The steps of an upgrade on a server whose data are not its own alone, so that there is no stopped copy.
 pub const UPGRADE_OF_MEMBER: &[StepKind] = {
     use StepKind::*;
     &[
@@ -130,9 +133,27 @@ pub const RESTORE: &[StepKind] = {
 
 /// The steps of a restore that sets the present data aside as files, so that the run cannot go back: because they cannot be
 /// read, or because several servers are restored together. The first of those backs up the present, and the others get its backup.
+/// It also exchanges the rows of an external database, while all servers are held down.
 pub const RESTORE_ASIDE: &[StepKind] = {
     use StepKind::*;
-    &[Fence, ReceiveBackup, Stage, Backup, ProveBackup, CopyBackup, Rebuild, Stop, Restore, Start, Gate, Soak, Commit]
+    &[
+        Fence,
+        ReceiveBackup,
+        Stage,
+        Backup,
+        ProveBackup,
+        CopyBackup,
+        Rebuild,
+        LoadRows,
+        Stop,
+        Hold,
+        ExchangeRows,
+        Restore,
+        Start,
+        Gate,
+        Soak,
+        Commit,
+    ]
 };
 
 /// The steps of a reboot. It has no way back, and so no guard. An agent has no backup, and only one of several servers a quorum.

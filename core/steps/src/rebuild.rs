@@ -34,7 +34,7 @@ pub struct Rebuild {
 }
 
 /// Several servers that begin a new cluster of etcd together, all from the same backup. The old members do not know this
-/// cluster, so a server that kept its old data can neither join it nor disturb it.
+/// cluster, so a server that kept its old data can neither join it nor disturb it. Or the servers of an external database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Together {
@@ -42,7 +42,7 @@ pub struct Together {
     pub own: String,
     /// The server of which the backup was taken.
     pub backup_of: String,
-    /// All servers that take part. Others are no members of the new cluster.
+    /// All servers that take part, except those with only the control plane. Others are no members of the new cluster.
     pub servers: Vec<String>,
     /// The revisions of the new cluster continue above this one. It is the same on all servers, because their datastores
     /// must be equal.

@@ -1,7 +1,9 @@
-//! The datastore of a K3s server, SQLite or one member of etcd, behind one type.
+//! The datastore of a K3s server, SQLite or one member of etcd, behind one type. A copy of an external one has the form of
+//! one of these.
 
 pub(crate) mod bootstrap;
 pub(crate) mod etcd;
+pub(crate) mod external;
 pub(crate) mod growth;
 pub(crate) mod home;
 pub(crate) mod live;
@@ -14,7 +16,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use belay_facts::{DatastoreKind, Digest};
+use belay_facts::{DatastoreKind, Digest, WayClass};
 use belay_journal::durable;
 use belay_wire::{Fault, NodeTarget};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
@@ -22,6 +24,7 @@ use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use crate::datastore::bootstrap::Row;
 use crate::datastore::etcd::{Founders, Store, StoreError};
 use crate::datastore::home::{Home, SQLITE};
+use crate::datastore::live::datastore_kind;
 use crate::datastore::sqlite::{Database, DatabaseError};
 use crate::facts::credentials::address;
 use crate::facts::discovery::Installation;
@@ -57,13 +60,13 @@ impl Datastore {
         match kind {
             DatastoreKind::Sqlite => Ok(Sqlite(Database::read_only(&home.at(SQLITE))?)),
             DatastoreKind::Etcd => Ok(Etcd(Store::of_server(home.server())?)),
-            DatastoreKind::External => Err(DatastoreError::External),
+            _ => Err(DatastoreError::External),
         }
     }
 
     /// Opens a stored copy, alone, and proves that it is whole.
     pub(crate) fn stored(path: &Path, kind: DatastoreKind) -> Result<Self, DatastoreError> {
-        if kind == DatastoreKind::Etcd {
+        if kind.stored_as() == DatastoreKind::Etcd {
             etcd::check_trailer(path)?;
         }
         Self::unproven(path, kind)
@@ -71,10 +74,10 @@ impl Datastore {
 
     /// Opens a stored copy, alone, of which nothing is restored: its hash would be most of the time that reading takes.
     pub(crate) fn unproven(path: &Path, kind: DatastoreKind) -> Result<Self, DatastoreError> {
-        match kind {
+        match kind.stored_as() {
             DatastoreKind::Sqlite => Ok(Sqlite(Database::read_only(path)?)),
             DatastoreKind::Etcd => Ok(Etcd(Store::open(path)?)),
-            DatastoreKind::External => Err(DatastoreError::External),
+            _ => Err(DatastoreError::External),
         }
     }
 
@@ -170,7 +173,7 @@ pub(crate) fn raise_revision(home: &Home, kind: DatastoreKind, revision: u64) ->
     match kind {
         DatastoreKind::Sqlite => Ok(Database::writable(&home.at(SQLITE))?.raise_revision(revision)?),
         DatastoreKind::Etcd => Ok(etcd::raise_revision(home.server(), revision)?),
-        DatastoreKind::External => Err(DatastoreError::External),
+        _ => Err(DatastoreError::External),
     }
 }
 
@@ -183,9 +186,8 @@ pub(crate) fn refuse_foreign(
     founders: Option<Founders<'_>>,
 ) -> Result<(), DatastoreError> {
     match kind {
-        DatastoreKind::Sqlite => Ok(()),
         DatastoreKind::Etcd => Ok(etcd::RestoredMember::of(stored, live, founders).map(|_| ())?),
-        DatastoreKind::External => Err(DatastoreError::External),
+        _ => Ok(()),
     }
 }
 
@@ -206,32 +208,34 @@ pub(crate) fn make(
                 .map_err(|source| DatastoreError::Copy { path: stored.into(), source })
         }
         DatastoreKind::Etcd => Ok(etcd::RestoredMember::of(stored, live, founders)?.write(server)?),
-        DatastoreKind::External => Err(DatastoreError::External),
+        _ => Err(DatastoreError::External),
     }
 }
 
 /// Copies the running server's datastore to a new file, so that it is of one moment. `name` is part of what K3s calls its snapshot
-/// meanwhile.
+/// meanwhile. `progress` gets the number of rows that have come from an external database.
 pub(crate) fn save_online(
     places: &Places,
     target: &NodeTarget,
     name: &str,
     to: &Path,
     within: Duration,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<(), Fault> {
     let found = Installation::of_unit(places, &target.unit)?;
     let home = Home::live(Path::new(&target.data_dir).join("server"), target.database.as_deref());
-    save(&found, &home, (target.datastore, Path::new(&target.binary)), name, to, within)
+    save((places, &found), &home, (target.datastore, Path::new(&target.binary)), name, to, within, progress)
 }
 
 /// The same without a plan that names the node.
 pub(crate) fn save(
-    found: &Installation,
+    (places, found): (&Places, &Installation),
     home: &Home,
     (kind, binary): (DatastoreKind, &Path),
     name: &str,
     to: &Path,
     within: Duration,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<(), Fault> {
     match kind {
         DatastoreKind::Sqlite => Database::read_only(&home.at(SQLITE))
@@ -241,7 +245,7 @@ pub(crate) fn save(
         DatastoreKind::Etcd if found.unit.active_state != "active" => etcd::save_stopped(home.server(), to)
             .unwrap_or_else(|| etcd::save((binary, &found.data_dir), &address(found), name, to, within)),
         DatastoreKind::Etcd => etcd::save((binary, &found.data_dir), &address(found), name, to, within),
-        DatastoreKind::External => Err(refused("an external datastore is not on this node")),
+        _ => external::save(places, (found, kind), to, within, progress),
     }
 }
 
@@ -249,7 +253,7 @@ pub(crate) fn save(
 pub(crate) fn hot_file(kind: DatastoreKind) -> &'static str {
     match kind {
         DatastoreKind::Etcd => etcd::DATABASE,
-        DatastoreKind::Sqlite | DatastoreKind::External => "db/state.db",
+        _ => "db/state.db",
     }
 }
 
@@ -258,7 +262,7 @@ pub(crate) fn locks(kind: DatastoreKind) -> Vec<(PathBuf, Lock)> {
     match kind {
         DatastoreKind::Sqlite => vec![("db/state.db".into(), Lock::Fcntl), ("db/state.db-shm".into(), Lock::Fcntl)],
         DatastoreKind::Etcd => vec![(etcd::DATABASE.into(), Lock::Flock)],
-        DatastoreKind::External => Vec::new(),
+        _ => Vec::new(),
     }
 }
 
@@ -281,25 +285,36 @@ impl Lock {
     }
 }
 
-/// What this build can change and put back. `is_shared` says whether the plan was made for one of several servers. `None` if
-/// the run changes nothing.
-pub(crate) fn refuse_unknown(server: &Path, kind: DatastoreKind, is_shared: Option<bool>) -> Result<(), Fault> {
-    if kind == DatastoreKind::External {
-        return Err(refused("a server with an external datastore cannot be changed by this build of Belay"));
+/// Refuses a server that does not share its datastore as the plan says.
+pub(crate) fn refuse_other_sharing(found: &Installation, server: &Path, target: &NodeTarget) -> Result<(), Fault> {
+    let (kind, class) = (target.datastore, target.way_back);
+    if !kind.is_embedded() {
+        let is_known = kind != DatastoreKind::External || found.config.unmasked().is_on("disable-etcd");
+        let fits =
+            is_known && datastore_kind(found) == kind && matches!(class, WayClass::External | WayClass::Untouched);
+        return if fits {
+            Ok(())
+        } else {
+            Err(refused("the external datastore of this server is not as the plan says"))
+        };
     }
-    let Some(is_shared) = is_shared else { return Ok(()) };
-    let planned = if is_shared { "for several servers" } else { "for a single server" };
     let members = match kind {
+        // A backup of one of several servers is as good as that of a single one.
+        _ if class == WayClass::Untouched => return Ok(()),
         DatastoreKind::Etcd => {
             let read = etcd::observed(server);
             read.map_err(|error| refused(format!("who is a member of etcd could not be read: {error}")))?.members.len()
         }
-        DatastoreKind::Sqlite | DatastoreKind::External => 1,
+        _ => 1,
     };
-    if (members > 1) == is_shared {
-        return Ok(());
+    match (members, class) {
+        (2.., WayClass::Member | WayClass::LastMember) => Ok(()),
+        (2.., _) => Err(refused(format!("etcd has {members} members, and the plan was made for a single server"))),
+        // Servers with only the control plane may work on its etcd.
+        (_, WayClass::Member | WayClass::LastMember) if kind == DatastoreKind::Etcd => Ok(()),
+        _ if class.is_of_member() => {
+            Err(refused("this server has its data alone, and the plan was made for several servers"))
+        }
+        _ => Ok(()),
     }
-    let found =
-        if members > 1 { format!("etcd has {members} members") } else { "this server has its data alone".to_owned() };
-    Err(refused(format!("{found}, and the plan was made {planned}")))
 }

@@ -8,6 +8,7 @@ pub(crate) mod lay_down;
 pub(crate) mod marker;
 pub(crate) mod packaged;
 pub(crate) mod plan;
+pub(crate) mod rows;
 pub(crate) mod sides;
 pub(crate) mod stopped_copy;
 pub(crate) mod whole;

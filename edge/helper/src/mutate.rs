@@ -142,10 +142,14 @@ fn run_step(admitted: &Admitted<'_>, channel: &mut dyn Channel, op: &Op) -> Resu
     steps::run_or_probe(op, &mut step, admitted.mutation.way)
 }
 
-/// Starts K3s if it is down, unless its unit is gone or an exchange is half done.
+/// Starts K3s if it is down, unless its unit is gone or an exchange is half done, here or in its database.
 fn start_if_possible(step: &Step<'_>) -> Result<(), Fault> {
     let unit = Unit::show(step.places, &step.target().unit)?;
-    if !unit.is_down() || unit.load_state == "not-found" || unfinished_exchange(step.run()).is_some() {
+    if !unit.is_down()
+        || unit.load_state == "not-found"
+        || unfinished_exchange(step.run()).is_some()
+        || step.run().is_held()
+    {
         return Ok(());
     }
     drop_marker(step)?;

@@ -4,9 +4,12 @@ mod arm_guard;
 mod backup;
 mod boot_backup;
 mod crash;
+mod exchange_rows;
 mod fence;
+mod hold;
 mod images;
 mod keep;
+mod load_rows;
 mod make_clone;
 mod prove_backup;
 mod put_back;
@@ -38,6 +41,9 @@ pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: Way) -> Result<Rep
         Op::Rebuild(asked) => run_or_probe_effect(asked, step, way),
         Op::ArmGuard(asked) => run_or_probe_effect(asked, step, way),
         Op::Stop(asked) => run_or_probe_effect(asked, step, way),
+        Op::LoadRows(asked) => run_or_probe_effect(asked, step, way),
+        Op::Hold(asked) => run_or_probe_effect(asked, step, way),
+        Op::ExchangeRows(asked) => run_or_probe_effect(asked, step, way),
         Op::Keep(asked) => run_or_probe_effect(asked, step, way),
         Op::Swap(asked) => run_or_probe_effect(asked, step, way),
         Op::Restore(asked) => run_or_probe_effect(asked, step, way),

@@ -1,7 +1,8 @@
 //! The one path of every operation: request, plan, consent, run, outcome.
 
+use belay_engine::has_etcd_ahead;
 use belay_facts::{K3sVersion, Span};
-use belay_plan::{Goal, StepKind};
+use belay_plan::{ClusterPlan, Goal, Plan, StepKind};
 
 use crate::admission::approval::{approval_of, ensure_approved};
 use crate::admission::{admit_plan, admit_request};
@@ -11,7 +12,7 @@ use crate::exit::Exit;
 use crate::planning::encryption::{ensure_encrypted_to, keys_of_request, warn_of_clear_copies};
 use crate::prepared::{Begin, Ended, Prepared};
 use crate::preparing::{apply, backup, clone, reboot, restore, rollback, upgrade};
-use crate::request::{Mode, Request, Upgrade};
+use crate::request::{GoBack, Mode, Nodes, Request, Upgrade};
 use crate::running::on_clone::run_on_clone;
 use crate::running::run::{hosts, resume_run, start_run};
 use crate::running::signals::listen_for_signals;
@@ -127,7 +128,28 @@ async fn run_and_show(context: &Context, prepared: Prepared) -> Result<Ended, Er
         Begin::Resume { back } => resume_run(context, &prepared.plan, listen_for_signals(), *back).await?,
     };
     context.screen.show_end(&ended);
+    if context.state.run(&prepared.plan.id).states().is_ok_and(|states| has_etcd_ahead(&prepared.plan, &states))
+        && let Err(error) = take_etcd_back(context, &prepared.plan).await
+    {
+        let next = error.hints.first().cloned().unwrap_or_else(|| format!("belay rollback {}", prepared.plan.id));
+        log::warn!("the servers with only etcd did not go back: {}\n  next: {next}", error.message);
+    }
     Ok(ended)
+}
+
+/// Rolls back what an upgrade has left on the servers with only etcd, as `belay rollback` would.
+async fn take_etcd_back(context: &Context, upgrade: &ClusterPlan) -> Result<(), Error> {
+    log::info!("\nNo API server has {}, so the servers with only etcd go back too.\n", upgrade.to);
+    let soak = upgrade.nodes.iter().flat_map(Plan::steps).find_map(|step| step.length).unwrap_or_default();
+    let encrypt_to = upgrade.nodes.iter().map(|node| node.encrypt_to.clone()).max().unwrap_or_default();
+    let nodes = Nodes { without: upgrade.without.clone(), ..Nodes::default() };
+    let back = GoBack { discard_writes_since: None, soak, nodes, encrypt_to };
+    let prepared = prepare(context, &Request::Rollback { run: Some(upgrade.id.clone()), back }, Mode::Yes).await?;
+    ensure_approved(context, &prepared, true).await?;
+    if let Begin::New(facts) = &prepared.begin {
+        context.screen.show_end(&start_run(context, &prepared, facts).await?);
+    }
+    Ok(())
 }
 
 /// A run that may have K3s down already must not lose a second.
@@ -156,8 +178,6 @@ fn stopped_at(reached: &K3sVersion, error: Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use belay_plan::ClusterPlan;
-
     use super::*;
     use crate::story::{Story, facts};
 

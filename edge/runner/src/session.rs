@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use belay_cluster::agent_run;
 use belay_engine::NodeProbe;
-use belay_facts::{Destination, Digest, Facts, NodeRole, Span};
+use belay_facts::{DatastoreKind, Destination, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
 use belay_node::{Link, LinkError};
 use belay_plan::{AddOns, Artifact, Plan, RestoreSource};
 use belay_vitals::LoadMeter;
@@ -78,6 +78,11 @@ pub struct Session {
 /// wait for it. The node reads the revision from the datastore itself later.
 const REVISION_TIMEOUT: Span = Span::millis(800);
 
+/// Whether the facts have this node, with such a role.
+fn has_role(facts: &Facts, name: &str, role: impl Fn(&KubeNode) -> bool) -> bool {
+    facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|node| node.name == name && role(node))
+}
+
 impl Session {
     /// Opens the link, the route to the API, and the probe. K3s may be down: this needs its credentials, but no answer.
     ///
@@ -94,15 +99,24 @@ impl Session {
         let (target, artifact) = node_target(plan, &before)?;
         let mut link = Link::open(plan.node(), destination.as_ref()).await?;
         let is_agent = before.nodes.iter().any(|node| node.name == plan.node() && node.role == NodeRole::Agent);
+        let with_api: Vec<ServerNode> = servers
+            .iter()
+            .filter(|it| !has_role(&before, &it.name, |node| node.has_etcd() && !node.has_api()))
+            .cloned()
+            .collect();
+        // In a run on this server alone, its own balancer leads to the API.
+        let has_only_etcd = before.nodes.iter().any(NodeFacts::has_only_etcd) && !with_api.is_empty();
         let (cluster, watch, peers) = if plan.goal.is_on_clone() {
             link = link.into_clone().await?;
             (ClusterAccess::of_clone(before), None, Vec::new())
         } else if is_agent {
-            if servers.is_empty() {
+            if with_api.is_empty() {
                 let why = "it upgrades an agent, and nothing says how to reach its server".to_owned();
                 return Err(RunError::Plan { run: plan.id.clone(), why });
             }
-            (ClusterAccess::of_agent(before, servers).await?, None, Vec::new())
+            (ClusterAccess::of_agent(before, with_api).await?, None, Vec::new())
+        } else if has_only_etcd {
+            (ClusterAccess::of_agent(before, with_api).await?, None, servers)
         } else {
             let cluster = Self::open_api_of_server(plan, &mut link, &servers, before).await?;
             let watch = match destination {
@@ -180,7 +194,7 @@ impl Session {
             return self.cluster.reopen_server().await;
         }
         let link = Link::open(self.node(), self.helper.destination.as_ref()).await?;
-        if self.is_agent() {
+        if self.lacks_api() {
             self.helper.continue_on(link).await;
             return Ok(());
         }
@@ -216,16 +230,22 @@ impl Session {
         self.helper.destination.is_some()
     }
 
-    /// Whether the node is an agent.
+    /// Whether the node is an agent, or a server with only etcd. The gates ask another server then.
     #[must_use]
-    pub const fn is_agent(&self) -> bool {
+    pub const fn lacks_api(&self) -> bool {
         self.cluster.server.is_some()
     }
 
-    /// Whether the node is one of several servers.
+    /// Whether the node is a server whose data are not its own alone.
     #[must_use]
     pub const fn is_member(&self) -> bool {
         self.helper.target.way_back.is_of_member()
+    }
+
+    /// Whether the node has a member of K3s' own etcd.
+    #[must_use]
+    pub fn has_etcd(&self) -> bool {
+        self.helper.target.datastore == DatastoreKind::Etcd
     }
 
     /// Whether the node is restored together with other servers.
@@ -238,7 +258,7 @@ impl Session {
     /// ones.
     #[must_use]
     pub fn name_in_cluster(&self) -> String {
-        if self.is_agent() || self.is_member() || self.is_restored_together() {
+        if self.lacks_api() || self.is_member() || self.is_restored_together() {
             agent_run(&self.run, self.node())
         } else {
             self.run.clone()
@@ -247,7 +267,7 @@ impl Session {
 
     /// Reads the administrator's credentials again, because K3s may renew its certificates when it starts.
     pub async fn renew_credentials(&mut self) -> Result<(), RunError> {
-        if self.is_agent() {
+        if self.lacks_api() {
             if self.cluster.is_server_lost().await {
                 self.cluster.reopen_server().await?;
             }
@@ -267,7 +287,7 @@ impl Session {
     /// The highest datastore revision that a client may have seen, as far as this process knows. It does not matter for
     /// an agent, whose way back changes no datastore.
     pub async fn seen_revision(&mut self) -> u64 {
-        if self.is_agent() {
+        if self.lacks_api() {
             return 0;
         }
         let probed = self.cluster.probed_revision();

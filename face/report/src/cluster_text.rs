@@ -52,21 +52,36 @@ pub fn cluster_plan_text(plan: &ClusterPlan, style: Style) -> String {
 /// What an upgrade of several servers does to the API, and from where nothing leads back.
 fn about_several_servers(plan: &ClusterPlan) -> Vec<String> {
     let members = || plan.nodes.iter().filter(|node| node.way_back.class.is_of_member());
-    let Some(first) = members().next() else { return Vec::new() };
-    let api = match first.expect.api_gap {
-        Span::ZERO => {
-            "The API stays up: before a server is stopped, each other one says whether etcd goes on without it."
-                .to_owned()
-        }
-        gap => format!(
-            "The API is away for about {} with each server, because two have no majority without each other.",
-            planned_duration(gap)
-        ),
+    let is_all_alike = members().all(|node| node.has_api() && node.way_back.class != WayClass::External);
+    let away: Vec<&Plan> = members().filter(|node| node.expect.api_gap != Span::ZERO).collect();
+    let gap = away.iter().map(|node| node.expect.api_gap).max().map(planned_duration);
+    let asked = match members().any(|node| node.way_back.class != WayClass::External) {
+        true if is_all_alike => "each other one says whether etcd goes on without it",
+        true => "the others say whether etcd and the API go on without it",
+        false => "the API of another one must be ready",
     };
+    let api = match gap {
+        _ if members().next().is_none() => return Vec::new(),
+        None => format!("The API stays up: before a server is stopped, {asked}."),
+        Some(gap) if is_all_alike => {
+            format!(
+                "The API is away for about {gap} with each server, because two have no majority without each other."
+            )
+        }
+        Some(gap) => {
+            let away: Vec<String> = away.iter().map(|node| node.node().to_owned()).collect();
+            format!("The API is away for about {gap} with {}, because no other server can stand in.", names(&away))
+        }
+    };
+    let is_ahead = members().any(|node| node.has_only_etcd() && node.from.minor < node.to.minor);
+    let ahead = is_ahead.then(|| {
+        "If no API server keeps the new version, the servers with only etcd go back too, as long as etcd allows it."
+            .to_owned()
+    });
     let last = members().find(|node| node.way_back.class == WayClass::LastMember);
     let last = last
         .map(|node| format!("Once {} has started, no server can go back: it is {}.", node.node(), node.way_back.why));
-    std::iter::once(api).chain(last).collect()
+    std::iter::once(api).chain(ahead).chain(last).collect()
 }
 
 fn describe_group(plan: &ClusterPlan, group: &Group, style: Style) -> String {

@@ -34,8 +34,12 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
             format!("{} of run {} · revision {} · {}", restore.what, restore.run, restore.revision, restore.path);
         sheet.row("restores", &what);
         let is_backed_up = plan.steps().any(|step| step.kind == StepKind::Backup);
-        let kept = if is_backed_up { "it is backed up first and kept" } else { "it is set aside as files" };
-        if !matches!(plan.way_back.class, WayClass::Swap | WayClass::Member) {
+        let kept = match plan.steps().any(|step| step.kind == StepKind::Hold) {
+            _ if is_backed_up => "it is backed up first and kept",
+            true => "what is left of it stays in the database",
+            false => "it is set aside as files",
+        };
+        if !matches!(plan.way_back.class, WayClass::Swap | WayClass::Member | WayClass::External) {
             sheet.row("gives up", &format!("everything written since {}; {kept}", restore.taken_at));
         }
     }
@@ -158,6 +162,7 @@ fn way_back(plan: &Plan, style: Style) -> String {
         WayClass::Swap => "swap (the binary is put back, the node has no data of its own)",
         WayClass::Member => "member (the binary is put back, the data stay, since all servers have them)",
         WayClass::LastMember => "last-member (the binary is put back, until the new version has started)",
+        WayClass::External => "external (the binary is put back, the data stay where they are)",
         WayClass::Untouched | WayClass::Aside => return plan.way_back.why.clone(),
     };
     let why = if style.brief { String::new() } else { format!(". Why: {}", plan.way_back.why) };

@@ -1,7 +1,8 @@
 //! The sentences of a report: how the run ended, why it went back, and what the user should do next.
 
 use belay_engine::{EndState, Verdict};
-use belay_plan::{Goal, Reached, StepKind, WayClass};
+use belay_facts::DatastoreKind;
+use belay_plan::{Goal, Reached, StepKind, WayClass, etcd_restore_commands};
 
 use crate::model::{Report, StepOutcome, StepReport, TurnReport};
 use crate::{count, reboot_text};
@@ -126,6 +127,7 @@ fn interrupted(report: &Report) -> String {
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
     let mut next = next_for_run(report);
+    next.extend(next_for_external_datastore(report));
     if let Some(look) = next_for_sites(report) {
         if report.turn.as_ref().is_some_and(|turn| turn.asked) {
             next.clear();
@@ -133,6 +135,22 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
         next.insert(0, look);
     }
     next
+}
+
+/// What Belay leaves to people: the restore of an external etcd, and the rows that a restore has kept in a database.
+fn next_for_external_datastore(report: &Report) -> Option<String> {
+    if let Some(path) = snapshot_of_external_etcd(report) {
+        let commands = etcd_restore_commands(&format!("{path}/{}", DatastoreKind::ExternalEtcd.stored_name()));
+        let is_of_use = matches!(report.state(), Some(EndState::Committed | EndState::NeedsHuman));
+        return is_of_use.then(|| format!("if you ever need the backup: {commands}."));
+    }
+    let exchange = report.steps.iter().find(|step| step.kind == Some(StepKind::ExchangeRows))?;
+    let table = exchange.proof()?.get("before")?.as_str().filter(|_| report.state() == Some(EndState::Committed))?;
+    Some(format!("the database still has the rows from before. When you need them no more: `DROP TABLE {table};`"))
+}
+
+fn snapshot_of_external_etcd(report: &Report) -> Option<&str> {
+    report.receipt.as_ref().filter(|receipt| receipt.kind.as_deref() == Some("external-etcd"))?.path.as_deref()
 }
 
 /// What to do about a site that the way back did not bring back.
@@ -162,6 +180,9 @@ fn next_for_run(report: &Report) -> Vec<String> {
     let hint = report.turn.as_ref().and_then(|turn| turn.fault.as_ref()).and_then(|fault| fault.hint.clone());
     let to = &report.to;
     match state {
+        EndState::Committed if report.goal == Goal::Backup && snapshot_of_external_etcd(report).is_some() => {
+            vec!["nothing.".to_owned()]
+        }
         EndState::Committed if report.goal == Goal::Backup => {
             vec!["nothing. `belay restore` lists this backup with the others; `belay prune` never removes the last good one.".to_owned()]
         }
@@ -256,7 +277,8 @@ fn repair(report: &Report) -> Vec<String> {
 
 /// The run whose backup the user can restore: this one, or, if it made no backup, the one that it restored.
 fn backup_to_restore(report: &Report) -> Option<&str> {
-    let own = report.receipt.as_ref().map(|_| report.run.as_str());
+    let own =
+        report.receipt.as_ref().filter(|_| snapshot_of_external_etcd(report).is_none()).map(|_| report.run.as_str());
     own.or_else(|| report.restore.as_ref().map(|source| source.run.as_str()))
 }
 

@@ -11,7 +11,7 @@ pub struct Prevented {
     pub test: &'static str,
 }
 
-pub const PREVENTED: [Prevented; 9] = [
+pub const PREVENTED: [Prevented; 8] = [
     Prevented {
         case: "a download that is not the release",
         how: "Belay finds the checksum by the exact file name, and never keeps or runs a file that does not match it",
@@ -32,7 +32,7 @@ pub const PREVENTED: [Prevented; 9] = [
     },
     Prevented {
         case: "a backup without its token",
-        how: "a backup contains the token, and its receipt says whether that opens the cluster's keys; SQL servers are refused",
+        how: "a backup contains the token, and its receipt says whether that opens the cluster's keys",
         file: "edge/helper/src/tests/backup.rs",
         test: "a_receipt_says_decrypts_only_where_the_saved_token_opens_the_cluster_keys",
     },
@@ -41,12 +41,6 @@ pub const PREVENTED: [Prevented; 9] = [
         how: "no step removes a datastore: Belay exchanges the two states of a server and keeps the other one beside it",
         file: "edge/helper/src/tests/restore.rs",
         test: "a_restore_is_put_back_to_the_present_exactly",
-    },
-    Prevented {
-        case: "ids that run out in an SQL database",
-        how: "refused: this version does not upgrade clusters on MySQL or PostgreSQL, whose ids end at 2,147,483,647",
-        file: "core/checks/tests/checks/check.rs",
-        test: "what_belay_cannot_do_cannot_be_accepted",
     },
     Prevented {
         case: "a script of K3s that removes volumes",
@@ -165,7 +159,7 @@ mod tests {
         // a check which the user wrote. `timedatectl` only tells a pass whether the clock is set. On a node, `getent` resolves the
         // name of an agent's server, and the installed K3s brings images. `timeout` runs `ansible-inventory` on the coordinator.
         // `ssh-keygen` signs an approval there, and verifies it on a node. For a planner, a server runs its own `belay`.
-        // `systemd-run` starts the hooks that root has put on a node.
+        // `systemd-run` starts the hooks that root has put on a node. `self.program` and `etcdctl` are the clients of external databases.
         let known = [
             "\"ssh\"",
             "\"ssh-keygen\"",
@@ -178,9 +172,11 @@ mod tests {
             "&places.systemctl",
             "&places.timedatectl",
             "&resolved",
+            "&self.program",
             "&stored",
             "belay",
             "binary",
+            "etcdctl",
             "getent",
             "program",
             "slot",

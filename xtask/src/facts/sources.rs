@@ -133,6 +133,10 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.datastore.no_way_back", "mount points in `DATA/server`, and the file system of its parent"),
     ("node.datastore.open_instead", "`/proc/PID/fd` of the processes in K3s' control group"),
     ("node.datastore.etcd", "see below"),
+    (
+        "node.datastore.external",
+        "`psql`, `mariadb`, `mysql` or `etcdctl`, with `datastore-endpoint` and the environment of K3s",
+    ),
     ("node.datastore.bootstrap", "`/bootstrap/…` in the datastore, against the token and the files of `DATA/server`"),
     ("node.datastore.growth", "sizes and times of `DATA/server/db/snapshots` and `/var/lib/belay/node/backups`"),
     ("node.datastore.etcd.cluster", "the log, `member/wal`"),

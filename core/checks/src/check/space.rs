@@ -51,9 +51,12 @@ impl Space {
 
 fn needs_of_server(binary: u64, datastore: &DatastoreFacts) -> Vec<(&'static str, u64)> {
     let server = datastore.size.saturating_add(SERVER_FILES);
+    if !datastore.kind.is_embedded() {
+        return vec![("binary", binary), ("data", EXTRACTED), ("state", server.saturating_add(binary))];
+    }
     let start = match datastore.kind {
         DatastoreKind::Etcd => datastore.size.saturating_add(ETCD_START),
-        DatastoreKind::Sqlite | DatastoreKind::External => 0,
+        _ => 0,
     };
     vec![
         ("datastore", datastore.size.saturating_mul(2).saturating_add(start)),

@@ -114,14 +114,19 @@ fn names(rule: &Rule) -> BTreeSet<String> {
 }
 
 /// Facts whose absence is an answer: no run is open (`check.rs` tests that only root can know this), the user did not ask for a
-/// deep check, and the place of the datastore has no problem.
-const ABSENCE_IS_AN_ANSWER: [&str; 5] = [
+/// deep check, and the datastore has no problem, or is not an external one.
+const ABSENCE_IS_AN_ANSWER: [&str; 10] = [
     // Facts that 6c6a90c saved lack it.
     "/nodes/0/around/kernel_log",
     "/nodes/0/helper/open_run",
     "/nodes/0/userland",
     "/nodes/0/datastore/no_way_back",
     "/nodes/0/datastore/open_instead",
+    "/nodes/0/datastore/external",
+    "/nodes/0/datastore/external/ids_left",
+    "/nodes/0/datastore/external/lacks",
+    "/nodes/0/datastore/external/missing_client",
+    "/nodes/0/datastore/external/problem",
 ];
 
 #[test]

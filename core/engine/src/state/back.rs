@@ -16,7 +16,7 @@ impl RunState {
     /// Goes back to earlier steps after a fault of the kind `Stale`. K3s ran when it should not have, because of a boot
     /// or an administrator, so what these steps saw is no longer true.
     pub(super) fn rewind(&mut self, plan: &Plan, step: &str, fault: &Fault) {
-        use StepKind::{Keep, PutBack, Restore, Stop, Swap, SwapBack};
+        use StepKind::{Hold, Keep, PutBack, Restore, Stop, Swap, SwapBack};
         let back = self.turn.as_ref().map(|(reached, _)| plan.inverse(*reached)).unwrap_or_default();
         let ways = [plan.steps().cloned().collect(), back];
         let Some(way) = ways.iter().find(|way| way.iter().any(|s| s.id == step)) else { return };
@@ -24,6 +24,7 @@ impl RunState {
         let again: &[StepKind] = match stale.kind {
             Keep | Swap | Restore => &[Stop, Keep, Swap, Restore],
             PutBack => &[Stop, PutBack],
+            Hold => &[Stop, Hold],
             // The new version ran after all and may have written data, so the way back of the plan's class is needed.
             SwapBack => {
                 if let Some((reached, _)) = &mut self.turn {

@@ -21,6 +21,9 @@ impl RunState {
         }
         let outlook = match (plan.way_back.class, is_gate) {
             _ if plan.goal == Goal::Reboot => "Belay cannot undo a reboot, so no other node begins",
+            _ if step.kind == StepKind::ExchangeRows => {
+                "the database has all of the old rows or all of the new ones, and every server stays down"
+            }
             (WayClass::LastMember, _) => {
                 "the other servers go on, and this one cannot go back, because its old etcd does not start any more"
             }

@@ -5,7 +5,7 @@ use belay_plan::{Plan, Reached, Step, StepKind};
 
 use super::{RunState, StepState};
 use crate::FaultKind;
-use crate::cluster::FIRST_OF_TURN;
+use crate::cluster::{FIRST_OF_TURN, GIVE_UP_DATA};
 
 impl RunState {
     /// Whether this run may hold the node: `fence` was begun, and the node did not refuse it because of another run.
@@ -55,7 +55,7 @@ impl RunState {
             plan.steps().any(|step| step.kind == kind && counts(step))
         };
         // `restore` exchanges the data, so from its beginning on only the stopped copy leads back.
-        if [StepKind::Start, StepKind::Restore, StepKind::Crash, StepKind::Reboot].into_iter().any(begun) {
+        if [StepKind::Start, StepKind::Crash, StepKind::Reboot].into_iter().chain(GIVE_UP_DATA).any(begun) {
             Reached::Started
         } else if begun(StepKind::Stop) {
             Reached::Stopped

@@ -50,4 +50,10 @@ impl ConfigFacts {
     pub fn last(&self, key: &str) -> Option<&str> {
         self.effective(key).last().copied()
     }
+
+    /// Whether a switch is on, in one of the spellings of Go's `strconv.ParseBool`.
+    #[must_use]
+    pub fn is_on(&self, key: &str) -> bool {
+        matches!(self.last(key), Some("1" | "t" | "T" | "true" | "True" | "TRUE"))
+    }
 }

@@ -95,7 +95,7 @@ fn a_known_plan_has_nothing_unknown() {
 fn an_edited_plan_is_not_mistaken_for_a_later_one() {
     let text = made().to_yaml().unwrap();
     assert!(matches!(Plan::outline(&format!("{text}pause-between: 5s\n")), Err(PlanError::Yaml(_))));
-    let unknown = text.replacen(&format!("kind: {}", StepKind::Keep), "kind: hold", 1);
+    let unknown = text.replacen(&format!("kind: {}", StepKind::Keep), "kind: juggle", 1);
     assert_ne!(unknown, text);
     assert!(matches!(Plan::outline(&unknown), Err(PlanError::Yaml(_))));
     let edited = plan_of_later_version(|plan| plan["pause-between"] = json!("5s")).replacen("5s", "6s", 1);

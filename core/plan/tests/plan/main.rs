@@ -4,6 +4,7 @@
 
 mod add_ons;
 mod cluster;
+mod databases;
 mod given;
 mod going_back;
 mod host_work;
@@ -13,4 +14,5 @@ mod preview;
 mod reboot;
 mod restore;
 mod servers;
+mod split;
 mod waves;

@@ -51,6 +51,9 @@ fn finish_run(places: &Places, run: NodeRun) -> Result<&'static str, Fault> {
     if !begun_here && run.stood_down {
         return Ok("left as it is: it needs a human, then `belay resume`");
     }
+    if marked && run.is_held() {
+        return Ok("K3s stays down while the rows of its database are exchanged; `belay resume` goes on");
+    }
     // This marker is from a restore whose intent was never journalled, or from an interrupted swap. Nothing is half
     // done, and only the marker would keep K3s down.
     if marked && run.seen_at_turn.is_none() && !run.put_back_open() && run.restore_plan.is_none() {

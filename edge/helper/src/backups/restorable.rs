@@ -178,12 +178,12 @@ fn read_live_datastore(
     if kind == DatastoreKind::Sqlite && fs::metadata(home.at(SQLITE)).is_ok_and(|meta| meta.len() == 0) {
         return Err(refused(format!("the present datastore {} is empty", home.at(SQLITE).display())));
     }
-    if kind != DatastoreKind::Etcd || found.unit.active_state != "active" {
+    if kind == DatastoreKind::Sqlite || kind == DatastoreKind::Etcd && found.unit.active_state != "active" {
         return Datastore::of_home(&home, kind).attempt(what);
     }
     tree::remove_tree(scratch)?;
     durable::create_dir(scratch, 0o700).attempt(what)?;
     let copy = scratch.join("snapshot.db");
-    save_online(places, target, "difference", &copy, within)?;
+    save_online(places, target, "difference", &copy, within, &mut |_| {})?;
     Datastore::stored(&copy, kind).attempt(what)
 }

@@ -10,8 +10,8 @@ const STATUS: Field = Field(3, "status");
 const ADDRESSES: Field = Field(5, "addresses");
 const TYPE: Field = Field(1, "type");
 const ADDRESS: Field = Field(2, "address");
-/// The label that K3s gives to its servers.
-const ROLE: &str = "node-role.kubernetes.io/control-plane";
+/// The roles for which K3s gives its servers a label.
+const ROLES: [&str; 2] = ["control-plane", "etcd"];
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct StoredCluster {
@@ -23,7 +23,7 @@ pub(crate) struct StoredCluster {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StoredNode {
     pub name: String,
-    pub is_server: bool,
+    pub roles: Vec<String>,
     /// Its internal and external addresses.
     pub addresses: Vec<String>,
     /// The internal ones alone.
@@ -47,7 +47,7 @@ impl StoredCluster {
     /// The node with this name, or else the last server, or else the first node.
     pub(crate) fn node(&self, name: &str) -> Option<&StoredNode> {
         let named = self.nodes.iter().find(|node| node.name == name);
-        named.or_else(|| self.nodes.iter().rfind(|node| node.is_server)).or(self.nodes.first())
+        named.or_else(|| self.nodes.iter().rfind(|node| !node.roles.is_empty())).or(self.nodes.first())
     }
 }
 
@@ -65,9 +65,10 @@ impl StoredNode {
                 addresses.push(text);
             }
         }
+        let has_role = |role: &&str| node.meta().label(&format!("node-role.kubernetes.io/{role}")).is_some();
         Some(Self {
             name: String::from_utf8_lossy(node.meta().name).into_owned(),
-            is_server: node.meta().label(ROLE).is_some(),
+            roles: ROLES.into_iter().filter(has_role).map(str::to_owned).collect(),
             addresses,
             internal,
         })

@@ -14,6 +14,8 @@ use belay_wire::Fault;
 
 use crate::backups::manifest::{MANIFEST, Manifest};
 use crate::backups::restorable::path_in_backup;
+use crate::datastore::external::without_passwords;
+use crate::datastore::home::names_in;
 use crate::files::fault::Attempt as _;
 use crate::files::tree;
 use crate::files::tree::TreeCopy;
@@ -21,6 +23,8 @@ use crate::files::tree::TreeCopy;
 /// Links below a stored directory are followed up to this size. Such a link may lead to a whole disk of pictures, and
 /// K3s reads no configuration that is larger.
 const LARGEST_LINKED: u64 = 64 * 1024 * 1024;
+
+const LARGEST_CONFIGURATION: u64 = 1024 * 1024;
 
 /// The directory `files` of a backup that is being made.
 pub(crate) struct StoredFiles<'a> {
@@ -57,6 +61,26 @@ impl<'a> StoredFiles<'a> {
             let name = path_in_backup(Path::new(""), path).to_string_lossy().into_owned();
             self.links.insert(name, target.to_string_lossy().into_owned());
         }
+    }
+
+    /// Takes the password of the database out of the stored configuration. A copy of the backup must not open the live database.
+    pub(crate) fn leave_out_passwords(&self, server: &Path) -> Result<(), Fault> {
+        let (mut todo, server) = (vec![self.backup.join("files")], path_in_backup(self.backup, server));
+        while let Some(path) = todo.pop() {
+            let what = || format!("the password in {} could not be left out", path.display());
+            let meta = fs::symlink_metadata(&path).attempt(what)?;
+            if meta.is_dir() && path != server {
+                todo.extend(names_in(&path).into_iter().map(|name| path.join(name)));
+            } else if meta.is_file() && meta.len() <= LARGEST_CONFIGURATION {
+                let bytes = fs::read(&path).attempt(what)?;
+                let text = String::from_utf8_lossy(&bytes);
+                let without = without_passwords(&text);
+                if without != text {
+                    durable::replace(&path, without.as_bytes(), 0o600).attempt(what)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Replaces the links in a stored directory by the content that they lead to.

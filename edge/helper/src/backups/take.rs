@@ -71,7 +71,9 @@ fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fau
             durable::create_dir(old, 0o700).attempt(|| format!("{} could not be created", old.display()))?;
         }
         let within = step.mutation.deadline.duration().saturating_sub(step.begun.elapsed());
-        save_online(step.places, step.target(), &step.mutation.run, &datastore, within)?;
+        let (mutation, channel) = (step.mutation, &mut *step.channel);
+        let mut progress = |rows| channel.progress(&format!("copying the database: {rows} rows"), 0, 0);
+        save_online(step.places, &mutation.target, &mutation.run, &datastore, within, &mut progress)?;
         crash_point(format_args!("copied the datastore online"));
         stored.links.clear();
         for name in files_of_server(&server) {
@@ -93,6 +95,9 @@ fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fau
     let found = Installation::of_unit(step.places, &step.target().unit)?;
     for path in files_outside_server(step, &found) {
         stored.add(&path)?;
+    }
+    if step.target().datastore.is_sql_server() {
+        stored.leave_out_passwords(&server)?;
     }
     // The binary is stored at its real path. The unit may name a link to it.
     found.unit.program().into_iter().for_each(|program| stored.record_link(Path::new(program)));

@@ -58,7 +58,7 @@ impl CloneFiles {
         let files = Self {
             data: own.data_dir.into(),
             binary: own.binary.into(),
-            kind: receipt.kind,
+            kind: receipt.kind.stored_as(),
             member_address: None,
             file: own.database,
             named: original.named_files(step, receipt, &mounted),

@@ -56,10 +56,16 @@ pub(super) fn write(step: &Step<'_>, original: &Original, files: &CloneFiles, ow
     addresses.dedup();
     let network = step.places.proc.join("1/ns/net");
     let host_network = std::fs::read_link(&network).attempt(|| format!("{} could not be read", network.display()))?;
+    let mut environment = variables(&found.unit, &mut Vec::new());
+    let mut words = words(original, files, &step.data_dir(), own);
+    if step.target().datastore.is_sql_server() {
+        environment.retain(|(name, _)| name != "K3S_DATASTORE_ENDPOINT" && name != "PGPASSWORD");
+        words = on_sqlite(words);
+    }
     let launch = Launch {
-        words: words(original, files, &step.data_dir(), own),
+        words,
         api: address(found),
-        environment: variables(&found.unit, &mut Vec::new()),
+        environment,
         addresses,
         mounts: files.mounts.clone(),
         host_network: host_network.to_string_lossy().into_owned(),
@@ -100,6 +106,10 @@ fn words(original: &Original, files: &CloneFiles, data_dir: &Path, own: &StoredN
     if is_set("server") {
         words.push("--server=".to_owned());
     }
+    // A clone is alone, so it needs the whole control plane.
+    if found.config.unmasked().is_on("disable-apiserver") {
+        words.extend(["apiserver", "controller-manager", "scheduler"].map(|part| format!("--disable-{part}=false")));
+    }
     if files.kind == DatastoreKind::Etcd {
         words.push("--etcd-disable-snapshots".to_owned());
     }
@@ -112,6 +122,21 @@ fn words(original: &Original, files: &CloneFiles, data_dir: &Path, own: &StoredN
         words.push(format!("--node-ip={taken}"));
     }
     words
+}
+
+/// Gives K3s its own SQLite instead of the external database, whose login must be in no word. With an empty endpoint,
+/// `cluster-init` would count (`assignManagedDriver` in `pkg/cluster` of K3s).
+fn on_sqlite(words: Vec<String>) -> Vec<String> {
+    let (mut words, mut kept) = (words.into_iter(), Vec::new());
+    while let Some(word) = words.next() {
+        match word.strip_prefix('-').and_then(|flag| flag.trim_start_matches('-').strip_prefix("datastore-endpoint")) {
+            Some("") => drop(words.next()),
+            Some(_) => {}
+            None => kept.push(word),
+        }
+    }
+    kept.push("--datastore-endpoint=sqlite://".to_owned());
+    kept
 }
 
 /// The flag that keeps the API server from asking webhooks, given the user's own arguments for it. No webhook can answer
@@ -134,7 +159,16 @@ fn without_webhooks(arguments: &[&str]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::without_webhooks;
+    use super::{on_sqlite, without_webhooks};
+
+    #[test]
+    fn no_word_of_a_clone_names_the_live_database() {
+        let words = "k3s server --datastore-endpoint mysql://a -datastore-endpoint=postgres://b --debug".split(' ');
+        assert_eq!(
+            on_sqlite(words.map(str::to_owned).collect()).join(" "),
+            "k3s server --debug --datastore-endpoint=sqlite://"
+        );
+    }
 
     #[test]
     fn the_admission_plugins_of_the_user_stay_as_they_are() {

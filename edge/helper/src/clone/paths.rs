@@ -53,6 +53,7 @@ impl Places {
         NodeTarget {
             // K3s' upgrade image searches for a process `k3s … server` and kills it, so this one has another name.
             binary: text(root.join("k3s-clone")),
+            datastore: original.datastore.stored_as(),
             data_dir: text(self.clone_data()),
             database: database.and_then(|file| Some(text(root.join("database").join(Path::new(file).file_name()?)))),
             program_dir: original.program_dir.as_ref().map(|_| text(root.join("programs"))),

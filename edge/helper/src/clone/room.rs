@@ -15,11 +15,10 @@ use crate::files::fault::{Attempt as _, refused};
 use crate::files::tree::size_of;
 use crate::node::step::Step;
 
-/// Settings with which K3s does not start without the outside world, or has no API.
-const IMPOSSIBLE: [(&str, &str); 4] = [
+/// Settings with which K3s does not start without the outside world.
+const IMPOSSIBLE: [(&str, &str); 3] = [
     ("vpn-auth", "K3s joins a VPN with it before it starts, and a clone has no network"),
     ("vpn-auth-file", "K3s joins a VPN with it before it starts, and a clone has no network"),
-    ("disable-apiserver", "this server has no API that could answer"),
     ("disable-etcd", "this server has no datastore of its own"),
 ];
 
@@ -54,8 +53,8 @@ impl Needs {
 
 pub(crate) fn ensure_room(step: &Step<'_>, original: &Original, needs: &Needs) -> Result<(), Fault> {
     let target = step.target();
-    if target.datastore == DatastoreKind::External {
-        return Err(refused("the backup cannot be booted: its datastore is an external database"));
+    if matches!(target.datastore, DatastoreKind::External | DatastoreKind::ExternalEtcd) {
+        return Err(refused("the backup cannot be booted: its datastore is not K3s' own etcd, nor a table of kine"));
     }
     let found = &original.found;
     for (key, why) in IMPOSSIBLE {

@@ -16,6 +16,9 @@ const LEAST: i64 = 24 * 3600;
 /// How the datastore has grown beyond the largest of the copies that are a day old: snapshots that K3s took (not compressed ones), and
 /// backups of Belay's. A database that was defragmented grows back to its size of before, which is no growth.
 pub(crate) fn growth(places: &Places, found: &Installation, kind: DatastoreKind) -> Option<Growth> {
+    if !kind.is_embedded() {
+        return None;
+    }
     let backups = files(&places.state.join("backups")).into_iter().map(|dir| dir.join(kind.stored_name()));
     let mut copies: Vec<PathBuf> = backups.collect();
     if kind == DatastoreKind::Etcd {

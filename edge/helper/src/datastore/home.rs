@@ -62,7 +62,7 @@ impl Home {
         let path = match kind {
             DatastoreKind::Sqlite => self.at(SQLITE),
             DatastoreKind::Etcd => self.at(ETCD),
-            DatastoreKind::External => return None,
+            _ => return None,
         };
         let beside = || Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?));
         Some(fs::canonicalize(&path).ok().or_else(beside).unwrap_or(path))
@@ -104,7 +104,7 @@ impl Home {
         let carries = |at: &Path| match kind {
             DatastoreKind::Sqlite => self.server.join("db") == at,
             DatastoreKind::Etcd => [self.server.join("db"), self.server.join(ETCD)].iter().any(|path| path == at),
-            DatastoreKind::External => false,
+            _ => false,
         };
         if let Some(point) = self.mounts_below(&mounts).find(|at| !carries(at)) {
             return Some(format!("{} is a mount point, and cannot be exchanged", point.display()));
@@ -175,7 +175,7 @@ pub(crate) fn copy_datastore(
             copy.left_out = &|name| name.to_str().is_some_and(is_not_of_datastore);
             copy.copy(&from, &to.join(ETCD))?;
         }
-        DatastoreKind::External => {}
+        _ => {}
     }
     belay_journal::durable::sync_dir(&to.join("db")).attempt(what)
 }
@@ -199,7 +199,7 @@ pub(crate) fn pairs(home: &Home, kind: DatastoreKind, copy: &Path) -> Vec<(PathB
             names.into_iter().map(|name| (live.join(&name), copied.join(&name))).collect()
         }
         DatastoreKind::Etcd => vec![(live, copy.join(ETCD))],
-        DatastoreKind::External => Vec::new(),
+        _ => Vec::new(),
     }
 }
 

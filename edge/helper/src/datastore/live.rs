@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::DatastoreKind;
 
+use crate::datastore::external;
 use crate::datastore::home::{Home, SQLITE};
 use crate::facts::discovery::Installation;
 use crate::facts::process::processes;
@@ -23,14 +24,15 @@ const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
 pub(crate) fn datastore_kind(found: &Installation) -> DatastoreKind {
     let db = found.data_dir.join("server/db");
     match endpoint(found) {
+        _ if found.config.unmasked().is_on("disable-etcd") => DatastoreKind::External,
         _ if found.data_dir.join("server").join(LOG).is_dir() => DatastoreKind::Etcd,
-        Some(endpoint) if sqlite_file(&endpoint).is_none() => DatastoreKind::External,
+        Some(endpoint) if sqlite_file(&endpoint).is_none() => external::kind_of(&endpoint),
         None if db.join("etcd").is_dir() && !db.join("state.db").exists() => DatastoreKind::Etcd,
         _ => DatastoreKind::Sqlite,
     }
 }
 
-fn endpoint(found: &Installation) -> Option<String> {
+pub(super) fn endpoint(found: &Installation) -> Option<String> {
     found.config.last("datastore-endpoint").map(str::trim).filter(|endpoint| !endpoint.is_empty()).map(str::to_owned)
 }
 
@@ -68,7 +70,7 @@ pub(crate) fn open_instead(places: &Places, found: &Installation, home: &Home, k
     let expected = match kind {
         DatastoreKind::Sqlite => home.at(SQLITE),
         DatastoreKind::Etcd => home.at(DATABASE),
-        DatastoreKind::External => return None,
+        _ => return None,
     };
     let group = &found.unit.control_group;
     if found.unit.main_pid == 0 || group.is_empty() {

@@ -61,7 +61,7 @@ pub(crate) fn is_of_datastore(kind: DatastoreKind, name: &Path) -> bool {
     match kind {
         DatastoreKind::Sqlite => SQLITE.iter().any(|file| name == Path::new(file)),
         DatastoreKind::Etcd => name.starts_with(ETCD),
-        DatastoreKind::External => false,
+        _ => false,
     }
 }
 
@@ -73,7 +73,7 @@ fn names(home: &Home, kind: DatastoreKind) -> Result<Vec<PathBuf>, Fault> {
         }
         DatastoreKind::Sqlite => Ok(SQLITE.map(PathBuf::from).into()),
         DatastoreKind::Etcd => below(home, Path::new(ETCD)),
-        DatastoreKind::External => Ok(Vec::new()),
+        _ => Ok(Vec::new()),
     }
 }
 

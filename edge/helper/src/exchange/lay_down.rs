@@ -13,6 +13,7 @@ use belay_journal::durable;
 use belay_wire::Fault;
 
 use crate::backups::manifest::{MANIFEST, Manifest};
+use crate::datastore::external::LEFT_OUT;
 use crate::facts::unit::daemon_reload;
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::tree::copy_file;
@@ -33,8 +34,12 @@ pub(crate) fn missing_files(step: &Step<'_>) -> Result<Vec<String>, Fault> {
     let paths = names.map(|name| Path::new("/").join(name));
     let wanted = |path: &PathBuf| !path.starts_with(data_dir.join("server")) && *path != step.binary();
     let links = links_without_content(&files)?.into_keys();
-    let missing: BTreeSet<PathBuf> =
-        paths.chain(links).filter(wanted).filter(|path| path.symlink_metadata().is_err()).collect();
+    // Such a file would take the place of the endpoint that works.
+    let lacks_password = |path: &PathBuf| {
+        fs::read_to_string(files.join(path.strip_prefix("/").unwrap_or(path))).is_ok_and(|text| text.contains(LEFT_OUT))
+    };
+    let missing = paths.chain(links).filter(wanted).filter(|path| path.symlink_metadata().is_err());
+    let missing: BTreeSet<PathBuf> = missing.filter(|path| !lacks_password(path)).collect();
     Ok(missing.iter().map(|path| path.to_string_lossy().into_owned()).collect())
 }
 

@@ -94,7 +94,7 @@ fn set_marker(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault> {
 /// Raises the revision of the kept datastore above every one that the abandoned version gave to clients. Otherwise
 /// revisions would run backwards, and clients that watch would miss changes.
 fn raise_revision(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault> {
-    if is_begun(step, plan)? || mutated(Mutant::ForgetRevision) {
+    if is_begun(step, plan)? || !step.target().datastore.is_embedded() || mutated(Mutant::ForgetRevision) {
         return Ok(());
     }
     // Raises the revision in the copy before the copy is live. K3s cannot start in between, and a later start begins

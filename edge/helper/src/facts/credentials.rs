@@ -19,7 +19,15 @@ use crate::files::places::Places;
 pub fn credentials(places: &Places) -> Result<Credentials, Fault> {
     let found = Installation::find(places)?.filter(|found| found.role == NodeRole::Server);
     let found = found.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
-    credentials_of(&found.data_dir.join("server"), address(&found))
+    let has_api = !found.config.unmasked().is_on("disable-apiserver");
+    credentials_of(&found.data_dir.join("server"), if has_api { address(&found) } else { balancer(&found) })
+}
+
+/// Where a server with only etcd passes requests on to the servers with the API (`pkg/cli/server/server.go` of K3s).
+fn balancer(found: &Installation) -> String {
+    let port = |key: &str| found.config.last(key).and_then(|text| text.parse::<u16>().ok()).filter(|port| *port > 0);
+    let has_two = port("supervisor-port").is_some_and(|port| port != api_port(found));
+    format!("127.0.0.1:{}", port("lb-server-port").unwrap_or(6444) - u16::from(has_two))
 }
 
 /// The credentials in a `server` directory, for the API at `address`.

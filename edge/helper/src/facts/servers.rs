@@ -1,6 +1,6 @@
-//! Whether an agent would reach a server at its next start.
+//! Whether an agent, or a server with only the control plane, would reach a server at its next start.
 //!
-//! It tries the address in its configuration, and those that it remembers from its last run (`pkg/agent/loadbalancer` of
+//! An agent tries the address in its configuration, and those that it remembers from its last run (`pkg/agent/loadbalancer` of
 //! K3s).
 
 use std::fs;
@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
+use belay_facts::NodeRole;
 use serde_json::Value;
 
 use crate::facts::discovery::Installation;
@@ -39,7 +40,8 @@ pub(crate) fn why_no_server_answers(places: &Places, found: &Installation, url: 
             return None;
         }
     }
-    Some(format!("no server answers this agent at {}", servers.join(", ")))
+    let who = if found.role == NodeRole::Agent { "agent" } else { "server" };
+    Some(format!("no server answers this {who} at {}", servers.join(", ")))
 }
 
 /// `host:port` of a server's URL, without a login that it may have.
@@ -58,7 +60,7 @@ fn remembered(found: &Installation, configured: &str) -> Option<Vec<String>> {
     };
     let file: Value = serde_json::from_slice(&json).unwrap_or_default();
     let is_same = file.get("ServerURL").and_then(Value::as_str) == Some(&format!("https://{configured}"));
-    let is_used = is_same && found.config.last("disable-apiserver-lb") != Some("true");
+    let is_used = is_same && found.role == NodeRole::Agent && found.config.last("disable-apiserver-lb") != Some("true");
     let listed = file.get("ServerAddresses").and_then(Value::as_array).filter(|_| is_used);
     Some(listed.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect())
 }

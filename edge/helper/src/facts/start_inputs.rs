@@ -43,6 +43,8 @@ pub(crate) fn missing_inputs(places: &Places, found: &Installation) -> Vec<Strin
         gone.map(|(flag, path)| format!("{path}, which `{flag}` names, is missing")).collect();
     if found.role == NodeRole::Agent {
         missing.extend(missing_to_join(places, found));
+    } else if config.is_on("disable-etcd") {
+        missing.extend(setting(found, "server").and_then(|url| why_no_server_answers(places, found, url)));
     }
     missing
 }

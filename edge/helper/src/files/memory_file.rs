@@ -4,7 +4,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
-use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::fs::{MemfdFlags, Mode, memfd_create};
 
 /// A file for another program that is on no disk, and goes with this process.
 pub(crate) struct MemoryFile(File);
@@ -12,6 +12,8 @@ pub(crate) struct MemoryFile(File);
 impl MemoryFile {
     pub(crate) fn with(content: &[u8]) -> io::Result<Self> {
         let file = File::from(memfd_create("belay", MemfdFlags::CLOEXEC)?);
+        // The clients of databases refuse a file with a password that others could read.
+        rustix::fs::fchmod(&file, Mode::RUSR | Mode::WUSR)?;
         file.write_all_at(content, 0)?;
         Ok(Self(file))
     }

@@ -8,7 +8,7 @@ use std::fs;
 use belay_facts::{CopyKind, DataLink, K3sVersion, Span, Undo, WayClass};
 use belay_journal::JournalError;
 use belay_steps::{ArmGuard, CloneProof, CrashProof, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together};
-use belay_steps::{BackedUp, BootProof};
+use belay_steps::{BackedUp, BootProof, HoldProof, LoadProof, RowsProof};
 use belay_wire::{
     ArmProof, BackupReceipt, FenceProof, GuardReport, KeepProof, LaterVersion, NodeTarget, Op, RebuildProof,
     StageProof, StartProof, StopProof, SwapProof,
@@ -55,6 +55,14 @@ pub struct NodeRun {
     pub rebuilt_from: Option<(CopyKind, String)>,
     /// The servers that are restored together with this one.
     pub together: Option<Together>,
+    /// The external database may have a table of this run.
+    pub load_intended: bool,
+    pub loaded: Option<LoadProof>,
+    /// The marker may keep K3s down, for an exchange of rows on this server or on another.
+    pub hold_intended: bool,
+    pub held: Option<HoldProof>,
+    pub exchange_intended: bool,
+    pub rows_exchanged: Option<RowsProof>,
     /// A restore was decided, so the directories may already be exchanged.
     pub restore_plan: Option<ExchangePlan>,
     pub restored: Option<PutBackSummary>,
@@ -218,6 +226,9 @@ impl NodeRun {
                 self.stood_down = false;
             }
             Op::Stop(Stop) => self.stop_intended = true,
+            Op::LoadRows(_) => self.load_intended = true,
+            Op::Hold(_) => (self.hold_intended, self.held) = (true, None),
+            Op::ExchangeRows(_) => self.exchange_intended = true,
             Op::Keep(_) => self.kept = None,
             Op::Crash(_) => self.stopped = None,
             Op::Swap(Swap) => {
@@ -288,6 +299,9 @@ impl NodeRun {
             }
             Proof::Rebooting(_) => self.is_rebooting = true,
             Proof::Rebuilt(proof) => self.rebuilt = Some(proof.clone()),
+            Proof::Loaded(proof) => self.loaded = Some(proof.clone()),
+            Proof::Held(proof) => self.held = Some(proof.clone()),
+            Proof::RowsExchanged(proof) => self.rows_exchanged = Some(proof.clone()),
             Proof::Restored(summary) => self.restored = Some(summary.clone()),
             Proof::PutBack(summary) => self.put_back = Some(summary.clone()),
             // Later steps need no proof of these.
@@ -319,6 +333,12 @@ impl NodeRun {
     #[must_use]
     pub fn expects_new(&self) -> bool {
         (self.swapped.is_some() || self.restored.is_some()) && !self.swapped_back && self.put_back.is_none()
+    }
+
+    /// Whether K3s must stay down, because only the coordinator knows how far the exchange of rows is.
+    #[must_use]
+    pub const fn is_held(&self) -> bool {
+        self.hold_intended && self.restore_plan.is_none()
     }
 
     /// Whether a restore was decided, is not finished, and was not turned back.

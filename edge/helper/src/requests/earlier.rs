@@ -70,7 +70,7 @@ pub(crate) fn earlier(places: &Places, what: CopyKind, run: &str) -> Result<Earl
 }
 
 fn machine(node: &StoredNode) -> EarlierNode {
-    EarlierNode { name: node.name.clone(), is_server: node.is_server, address: node.addresses.first().cloned() }
+    EarlierNode { name: node.name.clone(), roles: node.roles.clone(), address: node.addresses.first().cloned() }
 }
 
 fn is_own_address(value: &str) -> bool {

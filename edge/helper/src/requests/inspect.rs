@@ -20,7 +20,7 @@ use crate::datastore::growth::growth;
 use crate::datastore::home::SQLITE;
 use crate::datastore::live::{datastore_kind, live_home, open_instead, other_file};
 use crate::datastore::sqlite::Database;
-use crate::datastore::{bootstrap, etcd};
+use crate::datastore::{bootstrap, etcd, external};
 use crate::facts::discovery::{Installation, host_name};
 use crate::facts::disk::disk_facts;
 use crate::facts::encryption::encryption;
@@ -224,7 +224,8 @@ fn datastore_facts(places: &Places, found: &Installation, notes: &mut Vec<String
     let kind = datastore_kind(found);
     let home = live_home(found);
     let mut facts = DatastoreFacts {
-        kind,
+        kind: if kind.is_embedded() { kind } else { DatastoreKind::External },
+        external: None,
         path: None,
         size: 0,
         integrity: None,
@@ -241,6 +242,14 @@ fn datastore_facts(places: &Places, found: &Installation, notes: &mut Vec<String
     let db = found.data_dir.join("server/db");
     match kind {
         DatastoreKind::External => {}
+        DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
+            let (external, told) = external::look(places, found, kind);
+            if external.missing_client.is_none() && external.problem.is_none() && external.version.is_none() {
+                notes.push(format!("needs root: the database {} was not asked", external.address));
+            }
+            (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
+            facts.bootstrap = told.bootstrap.and_then(|rows| bootstrap_facts(found, kind, &rows, notes));
+        }
         DatastoreKind::Etcd => {
             facts.size = fs::canonicalize(db.join("etcd")).map_or(0, |dir| size_of(&dir));
             facts.path = Some(db.join("etcd").to_string_lossy().into_owned());

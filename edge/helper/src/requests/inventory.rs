@@ -53,21 +53,29 @@ pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inven
             let stored = Datastore::of_home(&home, kind).attempt(what)?;
             tally_objects(&stored, source(home.at(SQLITE))).attempt(what)
         }
-        // etcd overwrites pages of its database file while another process reads them, so this reads a snapshot.
-        DatastoreKind::Etcd => {
+        // etcd overwrites pages of its database file while another process reads them, so this reads a snapshot. An
+        // external database is read as its backup is.
+        _ => {
             let _lock = lock_scratch_dir(places, within)?;
             let scratch = scratch_dir(places);
             tree::remove_tree(&scratch)?;
             durable::create_dir(&scratch, 0o700).attempt(what)?;
             let copy = scratch.join("snapshot.db");
             let binary = found.unit.program().unwrap_or_default().to_owned();
-            let read = save(&found, &live_home(&found), (kind, Path::new(&binary)), "objects", &copy, within)
-                .and_then(|()| Datastore::unproven(&copy, kind).attempt(what))
-                .and_then(|stored| tally_objects(&stored, source(copy.clone())).attempt(what));
+            let read = save(
+                (places, &found),
+                &live_home(&found),
+                (kind, Path::new(&binary)),
+                "objects",
+                &copy,
+                within,
+                &mut |_| {},
+            )
+            .and_then(|()| Datastore::unproven(&copy, kind).attempt(what))
+            .and_then(|stored| tally_objects(&stored, source(copy.clone())).attempt(what));
             tree::remove_tree(&scratch)?;
             read
         }
-        DatastoreKind::External => Err(refused("an external datastore is not on this node")),
     }
 }
 

@@ -80,7 +80,8 @@ impl ChannelClone {
 fn usage(machine: &Places) -> Result<Reply, Fault> {
     let clone = machine.of_clone();
     let target = all_runs(&clone).pop().and_then(|run| run.target).ok_or_else(|| refused("there is no clone yet"))?;
-    let home = Home::live(machine.clone_data().join("server"), machine.clone_target(&target).database.as_deref());
+    let target = machine.clone_target(&target);
+    let home = Home::live(machine.clone_data().join("server"), target.database.as_deref());
     let log = if target.datastore == DatastoreKind::Sqlite { size_of(&home.at("db/state.db-wal")) } else { 0 };
     let running = processes(&clone)?.into_iter().filter_map(|process| process_facts(&clone, process.pid));
     Ok(Reply::Usage {

@@ -4,13 +4,13 @@
 use std::fs;
 use std::path::Path;
 
-use belay_facts::{DatastoreKind, NodeRole, WayClass};
+use belay_facts::{DatastoreKind, NodeRole};
 use belay_journal::durable;
 use belay_steps::Fence;
 use belay_wire::{Fault, FenceProof};
 
 use crate::datastore::home::refuse_mounts;
-use crate::datastore::{etcd, refuse_unknown};
+use crate::datastore::{etcd, refuse_other_sharing};
 use crate::facts::discovery::Installation;
 use crate::facts::token;
 use crate::files::fault::{Attempt as _, refused};
@@ -68,12 +68,7 @@ impl Effect for Fence {
                 NodeRole::Agent | NodeRole::None => Ok(Before::default()),
             };
         }
-        let is_shared = match target.way_back {
-            // A backup of one of several servers is as good as that of a single one.
-            WayClass::Untouched => None,
-            class => Some(class.is_of_member()),
-        };
-        refuse_unknown(&step.server(), target.datastore, is_shared)?;
+        refuse_other_sharing(&found, &step.server(), target)?;
         // Checks now, while K3s runs, what would stop the way back later, when K3s is down.
         refuse_mounts(step.places, &step.home(), target.datastore)?;
         token::matches(&found.config, &step.server()).map_err(|why| refused(format!("no way back: {why}")))?;
@@ -120,14 +115,15 @@ fn needed_at_start(step: &Step<'_>) -> u64 {
             let database = fs::metadata(step.home().at(etcd::DATABASE)).map_or(0, |database| database.len());
             database.saturating_add(2 * etcd::SEGMENT)
         }
-        DatastoreKind::Sqlite | DatastoreKind::External => 0,
+        _ => 0,
     }
 }
 
 /// Whether space must be reserved for the stopped copy. Once the copy exists, it uses that space, and a later
 /// generation reserves none.
 fn needs_reserve(step: &Step<'_>) -> bool {
-    !needs_others(step.target()) && step.run().kept.is_none() && !step.run().swap_intended && !step.keep().exists()
+    let has_copy = !needs_others(step.target()) && step.target().datastore.is_embedded();
+    has_copy && step.run().kept.is_none() && !step.run().swap_intended && !step.keep().exists()
 }
 
 fn reserve_space(path: &Path, bytes: u64) -> Result<u64, Fault> {

@@ -10,7 +10,7 @@ use crate::backups::receipt::prove;
 use crate::backups::restorable::find_restorable;
 use crate::backups::take::{back_up, refuse_rotation};
 use crate::clone::{Needs, Original, SOURCE, ensure_disk, ensure_room, make_and_start};
-use crate::datastore::hot_file;
+use crate::datastore::{external, hot_file};
 use crate::files::fault::refused;
 use crate::files::tree::{remove_tree, size_of};
 use crate::node::effect::{Effect, Found};
@@ -72,7 +72,10 @@ fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, Ba
         return Ok((original, receipt));
     }
     let original = Original::live(step)?;
-    let datastore = size_of(&step.home().at(hot_file(step.target().datastore)));
+    let datastore = match step.target().datastore {
+        kind if kind.is_sql_server() => external::look(step.places, &original.found, kind).1.size,
+        kind => size_of(&step.home().at(hot_file(kind))),
+    };
     ensure_room(step, &original, &Needs { binary: size_of(&step.binary()), datastore, versions, copies: COPIES })?;
     // K3s first writes its snapshot beside the live datastore.
     if step.target().datastore == DatastoreKind::Etcd {

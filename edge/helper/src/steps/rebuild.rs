@@ -44,12 +44,14 @@ impl Effect for Rebuild {
         if earlier.binary_digest != target.new || earlier.version != target.new_version {
             return Err(refused("the earlier state on this node is not the one that the plan names"));
         }
-        if earlier.datastore != target.datastore {
+        let has_only_control_plane =
+            (earlier.datastore, target.datastore) == (DatastoreKind::Etcd, DatastoreKind::External);
+        if earlier.datastore != target.datastore && !has_only_control_plane {
             return Err(refused("the cluster now uses another kind of datastore than this earlier state"));
         }
         if what == CopyKind::Backup {
             let stored = Path::new(&earlier.path).join(earlier.datastore.stored_name());
-            let refusal = refuse_foreign(&stored, &step.server(), earlier.datastore, self.founders(step));
+            let refusal = refuse_foreign(&stored, &step.server(), target.datastore, self.founders(step));
             refusal.map_err(|why| refused(why.to_string()))?;
         }
         if self.takes_only_datastore() && !step.server().join("tls").is_dir() {
@@ -79,7 +81,7 @@ impl Effect for Rebuild {
         });
         let made = rebuild(step, self, &partial, apart.as_ref())
             .and_then(|()| durable::rename(&partial, &path).attempt(|| format!("{} is not complete", path.display())))
-            .and_then(|()| proof(step, &path, apart.clone()));
+            .and_then(|()| proof(step, self, &path, apart.clone()));
         if made.is_err() {
             for old in [Some(path), Some(partial), apart.map(|apart| apart.path.into())].into_iter().flatten() {
                 let _ = remove_tree(&old);
@@ -222,7 +224,9 @@ fn rebuild_from_backup(
     let kind = step.target().datastore;
     let home = home_for_datastore(step, to, apart)?;
     durable::create_dir(&home.server().join("db"), 0o700).attempt(what)?;
-    make(&backup.join(kind.stored_name()), &live, home.server(), kind, asked.founders(step)).attempt(what)?;
+    if kind.is_embedded() {
+        make(&backup.join(kind.stored_name()), &live, home.server(), kind, asked.founders(step)).attempt(what)?;
+    }
     let db = to.join("db");
     // Old directories of etcd, which K3s keeps when it resets etcd. `restore` carries the snapshots over.
     for entry in fs::read_dir(live.join("db")).into_iter().flatten().flatten().filter(|_| apart.is_none()) {
@@ -276,12 +280,16 @@ fn copy_tree(
     copy.copy(from, to)
 }
 
-fn proof(step: &Step<'_>, path: &Path, apart: Option<Apart>) -> Result<RebuildProof, Fault> {
+fn proof(step: &Step<'_>, asked: &Rebuild, path: &Path, apart: Option<Apart>) -> Result<RebuildProof, Fault> {
     let kind = step.target().datastore;
     let what = || format!("the datastore in {} could not be read", path.display());
     let path = path.to_string_lossy().into_owned();
     let home = Home::copied(&path, apart.as_ref());
-    let revision = Datastore::of_home(&home, kind).and_then(|read| read.revision()).attempt(what)?;
+    let revision = if kind.is_embedded() {
+        Datastore::of_home(&home, kind).and_then(|read| read.revision()).attempt(what)?
+    } else {
+        find_restorable(step.places, asked.what, &asked.run)?.0.revision
+    };
     Ok(RebuildProof {
         inode: inode(Path::new(&path)).ok_or_else(|| failed("the rebuilt directory vanished"))?,
         mark: mark(&home, kind)?,

@@ -7,6 +7,8 @@ use belay_steps::Release;
 use belay_wire::{Fault, ReleaseProof};
 
 use crate::datastore::home::beside;
+use crate::exchange::marker::drop_marker;
+use crate::exchange::rows::{exchange_of, scratch_of_rows};
 use crate::exchange::whole::is_marked_by;
 use crate::facts::unit::{Unit, queue};
 use crate::files::fault::{Attempt as _, human, refused};
@@ -29,6 +31,9 @@ impl Effect for Release {
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
+        if step.run().is_held() && !step.run().exchange_intended && is_marked_by(&step.data_dir(), &step.mutation.run) {
+            drop_marker(step)?;
+        }
         if step.run().put_back_open() || is_marked_by(&step.data_dir(), &step.mutation.run) {
             return Err(refused("a put-back is open on this node; the interlock stays until it is finished"));
         }
@@ -87,6 +92,13 @@ impl Effect for Release {
             remove_copy(&path, &step.server())?;
         }
         remove_tree(&partial_path(&step.keep()))?;
+        if step.run().load_intended && !step.run().exchange_intended {
+            // The run must end also if the database is away. The table is then in nobody's way.
+            let _ = exchange_of(step).and_then(|exchange| exchange.drop_new());
+        }
+        if step.run().exchange_intended {
+            durable::remove(&scratch_of_rows(step)).attempt(|| "the copy of the earlier rows could not be removed")?;
+        }
         // Removes an unfinished backup: it contains the cluster's keys.
         remove_tree(&partial_path(&step.places.backup_dir(&step.mutation.run)))?;
         remove_tree(&step.data_dir().join(format!(".belay-extract-{}", step.mutation.run)))?;

@@ -54,7 +54,7 @@ impl Effect for Restore {
             _ => {
                 raise_marker(step, &step.server(), &step.rebuilt())?;
                 let decided = if step.sets_aside() { decide_aside(step, self.seen) } else { decide(step, self.seen) };
-                if decided.is_err() {
+                if decided.is_err() && !step.run().is_held() {
                     drop_marker(step)?;
                 }
                 decided?
@@ -142,11 +142,12 @@ fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let together = step.run().together.clone();
     let has_own_backup = together.as_ref().is_none_or(Together::is_own_backup);
     // All servers have the same objects, so one list is enough.
-    if together.is_some() && has_own_backup {
+    if together.is_some() && has_own_backup && target.datastore.is_embedded() {
         list_what_is_left(step, &copy, rebuilt.revision);
     }
     // Several servers need the same revision. The last one of a broken datastore is unknown.
     let revision = together.map_or(rebuilt.revision.max(seen).saturating_add(LARGE_MARGIN), |it| it.revision);
+    let revision = step.run().rows_exchanged.as_ref().map_or(revision, |rows| rows.revision);
     Ok(ExchangePlan {
         kept_inode: rebuilt.inode,
         abandoned_inode: inode(&step.server()).unwrap_or(0),

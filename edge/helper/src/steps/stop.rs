@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use belay_facts::{Digest, WayClass};
+use belay_facts::{DatastoreKind, Digest, WayClass};
 use belay_steps::Stop;
 use belay_wire::{Fault, FaultKind, StopProof};
 
@@ -49,7 +49,8 @@ impl Effect for Stop {
             if run.staged.is_none() {
                 return Err(refused("nothing is staged on this node"));
             }
-            if run.proven.is_none() && has_own_data(step.target()) && !step.sets_aside() {
+            let has_data = has_own_data(step.target()) && step.target().datastore != DatastoreKind::External;
+            if run.proven.is_none() && has_data && !step.sets_aside() {
                 return Err(refused("this node's backup has no receipt"));
             }
         }

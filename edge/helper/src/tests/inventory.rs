@@ -96,7 +96,7 @@ fn a_snapshot_by_k3s_is_read_only_if_it_is_of_today() {
 #[test]
 fn a_node_without_a_datastore_says_so() {
     let node = Node::new();
-    fs::write(node.path("etc/rancher/k3s/config.yaml"), "datastore-endpoint: mysql://x\n").unwrap();
+    fs::write(node.path("etc/rancher/k3s/config.yaml"), "datastore-endpoint: nats://x\n").unwrap();
     let fault = read(&node, false).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Refused);
     assert!(fault.message.contains("external"), "{}", fault.message);

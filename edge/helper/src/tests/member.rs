@@ -100,7 +100,7 @@ fn the_last_member_goes_back_only_until_its_new_version_has_started() {
 
 #[test]
 fn a_plan_for_several_servers_does_not_touch_a_single_one() {
-    let mut node = node_with(&etcd());
+    let mut node = Node::new();
     node.target.way_back = WayClass::Member;
     assert!(node.fault(node.fence(), FaultKind::Refused).contains("the plan was made for several servers"));
 }

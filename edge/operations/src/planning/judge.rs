@@ -139,7 +139,7 @@ pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Op
     let kind = standing.datastore.map(|kind| match kind {
         DatastoreKind::Sqlite => " --datastore sqlite",
         DatastoreKind::Etcd => " --datastore etcd",
-        DatastoreKind::External => " --datastore external",
+        _ => " --datastore external",
     });
     let mut hints =
         vec![format!("{intro} {}: first belay upgrade --to {first} (all upgrades: {})", route.to, rungs.join(", "))];

@@ -1,7 +1,9 @@
 //! Plans a rehearsal or a drill, on a clone of the live server or of a backup.
 
-use belay_facts::{CopyKind, DatastoreKind, Facts, NodeRole, Span, why_no_room};
-use belay_plan::{ClusterPlan, NodeMaterial, RehearsalRequest, earlier_node, rehearsal_plan, with_earlier_cluster};
+use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, Facts, NodeRole, Span, why_no_room};
+use belay_plan::{
+    ClusterPlan, NodeMaterial, Refusal, RehearsalRequest, earlier_node, rehearsal_plan, with_earlier_cluster,
+};
 use belay_runner::StoredCopy;
 
 use crate::context::{Context, today};
@@ -57,11 +59,13 @@ async fn read_server(context: &Context) -> Result<CloneSource, Error> {
             let why = format!("{} is an agent, and has no data to make a clone of", node.name);
             return Err(Error::refused(why).with_hint(elsewhere));
         }
-        if node.datastore.as_ref().is_some_and(|datastore| datastore.kind == DatastoreKind::External) {
-            return Err(Error::refused(format!(
-                "the datastore of {} is an external database, which a clone cannot have",
-                node.name
-            )));
+        if node.has_only_control_plane() {
+            return Err(Refusal::no_data(&facts, node).into());
+        }
+        let kind = node.datastore.as_ref().map(DatastoreFacts::exact_kind);
+        if matches!(kind, Some(DatastoreKind::External | DatastoreKind::ExternalEtcd)) {
+            let why = format!("a clone cannot have the external datastore of {}", node.name);
+            return Err(Error::refused(why).with_hint("try the release on a staging cluster: docs/manual/stages.md"));
         }
     }
     if facts.cluster.is_none() {

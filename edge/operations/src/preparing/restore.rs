@@ -5,7 +5,7 @@ use std::path::Path;
 
 use belay_facts::{CopyKind, Destination};
 use belay_node::{Link, Restorable};
-use belay_plan::{EarlierState, GoingBack};
+use belay_plan::{EarlierState, GoingBack, Refusal};
 use belay_report::{count, size};
 
 use super::several_servers::plan_servers;
@@ -47,8 +47,12 @@ pub async fn prepare(
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let mut back = read_cluster(context.node(), asked, backup_directory(backup_to)?).await?;
+    if let Some(node) = back.facts.nodes.first().filter(|node| node.has_only_control_plane()) {
+        return Err(Refusal::no_data(&back.facts, node).into());
+    }
     let mut link = open_link(context.node()).await?;
     let earlier = read_earlier(context, &mut link, CopyKind::Backup, run).await?;
+    back.ensure_database_takes(&earlier)?;
     let plan = if back.has_several_servers(&earlier) {
         plan_servers(&mut back, &earlier, &asked.nodes, context.node()).await?
     } else {

@@ -27,7 +27,9 @@ pub async fn plan_servers(
     // Lost servers take long not to answer, so Belay asks them only if it matters.
     if members.ensure_no_split(&members.stay).is_err() {
         let mut running = running_servers(&options.reaching_only(&members.stay, &then), &back.facts, server).await;
-        running.extend(now.iter().filter(|node| node.ready).map(|node| node.name.clone()));
+        // A broken database leaves a lost server ready for ever. The database itself tells later who is connected.
+        let counts = |node: &&KubeNode| node.ready && !(members.share_database && options.is_left_out(&node.name));
+        running.extend(now.iter().filter(counts).map(|node| node.name.clone()));
         members
             .ensure_no_split(&members.stay.iter().filter(|name| running.contains(name)).cloned().collect::<Vec<_>>())?;
     }

@@ -30,6 +30,9 @@ use crate::reaching::facts::{add_other_nodes, without_left_out};
 use crate::reaching::options::NodeOptions;
 use crate::request::Upgrade;
 
+/// The rule that a rehearsal ends.
+const NOT_REHEARSED: &str = "belay-split-not-rehearsed";
+
 /// Refuses wrong options before it reads a node, and findings that block before it downloads anything.
 pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Error> {
     // What the cache says about the target does not count here: the mirror may have another binary by now.
@@ -55,8 +58,10 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let canaries = find_canaries(context, &asked.canaries, &judged).await?;
     // A rehearsal counts only for its binary, which is not known yet.
     judged.keep_rehearsals_of(&[]);
-    let judge_or_refuse = |judged: &Facts, knowledge: &Knowledge| {
+    let may_be_rehearsed = facts.rehearsal_of(&to).is_some();
+    let judge_or_refuse = |judged: &Facts, knowledge: &Knowledge, knows_binary: bool| {
         let mut findings = judge(judged, Some(to.clone()), &policy, knowledge)?;
+        findings.retain(|finding| knows_binary || !may_be_rehearsed || finding.rule != NOT_REHEARSED);
         describe_open_run(&mut findings, gathered.holding.as_ref());
         if !belay_checks::blocks(&findings) {
             return Ok(findings);
@@ -64,7 +69,7 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
         let ladder = ladder_hints(judged, &to, knowledge).unwrap_or_default();
         Err(blocked_error(findings, gathered.notes.clone(), judged, knowledge).with_hints(ladder))
     };
-    let before_download = judge_or_refuse(&judged, knowledge)?;
+    let before_download = judge_or_refuse(&judged, knowledge, false)?;
     ensure_checks_say_yes(context, &own_checks.0).await?;
     if let Some(cluster) = &mut facts.cluster {
         add_unwatched(context.node(), cluster).await;
@@ -87,9 +92,9 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     };
     let has_learned_nothing = known(&knowledge.releases) == known(&context.known()?.knowledge.releases);
     facts.keep_rehearsals_of(&releases.iter().map(|release| release.digest).collect::<Vec<_>>());
-    let is_same = has_learned_nothing && judged.rehearsals == facts.rehearsals;
+    let is_same = has_learned_nothing && !may_be_rehearsed && judged.rehearsals == facts.rehearsals;
     judged.rehearsals.clone_from(&facts.rehearsals);
-    let findings = if is_same { before_download } else { judge_or_refuse(&judged, knowledge)? };
+    let findings = if is_same { before_download } else { judge_or_refuse(&judged, knowledge, true)? };
     let advisories = count_advisories(&judged, Some(&to), knowledge);
     warn_of_unknown_images(&releases);
     let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);

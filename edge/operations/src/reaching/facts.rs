@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Destination, Facts, KubeNode};
+use belay_facts::{DatastoreFacts, DatastoreKind, Destination, Facts, KubeNode, NodeFacts};
 use belay_runner::gather_passwords;
 
 use super::link::open_link;
@@ -39,10 +39,13 @@ pub async fn add_other_nodes(
     let others = nodes().filter(|node| is_asked(node) || !asked.is_left_out(&node.name)).count() > 1;
     let mut ssh: BTreeMap<String, Destination> =
         facts.nodes.first().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
-    // A rule refuses servers that share no etcd, and says why. No login would help.
-    let role = |node: &KubeNode, role: &str| node.roles.iter().any(|one| one == role);
-    let servers = nodes().filter(|node| role(node, "control-plane")).count();
-    let is_refused = servers > 1 && nodes().any(|node| role(node, "control-plane") && !role(node, "etcd"));
+    // A rule refuses servers that share no datastore which Belay knows, and says why. No login would help.
+    let is_alone = |node: &NodeFacts| match node.datastore.as_ref().map(DatastoreFacts::exact_kind) {
+        Some(DatastoreKind::Sqlite) => true,
+        Some(DatastoreKind::External) => !node.has_only_control_plane(),
+        _ => false,
+    };
+    let is_refused = nodes().filter(|node| node.has_api()).count() > 1 && facts.nodes.first().is_some_and(is_alone);
     if !others || is_refused {
         if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| !cluster.nodes.is_empty()) {
             options.ensure_in_cluster(&cluster.nodes)?;

@@ -43,24 +43,26 @@ impl NodeOptions {
     #[must_use]
     pub fn for_nodes(mut self, names: &[&str], plan: &ClusterPlan, cluster: &[KubeNode]) -> Self {
         let wanted = |name: &str| names.iter().any(|one| one.eq_ignore_ascii_case(name));
-        for (node, to) in Self::of_plan(plan).hosts.into_iter().filter(|(node, _)| wanted(node)) {
+        // The other servers are asked too.
+        let is_asked = |name: &str| wanted(name) || plan.servers.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+        for (node, to) in Self::of_plan(plan).hosts.into_iter().filter(|(node, _)| is_asked(node)) {
             if self.inventory.is_none() {
                 self.hosts.entry(node).or_insert(to);
             }
         }
-        self.hosts.retain(|node, _| wanted(node));
+        self.hosts.retain(|node, _| is_asked(node) && cluster.iter().any(|it| it.name.eq_ignore_ascii_case(node)));
         self.without.extend(cluster.iter().map(|node| node.name.to_lowercase()).filter(|node| !wanted(node)));
         self
     }
 
     /// The same options, with each server that the user left out but that is up: before another server is stopped, it has
-    /// to say whether etcd goes on without that one.
+    /// to say whether the cluster goes on without that one.
     #[must_use]
     pub fn with_all_servers(&self, cluster: &[KubeNode]) -> Self {
-        let has_etcd = |node: &&KubeNode| node.roles.iter().any(|role| role == "etcd");
+        let servers = || cluster.iter().filter(|node| node.is_server());
         let mut options = self.clone();
-        if cluster.iter().filter(has_etcd).count() > 1 {
-            for node in cluster.iter().filter(has_etcd).filter(|node| node.ready) {
+        if servers().count() > 1 {
+            for node in servers().filter(|node| node.ready) {
                 options.without.remove(&node.name.to_lowercase());
             }
         }

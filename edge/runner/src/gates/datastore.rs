@@ -14,7 +14,7 @@ pub async fn ask(session: &mut Session) -> Answer {
             },
             Err(error) => return Answer::not_yet(error),
         },
-        DatastoreKind::Sqlite | DatastoreKind::External => None,
+        _ => None,
     };
     if let Err(error) = session.delete_webhooks_of_clone().await {
         return Answer::not_yet(error);

@@ -8,11 +8,14 @@ use crate::session::Session;
 /// Is this server still one of several? A server can come up alone, ready and healthy, in a cluster of its own. Then the
 /// others belong to another cluster of etcd, or other nodes are not heard of any more.
 pub async fn ask(session: &mut Session) -> Answer {
+    if !session.has_etcd() {
+        return ask_without_etcd(session).await;
+    }
     let own = match session.own_etcd().await {
         Ok(own) => own,
         Err(why) => return Answer::not_yet(why),
     };
-    let peers = session.peers.ask().await;
+    let peers = session.ask_members().await;
     let names: Vec<&String> = peers.iter().map(|(name, _)| name).collect();
     let evidence = json!({ "etcd": own.cluster, "servers": names });
     match other_cluster(&own, &peers) {
@@ -35,6 +38,22 @@ pub async fn ask(session: &mut Session) -> Answer {
     Answer::Yes {
         says: format!("{} servers share one etcd, and the other nodes are heard of{others}", well.len() + 1),
         evidence,
+    }
+}
+
+/// What other nodes write reaches this server only if it shares their datastore. One is enough, because a node that is down is no
+/// reason to take this one back.
+async fn ask_without_etcd(session: &mut Session) -> Answer {
+    let nodes = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let others: Vec<String> =
+        nodes.filter(|it| it.ready && it.is_server() && it.name != session.node()).map(|it| it.name.clone()).collect();
+    match unheard_nodes(session, &[]).await {
+        Ok(unheard) => match others.iter().find(|name| !unheard.contains(name)) {
+            Some(name) => Answer::Yes { says: format!("This server sees what {name} writes"), evidence: json!({}) },
+            None if others.is_empty() => Answer::Yes { says: "No other server is up".to_owned(), evidence: json!({}) },
+            None => Answer::not_yet(format!("not heard of since the start: {}", others.join(", "))),
+        },
+        Err(why) => Answer::not_yet(why),
     }
 }
 

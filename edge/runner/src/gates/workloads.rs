@@ -16,7 +16,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     // A way back must not fail because a volume is still being rebuilt.
     let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
     let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
-    let worse = find_worse(session.is_agent(), &before, &now);
+    let worse = find_worse(session.lacks_api(), &before, &now);
     if !worse.is_empty() {
         return Answer::NotYet {
             says: worse.join("; "),
@@ -30,7 +30,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         several => format!("{several} workloads are no worse than before"),
     };
     if !gone.is_empty() {
-        let what = if session.is_agent() { "not on this node any more" } else { "deleted since" };
+        let what = if session.lacks_api() { "not on this node any more" } else { "deleted since" };
         says.push_str(&format!("; {what}: {}", gone.join(", ")));
     }
     Answer::Yes { says, evidence: json!({ "workloads": now.len(), "gone": gone }) }
@@ -39,7 +39,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
 /// The workloads that the gate compares.
 pub async fn list(session: &mut Session) -> Result<Vec<Workload>, ClusterError> {
     let api = session.cluster.api().await?;
-    list_from(api, session.node().to_owned(), session.is_agent()).await
+    list_from(api, session.node().to_owned(), session.lacks_api()).await
 }
 
 /// The same, for a task that outlives the borrow of the session.
@@ -55,7 +55,7 @@ pub async fn list_from(api: Api, node: String, is_agent: bool) -> Result<Vec<Wor
 /// than this agent; there is nothing to compare then.
 pub fn known_before(session: &Session) -> Vec<Workload> {
     let Some(cluster) = &session.cluster.before.cluster else { return Vec::new() };
-    if !session.is_agent() {
+    if !session.lacks_api() {
         return cluster.workloads.clone().unwrap_or_default();
     }
     let pods = cluster.pods.as_ref().filter(|pods| pods.node == session.node());

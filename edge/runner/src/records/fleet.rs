@@ -119,10 +119,11 @@ impl Fleet {
     /// Whether this node would wait in vain. One that goes back waits as long as a node that is still at work has a place.
     pub(crate) fn is_left_for(&self, node: &str) -> bool {
         let left = self.left.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if left.is_empty() {
-            return false;
-        }
         let states = self.lock();
+        if left.is_empty() {
+            let needs_human = states.values().any(|state| state.end() == Some(EndState::NeedsHuman));
+            return needs_human && must_finish(&self.plan, &states, node);
+        }
         if states.get(node).is_none_or(|own| own.turn().is_none()) {
             return true;
         }

@@ -64,7 +64,7 @@ impl NodeRunner {
 
     /// Tells the node how long the API was away, for Prometheus. The run can do without it.
     pub(super) async fn tell_node_of_gap(&mut self) {
-        if self.session.is_agent() {
+        if self.session.lacks_api() {
             return;
         }
         let outages = self.session.cluster.measure().outages;

@@ -8,7 +8,7 @@ impl Session {
     pub async fn canary_image(&mut self) -> Result<Option<String>, ClusterError> {
         let in_facts = self.cluster.before.cluster.as_ref().and_then(|cluster| cluster.canary.as_ref());
         let in_facts = in_facts.map(|canary| canary.image.clone());
-        let is_first = !(self.is_agent() || self.is_member() || self.is_restored_together());
+        let is_first = !(self.lacks_api() || self.is_member() || self.is_restored_together());
         if is_first || self.cluster.canary_image.is_some() {
             return Ok(self.cluster.canary_image.clone().or(in_facts));
         }

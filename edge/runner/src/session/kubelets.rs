@@ -27,7 +27,7 @@ impl Session {
     ) -> Result<Vec<(String, Option<String>)>, String> {
         let own = self.node().to_owned();
         let mut ways = Vec::new();
-        if self.is_agent() {
+        if self.lacks_api() {
             // The canary pod proves the way from the only server.
             let servers = self.cluster.server.as_ref().map(|link| link.servers.clone()).filter(|all| all.len() > 1);
             for server in servers.unwrap_or_default() {

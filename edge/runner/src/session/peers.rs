@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use belay_engine::Peer;
-use belay_facts::{Destination, EtcdFacts, Span};
+use belay_facts::{Destination, EtcdFacts, KubeNode, Span};
 use belay_node::Link;
 use belay_wire::{Reply, Request};
 use jiff::Timestamp;
 use tokio::task::JoinSet;
 
+use super::has_role;
 use super::server_link::ServerNode;
+use crate::facts::admin_api::api_behind;
 
 /// How long it may take to reach a server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,12 +47,12 @@ impl Peers {
         self.asked.map(|asked| asked.elapsed())
     }
 
-    /// Asks every server at the same time what its etcd says of itself.
-    pub async fn ask(&mut self) -> Vec<Peer> {
+    /// Asks the servers with etcd at the same time what it says of itself.
+    async fn ask(&mut self, has_etcd: impl Fn(&str) -> bool) -> Vec<Peer> {
         self.open_missing_links().await;
         self.asked = Some(Instant::now());
         let mut asking = JoinSet::new();
-        for (server, link) in self.servers.drain(..) {
+        for (server, link) in self.servers.extract_if(.., |(server, _)| has_etcd(&server.name)) {
             asking.spawn(async move {
                 let Some(mut link) = link else {
                     let why = "Belay could not log in there".to_owned();
@@ -75,6 +77,28 @@ impl Peers {
         peers
     }
 
+    /// Asks the servers with the API, one after the other until one is ready. Returns for each why it is not.
+    async fn ask_apis(&mut self, has_api: impl Fn(&str) -> bool) -> Vec<(String, Option<String>)> {
+        self.open_missing_links().await;
+        let mut answers = Vec::new();
+        for (server, link) in self.servers.iter_mut().filter(|(server, _)| has_api(&server.name)) {
+            let asking = async {
+                let link = link.as_mut().ok_or("Belay could not log in there")?;
+                let api = api_behind(link).await.map_err(|error| error.to_string())?;
+                let readiness = api.readyz().await.map_err(|error| error.to_string())?;
+                if readiness.ok { Ok(()) } else { Err(format!("/readyz fails: {}", readiness.failing.join(", "))) }
+            };
+            let why = asking.await.err();
+            let is_ready = why.is_none();
+            answers.push((server.name.clone(), why));
+            if is_ready {
+                break;
+            }
+        }
+        self.asked = Some(Instant::now());
+        answers
+    }
+
     async fn open_missing_links(&mut self) {
         let mut opening = JoinSet::new();
         for (server, link) in self.servers.drain(..) {
@@ -94,6 +118,25 @@ impl Peers {
 }
 
 impl super::Session {
+    /// What etcd says of itself on each other server that has it.
+    pub async fn ask_members(&mut self) -> Vec<Peer> {
+        let facts = &self.cluster.before;
+        self.peers.ask(|name| !has_role(facts, name, |node| node.has_api() && !node.has_etcd())).await
+    }
+
+    /// Why the APIs of other servers are not ready, up to the first one that is.
+    pub async fn ask_other_apis(&mut self) -> Vec<(String, Option<String>)> {
+        let facts = &self.cluster.before;
+        self.peers.ask_apis(|name| has_role(facts, name, KubeNode::has_api)).await
+    }
+
+    /// Whether some other server has only etcd, or only the control plane.
+    #[must_use]
+    pub fn is_split(&self) -> bool {
+        let mut nodes = self.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+        nodes.any(|node| node.has_api() != node.has_etcd())
+    }
+
     /// What etcd says of itself on this node.
     ///
     /// # Errors

@@ -25,7 +25,7 @@ impl Session {
         // The Services are read after the sockets, so that each port of a new one is known.
         add_node(&api, self.node(), &mut reading).await;
         // The API of an agent's session is that of a server, which has its own turn.
-        if !self.is_agent() {
+        if !self.lacks_api() {
             let anonymous = self.cluster.lets_anonymous_in().await;
             reading.values.extend(anonymous.map(|is| (key::ANONYMOUS.to_owned(), is.to_string())));
             add_server(&api, &mut reading).await;

@@ -33,13 +33,13 @@ pub async fn take_baseline(
     expected: &Expectation,
     book: &mut Book,
 ) -> Result<Result<Value, Fault>, RunError> {
-    if session.is_agent() || session.is_member() {
+    if session.lacks_api() || session.is_member() {
         // This node was prepared before others were upgraded, so the connection to the API may be from before that. If
         // the credentials cannot be read now, the gates meet that error.
         let _ = session.renew_credentials().await;
     }
     // List them while the gates are asked, because K3s' API server may take a second for a consistent list.
-    let (node, is_agent) = (session.node().to_owned(), session.is_agent());
+    let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
     let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
     let mut proof = match gates::ask_all(session, step, expected, book).await? {
         Ok(proof) => proof,
@@ -98,7 +98,7 @@ async fn list_workloads(
             Ok(workloads) => {
                 let ready = workloads.iter().map(|workload| u64::from(workload.ready)).sum();
                 patience.report_progress(now, "pods that are ready", ready);
-                find_worse(session.is_agent(), &known, workloads).join("; ")
+                find_worse(session.lacks_api(), &known, workloads).join("; ")
             }
             Err(error) => error.clone(),
         };

@@ -54,7 +54,7 @@ async fn wait_for_other_drains(session: &mut Session, step: &Step, book: &Book) 
     let (node, mut answered) = (session.node().to_owned(), Instant::now());
     let refused =
         |why: String| Fault { kind: FaultKind::Refused, message: format!("{node} was not drained: {why}"), hint: None };
-    while session.is_agent() && book.forward_halt_reason().is_none() && !book.is_left_by_others() {
+    while session.lacks_api() && book.forward_halt_reason().is_none() && !book.is_left_by_others() {
         match async { session.cluster.api().await?.node_pods(&node).await }.await {
             Ok((pods, _)) => {
                 let before =

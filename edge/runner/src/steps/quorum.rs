@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Fault, FaultKind, keeps_quorum};
+use belay_engine::{Event, Fault, FaultKind, keeps_api, keeps_quorum};
 use belay_facts::Span;
 use belay_plan::Step;
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ pub async fn take_quorum(session: &mut Session, deadline: Span, book: &Book) -> 
     let begun = Instant::now();
     loop {
         session.renew_lease().await?;
-        let why = match ask(session).await {
+        let why = match ask(session, book.state().turn().is_some()).await {
             Ok(proof) => return Ok(proof),
             Err(why) => why,
         };
@@ -53,6 +53,10 @@ pub async fn ensure_fresh_quorum(
     if !goes_back && session.peers.age().is_some_and(|age| age <= FRESH) {
         return Ok(Ok(()));
     }
+    // A server without etcd takes no vote away, and the bad version must not stay for the sake of the API.
+    if goes_back && !session.has_etcd() {
+        return Ok(Ok(()));
+    }
     if goes_back && session.own_etcd().await.is_ok_and(|own| own.healthy != Some(true)) {
         return Ok(Ok(()));
     }
@@ -66,9 +70,16 @@ pub async fn ensure_fresh_quorum(
     }
 }
 
-async fn ask(session: &mut Session) -> Result<Value, String> {
+async fn ask(session: &mut Session, goes_back: bool) -> Result<Value, String> {
+    if !session.has_etcd() {
+        return Ok(json!({ "says": keeps_api(&session.ask_other_apis().await)? }));
+    }
+    // Where every member of etcd has the API, the majority says enough.
+    if session.is_split() && !session.lacks_api() && !goes_back {
+        keeps_api(&session.ask_other_apis().await)?;
+    }
     let own = session.own_etcd().await?;
-    let peers = session.peers.ask().await;
+    let peers = session.ask_members().await;
     let says = keeps_quorum(&own, &peers)?;
     let told = |etcd: &belay_facts::EtcdFacts| json!({ "healthy": etcd.healthy, "leads": etcd.leads, "applied": etcd.applied });
     let servers: serde_json::Map<String, Value> =

@@ -48,7 +48,7 @@ pub async fn take_step(
     // canary pod would prove nothing by then.
     let baseline = book.plan().steps().find(|step| step.kind == StepKind::Baseline);
     let pulls = book.plan().steps().any(|step| step.kind == StepKind::Images);
-    let asks_soon = step.kind == StepKind::Stage && !pulls && !session.is_agent() && !session.is_member();
+    let asks_soon = step.kind == StepKind::Stage && !pulls && !session.lacks_api() && !session.is_member();
     if asks_soon && baseline.is_some_and(|step| step.gates.contains(&GateName::CanaryPod)) {
         let _ = session.begin_canary(false).await;
     }
@@ -239,7 +239,7 @@ async fn start_k3s(session: &mut Session, step: &Step, book: &Book) -> Result<Va
     session.cluster.since_start = SinceStart::default();
     // When a server starts, it renews certificates that expire soon. If the new ones cannot be read now, the gates meet
     // that error. The start of an agent renews none of the server's.
-    if !session.is_agent() {
+    if !session.lacks_api() {
         let _ = session.renew_credentials().await;
     }
     if session.is_member() || session.is_restored_together() {

@@ -47,7 +47,7 @@ pub async fn add_vitals(session: &mut Session, proof: &mut Value) {
 
 /// What K3s has counted since it started. `None` for an agent, whose session asks the API of its server.
 pub async fn count(session: &mut Session) -> Option<Counted> {
-    if session.is_agent() {
+    if session.lacks_api() {
         return None;
     }
     let api = session.cluster.api().await.ok()?;

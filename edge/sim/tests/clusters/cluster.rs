@@ -72,12 +72,20 @@ impl Cluster {
         self.nodes.iter().filter(move |node| node.is_server && node.is_up && node.data == data)
     }
 
+    fn has_database(&self) -> bool {
+        self.scenario.task == Task::RestoreRows
+    }
+
     pub fn serves(&self, data: Data) -> bool {
+        if self.has_database() {
+            return self.voters(data).count() > 0;
+        }
         self.voters(data).count() > if data == Data::Restored { self.restored } else { self.scenario.servers } / 2
     }
 
     /// A majority brings its members up to date, and takes a write of a client.
     pub fn serve_clients(&mut self, writes: bool) {
+        let has_database = self.has_database();
         for data in [Data::Present, Data::Restored] {
             if self.serves(data) {
                 let mut log = self.voters(data).map(|node| &node.writes).max_by_key(|log| log.len()).unwrap().clone();
@@ -88,7 +96,7 @@ impl Cluster {
                 }
                 self.nodes
                     .iter_mut()
-                    .filter(|it| it.is_server && it.is_up && it.data == data)
+                    .filter(|it| it.is_server && (it.is_up || has_database) && it.data == data)
                     .for_each(|it| it.writes.clone_from(&log));
             }
         }
@@ -104,8 +112,33 @@ impl Cluster {
         keeps_quorum(&etcd, &servers().filter(|node| node.name != self.nodes[n].name).map(told).collect::<Vec<Peer>>())
     }
 
-    /// A server takes the backup in the place of its data.
+    /// The database gives all servers the rows of the backup.
+    pub fn exchange_rows(&mut self, n: usize, revision: u64) -> Result<(), String> {
+        if self.nodes[n].data == Data::Restored {
+            return Ok(());
+        }
+        self.give_up_present(n, revision)?;
+        for node in self.nodes.iter_mut().filter(|node| node.is_server) {
+            ensure(node.marked && !node.is_up, "a kine may run while the rows are exchanged")?;
+            (node.data, node.writes) = (Data::Restored, IN_BACKUP.to_vec());
+        }
+        Ok(())
+    }
+
+    /// A server takes the backup in the place of its data, or else its files beside the rows.
     pub fn restore(&mut self, n: usize, revision: u64) -> Result<(), String> {
+        if self.has_database() {
+            let node = &mut self.nodes[n];
+            (node.has_target, node.marked) = (true, false);
+            return ensure(node.data == Data::Restored, "a server is restored before the rows are");
+        }
+        self.give_up_present(n, revision)?;
+        let node = &mut self.nodes[n];
+        (node.data, node.has_target, node.writes) = (Data::Restored, true, IN_BACKUP.to_vec());
+        Ok(())
+    }
+
+    fn give_up_present(&mut self, n: usize, revision: u64) -> Result<(), String> {
         let is_kept = |writes: &Vec<u64>| AT_THE_BEGINNING.iter().all(|write| writes.contains(write));
         ensure(
             !self.scenario.is_served() || self.backup_of_present.as_ref().is_some_and(is_kept),
@@ -114,8 +147,6 @@ impl Cluster {
         ensure(self.nodes[n].has_backup, "a server lacks the backup that it restores")?;
         ensure(revision > self.revisions[0], "clients have seen the revision at which the restored cluster begins")?;
         self.revisions[1] = self.revisions[1].max(revision);
-        let node = &mut self.nodes[n];
-        (node.data, node.has_target, node.writes) = (Data::Restored, true, IN_BACKUP.to_vec());
         Ok(())
     }
 
@@ -125,7 +156,9 @@ impl Cluster {
         let (servers, agents) = self.nodes.split_at(self.scenario.servers);
         let away = agents.iter().filter(|node| node.is_away && !node.guarded).count();
         ensure(away <= self.scenario.at_once, "Belay has more agents away than it may")?;
-        if matches!(self.scenario.task, Task::Restore { .. }) {
+        let is_mixed = |node: &Node| node.is_up && node.data == Data::Restored && !node.has_target;
+        ensure(!servers.iter().any(is_mixed), "a server runs on restored data with its present files")?;
+        if matches!(self.scenario.task, Task::Restore { .. } | Task::RestoreRows) {
             return Ok(());
         }
         ensure(servers.iter().filter(|node| node.held).count() <= 1, "Belay holds two servers down")?;

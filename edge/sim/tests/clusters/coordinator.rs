@@ -226,6 +226,7 @@ fn take(
 ) -> Result<Result<(), Fault>, String> {
     let had_quorum = cluster.serves(Data::Present);
     let is_bad = cluster.bad_on == Some(n) && (step.kind == StepKind::Soak || !cluster.is_bad_late);
+    let revision = || plan.restore.as_ref().and_then(|it| it.together.as_ref()).unwrap().revision;
     let node = &mut cluster.nodes[n];
     match step.kind {
         StepKind::Swap | StepKind::SwapBack | StepKind::Restore if node.is_up && !node.is_done(step.kind) => {
@@ -244,16 +245,21 @@ fn take(
             ensure(keeps_quorum, "a stop has cost etcd its majority")?;
         }
         StepKind::Swap | StepKind::SwapBack => node.has_target = step.kind == StepKind::Swap,
-        StepKind::Restore if node.data != Data::Restored => {
-            cluster.restore(n, plan.restore.as_ref().and_then(|it| it.together.as_ref()).unwrap().revision)?;
+        StepKind::Hold => {
+            node.marked = true;
+            if node.is_up {
+                return Ok(fault(FaultKind::Stale, "K3s has run since the stop"));
+            }
         }
+        StepKind::ExchangeRows => cluster.exchange_rows(n, revision())?,
+        StepKind::Restore if !node.is_done(StepKind::Restore) => cluster.restore(n, revision())?,
         StepKind::Start => {
             node.start();
             node.is_away &= !goes_back;
         }
         StepKind::Gate => (node.vouched, node.is_away) = (!goes_back, false),
         StepKind::Commit | StepKind::Release => {
-            (node.ended, node.armed) = (true, false);
+            (node.ended, node.armed, node.marked) = (true, false, false);
             if plan.is_restored_together() {
                 node.start();
             }

@@ -50,6 +50,20 @@ fn no_schedule_loses_the_quorum_or_a_write() {
 }
 
 #[test]
+fn no_kine_runs_while_the_rows_of_a_database_are_exchanged() {
+    let _alone = ALONE.lock();
+    let (mut plans, mut ends, first) = (Plans::default(), BTreeMap::<String, u64>::new(), setting("BELAY_SEED", 1));
+    for seed in first..first + setting("BELAY_SCHEDULES", 150) {
+        let mut dice = Dice::new(seed);
+        let end = live_through(&Scenario::of_database(1 + dice.place(3)), dice, &mut plans);
+        let end = end.unwrap_or_else(|broken| panic!("{broken}\nTo repeat it: BELAY_SEED={seed} BELAY_SCHEDULES=1"));
+        *ends.entry(end.unwrap_or_else(|| "no fault".to_owned())).or_default() += 1;
+    }
+    println!("{ends:#?}");
+    assert!(ends.contains_key("restore committed") || ends.values().sum::<u64>() < 150, "{ends:?}");
+}
+
+#[test]
 fn a_large_cluster_keeps_its_limit_of_agents_away() {
     let _alone = ALONE.lock();
     let agents = usize::try_from(setting("BELAY_AGENTS", 20)).unwrap();

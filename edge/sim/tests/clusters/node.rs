@@ -28,6 +28,8 @@ pub struct Node {
     pub stopped: bool,
     /// K3s is down because Belay has stopped it.
     pub held: bool,
+    /// The marker keeps K3s down, also across a boot.
+    pub marked: bool,
     /// Belay has stopped K3s, and neither has a gate said yes since, nor has the way back started it.
     pub is_away: bool,
     pub started: bool,
@@ -45,7 +47,7 @@ impl Node {
     }
 
     pub fn start(&mut self) {
-        (self.is_up, self.held) = (self.data != Data::Broken, false);
+        (self.is_up, self.held) = (self.data != Data::Broken && !self.marked, false);
         self.started |= self.has_target;
     }
 
@@ -54,7 +56,8 @@ impl Node {
             StepKind::ArmGuard => self.armed,
             StepKind::Stop => !self.is_up,
             StepKind::Swap => self.has_target,
-            StepKind::Restore => self.data == Data::Restored,
+            StepKind::Hold => self.marked,
+            StepKind::Restore => self.data == Data::Restored && self.has_target,
             StepKind::Start => self.is_up,
             StepKind::SwapBack => !self.has_target,
             StepKind::Commit | StepKind::Release => self.ended,
@@ -67,7 +70,7 @@ impl Node {
             turned: self.turned.is_some(),
             class: self.turned.unwrap_or_default(),
             stopped: self.stopped,
-            started: self.started || self.data == Data::Restored,
+            started: self.started || self.is_done(StepKind::Restore),
             put_back: false,
             ended: self.ended.then(|| "ended".to_owned()),
             guard: self.guarded.then(|| "the guard acted".to_owned()),

@@ -19,6 +19,8 @@ pub enum Task {
         is_first_broken: bool,
         left_out: BTreeMap<String, bool>,
     },
+    /// The servers share an external database.
+    RestoreRows,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +64,10 @@ impl Scenario {
         Self { servers: 3, agents, at_once, task: Task::Upgrade { moves_etcd: false } }
     }
 
+    pub const fn of_database(servers: usize) -> Self {
+        Self { servers, agents: AGENTS.len(), at_once: 2, task: Task::RestoreRows }
+    }
+
     pub const fn has_waves(&self) -> bool {
         self.agents > AGENTS.len()
     }
@@ -71,7 +77,7 @@ impl Scenario {
             Task::Upgrade { .. } if self.has_waves() => "upgrade in waves",
             Task::Upgrade { .. } => "upgrade",
             Task::Rollback => "rollback",
-            Task::Restore { .. } => "restore",
+            Task::Restore { .. } | Task::RestoreRows => "restore",
         }
     }
 
@@ -94,6 +100,11 @@ impl Scenario {
                 let (before, now) = (given::facts(servers, OLD), given::facts(servers, NEW));
                 let nodes = nodes_to_roll_back(&committed, Some(&before), &now, &[]).unwrap();
                 Some(given::going_back(servers, &nodes).plan_binaries().unwrap())
+            }
+            Task::RestoreRows => {
+                let (mut back, backup) = given::database_and_backup(servers);
+                let members = back.adopt_earlier_nodes(&backup, &[]).unwrap();
+                Some(back.plan_servers(&backup, &members, Vec::new()).unwrap())
             }
             Task::Restore { is_first_broken, left_out } => {
                 let (mut back, backup) = (given::going_back(servers, &AGENTS), given::backup(servers));

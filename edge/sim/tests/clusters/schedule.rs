@@ -44,7 +44,7 @@ fn run(cluster: &mut Cluster, belay: &mut Coordinator, dice: &mut Dice) -> Resul
     // A restore has its servers at work side by side, so it is over much sooner.
     let Scenario { servers, agents, at_once, .. } = cluster.scenario;
     let moments_of_each = match cluster.scenario.task {
-        Task::Restore { .. } => 70,
+        Task::Restore { .. } | Task::RestoreRows => 70,
         _ if cluster.scenario.has_waves() => 90 * (servers + 1) + 45 * agents / at_once,
         _ => 45 * nodes.len(),
     };

@@ -72,6 +72,7 @@ pub(super) fn receipt(report: &Report) -> Markup {
         WayClass::Swap => "swap: the binary is put back, the node has no data of its own",
         WayClass::Member => "member: the binary is put back, the data stay, since all servers have them",
         WayClass::LastMember => "last-member: the binary is put back, until the new version has started",
+        WayClass::External => "external: the binary is put back, the data stay where they are",
         WayClass::Untouched => "none needed: the run does not change K3s",
         WayClass::Aside => "none: the earlier state was set aside as files",
     };

@@ -71,6 +71,6 @@ const fn name_in_tables(kind: DatastoreKind) -> &'static str {
     match kind {
         DatastoreKind::Sqlite => "sqlite",
         DatastoreKind::Etcd => "etcd",
-        DatastoreKind::External => "external",
+        _ => "external",
     }
 }

@@ -1,4 +1,4 @@
-use belay_facts::{DatastoreKind, Facts, K3sVersion};
+use belay_facts::{DatastoreKind, Facts, K3sVersion, NodeFacts};
 use serde::Serialize;
 
 use crate::releases::release::Releases;
@@ -20,9 +20,11 @@ impl Standing {
     pub fn from_facts(facts: &Facts) -> Option<Self> {
         let tag = facts.oldest_version();
         let datastore = facts.nodes.iter().find_map(|node| node.datastore.as_ref());
+        // The etcd of other servers is in the same release.
+        let is_split = facts.nodes.iter().any(NodeFacts::has_only_control_plane);
         Some(Self {
             tag: tag.or_else(|| facts.cluster.as_ref()?.version.clone())?,
-            datastore: datastore.map(|datastore| datastore.kind),
+            datastore: datastore.map(|datastore| if is_split { DatastoreKind::Etcd } else { datastore.kind }),
             etcd: datastore.and_then(|datastore| datastore.etcd.as_ref()?.server.clone()),
         })
     }

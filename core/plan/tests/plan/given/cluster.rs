@@ -104,7 +104,11 @@ pub fn copy(what: CopyKind) -> Restorable {
 /// The backup that n1 took before the upgrade.
 pub fn backup(servers: usize) -> EarlierState {
     let names = server_names(servers);
-    let machine = |name: &String| EarlierNode { name: name.clone(), is_server: true, address: Some(address(name)) };
+    let machine = |name: &String| EarlierNode {
+        name: name.clone(),
+        roles: vec!["control-plane".into(), "etcd".into()],
+        address: Some(address(name)),
+    };
     let server = Earlier {
         cluster: facts(servers, OLD).cluster.unwrap().id,
         nodes: names.iter().cloned().chain(AGENTS.map(String::from)).collect(),
@@ -130,4 +134,24 @@ pub fn going_back(servers: usize, binaries: &[&str]) -> GoingBack {
         date: "2026-11-24".parse().unwrap(),
         warnings: Vec::new(),
     }
+}
+
+/// The same nodes, with their data in PostgreSQL.
+pub fn on_database(mut facts: Facts) -> Facts {
+    let external = serde_json::json!({ "kind": "postgres", "address": "db:5432/kubernetes", "version": "15.8" });
+    for datastore in facts.nodes.iter_mut().filter_map(|node| node.datastore.as_mut()) {
+        (datastore.kind, datastore.etcd) = (DatastoreKind::External, None);
+        datastore.external = serde_json::from_value(external.clone()).unwrap();
+    }
+    facts
+}
+
+/// An upgraded cluster on PostgreSQL, and its backup from before.
+pub fn database_and_backup(servers: usize) -> (GoingBack, EarlierState) {
+    let (mut back, mut backup) = (going_back(servers, &AGENTS), backup(servers));
+    back.facts = on_database(back.facts);
+    backup.server.members.clear();
+    backup.copy.datastore = DatastoreKind::Postgres;
+    backup.copy.of.as_mut().unwrap().datastore = DatastoreKind::Postgres;
+    (back, backup)
 }

@@ -70,7 +70,7 @@ pub(crate) fn facts(
         return Ok(BootstrapFacts { token: TokenFit::Other, differing: None });
     };
     let encrypts = config.last("secrets-encryption") == Some("true");
-    let differing = if kind == DatastoreKind::Sqlite && is_written_anew(server) {
+    let differing = if kind.stored_as() == DatastoreKind::Sqlite && is_written_anew(server) {
         Some(Vec::new())
     } else {
         serde_json::from_slice(&kept).ok().map(|kept| differing(server, &kept, encrypts))

@@ -1,0 +1,85 @@
+//! The kinds of datastores, and what is known of one that is not on the node.
+
+use serde::{Deserialize, Serialize};
+
+use crate::DatastoreFacts;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DatastoreKind {
+    Sqlite,
+    /// Embedded in K3s.
+    Etcd,
+    /// Belay does not read it from this node: that of an agent, of a server with only the control plane, or of a kind that
+    /// Belay does not know.
+    External,
+    Postgres,
+    /// Also MariaDB.
+    Mysql,
+    ExternalEtcd,
+}
+
+impl DatastoreKind {
+    /// Whether K3s has its files on the node.
+    #[must_use]
+    pub const fn is_embedded(self) -> bool {
+        matches!(self, Self::Sqlite | Self::Etcd)
+    }
+
+    /// Whether it is kine's table in a database server.
+    #[must_use]
+    pub const fn is_sql_server(self) -> bool {
+        matches!(self, Self::Postgres | Self::Mysql)
+    }
+
+    /// The embedded kind in whose form a backup has it.
+    #[must_use]
+    pub const fn stored_as(self) -> Self {
+        match self {
+            Self::Sqlite | Self::Postgres | Self::Mysql => Self::Sqlite,
+            Self::Etcd | Self::ExternalEtcd => Self::Etcd,
+            Self::External => Self::External,
+        }
+    }
+
+    /// The file of the datastore within a backup.
+    #[must_use]
+    pub const fn stored_name(self) -> &'static str {
+        if matches!(self.stored_as(), Self::Etcd) { "datastore/snapshot.db" } else { "datastore/state.db" }
+    }
+}
+
+/// A database outside of K3s, as its own client tells of it on this node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExternalFacts {
+    /// `postgres`, `mysql` or `external-etcd`.
+    pub kind: DatastoreKind,
+    /// Its hosts and its name, without the login.
+    pub address: String,
+    /// The version of the database server; `None` if it did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// A sentence that names the client and its packages; `None` if the node has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_client: Option<String>,
+    /// Why the cluster's data could not be read; `None` if they could.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The rights that a restore needs and K3s' login does not have.
+    #[serde(default)]
+    pub lacks: Vec<String>,
+    /// How many more writes the table takes if its ids have 32 bits, as before March 2024; `None` if they have 64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ids_left: Option<u64>,
+    /// `KINE_SCHEMA_MIGRATION` in the environment of K3s; `None` if it asks for no migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_migration: Option<u64>,
+}
+
+impl DatastoreFacts {
+    /// The kind that plans and backups name. The field `kind` has stayed as scripts and rules know it.
+    #[must_use]
+    pub fn exact_kind(&self) -> DatastoreKind {
+        self.external.as_ref().map_or(self.kind, |external| external.kind)
+    }
+}

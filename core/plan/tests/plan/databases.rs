@@ -1,0 +1,71 @@
+//! Tests the plans for servers on an external database.
+
+use belay_facts::{DatastoreKind, ExternalFacts, Span};
+use belay_plan::{ClusterPlan, Plan, Refusal, StepKind, WayClass, plan_cluster};
+
+use crate::given::cluster::{OLD, backup, database_and_backup, facts, on_database, upgrade_request};
+
+fn has(plan: &Plan, kind: StepKind) -> bool {
+    plan.steps().any(|step| step.kind == kind)
+}
+
+fn upgrade(servers: usize) -> ClusterPlan {
+    plan_cluster(&on_database(facts(servers, OLD)), &[], &upgrade_request(true)).unwrap()
+}
+
+#[test]
+fn each_server_has_a_backup_and_goes_back_by_its_binary() {
+    for servers in [1, 2] {
+        let plan = upgrade(servers);
+        assert_eq!(plan.lint(), vec![]);
+        assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+        for server in &plan.nodes[..servers] {
+            assert_eq!((server.way_back.class, &server.way_back.point_of_no_return), (WayClass::External, &None));
+            assert!(has(server, StepKind::ProveBackup) && !has(server, StepKind::Keep));
+            assert!(server.way_back.loses.contains("`belay restore` brings the backup back"), "{:?}", server.way_back);
+            assert_eq!(server.expect.api_gap == Span::ZERO, servers == 2);
+        }
+    }
+}
+
+#[test]
+fn one_server_exchanges_the_rows_and_all_are_held_down() {
+    let (mut back, backup) = database_and_backup(2);
+    let members = back.adopt_earlier_nodes(&backup, &[]).unwrap();
+    let plan = back.plan_servers(&backup, &members, Vec::new()).unwrap();
+    assert_eq!(plan.lint(), vec![]);
+    let with = |kind| plan.nodes.iter().filter(|node| has(node, kind)).map(Plan::node).collect::<Vec<_>>();
+    assert_eq!((with(StepKind::ExchangeRows), with(StepKind::Hold)), (vec!["n1"], vec!["n1", "n2"]));
+    assert_eq!(plan.nodes[0].way_back.point_of_no_return.as_deref(), Some("exchange-rows"));
+}
+
+#[test]
+fn no_server_that_is_left_out_may_run() {
+    let (mut back, backup) = database_and_backup(3);
+    let without = ["n3".to_owned()];
+    let members = back.adopt_earlier_nodes(&backup, &without).unwrap();
+    assert!(members.ensure_no_split(&[]).is_ok());
+    assert!(matches!(members.ensure_no_split(&without), Err(Refusal::StillRuns(_))));
+}
+
+#[test]
+fn a_restore_needs_the_database_but_not_its_table() {
+    let refusal = |change: fn(&mut ExternalFacts)| {
+        let (mut back, backup) = database_and_backup(2);
+        change(back.facts.nodes[0].datastore.as_mut().unwrap().external.as_mut().unwrap());
+        back.ensure_database_takes(&backup).err().map(|refusal| refusal.to_string()).unwrap_or_default()
+    };
+    assert_eq!(refusal(|it| it.problem = Some("there is no table".into())), "");
+    assert!(refusal(|it| (it.version, it.problem) = (None, Some("no route".into()))).ends_with("no route"));
+    assert!(refusal(|it| it.lacks = vec!["DROP".into()]).ends_with("its login lacks DROP"));
+    assert!(refusal(|it| it.ids_left = Some(1_000_000)).contains("its ids are used up"));
+}
+
+#[test]
+fn a_backup_of_another_datastore_is_not_restored() {
+    let (back, mut of_database) = database_and_backup(2);
+    assert!(matches!(back.ensure_database_takes(&backup(2)), Err(Refusal::Datastore { .. })));
+    of_database.copy.datastore = DatastoreKind::ExternalEtcd;
+    let hint = back.ensure_database_takes(&of_database).unwrap_err().hint().unwrap();
+    assert!(hint.contains("/backups/r1/datastore/snapshot.db") && hint.contains("etcdutl snapshot restore"), "{hint}");
+}

@@ -1,0 +1,40 @@
+//! `exchange-rows`
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+
+/// The point of no return of a restore to an external database.
+pub(crate) const DECLARATION: Declaration = Declaration {
+    kind: StepKind::ExchangeRows,
+    precondition: "every server is held down, no kine is connected, and the new table still has all rows",
+    effect: "gives kine's table the loaded rows and a higher revision, and keeps its present rows in another table, all in one atomic step",
+    proof: "the table with the earlier rows exists, the new one is gone, and kine's has the revision",
+    undo: "none: the earlier rows stay, but no step puts them back",
+    idempotence: Idempotence::ProbeThenDo,
+    deadline: "as `load-rows`",
+    lasts: |sizes| (StepKind::LoadRows.declaration().lasts)(sizes),
+    request: |_| Some(Op::ExchangeRows(ExchangeRows)),
+    shows: &[Shown::text("before", "the earlier rows are in {}")],
+};
+
+/// Asks for the exchange of kine's rows with the loaded ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExchangeRows;
+
+impl NodeStep for ExchangeRows {
+    const KIND: StepKind = StepKind::ExchangeRows;
+    type Proof = RowsProof;
+
+    fn journalled(proof: &RowsProof) -> Proof {
+        Proof::RowsExchanged(proof.clone())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowsProof {
+    /// The table with the rows from before the exchange.
+    pub before: String,
+    /// New revisions start above this one.
+    pub revision: u64,
+}

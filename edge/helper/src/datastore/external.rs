@@ -1,0 +1,88 @@
+//! A datastore outside of K3s: PostgreSQL, MySQL, MariaDB or etcd. The helper has no TLS, so it asks each with the database's
+//! own client, and with the login of K3s (ADR 0042).
+
+mod client;
+mod endpoint;
+mod etcdctl;
+mod exchange;
+mod mysql;
+mod postgres;
+mod rows;
+mod sql;
+
+use std::path::Path;
+use std::time::Duration;
+
+use belay_facts::{DatastoreKind, ExternalFacts};
+use belay_wire::Fault;
+
+use crate::datastore::bootstrap::Row;
+use crate::datastore::live::endpoint;
+use crate::facts::discovery::Installation;
+use crate::facts::launch::variables;
+use crate::files::fault::refused;
+use crate::files::places::Places;
+
+pub(crate) use endpoint::{LEFT_OUT, kind_of, without_passwords};
+pub(crate) use exchange::Exchange;
+pub(crate) use sql::Sql;
+
+/// How long the facts may take.
+const LOOK_TIME: Duration = Duration::from_secs(20);
+
+/// What the database tells of itself and of the cluster's data.
+#[derive(Default)]
+pub(crate) struct Told {
+    version: Option<String>,
+    lacks: Vec<String>,
+    ids_left: Option<u64>,
+    pub revision: Option<u64>,
+    pub size: u64,
+    /// The rows with the cluster's keys; `None` if they were not read.
+    pub bootstrap: Option<Vec<Row>>,
+}
+
+/// Reads the facts. Without root it asks nothing, because the files of the login may be closed.
+pub(crate) fn look(places: &Places, found: &Installation, kind: DatastoreKind) -> (ExternalFacts, Told) {
+    let missing_client = client::find(places, kind).err().map(|fault| fault.message);
+    let mut told = Told::default();
+    let asked = match kind {
+        _ if missing_client.is_some() || !rustix::process::geteuid().is_root() => Ok(()),
+        DatastoreKind::ExternalEtcd => etcdctl::look(places, found, &mut told),
+        _ => Sql::of(places, found, "check").and_then(|sql| sql.look(&mut told)),
+    };
+    let variables = variables(&found.unit, &mut Vec::new());
+    let migration =
+        variables.iter().rfind(|(name, _)| name == "KINE_SCHEMA_MIGRATION").filter(|_| kind.is_sql_server());
+    let facts = ExternalFacts {
+        kind,
+        address: endpoint::address(&endpoint(found).unwrap_or_default()),
+        version: told.version.take(),
+        missing_client,
+        problem: asked.err().map(|fault| fault.message),
+        lacks: std::mem::take(&mut told.lacks),
+        ids_left: told.ids_left,
+        schema_migration: migration.and_then(|(_, value)| value.parse().ok()).filter(|level| *level > 0),
+    };
+    (facts, told)
+}
+
+/// Copies the data of one moment to a new file, in the form of the embedded kind. `progress` gets the number of rows so far.
+pub(crate) fn save(
+    places: &Places,
+    (found, kind): (&Installation, DatastoreKind),
+    to: &Path,
+    within: Duration,
+    progress: &mut dyn FnMut(u64),
+) -> Result<(), Fault> {
+    match kind {
+        DatastoreKind::Postgres | DatastoreKind::Mysql => {
+            rows::save(&Sql::of(places, found, "backup")?, sql::KINE, to, within, progress)
+        }
+        DatastoreKind::ExternalEtcd => etcdctl::save(places, found, to, within),
+        _ if found.config.unmasked().is_on("disable-etcd") => {
+            Err(refused("this server has only the control plane: ask one with etcd, by --node"))
+        }
+        _ => Err(refused("Belay does not know this kind of external datastore")),
+    }
+}

@@ -1,0 +1,112 @@
+//! Restores the rows of a database: loads them beside kine's table, and exchanges the two.
+//!
+//! The two tables of a run say how far it is. The new one goes in the same atomic step in which the one with the earlier rows comes.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use belay_journal::crash_point;
+use belay_wire::Fault;
+
+use super::sql::{KINE, Sql};
+use super::{LOOK_TIME, rows};
+use crate::facts::discovery::Installation;
+use crate::files::fault::{failed, refused};
+use crate::files::places::Places;
+
+/// How long the database may take to notice that a stopped kine has closed its connections.
+const CLOSING: Duration = Duration::from_secs(10);
+
+pub(crate) struct Exchange {
+    sql: Sql,
+    pub new: String,
+    pub before: String,
+}
+
+impl Exchange {
+    pub(crate) fn of_run(places: &Places, unit: &str, run: &str) -> Result<Self, Fault> {
+        let name = run.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        let sql = Sql::of(places, &Installation::of_unit(places, unit)?, run)?;
+        Ok(Self { sql, new: format!("kine_new_{name}"), before: format!("kine_before_{name}") })
+    }
+
+    /// Fills the new table from the file of a backup, whatever an earlier attempt has left. Returns the number of rows.
+    pub(crate) fn load(&self, from: &Path, within: Duration, progress: &mut dyn FnMut(u64, u64)) -> Result<u64, Fault> {
+        self.drop_new()?;
+        self.sql.ask("make a table", &self.sql.dialect.create(&self.new, self.sql.has(KINE)?), LOOK_TIME)?;
+        crash_point(format_args!("made the table for the rows"));
+        rows::load(&self.sql, from, &self.new, within, progress)
+    }
+
+    pub(crate) fn drop_new(&self) -> Result<(), Fault> {
+        let dialect = &self.sql.dialect;
+        let statements = format!("{}DROP TABLE IF EXISTS {};\n", dialect.end_own_sessions(), dialect.table(&self.new));
+        self.sql.ask("drop a table", &statements, LOOK_TIME).map(drop)
+    }
+
+    pub(crate) fn ensure_no_kine(&self) -> Result<(), Fault> {
+        let begun = Instant::now();
+        loop {
+            let lines = self.sql.ask("list its sessions", &self.sql.dialect.ask_kines(), LOOK_TIME)?;
+            let sessions: Vec<(&str, &str)> = lines.iter().filter_map(|line| line.split_once('\t')).collect();
+            if sessions.is_empty() {
+                return Ok(());
+            } else if begun.elapsed() < CLOSING {
+                std::thread::sleep(Duration::from_millis(500));
+                continue;
+            }
+            let hosts = Vec::from_iter(sessions.iter().map(|(_, host)| *host).collect::<BTreeSet<_>>()).join(", ");
+            let ends: Vec<String> = sessions.iter().map(|(number, _)| self.sql.dialect.end_session(number)).collect();
+            let hint = format!(
+                "stop K3s on {hosts}. If that machine is off or has booted since, end its sessions in the database: {}",
+                ends.join(" ")
+            );
+            return Err(Fault {
+                hint: Some(hint),
+                ..refused(format!("a kine is still connected to the database, from {hosts}"))
+            });
+        }
+    }
+
+    /// Exchanges the rows, unless that is done. The new table must have `rows` up to the revision `loaded`. Returns the revision
+    /// above which kine goes on: at least `wanted`, and `margin` above the present one.
+    pub(crate) fn exchange(
+        &self,
+        (rows, loaded): (u64, u64),
+        (wanted, margin): (u64, u64),
+        within: Duration,
+    ) -> Result<u64, Fault> {
+        let (sql, new) = (&self.sql, self.sql.dialect.table(&self.new));
+        sql.ask("be reached", &sql.dialect.end_own_sessions(), LOOK_TIME)?;
+        if sql.has(&self.before)? && !sql.has(&self.new)? {
+            return sql.revision(KINE);
+        }
+        self.ensure_no_kine()?;
+        if sql.number(&format!("SELECT COUNT(*) FROM {new} WHERE id <= {loaded};\n"), within)? != rows {
+            return Err(failed(format!("the table {} has changed since it was loaded", self.new)));
+        }
+        let present = if sql.has(KINE)? { sql.revision(KINE)? } else { 0 };
+        // MySQL's counter does not go back below the row of an earlier attempt.
+        let revision = wanted.max(present.saturating_add(margin)).max(sql.revision(&self.new)?);
+        // With such a row kine itself fills a gap. Clients that watch from before it are told to list again.
+        let gap = format!(
+            "DELETE FROM {new} WHERE id > {loaded};\n\
+             INSERT INTO {new} ({}) VALUES ({revision}, 'gap-{revision}', 0, 1, 0, 0, 0, NULL, NULL);\n",
+            rows::COLUMNS
+        );
+        sql.ask("raise the revision", &gap, LOOK_TIME)?;
+        crash_point(format_args!("raised the revision of the rows"));
+        sql.ask("exchange the rows", &sql.dialect.exchange(&self.new, &self.before, revision), within)?;
+        crash_point(format_args!("exchanged the rows"));
+        match sql.revision(KINE)? {
+            found if found == revision => Ok(revision),
+            found => Err(failed(format!("after the exchange the revision is {found}, and not {revision}"))),
+        }
+    }
+
+    /// Copies the rows from before the exchange to a SQLite file.
+    pub(crate) fn save_before(&self, to: &Path, within: Duration) -> Result<(), Fault> {
+        rows::save(&self.sql, &self.before, to, within, &mut |_| {})
+    }
+}

@@ -1,0 +1,211 @@
+//! PostgreSQL, asked with `psql`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+
+use belay_wire::Fault;
+
+use super::endpoint::Settings;
+use super::rows::COLUMNS;
+use super::sql::{Dialect, system_cas};
+use crate::facts::discovery::Installation;
+use crate::facts::launch::variables;
+use crate::files::fault::Attempt as _;
+use crate::files::memory_file::MemoryFile;
+
+/// The parameters that decide where and as whom kine logs in, with libpq's variable for each.
+const VARIABLES: [(&str, &str); 17] = [
+    ("host", "PGHOST"),
+    ("port", "PGPORT"),
+    ("dbname", "PGDATABASE"),
+    ("user", "PGUSER"),
+    ("password", "PGPASSWORD"),
+    ("passfile", "PGPASSFILE"),
+    ("service", "PGSERVICE"),
+    ("servicefile", "PGSERVICEFILE"),
+    ("options", "PGOPTIONS"),
+    ("application_name", "PGAPPNAME"),
+    ("sslmode", "PGSSLMODE"),
+    ("sslrootcert", "PGSSLROOTCERT"),
+    ("sslcert", "PGSSLCERT"),
+    ("sslkey", "PGSSLKEY"),
+    ("sslsni", "PGSSLSNI"),
+    ("channel_binding", "PGCHANNELBINDING"),
+    ("target_session_attrs", "PGTARGETSESSIONATTRS"),
+];
+
+/// The indexes that kine makes at each start. Servers that start together would get in each other's way.
+const INDEXES: [(&str, &str, &str); 6] = [
+    ("", "kine_name_index", "name"),
+    ("", "kine_name_id_index", "name, id"),
+    ("", "kine_id_deleted_index", "id, deleted"),
+    ("", "kine_prev_revision_index", "prev_revision"),
+    ("UNIQUE", "kine_name_prev_revision_uindex", "name, prev_revision"),
+    ("", "kine_list_query_index", "name, id DESC, deleted"),
+];
+
+pub(super) struct Postgres {
+    /// libpq's variables, and the two that the client reads from files instead.
+    variables: BTreeMap<&'static str, String>,
+    password: Option<String>,
+    key: Option<std::path::PathBuf>,
+    /// The application name of kine's sessions, mostly empty.
+    kine: String,
+}
+
+impl Postgres {
+    pub(super) fn new(mut settings: Settings, found: &Installation, server: &Path, session: &str) -> Self {
+        let of_unit: BTreeMap<String, String> = variables(&found.unit, &mut Vec::new()).into_iter().collect();
+        let value = |(name, variable): (&str, &'static str)| {
+            Some((variable, settings.remove(name).or_else(|| of_unit.get(variable).cloned())?))
+        };
+        let mut variables: BTreeMap<&str, String> = VARIABLES.into_iter().filter_map(value).collect();
+        // kine's driver sends the parameters that it does not know to the server. These two decide which table it finds.
+        for name in ["search_path", "role"] {
+            if let Some(value) = settings.get(name) {
+                let value = value.replace('\\', "\\\\").replace(' ', "\\ ");
+                variables.entry("PGOPTIONS").or_default().push_str(&format!(" -c {name}={value}"));
+            }
+        }
+        let verifies = variables.get("PGSSLMODE").is_some_and(|mode| mode.starts_with("verify"));
+        let has_cas = variables.get("PGSSLROOTCERT").is_some_and(|file| file != "system");
+        if verifies && !has_cas && !Path::new("/root/.postgresql/root.crt").exists() {
+            variables.extend(system_cas().map(|file| ("PGSSLROOTCERT", file)));
+        }
+        variables.insert("PGCONNECT_TIMEOUT", "5".to_owned());
+        let kine = variables.insert("PGAPPNAME", format!("belay {session}")).unwrap_or_default();
+        let (password, key) =
+            (variables.remove("PGPASSWORD"), variables.remove("PGSSLKEY").map(|key| server.join(key)));
+        Self { variables, password, key, kine }
+    }
+
+    fn kines(&self) -> String {
+        format!(
+            "pg_stat_activity WHERE datname = current_database() AND usename = session_user \
+             AND backend_type = 'client backend' AND application_name = {}",
+            self.text(&hex::encode(&self.kine))
+        )
+    }
+}
+
+fn columns(id: &str) -> String {
+    format!(
+        "(id {id}, name text COLLATE \"C\", created integer, deleted integer, create_revision bigint, prev_revision bigint, \
+         lease integer, value bytea, old_value bytea)"
+    )
+}
+
+impl Dialect for Postgres {
+    fn prepare(&self, client: &mut Command) -> Result<Vec<MemoryFile>, Fault> {
+        client.args(["--no-psqlrc", "--no-password", "--quiet", "--no-align", "--tuples-only", "--field-separator=\t"]);
+        client.arg("--set=ON_ERROR_STOP=1").envs(&self.variables);
+        let password =
+            self.password.as_ref().map(|it| format!("*:*:*:*:{}\n", it.replace('\\', "\\\\").replace(':', "\\:")));
+        // libpq refuses a key that others may read, and kine's driver does not.
+        let key = self
+            .key
+            .as_ref()
+            .map(|path| std::fs::read(path).attempt(|| format!("{} could not be read", path.display())));
+        let mut files = Vec::new();
+        for (variable, content) in [("PGPASSFILE", password.map(String::into_bytes)), ("PGSSLKEY", key.transpose()?)] {
+            let Some(content) = content else { continue };
+            let file = MemoryFile::with(&content).attempt(|| "its login could not be handed to psql")?;
+            client.env(variable, file.path());
+            files.push(file);
+        }
+        Ok(files)
+    }
+
+    fn table(&self, name: &str) -> String {
+        name.to_owned()
+    }
+
+    fn hex_of(&self, column: &str) -> String {
+        let bytes = if column == "name" { "convert_to(name, 'UTF8')" } else { column };
+        format!("encode({bytes}, 'hex')")
+    }
+
+    fn blob(&self, hex: &str) -> String {
+        format!("decode('{hex}', 'hex')")
+    }
+
+    fn text(&self, hex: &str) -> String {
+        format!("convert_from({}, 'UTF8')", self.blob(hex))
+    }
+
+    fn stream(&self, query: &str) -> String {
+        // psql would hold the result of a plain query in memory.
+        format!("BEGIN;\nSET LOCAL statement_timeout = 0;\nCOPY ({query}) TO STDOUT WITH (NULL 'NULL');\nCOMMIT;\n")
+    }
+
+    fn ask_rights(&self) -> String {
+        "SELECT split_part(current_setting('server_version'), ' ', 1);\n\
+         SELECT 'a database that takes writes (this is a standby)' WHERE pg_is_in_recovery();\n\
+         SELECT 'CREATE on its schema' WHERE NOT COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false);\n\
+         SELECT 'the ownership of the table kine' FROM pg_class WHERE oid = to_regclass('kine') \
+         AND NOT pg_has_role(relowner, 'USAGE');\n"
+            .to_owned()
+    }
+
+    fn lacks(&self, lines: &[String]) -> Vec<String> {
+        lines.to_vec()
+    }
+
+    fn ask_size(&self) -> String {
+        // PostgreSQL compresses long values, so a backup may be larger than the table.
+        "SELECT COALESCE(SUM(200 + COALESCE(octet_length(value), 0) + COALESCE(octet_length(old_value), 0)), 0) FROM kine;\n"
+            .to_owned()
+    }
+
+    fn ask_short_ids(&self) -> String {
+        "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass('kine') AND attname = 'id' AND attlen = 4;\n"
+            .to_owned()
+    }
+
+    fn ask_exists(&self, table: &str) -> String {
+        format!("SELECT 1 WHERE to_regclass('{table}') IS NOT NULL;\n")
+    }
+
+    fn ask_kines(&self) -> String {
+        format!("SELECT pid, COALESCE(host(client_addr), 'localhost') FROM {};\n", self.kines())
+    }
+
+    fn end_session(&self, number: &str) -> String {
+        format!("SELECT pg_terminate_backend({number});")
+    }
+
+    fn end_own_sessions(&self) -> String {
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user \
+         AND application_name = current_setting('application_name') AND pid <> pg_backend_pid();\n"
+            .to_owned()
+    }
+
+    fn create(&self, table: &str, _: bool) -> String {
+        format!("CREATE TABLE {table} {};\n", columns("bigint PRIMARY KEY"))
+    }
+
+    /// The table stays the same one, with its owner and its grants. Unlike `setval`, `ALTER SEQUENCE` is part of the transaction.
+    fn exchange(&self, new: &str, before: &str, revision: u64) -> String {
+        let index =
+            |(unique, name, columns)| format!("CREATE {unique} INDEX IF NOT EXISTS {name} ON kine ({columns});\n");
+        let (kine, kines, indexes) = (columns("bigserial PRIMARY KEY"), self.kines(), INDEXES.map(index).concat());
+        let next = revision.saturating_add(1);
+        format!(
+            "BEGIN;\nSET LOCAL statement_timeout = 0;\nSET LOCAL lock_timeout = '30s';\nSET LOCAL synchronous_commit = on;\n\
+             CREATE TABLE IF NOT EXISTS kine {kine};\n\
+             LOCK TABLE kine IN ACCESS EXCLUSIVE MODE;\n\
+             CREATE TABLE {before} AS TABLE kine;\n\
+             TRUNCATE kine;\n\
+             INSERT INTO kine ({COLUMNS}) SELECT {COLUMNS} FROM {new} ORDER BY id;\n\
+             {indexes}\
+             DROP TABLE {new};\n\
+             DO $$ BEGIN\n\
+             EXECUTE format('ALTER SEQUENCE %s RESTART WITH {next}', pg_get_serial_sequence('kine', 'id'));\n\
+             IF EXISTS (SELECT FROM {kines}) THEN RAISE 'a kine has connected meanwhile'; END IF;\n\
+             END $$;\n\
+             ANALYZE kine;\n\
+             COMMIT;\n"
+        )
+    }
+}

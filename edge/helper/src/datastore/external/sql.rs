@@ -1,0 +1,161 @@
+//! A database with kine's table, and the login of K3s to it. `postgres.rs` and `mysql.rs` have what differs between the two.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use belay_facts::DatastoreKind;
+use belay_wire::Fault;
+
+use super::client::{self, Limit, Talk, converse};
+use super::endpoint::{self, Settings};
+use super::mysql::Mysql;
+use super::postgres::Postgres;
+use super::{LOOK_TIME, Told};
+use crate::datastore::bootstrap::PREFIX;
+use crate::datastore::live;
+use crate::facts::discovery::Installation;
+use crate::files::fault::{failed, refused};
+use crate::files::memory_file::MemoryFile;
+use crate::files::places::Places;
+
+pub(super) const KINE: &str = "kine";
+
+/// The statements of one kind of database. Each answers with lines of fields between tabs. Tables have their plain names.
+pub(super) trait Dialect {
+    /// Gives the client its arguments and the login. It reads the returned files, so no password is in a command line.
+    fn prepare(&self, client: &mut Command) -> Result<Vec<MemoryFile>, Fault>;
+    /// A table as a statement names it.
+    fn table(&self, name: &str) -> String;
+    /// Expressions: a column in hex, and hex as a blob and as a text.
+    fn hex_of(&self, column: &str) -> String;
+    fn blob(&self, hex: &str) -> String;
+    fn text(&self, hex: &str) -> String;
+    /// Streams the result of a query, which sees the table at one moment.
+    fn stream(&self, query: &str) -> String;
+    /// Answers with the version, and then with lines for [`Self::lacks`].
+    fn ask_rights(&self) -> String;
+    fn lacks(&self, lines: &[String]) -> Vec<String>;
+    fn ask_size(&self) -> String;
+    /// Answers with one line if kine's ids have 32 bits.
+    fn ask_short_ids(&self) -> String;
+    /// Answers with one line if the table exists.
+    fn ask_exists(&self, table: &str) -> String;
+    /// Answers with a line for each session that may be a kine: its number, and where it comes from.
+    fn ask_kines(&self) -> String;
+    /// What a person types to end a session.
+    fn end_session(&self, number: &str) -> String;
+    /// Ends what an earlier attempt of this run has left in the database, because that may hold locks.
+    fn end_own_sessions(&self) -> String;
+    /// Makes an empty table for rows. `has_kine` says whether kine's exists.
+    fn create(&self, table: &str, has_kine: bool) -> String;
+    /// In one atomic step, moves the rows of kine's table to `before`, and those of `new` to kine's. Its next id follows `revision`.
+    fn exchange(&self, new: &str, before: &str, revision: u64) -> String;
+}
+
+pub(crate) struct Sql {
+    pub(super) dialect: Box<dyn Dialect>,
+    program: PathBuf,
+    /// K3s works there, so relative paths in the endpoint begin there.
+    server: PathBuf,
+    address: String,
+}
+
+impl Sql {
+    /// The database in K3s' configuration. It shows `session` to its administrators.
+    pub(crate) fn of(places: &Places, found: &Installation, session: &str) -> Result<Self, Fault> {
+        let named = live::endpoint(found).unwrap_or_default();
+        let mut settings: Settings =
+            endpoint::settings(&named).map_err(|why| refused(format!("`datastore-endpoint` is wrong: {why}")))?;
+        let kind = endpoint::kind_of(&named);
+        let flags =
+            [("datastore-cafile", "sslrootcert"), ("datastore-certfile", "sslcert"), ("datastore-keyfile", "sslkey")];
+        for (flag, name) in flags {
+            if let Some(file) = found.config.last(flag).filter(|file| !file.is_empty() && !settings.contains_key(name))
+            {
+                settings.insert(name.to_owned(), file.to_owned());
+                settings.entry("sslmode".to_owned()).or_insert_with(|| "verify-full".to_owned());
+            }
+        }
+        let server = Some(found.data_dir.join("server")).filter(|dir| dir.is_dir()).unwrap_or_else(|| "/".into());
+        let dialect: Box<dyn Dialect> = match kind {
+            DatastoreKind::Postgres => Box::new(Postgres::new(settings, found, &server, session)),
+            _ => Box::new(Mysql(settings)),
+        };
+        Ok(Self { dialect, program: client::find(places, kind)?, server, address: endpoint::address(&named) })
+    }
+
+    /// Runs the client. `doing` completes "the database … could not".
+    pub(super) fn converse<T>(
+        &self,
+        doing: &str,
+        limit: Limit,
+        talk: impl FnOnce(&mut Talk) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut client = Command::new(&self.program);
+        client
+            .env_clear()
+            .envs([("LC_ALL", "C"), ("HOME", "/root"), ("PATH", "/usr/bin:/bin")])
+            .current_dir(&self.server);
+        let talked = self.dialect.prepare(&mut client).and_then(|_files| converse(&mut client, limit, talk));
+        talked.map_err(|fault| Fault {
+            message: format!("the database {} could not {doing}: {}", self.address, fault.message),
+            ..fault
+        })
+    }
+
+    /// The lines with which the database answers a few statements.
+    pub(super) fn ask(&self, doing: &str, statements: &str, within: Duration) -> Result<Vec<String>, Fault> {
+        self.converse(doing, Limit::of(within), |talk| {
+            talk.send(statements)?;
+            let mut lines = Vec::new();
+            while let Some(line) = talk.next_line()? {
+                lines.push(String::from_utf8_lossy(line).into_owned());
+            }
+            Ok(lines)
+        })
+    }
+
+    pub(super) fn number(&self, query: &str, within: Duration) -> Result<u64, Fault> {
+        let lines = self.ask("be read", query, within)?;
+        let number = lines.first().and_then(|line| line.parse().ok());
+        number.ok_or_else(|| failed(format!("the database {} has answered with no number", self.address)))
+    }
+
+    pub(super) fn has(&self, table: &str) -> Result<bool, Fault> {
+        Ok(!self.ask("be read", &self.dialect.ask_exists(table), LOOK_TIME)?.is_empty())
+    }
+
+    /// The highest id in a table.
+    pub(super) fn revision(&self, table: &str) -> Result<u64, Fault> {
+        self.number(&format!("SELECT COALESCE(MAX(id), 0) FROM {};\n", self.dialect.table(table)), LOOK_TIME)
+    }
+
+    /// Fills in as much as the database tells.
+    pub(super) fn look(&self, told: &mut Told) -> Result<(), Fault> {
+        let lines = self.ask("be reached", &self.dialect.ask_rights(), LOOK_TIME)?;
+        told.version = lines.first().cloned();
+        told.lacks = self.dialect.lacks(lines.get(1..).unwrap_or_default());
+        let revision = *told.revision.insert(self.revision(KINE)?);
+        let has_short_ids = !self.ask("be read", &self.dialect.ask_short_ids(), LOOK_TIME)?.is_empty();
+        told.ids_left = has_short_ids.then(|| u64::from(i32::MAX.unsigned_abs()).saturating_sub(revision));
+        told.size = self.number(&self.dialect.ask_size(), LOOK_TIME)?;
+        let (kine, value) = (self.dialect.table(KINE), self.dialect.hex_of("value"));
+        let query = format!(
+            "SELECT name, {value} FROM {kine} WHERE deleted = 0 AND id IN \
+             (SELECT MAX(id) FROM {kine} WHERE name LIKE '{PREFIX}%' GROUP BY name);\n"
+        );
+        let row = |line: &String| {
+            let (name, value) = line.split_once('\t')?;
+            Some((name.to_owned(), hex::decode(value).unwrap_or_default()))
+        };
+        told.bootstrap = Some(self.ask("be read", &query, LOOK_TIME)?.iter().filter_map(row).collect());
+        Ok(())
+    }
+}
+
+/// The CAs of this system. Go takes them by itself, and the clients must be told.
+pub(super) fn system_cas() -> Option<String> {
+    let bundles = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
+    bundles.into_iter().find(|path| std::path::Path::new(path).is_file()).map(str::to_owned)
+}

@@ -1,0 +1,69 @@
+//! `exchange-rows`: gives kine's table in the external database the loaded rows.
+
+use belay_journal::durable;
+use belay_steps::{ExchangeRows, RowsProof};
+use belay_wire::Fault;
+
+use crate::datastore::Datastore;
+use crate::datastore::external::Exchange;
+use crate::datastore::lost::{Lost, Since, compare};
+use crate::exchange::plan::MARGIN;
+use crate::exchange::rows::{exchange_of, scratch_of_rows, stored_rows};
+use crate::files::fault::{Attempt as _, refused};
+use crate::node::effect::{Effect, Found};
+use crate::node::record::Before;
+use crate::node::run::NodeRun;
+use crate::node::step::Step;
+
+impl Effect for ExchangeRows {
+    /// Only the database knows how an interrupted attempt has ended. The next one asks it first.
+    fn probe(&self, step: &mut Step<'_>) -> Result<Found<RowsProof>, Fault> {
+        Ok(match &step.run().rows_exchanged {
+            Some(proof) => Found::Done(proof.clone()),
+            None if step.run().exchange_intended => Found::Partial("the exchange was begun".into()),
+            None => Found::NotDone,
+        })
+    }
+
+    fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
+        if step.run().held.is_none() || !step.marker().exists() {
+            return Err(refused("K3s is not held down on this server"));
+        }
+        Ok(Before::default())
+    }
+
+    fn act(&self, step: &mut Step<'_>) -> Result<RowsProof, Fault> {
+        let run = step.run();
+        let (Some(loaded), Some(rebuilt), Some(together)) = (&run.loaded, &run.rebuilt, &run.together) else {
+            return Err(refused("no rows were loaded for this run"));
+        };
+        let (loaded, wanted) = ((loaded.rows, rebuilt.revision), (together.revision, MARGIN));
+        let exchange = exchange_of(step)?;
+        step.channel.progress("exchanging the rows", 0, 0);
+        let revision = exchange.exchange(loaded, wanted, step.mutation.deadline.duration())?;
+        step.channel.progress("comparing the two tables", 0, 0);
+        // The restore must not fail because of a list.
+        let left = what_is_left(step, &exchange, loaded.1).unwrap_or_default();
+        let _ = durable::remove(&scratch_of_rows(step));
+        let _ = serde_json::to_vec(&left).map(|json| durable::replace(&step.left_list(), &json, 0o600));
+        Ok(RowsProof { before: exchange.before, revision })
+    }
+
+    fn remembered(run: &NodeRun, proof: &RowsProof) -> bool {
+        run.rows_exchanged.as_ref() == Some(proof)
+    }
+}
+
+/// The objects that were written after the backup, which has this revision.
+fn what_is_left(step: &Step<'_>, exchange: &Exchange, revision: u64) -> Result<Lost, Fault> {
+    let (scratch, kind, what) = (scratch_of_rows(step), step.target().datastore, || "the rows could not be compared");
+    durable::remove(&scratch).attempt(what)?;
+    exchange.save_before(&scratch, step.mutation.deadline.duration().saturating_sub(step.begun.elapsed()) / 2)?;
+    let (earlier, present) = (Datastore::unproven(&stored_rows(step)?, kind), Datastore::unproven(&scratch, kind));
+    let present = present.attempt(what)?;
+    // A table that was dropped or made anew says nothing about what it had.
+    if present.revision().attempt(what)? < revision {
+        return Ok(Lost::default());
+    }
+    compare(&earlier.attempt(what)?, Since::forked(revision), &present).attempt(what)
+}
