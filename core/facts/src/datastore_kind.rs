@@ -68,6 +68,9 @@ pub struct ExternalFacts {
     /// The rights that a restore needs and K3s' login does not have.
     #[serde(default)]
     pub lacks: Vec<String>,
+    /// The addresses of the API servers that hold a lease in kine's table, also of those without a Node.
+    #[serde(default)]
+    pub api_servers: Vec<String>,
     /// How many more writes the table takes if its ids have 32 bits, as before March 2024; `None` if they have 64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ids_left: Option<u64>,

@@ -52,7 +52,13 @@ pub fn nodes_to_roll_back<'a>(
 ) -> Result<Vec<&'a str>, Refusal> {
     let member = committed.iter().find(|plan| plan.way_back.class.is_of_member());
     let Some(cluster) = &now.cluster else {
-        return if member.is_some() { Err(Refusal::NoServerAnswers) } else { Ok(Vec::new()) };
+        let Some(server) = member else { return Ok(Vec::new()) };
+        return Err(match server.material.touched.first() {
+            Some(node) if server.way_back.class == WayClass::External && server.backs_up() => {
+                Refusal::NoApiOnDatabase { run: server.id.clone(), binary: node.binary.clone() }
+            }
+            _ => Refusal::NoServerAnswers,
+        });
     };
     if let Some(server) = member {
         // The running etcd decides, because a plan may not have known the etcd of its release.

@@ -71,7 +71,7 @@ pub use refusal::{Refusal, etcd_restore_commands};
 pub use rehearsal_planner::{CLONE, RehearsalRequest, rehearsal_plan};
 pub use restore_planner::{BinaryRestoreRequest, RestoreRequest, Unread, binary_restore_plan, restore_plan};
 pub use restore_source::RestoreSource;
-pub use restored_servers::{Members, restored_revision};
+pub use restored_servers::Members;
 pub use room::{NoRoom, ensure_room_for_backups};
 pub use step::Step;
 pub use storage::StorageKind;

@@ -64,7 +64,9 @@ pub fn datastore_damage(node: &NodeFacts) -> Option<String> {
     let Some(datastore) = &node.datastore else { return Some("is missing".to_owned()) };
     let is_read = match datastore.exact_kind() {
         DatastoreKind::Sqlite | DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
-            datastore.revision.is_some_and(|revision| revision > 0)
+            // A database that does not answer may be whole.
+            let is_silent = datastore.external.as_ref().is_some_and(|external| external.version.is_none());
+            is_silent || datastore.revision.is_some_and(|revision| revision > 0)
         }
         DatastoreKind::Etcd => datastore.etcd.is_some(),
         DatastoreKind::External => true,

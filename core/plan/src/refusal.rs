@@ -32,6 +32,8 @@ pub enum Refusal {
     Datastore { node: String, what: belay_facts::CopyKind, run: String },
     #[error("no server answers, and each has to say whether it can do without another one")]
     NoServerAnswers,
+    #[error("no API answers, and Belay cannot judge a rollback without one")]
+    NoApiOnDatabase { run: String, binary: String },
     #[error("etcd of all servers {} moved on with {new}, and that of {old} does not start on its files any more", if *.is_sure { "has" } else { "may have" })]
     EtcdMoved { run: String, old: K3sVersion, new: K3sVersion, is_sure: bool },
     /// It would forget what it has promised to the others.
@@ -110,6 +112,10 @@ impl Refusal {
             Self::NoServerAnswers => {
                 "see in the log why K3s does not start, on each server: journalctl -u k3s".to_owned()
             }
+            Self::NoApiOnDatabase { run, binary } => format!(
+                "see why in the log: journalctl -u k3s. If the release is the cause, this loses nothing, on each server: \
+                 install /var/lib/belay/node/backups/{run}/files{binary} {binary} && systemctl restart k3s"
+            ),
             Self::EtcdMoved { run, .. } | Self::OneOfSeveral { run } => {
                 format!("restore all servers as they were before the run: belay restore {run}")
             }

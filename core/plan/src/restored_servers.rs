@@ -14,6 +14,9 @@ use crate::{
 /// may be lost with a server.
 pub(crate) const REVISION_MARGIN: u64 = 1_000_000;
 
+/// About 23 writes a second. kine compacts a gap in steps of 1,000, so a far larger guess would keep the database busy.
+const REVISIONS_OF_A_DAY: u64 = 2_000_000;
+
 /// Stands between a run and the server of which it took the backup.
 const OF: &str = "-of-";
 
@@ -51,10 +54,13 @@ impl Members {
 }
 
 /// The revision above which restored servers continue. No client has seen it, so all of them list their objects again.
-#[must_use]
-pub fn restored_revision(present: &[NodeFacts], backup: u64) -> u64 {
+fn restored_revision(present: &[NodeFacts], backup: &Restorable, today: jiff::civil::Date) -> u64 {
     let present = present.iter().filter_map(|node| node.datastore.as_ref()?.revision).max();
-    if mutated(Mutant::RevisionOfBackup) { backup } else { present.unwrap_or(0).max(backup) + REVISION_MARGIN }
+    let days = (today - backup.taken_at().to_zoned(jiff::tz::TimeZone::UTC).date()).get_days();
+    // A datastore that is lost, or has begun anew, does not tell how far the cluster had come.
+    let guessed = backup.revision + REVISIONS_OF_A_DAY * (u64::try_from(days).unwrap_or(0).min(365) + 1);
+    let reached = present.filter(|present| *present >= backup.revision).unwrap_or(guessed);
+    if mutated(Mutant::RevisionOfBackup) { backup.revision } else { reached + REVISION_MARGIN }
 }
 
 /// The members of etcd in the earlier state, or its servers if they shared an external database.
@@ -179,7 +185,7 @@ impl GoingBack {
             own: own.to_owned(),
             backup_of: backup_of.replace('_', "."),
             servers: servers.to_vec(),
-            revision: restored_revision(&self.facts.nodes, backup.revision),
+            revision: restored_revision(&self.facts.nodes, backup, self.date),
         };
         let mut source = RestoreSource { together: Some(together), ..backup.into() };
         if own != first {

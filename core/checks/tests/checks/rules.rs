@@ -115,7 +115,7 @@ fn names(rule: &Rule) -> BTreeSet<String> {
 
 /// Facts whose absence is an answer: no run is open (`check.rs` tests that only root can know this), the user did not ask for a
 /// deep check, and the datastore has no problem, or is not an external one.
-const ABSENCE_IS_AN_ANSWER: [&str; 10] = [
+const ABSENCE_IS_AN_ANSWER: [&str; 11] = [
     // Facts that 6c6a90c saved lack it.
     "/nodes/0/around/kernel_log",
     "/nodes/0/helper/open_run",
@@ -123,6 +123,7 @@ const ABSENCE_IS_AN_ANSWER: [&str; 10] = [
     "/nodes/0/datastore/no_way_back",
     "/nodes/0/datastore/open_instead",
     "/nodes/0/datastore/external",
+    "/nodes/0/datastore/external/api_servers",
     "/nodes/0/datastore/external/ids_left",
     "/nodes/0/datastore/external/lacks",
     "/nodes/0/datastore/external/missing_client",

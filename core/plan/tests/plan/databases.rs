@@ -69,3 +69,34 @@ fn a_backup_of_another_datastore_is_not_restored() {
     let hint = back.ensure_database_takes(&of_database).unwrap_err().hint().unwrap();
     assert!(hint.contains("/backups/r1/datastore/snapshot.db") && hint.contains("etcdutl snapshot restore"), "{hint}");
 }
+
+#[test]
+fn the_revision_after_a_lost_table_allows_for_the_age_of_the_backup() {
+    let revision = |present: Option<u64>| {
+        let (mut back, mut backup) = database_and_backup(2);
+        backup.copy.taken_at_unix =
+            "2026-11-17T12:00:00Z".parse::<jiff::Timestamp>().unwrap().as_second().try_into().unwrap();
+        back.facts.nodes.iter_mut().filter_map(|node| node.datastore.as_mut()).for_each(|it| it.revision = present);
+        let members = back.adopt_earlier_nodes(&backup, &[]).unwrap();
+        let plan = back.plan_servers(&backup, &members, Vec::new()).unwrap();
+        plan.nodes[0].restore.as_ref().unwrap().together.as_ref().unwrap().revision
+    };
+    assert_eq!([Some(5000), Some(7), None].map(revision), [1_005_000, 17_000_100, 17_000_100]);
+}
+
+#[test]
+fn a_database_that_does_not_answer_is_not_called_damaged() {
+    let mut server = on_database(facts(1, OLD)).nodes.remove(0);
+    server.datastore.as_mut().unwrap().revision = None;
+    assert!(belay_plan::datastore_damage(&server).is_some());
+    server.datastore.as_mut().unwrap().external.as_mut().unwrap().version = None;
+    assert_eq!(belay_plan::datastore_damage(&server), None);
+}
+
+#[test]
+fn without_an_api_a_rollback_names_the_old_binary() {
+    let (run, now) = (upgrade(1), belay_facts::Facts { cluster: None, ..facts(1, OLD) });
+    let hint = belay_plan::nodes_to_roll_back(&[&run.nodes[0]], None, &now, &[]).unwrap_err().hint().unwrap();
+    let copy = format!("/var/lib/belay/node/backups/{}/files/usr/local/bin/k3s /usr/local/bin/k3s", run.id);
+    assert!(hint.contains(&copy), "{hint}");
+}

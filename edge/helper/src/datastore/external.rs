@@ -35,6 +35,7 @@ const LOOK_TIME: Duration = Duration::from_secs(20);
 pub(crate) struct Told {
     version: Option<String>,
     lacks: Vec<String>,
+    api_servers: Vec<String>,
     ids_left: Option<u64>,
     pub revision: Option<u64>,
     pub size: u64,
@@ -61,6 +62,7 @@ pub(crate) fn look(places: &Places, found: &Installation, kind: DatastoreKind) -
         missing_client,
         problem: asked.err().map(|fault| fault.message),
         lacks: std::mem::take(&mut told.lacks),
+        api_servers: std::mem::take(&mut told.api_servers),
         ids_left: told.ids_left,
         schema_migration: migration.and_then(|(_, value)| value.parse().ok()).filter(|level| *level > 0),
     };

@@ -15,7 +15,7 @@ use belay_wire::Fault;
 use crate::backups::manifest::{MANIFEST, Manifest};
 use crate::datastore::external::LEFT_OUT;
 use crate::facts::unit::daemon_reload;
-use crate::files::fault::{Attempt as _, failed};
+use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::tree::copy_file;
 use crate::node::step::Step;
 
@@ -27,6 +27,8 @@ fn backup_files_dir(step: &Step<'_>) -> Option<PathBuf> {
 }
 
 /// Lists the files of the backup that this machine lacks, except `server` and the binary, which the exchange brings.
+///
+/// A file without its password is an error, because K3s would neither start with it nor have its other settings without it.
 pub(crate) fn missing_files(step: &Step<'_>) -> Result<Vec<String>, Fault> {
     let Some(files) = backup_files_dir(step) else { return Ok(Vec::new()) };
     let data_dir = step.data_dir();
@@ -34,12 +36,21 @@ pub(crate) fn missing_files(step: &Step<'_>) -> Result<Vec<String>, Fault> {
     let paths = names.map(|name| Path::new("/").join(name));
     let wanted = |path: &PathBuf| !path.starts_with(data_dir.join("server")) && *path != step.binary();
     let links = links_without_content(&files)?.into_keys();
-    // Such a file would take the place of the endpoint that works.
-    let lacks_password = |path: &PathBuf| {
-        fs::read_to_string(files.join(path.strip_prefix("/").unwrap_or(path))).is_ok_and(|text| text.contains(LEFT_OUT))
-    };
     let missing = paths.chain(links).filter(wanted).filter(|path| path.symlink_metadata().is_err());
-    let missing: BTreeSet<PathBuf> = missing.filter(|path| !lacks_password(path)).collect();
+    let missing: BTreeSet<PathBuf> = missing.collect();
+    for path in &missing {
+        let stored = files.join(path.strip_prefix("/").unwrap_or(path));
+        if fs::read_to_string(&stored).is_ok_and(|text| text.contains(LEFT_OUT)) {
+            let (stored, path) = (stored.display(), path.display());
+            let hint = format!(
+                "copy {stored} there, and write the password in the place of `{LEFT_OUT}`. If K3s does not need it any more: touch {path}"
+            );
+            return Err(Fault {
+                hint: Some(hint),
+                ..refused(format!("this server lacks {path}, which the backup has without the password"))
+            });
+        }
+    }
     Ok(missing.iter().map(|path| path.to_string_lossy().into_owned()).collect())
 }
 

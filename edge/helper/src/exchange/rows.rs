@@ -6,6 +6,8 @@ use belay_wire::Fault;
 
 use crate::datastore::external::Exchange;
 use crate::files::fault::refused;
+use crate::files::places::Places;
+use crate::node::run::NodeRun;
 use crate::node::step::Step;
 
 pub(crate) fn exchange_of(step: &Step<'_>) -> Result<Exchange, Fault> {
@@ -21,4 +23,24 @@ pub(crate) fn stored_rows(step: &Step<'_>) -> Result<PathBuf, Fault> {
 /// Where the earlier rows lie while they are compared. They include the cluster's secrets.
 pub(crate) fn scratch_of_rows(step: &Step<'_>) -> PathBuf {
     step.run_dir().join("rows-before.db")
+}
+
+/// Why K3s must stay down on a server that is held: the database may have the rows of the backup, and this server not its files.
+pub(crate) fn unfinished_exchange_of_rows(places: &Places, run: &NodeRun) -> Option<String> {
+    let target = run.target.as_ref().filter(|_| run.is_held())?;
+    match Exchange::of_run(places, &target.unit, &run.id).and_then(|exchange| exchange.is_done()) {
+        Ok(false) => None,
+        Ok(true) => {
+            Some("the database has the rows of the backup, and this server does not have its files yet".to_owned())
+        }
+        Err(fault) => Some(format!("the rows may be those of the backup: {}", fault.message)),
+    }
+}
+
+/// Drops the table that a run has loaded, so that no exchange of that run can come later. The run must end also if the database
+/// is away. The table is then in nobody's way.
+pub(crate) fn drop_loaded_rows(places: &Places, run: &NodeRun) {
+    if let Some(target) = run.target.as_ref().filter(|_| run.load_intended && run.rows_exchanged.is_none()) {
+        let _ = Exchange::of_run(places, &target.unit, &run.id).and_then(|exchange| exchange.drop_new());
+    }
 }

@@ -9,6 +9,7 @@ use belay_journal::durable;
 use belay_wire::{Abandonment, Fault, INTERLOCK, Leftover, LeftoverKind};
 
 use crate::datastore::home::{Home, beside};
+use crate::exchange::rows::{drop_loaded_rows, unfinished_exchange_of_rows};
 use crate::exchange::whole::unfinished_exchange;
 use crate::facts::unit::{Unit, queue, reset_failed};
 use crate::files::fault::{Attempt as _, refused};
@@ -45,7 +46,7 @@ fn describe(places: &Places, run: &NodeRun) -> Result<Abandonment, Fault> {
         last: run.last.clone(),
         active_state: unit.as_ref().map(|unit| unit.active_state.clone()).unwrap_or_default(),
         unit: unit.map(|unit| unit.name),
-        half: unfinished_exchange(run),
+        half: unfinished_exchange(run).or_else(|| unfinished_exchange_of_rows(places, run)),
         stays: remaining_files(places, run),
     })
 }
@@ -56,7 +57,8 @@ pub(crate) fn abandon(places: &Places, run: &str) -> Result<Abandonment, Fault> 
     let _lock = node_lock(places, LOCK_WAIT)?;
     let open = open_runs(places).into_iter().find(|open| open.id == run);
     let open = open.ok_or_else(|| refused(format!("no run {run} is open on this node")))?;
-    let half = unfinished_exchange(&open);
+    drop_loaded_rows(places, &open);
+    let half = unfinished_exchange(&open).or_else(|| unfinished_exchange_of_rows(places, &open));
     // From here on, the node refuses a coordinator that still works on this run.
     if let Some(holder) = Holder::read(places)?.filter(|holder| holder.run == run) {
         Holder { generation: holder.generation + 1, channel: 0, by: None, ..holder }.write(places)?;

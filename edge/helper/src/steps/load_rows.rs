@@ -1,8 +1,9 @@
 //! `load-rows`: writes the rows of a backup into a new table of the external database, while K3s still runs.
 
-use belay_steps::{LoadProof, LoadRows};
+use belay_steps::{LoadProof, LoadRows, Together};
 use belay_wire::Fault;
 
+use crate::exchange::lay_down::missing_files;
 use crate::exchange::rows::{exchange_of, stored_rows};
 use crate::files::fault::refused;
 use crate::node::effect::{Effect, Found};
@@ -21,10 +22,14 @@ impl Effect for LoadRows {
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
-        match step.run().rebuilt {
-            Some(_) => Ok(Before::default()),
-            None => Err(refused("the backup was not proven for this run")),
+        if step.run().rebuilt.is_none() {
+            return Err(refused("the backup was not proven for this run"));
         }
+        if step.run().together.as_ref().is_none_or(Together::is_own_backup) {
+            // `restore` needs them after the point of no return.
+            missing_files(step)?;
+        }
+        Ok(Before::default())
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<LoadProof, Fault> {

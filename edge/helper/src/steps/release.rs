@@ -8,7 +8,7 @@ use belay_wire::{Fault, ReleaseProof};
 
 use crate::datastore::home::beside;
 use crate::exchange::marker::drop_marker;
-use crate::exchange::rows::{exchange_of, scratch_of_rows};
+use crate::exchange::rows::{drop_loaded_rows, scratch_of_rows};
 use crate::exchange::whole::is_marked_by;
 use crate::facts::unit::{Unit, queue};
 use crate::files::fault::{Attempt as _, human, refused};
@@ -92,10 +92,7 @@ impl Effect for Release {
             remove_copy(&path, &step.server())?;
         }
         remove_tree(&partial_path(&step.keep()))?;
-        if step.run().load_intended && !step.run().exchange_intended {
-            // The run must end also if the database is away. The table is then in nobody's way.
-            let _ = exchange_of(step).and_then(|exchange| exchange.drop_new());
-        }
+        drop_loaded_rows(step.places, step.run());
         if step.run().exchange_intended {
             durable::remove(&scratch_of_rows(step)).attempt(|| "the copy of the earlier rows could not be removed")?;
         }

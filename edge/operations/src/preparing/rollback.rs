@@ -3,7 +3,7 @@
 
 use belay_engine::{EndState, RunState};
 use belay_facts::CopyKind;
-use belay_plan::{ClusterPlan, GoingBack, Plan, nodes_to_roll_back};
+use belay_plan::{ClusterPlan, GoingBack, Plan, StepKind, nodes_to_roll_back};
 use belay_runner::{RunDir, RunError};
 
 use super::restore::{ensure_loss_is_confirmed, hint_for_other_rollback, read_cluster, read_earlier};
@@ -51,8 +51,12 @@ pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Res
     }
     let (plan, states) = (dir.cluster_plan()?, dir.states().unwrap_or_default());
     if back && plan.nodes.iter().any(|node| belay_engine::must_finish(&plan, &states, node.node())) {
-        return Err(Error::refused("a server has given up its data, so this restore can only be finished")
-            .with_hint(format!("finish it: belay resume {}", plan.id)));
+        let has_database = plan.nodes.iter().flat_map(Plan::steps).any(|step| step.kind == StepKind::ExchangeRows);
+        let abandon =
+            format!("if the database still has its earlier rows, this starts K3s on them: belay abandon {}", plan.id);
+        return Err(Error::refused("a server has begun to give up its data, so this restore can only be finished")
+            .with_hint(format!("finish it: belay resume {}", plan.id))
+            .with_hints(has_database.then_some(abandon)));
     }
     Ok(Prepared::of(plan, Begin::Resume { back }))
 }

@@ -21,11 +21,13 @@ pub fn last_committed(context: &Context) -> Result<Option<RunDir>, Error> {
         .find(|run| has_committed(run) && run.plan().is_ok_and(|plan| changes_k3s(plan.goal))))
 }
 
-/// When the first node of a run that has ended committed. `None` if it has not, or if the run was a backup or a reboot. While agents are
-/// at work, the run itself goes back, although its server has committed.
+/// When a run that has ended committed on its first node, or else on another: the first one of the plan need not go first. `None` if no
+/// node has, or if the run was a backup or a reboot. While agents are at work, the run itself goes back, although its server has committed.
 pub fn commit_time(run: &RunDir) -> Result<Option<jiff::Timestamp>, Error> {
-    let end = run.records()?.into_iter().rfind(|it| matches!(it.event, Event::End { state: EndState::Committed, .. }));
-    let Some(end) = end else { return Ok(None) };
+    let mut ends = run.records_of_all()?;
+    ends.retain(|it| matches!(it.record.event, Event::End { state: EndState::Committed, .. }));
+    let end = ends.iter().rfind(|it| it.node.is_none()).or(ends.first());
+    let Some(end) = end.map(|end| &end.record) else { return Ok(None) };
     Ok((changes_k3s(run.plan()?.goal) && run.end()?.is_some()).then_some(end.at))
 }
 

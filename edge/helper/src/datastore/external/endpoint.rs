@@ -173,7 +173,8 @@ fn password_in_login(text: &str) -> Option<std::ops::Range<usize>> {
     let first = text.find('@')?;
     let word = text.get(..text.get(first..)?.find(char::is_whitespace).map_or(text.len(), |end| first + end))?;
     let before_network = ["@tcp(", "@unix(", "@tcp4(", "@tcp6("].iter().find_map(|network| text.find(network));
-    let end = before_network.or_else(|| word.rfind('@'))?;
+    // In a URL the login ends before the parameters.
+    let end = before_network.or_else(|| word.split("password=").next()?.rfind('@'))?;
     let (user, _) = text.get(..end)?.split_once(':').filter(|(user, _)| !user.contains(char::is_whitespace))?;
     Some(user.len() + 1..end)
 }
@@ -234,6 +235,7 @@ mod tests {
             ("datastore-endpoint: 'mysql://k3s:§@tcp(db)/k3s'\n", "it''s @ b/c"),
             ("ExecStart=k3s server '--datastore-endpoint=postgres://k:§@db' --node-label a=b@c \\\n", "a%%40b"),
             ("K3S_DATASTORE_ENDPOINT=\"postgres://db:5432/k?user=k&password=§&sslmode=disable\"", "x"),
+            ("datastore-endpoint: postgres://db:5432/k?user=k&password=§\n", "ab@cd"),
             ("Environment=\"PGPASSWORD=§\"\n", "a b"),
             ("PGPASSWORD=§\n", "'a b'"),
             ("endpoint: postgres://k@db:5432/k # §\n", LEFT_OUT),

@@ -45,6 +45,10 @@ impl Exchange {
         self.sql.ask("drop a table", &statements, LOOK_TIME).map(drop)
     }
 
+    pub(crate) fn is_done(&self) -> Result<bool, Fault> {
+        self.sql.has(&self.before)
+    }
+
     pub(crate) fn ensure_no_kine(&self) -> Result<(), Fault> {
         let begun = Instant::now();
         loop {
@@ -59,7 +63,7 @@ impl Exchange {
             let hosts = Vec::from_iter(sessions.iter().map(|(_, host)| *host).collect::<BTreeSet<_>>()).join(", ");
             let ends: Vec<String> = sessions.iter().map(|(number, _)| self.sql.dialect.end_session(number)).collect();
             let hint = format!(
-                "stop K3s on {hosts}. If that machine is off or has booted since, end its sessions in the database: {}",
+                "stop K3s on {hosts}. If that machine is off, has booted since, or is a connection pooler, end its sessions in the database: {}",
                 ends.join(" ")
             );
             return Err(Fault {

@@ -36,6 +36,9 @@ impl Mysql {
     /// The two clients have other options for TLS. Each skips those of the other, because they begin with `loose-`.
     fn options(&self) -> String {
         let get = |name: &str| self.0.get(name).cloned();
+        // In the driver of today's kine, these two switch off the check that K3s' flags for TLS would ask for.
+        let is_lax = get("tls").is_some_and(|tls| ["skip-verify", "preferred"].contains(&tls.to_lowercase().as_str()));
+        let get = |name: &str| get(name).filter(|_| !is_lax || !["sslmode", "sslrootcert"].contains(&name));
         let (mode, mariadb) = match (get("sslmode").or_else(|| get("tls")).unwrap_or_default().to_lowercase()).as_str()
         {
             "" | "false" | "0" => ("DISABLED", "loose-skip-ssl"),
@@ -140,7 +143,8 @@ impl Dialect for Mysql {
 
     fn ask_kines(&self) -> String {
         format!(
-            "SELECT id, SUBSTRING_INDEX(host, ':', 1) FROM information_schema.processlist WHERE db = {} AND command <> 'Killed';\n",
+            "SELECT id, SUBSTRING_INDEX(host, ':', 1) FROM information_schema.processlist WHERE db = {} AND command <> 'Killed' \
+             AND user = SUBSTRING_INDEX(USER(), '@', 1);\n",
             self.schema()
         )
     }
@@ -173,6 +177,20 @@ impl Dialect for Mysql {
 mod tests {
     use super::*;
     use crate::datastore::external::endpoint::settings;
+
+    #[test]
+    fn tls_in_the_address_comes_before_the_flags() {
+        let options = |parameters: &str| {
+            let mut settings = settings(&format!("mysql://k:p@tcp(db)/k{parameters}")).unwrap();
+            settings.extend(
+                [("sslmode", "verify-full"), ("sslrootcert", "/ca")].map(|(name, it)| (name.into(), it.into())),
+            );
+            Mysql(settings).options()
+        };
+        assert!(options("").contains("ssl-ca=\"/ca\"\nprotocol=tcp\nloose-ssl-mode=VERIFY_IDENTITY"));
+        assert!(options("?tls=skip-verify").contains("\"\nprotocol=tcp\nloose-ssl-mode=REQUIRED"));
+        assert!(!options("?tls=skip-verify").contains("/ca"));
+    }
 
     #[test]
     fn only_grants_on_the_whole_database_count() {

@@ -20,6 +20,8 @@ use crate::files::memory_file::MemoryFile;
 use crate::files::places::Places;
 
 pub(super) const KINE: &str = "kine";
+/// Each API server that runs renews a key here.
+const API_LEASES: &str = "/registry/masterleases/";
 
 /// The statements of one kind of database. Each answers with lines of fields between tabs. Tables have their plain names.
 pub(super) trait Dialect {
@@ -143,13 +145,17 @@ impl Sql {
         let (kine, value) = (self.dialect.table(KINE), self.dialect.hex_of("value"));
         let query = format!(
             "SELECT name, {value} FROM {kine} WHERE deleted = 0 AND id IN \
-             (SELECT MAX(id) FROM {kine} WHERE name LIKE '{PREFIX}%' GROUP BY name);\n"
+             (SELECT MAX(id) FROM {kine} WHERE name LIKE '{PREFIX}%' OR name LIKE '{API_LEASES}%' GROUP BY name);\n"
         );
         let row = |line: &String| {
             let (name, value) = line.split_once('\t')?;
             Some((name.to_owned(), hex::decode(value).unwrap_or_default()))
         };
-        told.bootstrap = Some(self.ask("be read", &query, LOOK_TIME)?.iter().filter_map(row).collect());
+        let mut rows: Vec<_> = self.ask("be read", &query, LOOK_TIME)?.iter().filter_map(row).collect();
+        told.api_servers =
+            rows.iter().filter_map(|(name, _)| Some(name.strip_prefix(API_LEASES)?.to_owned())).collect();
+        rows.retain(|(name, _)| name.starts_with(PREFIX));
+        told.bootstrap = Some(rows);
         Ok(())
     }
 }
