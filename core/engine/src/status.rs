@@ -42,6 +42,10 @@ pub enum NodeState {
     /// A run has stopped K3s, or its marker keeps K3s from starting.
     HeldDown,
     DatastoreDamaged,
+    /// The external database does not answer, or refuses the login.
+    DatabaseAway,
+    /// It answers, but kine's table is gone or empty. That is so for all servers.
+    DatabaseDamaged,
     /// No API tells.
     Unknown,
 }
@@ -126,6 +130,8 @@ impl Status {
                 ("has a damaged datastore. Ask another server first", "belay status --node root@SERVER".into())
             }
             NodeState::DatastoreDamaged => ("has a damaged datastore", restore),
+            NodeState::DatabaseAway => ("cannot read its database", self.belay("check")),
+            NodeState::DatabaseDamaged => ("finds no data in its database", restore),
             NodeState::Stopped => ("does not run K3s", start),
             NodeState::NoApi => ("has an API that does not answer", log),
             NodeState::NotReady if is_asked => ("is not ready", log),

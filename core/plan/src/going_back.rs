@@ -124,11 +124,12 @@ impl GoingBack {
     }
 
     /// Whether earlier data take the place of writes that somebody could miss. They do not if K3s is down and its data cannot be
-    /// read: Belay keeps what is left as files.
+    /// read: Belay keeps what is left as files. A database that cannot be read may only be busy, and other servers may write to it.
     #[must_use]
     pub fn loses_writes(&self, copy: &Restorable) -> bool {
         let runs = |node: &NodeFacts| node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
-        self.facts.nodes.first().is_none_or(|node| why_unreadable(node, copy).is_none() || runs(node))
+        copy.datastore.is_sql_server()
+            || self.facts.nodes.first().is_none_or(|node| why_unreadable(node, copy).is_none() || runs(node))
     }
 
     fn ensure_no_newer_agents(&self, server: &str, to: &K3sVersion) -> Result<(), Refusal> {

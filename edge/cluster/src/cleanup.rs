@@ -44,8 +44,14 @@ impl Api {
         let records = kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind);
         // Read from the cache, because with kine a consistent list waits up to a second (ADR 0015). K3s before 1.28
         // does not have this kind.
-        let all = ListParams::default().match_any();
-        let found = self.ask_for("listing the records of etcd's snapshots", records.list(&all)).await?;
+        let asking = "listing the records of etcd's snapshots";
+        let found = match self.ask_for(asking, records.list(&ListParams::default().match_any())).await {
+            // This may be the first request for the kind since K3s has started. A list with a limit needs no cache.
+            Err(ClusterError::Status { status: 429, .. }) => {
+                self.ask_for(asking, records.list(&ListParams::default().limit(500))).await?
+            }
+            found => found?,
+        };
         for record in found.into_iter().flatten().filter(|record| is_failed(record, run)) {
             let name = record.metadata.name.unwrap_or_default();
             let asking = format!("deleting the record {name} of a snapshot that failed");

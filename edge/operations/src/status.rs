@@ -56,8 +56,11 @@ fn own_node(node: &NodeFacts, facts: &Facts) -> NodeStatus {
     let is_server = node.role != NodeRole::Agent;
     let runs = node.unit.as_ref().is_some_and(|unit| matches!(unit.active_state.as_str(), "active" | "activating"));
     let in_api = facts.cluster.as_ref().map(|cluster| cluster.nodes.iter().all(|it| it.name != node.name || it.ready));
+    let database = node.datastore.as_ref().and_then(|it| it.external.as_ref());
     let state = match in_api {
         _ if !runs && (node.helper.open_run.is_some() || node.helper.half_exchanged) => NodeState::HeldDown,
+        None if database.is_some_and(|it| it.version.is_none() && it.problem.is_some()) => NodeState::DatabaseAway,
+        None if database.is_some() && datastore_damage(node).is_some() => NodeState::DatabaseDamaged,
         // One read of a busy datastore may fail while its API serves.
         None if is_server && datastore_damage(node).is_some() => NodeState::DatastoreDamaged,
         Some(_) if node.datastore.as_ref().and_then(|it| it.integrity.as_ref()).is_some_and(|it| it != "ok") => {

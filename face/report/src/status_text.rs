@@ -53,6 +53,8 @@ const fn describe(state: NodeState) -> (Mark, &'static str) {
         NodeState::Stopped => (Mark::No, "K3s is stopped"),
         NodeState::HeldDown => (Mark::No, "K3s is held down"),
         NodeState::DatastoreDamaged => (Mark::No, "datastore is damaged"),
+        NodeState::DatabaseAway => (Mark::No, "cannot read its database"),
+        NodeState::DatabaseDamaged => (Mark::No, "database has no data"),
         NodeState::Unknown => (Mark::Unsure, "not known without the API"),
     }
 }

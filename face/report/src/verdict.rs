@@ -146,7 +146,7 @@ fn next_for_external_datastore(report: &Report) -> Option<String> {
     }
     let exchange = report.steps.iter().find(|step| step.kind == Some(StepKind::ExchangeRows))?;
     let table = exchange.proof()?.get("before")?.as_str().filter(|_| report.state() == Some(EndState::Committed))?;
-    Some(format!("the database still has the rows from before. When you need them no more: `DROP TABLE {table};`"))
+    Some(format!("when all is well, remove the table of the earlier rows: `DROP TABLE {table};`"))
 }
 
 fn snapshot_of_external_etcd(report: &Report) -> Option<&str> {

@@ -100,3 +100,11 @@ fn without_an_api_a_rollback_names_the_old_binary() {
     let copy = format!("/var/lib/belay/node/backups/{}/files/usr/local/bin/k3s /usr/local/bin/k3s", run.id);
     assert!(hint.contains(&copy), "{hint}");
 }
+
+#[test]
+fn the_user_confirms_the_loss_also_if_the_table_cannot_be_read() {
+    let (mut back, backup) = database_and_backup(2);
+    back.facts.nodes[0].datastore.as_mut().unwrap().revision = None;
+    back.facts.nodes[0].unit.as_mut().unwrap().active_state = "activating".into();
+    assert!(back.loses_writes(&backup.copy));
+}

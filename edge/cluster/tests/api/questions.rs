@@ -297,6 +297,17 @@ async fn records_of_failed_snapshots_are_removed() {
     assert!([stored, others[0], others[1]].iter().all(|snapshot| cluster.has(&path(snapshot))));
 }
 
+#[tokio::test]
+async fn a_cache_that_is_not_ready_does_not_stop_the_cleanup() {
+    let (cluster, records) = (cluster(), "/apis/k3s.cattle.io/v1/etcdsnapshotfiles");
+    let (status, text) = crate::fake_cluster::failure(429, "storage is (re)initializing");
+    cluster.answer_with(records, status, text);
+    let (_server, api) = cluster.serve().await;
+    assert!(api.cleanup("r1").await.stopped.is_some());
+    cluster.answer_with(&format!("{records}?&limit=500"), 200, r#"{"metadata": {}, "items": []}"#);
+    assert!(api.cleanup("r1").await.stopped.is_none());
+}
+
 /// Such a job fails if a new version of an add-on refuses the user's values. The upgrade itself may already be finished
 /// then.
 #[tokio::test]

@@ -12,7 +12,7 @@ use super::StepReport;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Lost {
-    /// The path of the abandoned directory.
+    /// The path of the abandoned directory, or the table of an external database.
     pub abandoned: String,
     /// A restore gave the objects up, as the user wanted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -136,7 +136,9 @@ pub(super) fn lost(steps: &[StepReport], turned: bool) -> Option<Lost> {
         None => return None,
     };
     let lost = serde_json::from_value(proof.clone()).unwrap_or_else(|_| incomplete_list(proof));
-    Some(Lost { given_up, ..lost })
+    let table = proof_of(StepKind::ExchangeRows).and_then(|proof| proof.get("before")?.as_str());
+    let abandoned = table.map_or_else(|| lost.abandoned.clone(), |table| format!("the table {table} of the database"));
+    Some(Lost { given_up, abandoned, ..lost })
 }
 
 /// The result for a proof that cannot be read, because a helper of another version wrote it. The list is marked as

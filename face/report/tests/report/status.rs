@@ -38,6 +38,8 @@ fn each_trouble_has_its_next_command() {
     for (found, wanted) in [
         (state(0, NodeState::HeldDown), "belay restore r1"),
         (state(0, NodeState::DatastoreDamaged), "belay restore r1"),
+        (state(0, NodeState::DatabaseDamaged), "belay restore r1"),
+        (state(0, NodeState::DatabaseAway), "belay check"),
         (state(0, NodeState::Stopped), "systemctl start k3s"),
         (state(0, NodeState::NoApi), "journalctl -u k3s -e"),
         (state(1, NodeState::NotReady), "k3s kubectl describe node a1"),
