@@ -11,15 +11,25 @@ const (
 	Etcd   Datastore = "etcd"
 )
 
+// The external ones. They run on a node of their own.
+const (
+	Postgres     Datastore = "postgres"
+	MariaDB      Datastore = "mariadb"
+	ExternalEtcd Datastore = "external-etcd"
+)
+
+// IsExternal tells these from the embedded ones.
+func (d Datastore) IsExternal() bool { return d != SQLite && d != Etcd }
+
 // ParseDatastore reads the name of one, as flags and the environment have it.
 func ParseDatastore(name string) (Datastore, error) {
 	switch name {
 	case "", "sqlite":
 		return SQLite, nil
-	case "etcd":
-		return Etcd, nil
+	case "etcd", "postgres", "mariadb", "external-etcd":
+		return Datastore(name), nil
 	default:
-		return SQLite, fmt.Errorf("%q is no datastore: sqlite or etcd", name)
+		return SQLite, fmt.Errorf("%q is no datastore: sqlite, etcd, postgres, mariadb or external-etcd", name)
 	}
 }
 

@@ -106,7 +106,17 @@ func Install(ctx context.Context, n *node.Node, releases release.Dir, tag string
 		if err != nil {
 			return err
 		}
+		if opt.Datastore.IsExternal() {
+			joins = joins[1:] // the token is enough
+		}
 		settings = append(settings, joins...)
+	}
+	if opt.Datastore.IsExternal() {
+		database, err := n.Sibling(DatabaseNode)
+		if err != nil {
+			return err
+		}
+		settings = append(settings, "datastore-endpoint: '"+opt.Datastore.Endpoint(database)+"'")
 	}
 	files := []struct {
 		path, text string

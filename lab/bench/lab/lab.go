@@ -75,8 +75,10 @@ type Options struct {
 	// K3s is all else that an installation can be told. A layout with another disk
 	// gets one.
 	K3s k3s.Options
-	// Servers is how many servers the cluster gets. More than one need etcd.
+	// Servers is how many servers the cluster gets. More than one need etcd or an external datastore.
 	Servers int
+	// ControlPlanes is how many servers with only the control plane come to these, which then have only etcd.
+	ControlPlanes int
 	// Agents is how many agents the cluster of this server gets.
 	Agents int
 }
@@ -115,7 +117,11 @@ func (l *Lab) up(ctx context.Context, name string, with peer, opt Options) (*nod
 }
 
 func (l *Lab) create(ctx context.Context, name string, with peer, opt Options) (*node.Node, error) {
-	base, err := root.Ensure(ctx, l.Progress)
+	ensure := root.Ensure
+	if opt.Install().Datastore.IsExternal() {
+		ensure = root.EnsureWithDatabases
+	}
+	base, err := ensure(ctx, l.Progress)
 	if err != nil {
 		return nil, err
 	}

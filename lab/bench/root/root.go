@@ -50,28 +50,32 @@ func Path() string { return filepath.Join(cache.Dir(), "root-"+Key()) }
 // one line when work begins, because a first call takes a minute.
 func Ensure(ctx context.Context, progress func(string)) (string, error) {
 	dir := Path()
+	return dir, once(dir, func(lock *os.File) error {
+		progress("making the Debian root of the nodes (once, about a minute)")
+		return build(ctx, dir, lock)
+	})
+}
+
+// once calls create under a lock, unless the directory is there.
+func once(dir string, create func(lock *os.File) error) error {
 	if _, err := os.Stat(dir); err == nil {
-		return dir, nil
+		return nil
 	}
 	if err := os.MkdirAll(cache.Dir(), 0o755); err != nil {
-		return "", err
+		return err
 	}
 	lock, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer lock.Close()
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return "", err
+		return err
 	}
 	if _, err := os.Stat(dir); err == nil {
-		return dir, nil // another process made it while we waited
+		return nil // another process made it while we waited
 	}
-	progress("making the Debian root of the nodes (once, about a minute)")
-	if err := build(ctx, dir, lock); err != nil {
-		return "", err
-	}
-	return dir, nil
+	return create(lock)
 }
 
 // build hands the lock to what it starts: if we are killed, the next build

@@ -31,11 +31,11 @@ func TestServersUpgrade(t *testing.T) {
 
 // upgradesUnnoticed upgrades all nodes, while a client asks 20 times a second and
 // a sampler counts the nodes that are away.
-func (x *box) upgradesUnnoticed(tag string) {
+func (x *box) upgradesUnnoticed(tag string, more ...string) {
 	x.t.Helper()
 	client := x.steadyClient()
 	stop := k3s.WatchAbsence(x.nodes())
-	x.run(0, "upgrade", "--to", tag, "--soak", "5s", "--yes")
+	x.run(0, append([]string{"upgrade", "--to", tag, "--soak", "5s", "--yes"}, more...)...)
 	x.expectAbsence(stop(), len(x.nodes()), 1)
 	x.expectServed(client)
 	x.allHave(tag)
@@ -54,7 +54,7 @@ func (x *box) goesBackUnnoticed() {
 
 func (x *box) steadyClient() *oracle.Failover {
 	x.t.Helper()
-	return x.steadyClientOf(func(string) bool { return true })
+	return x.steadyClientOf(func(name string) bool { return !x.isSplit() || name[0] == 'c' })
 }
 
 func (x *box) expectServed(client *oracle.Failover) {

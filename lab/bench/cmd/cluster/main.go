@@ -1,4 +1,5 @@
-// Command cluster measures what a new version costs a whole cluster: `./dev bench cluster`, `ha` and `waves`.
+// Command cluster measures what a new version costs a whole cluster: `./dev bench cluster`, `ha` and `waves`. `database`
+// measures the backup of an external one.
 package main
 
 import (
@@ -12,6 +13,7 @@ import (
 	"syscall"
 
 	"belay.dev/lab/bench/gap"
+	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/release"
@@ -21,12 +23,14 @@ import (
 const usage = `usage: ./dev bench cluster [--runs N] [--publish]
        ./dev bench ha [--runs N] [--publish]
        ./dev bench waves [--released] [--agents N]
+       ./dev bench database
 
 cluster: one server with three agents gets a new version in three ways, by a plain
 script (copy, restart, next), in the order of the system-upgrade-controller, and by
 Belay. ha: three servers and two agents are only restarted, and then get a new
 version by the latter two, while a client that knows all servers reads and writes.
 waves: Belay upgrades one server and many agents with its usual soak.
+database: Belay backs up 500,000 rows from PostgreSQL, and from MariaDB.
 
   --runs N      of each way (3)
   --publish     write the table into docs/performance.md
@@ -36,7 +40,7 @@ waves: Belay upgrades one server and many agents with its usual soak.
 
 const labName = "rollout"
 
-var shapes = map[string]rollout.Shape{"cluster": {Servers: 1, Agents: 3}, "ha": {Servers: 3, Agents: 2}, "waves": {Servers: 1, Agents: 20}}
+var shapes = map[string]rollout.Shape{"cluster": {Servers: 1, Agents: 3}, "ha": {Servers: 3, Agents: 2}, "waves": {Servers: 1, Agents: 20}, "database": {}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -66,7 +70,9 @@ func main() {
 		}
 		os.Exit(2)
 	}
-	if name == "waves" {
+	if name == "database" {
+		err = measureBackups(ctx)
+	} else if name == "waves" {
 		err = onCluster(ctx, shape, func(b *rollout.Bench) error {
 			row, err := b.MeasureWaves(ctx)
 			if err == nil {
@@ -112,8 +118,23 @@ func measure(ctx context.Context, shape rollout.Shape, runs int, publish bool) e
 	return gap.PutTable(page, begin, end, table)
 }
 
-// onCluster makes a cluster for as long as `use` needs it.
-func onCluster(ctx context.Context, shape rollout.Shape, use func(*rollout.Bench) error) (err error) {
+func measureBackups(ctx context.Context) error {
+	fmt.Print(gap.Machine(), "\n\n", rollout.DatabaseHead)
+	for _, datastore := range []k3s.Datastore{k3s.Postgres, k3s.MariaDB} {
+		err := inLab(ctx, func(l *lab.Lab) error {
+			row, err := rollout.MeasureBackup(ctx, l, labtest.From, datastore, 500_000)
+			fmt.Print(row)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inLab makes a lab for as long as `use` needs it.
+func inLab(ctx context.Context, use func(*lab.Lab) error) (err error) {
 	if err := lab.Remove(ctx, labName); err != nil { // of a run that was killed
 		return err
 	}
@@ -123,16 +144,23 @@ func onCluster(ctx context.Context, shape rollout.Shape, use func(*rollout.Bench
 	}
 	l.Progress = say
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
+	return use(l)
+}
+
+// onCluster makes a cluster for as long as `use` needs it.
+func onCluster(ctx context.Context, shape rollout.Shape, use func(*rollout.Bench) error) error {
 	dir, err := os.MkdirTemp("", "belay-cluster-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	b, err := rollout.Prepare(ctx, l, dir, labtest.From, labtest.To, shape)
-	if err != nil {
-		return err
-	}
-	return use(b)
+	return inLab(ctx, func(l *lab.Lab) error {
+		b, err := rollout.Prepare(ctx, l, dir, labtest.From, labtest.To, shape)
+		if err != nil {
+			return err
+		}
+		return use(b)
+	})
 }
 
 func makeRuns(ctx context.Context, b *rollout.Bench, shape rollout.Shape, runs int) (made []rollout.Run, err error) {

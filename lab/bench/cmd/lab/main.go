@@ -12,13 +12,14 @@ import (
 
 const usage = `usage: ./dev lab COMMAND
 
-  up [--lab L] [--name n1] [--tag TAG] [--disk MB] [--datastore sqlite|etcd] [--bare]
+  up [--lab L] [--name n1] [--tag TAG] [--disk MB] [--bare]
+     [--datastore sqlite|etcd|postgres|mariadb|external-etcd]
      [--layout plain|linked|mounted|endpoint] [--log FILE] [--images N]
      [--servers N] [--agents N] [--add-ons]
                                make and boot a node; with K3s of TAG unless --bare.
                                All layouts but plain have the datastore on a second disk;
                                each image archive takes 10 s to import, at every start.
-                               Servers n2, n3… join the first one, over etcd;
+                               Servers n2, n3… join the first one, by default over etcd;
                                agents are nodes a1, a2… of the same cluster.
                                --add-ons brings CoreDNS and a chart of Traefik
   down [--lab L] [NAME…]       take nodes away, or the whole lab

@@ -59,8 +59,8 @@ func up(ctx context.Context, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %v", errUsage, err)
 	}
-	if *servers > 1 && datastore != k3s.Etcd {
-		return fmt.Errorf("%w: several servers share one etcd, not %s", errUsage, datastore)
+	if *servers > 1 && datastore == k3s.SQLite {
+		return fmt.Errorf("%w: several servers cannot share %s", errUsage, datastore)
 	}
 	setup := k3s.Options{Datastore: datastore, Log: *log, Images: k3s.Images{Archives: *images, KB: 1024, Each: 10 * time.Second}}
 	if setup.Layout, err = layout.Parse(*place); err != nil {

@@ -1,0 +1,46 @@
+package root
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+)
+
+// addDatabases installs Debian's servers and their clients. None starts by itself, and none has data: a node makes those.
+const addDatabases = `export DEBIAN_FRONTEND=noninteractive
+mount -t proc proc /proc
+printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
+chmod +x /usr/sbin/policy-rc.d
+mkdir -p /etc/postgresql-common /usr/share/man/man1 /usr/share/man/man7
+echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
+apt-get update
+apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold postgresql mariadb-server etcd-server etcd-client
+systemctl disable postgresql mariadb etcd
+rm -rf /usr/sbin/policy-rc.d /var/lib/mysql/* /var/cache/apt/* /var/lib/apt/lists/* /usr/share/doc/* /usr/share/man/*
+`
+
+// EnsureWithDatabases is Ensure for a copy of the root that has PostgreSQL, MariaDB and etcd.
+func EnsureWithDatabases(ctx context.Context, progress func(string)) (string, error) {
+	base, err := Ensure(ctx, progress)
+	if err != nil {
+		return "", err
+	}
+	dir := fmt.Sprintf("%s-databases-%.4x", base, sha256.Sum256([]byte(addDatabases)))
+	return dir, once(dir, func(lock *os.File) error {
+		progress("adding databases to a copy of the Debian root (once, about a minute)")
+		tmp := dir + ".new"
+		if err := takeAway(tmp); err != nil {
+			return err
+		}
+		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--propagation=private", "--pid", "--fork", "--kill-child",
+			"sh", "-ec", `cp -a "$0" "$1"; exec chroot "$1" /bin/sh -ec "$(cat)"`, base, tmp)
+		cmd.Stdin, cmd.ExtraFiles = strings.NewReader(addDatabases), []*os.File{lock}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("install the databases: %w\n%s", err, lastLines(string(out), 20))
+		}
+		return os.Rename(tmp, dir)
+	})
+}

@@ -1,0 +1,80 @@
+package tests
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"belay.dev/lab/bench/bad"
+	"belay.dev/lab/bench/k3s"
+	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/labtest"
+	"belay.dev/lab/bench/node"
+)
+
+// newSplitBox has three servers with only etcd, and two with only the control plane. Belay begins at c1.
+func newSplitBox(t *testing.T) *box {
+	t.Helper()
+	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, ControlPlanes: 2}, overSSH)
+	if err := x.b.Meet(t.Context(), x.servers...); err != nil {
+		t.Fatal(err)
+	}
+	return x
+}
+
+func (x *box) isSplit() bool { return x.n.Name == "c1" }
+
+func (x *box) beginsAt(n *node.Node) { x.b.Coordinator.To = "root@" + n.Address }
+
+func crossesAMinor() bool { return labtest.From[:len("v1.36")] != labtest.To[:len("v1.36")] }
+
+// TestServersSplit: a bad release on the first of each kind goes back, and a good one reaches all. A client notices none.
+func TestServersSplit(t *testing.T) {
+	t.Parallel()
+	x := newSplitBox(t)
+	var accept []string
+	if crossesAMinor() {
+		x.says(1, "belay-split-not-rehearsed", "belay rehearse", "upgrade", "--to", labtest.To, "--yes")
+		accept = []string{"--accept", "belay-split-not-rehearsed=a test@" + time.Now().AddDate(0, 0, 2).Format(time.DateOnly)}
+	}
+	x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
+	x.allHave(labtest.From)
+	x.refusesOn("c1", bad.NoStart, accept...)
+	if !crossesAMinor() {
+		// Within a minor, the servers with only etcd keep the new version.
+		x.goesBackByHand()
+	}
+	x.allHave(labtest.From)
+	x.upgradesUnnoticed(labtest.To, accept...)
+}
+
+func (x *box) goesBackByHand() {
+	x.t.Helper()
+	if got := x.versionOf("n1"); got != labtest.To {
+		x.t.Errorf("n1 runs %s", got)
+	}
+	client := x.steadyClient()
+	x.run(0, "rollback", "--soak", "2s")
+	x.expectServed(client)
+}
+
+// firstWithEtcd is the server that an upgrade takes first.
+func (x *box) firstWithEtcd() string {
+	x.t.Helper()
+	if strings.Contains(labtest.Must(x.t, x.server("n1"), "curl", "-s", "127.0.0.1:2381/metrics"), "etcd_server_is_leader 1") {
+		return "n2"
+	}
+	return "n1"
+}
+
+// TestServersSplitRestore: a server with etcd rehearses the API server, upgrades all, and restores all.
+func TestServersSplitRestore(t *testing.T) {
+	t.Parallel()
+	x := newSplitBox(t)
+	x.says(1, "only the control plane", "--node root@"+x.server("n1").Address, "backup")
+	x.beginsAt(x.server("n1"))
+	x.run(0, "rehearse", "--to", labtest.To, "--soak", "2s")
+	run := x.run(0, "upgrade", "--to", labtest.To, "--soak", "2s", "--yes").Report.Run
+	x.kubectl("create", "configmap", "since")
+	x.restoredBy(run, func(restore []string) { x.run(0, restore...) })
+}
