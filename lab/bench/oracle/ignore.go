@@ -25,6 +25,10 @@ var passing = map[schema.GroupResource]string{
 
 // forget removes from an object what a bare restart changes.
 func forget(gr schema.GroupResource, o *unstructured.Unstructured) {
+	if gr.Group == "" && gr.Resource == "secrets" && strings.HasSuffix(o.GetName(), ".node-password.k3s") {
+		// K3s makes the node its owner at some later change of that node (pkg/nodepassword/controller.go).
+		o.SetOwnerReferences(nil)
+	}
 	if gr.Group == "" && gr.Resource == "nodes" {
 		// With etcd K3s lists its snapshots at each start, and notes when.
 		unstructured.RemoveNestedField(o.Object, "metadata", "annotations", "etcd.k3s.cattle.io/local-snapshots-timestamp")

@@ -195,6 +195,7 @@ func TestDatabaseInTrouble(t *testing.T) {
 		x.query(fmt.Sprintf(password, k3s.DatabasePassword))
 
 		x.cloneStaysAway()
+		x.readsObjectsAndAnEncryptedCopy()
 		if now := x.life(); now != life {
 			x.t.Errorf("K3s was %s, and is %s", life, now)
 		}
@@ -222,6 +223,18 @@ func (x *box) cloneStaysAway() {
 	if seen = slices.Compact(seen); !slices.Equal(seen, []string{"0", "clone"}) {
 		x.t.Errorf("the clone has sockets to the database, or its password, or was not seen: %v", seen)
 	}
+}
+
+func (x *box) readsObjectsAndAnEncryptedCopy() {
+	x.t.Helper()
+	dir := x.t.TempDir()
+	x.findings("--objects=now", "--save-facts", dir+"/facts.json")
+	if found := onHost(x.t, dir, `grep -c '"kind": "online"' facts.json; true`); found != "1" {
+		x.t.Errorf("the facts have %s inventories of the live database", found)
+	}
+	public := onHost(x.t, dir, "age-keygen -o key; age-keygen -y key")
+	x.run(0, "backup", "--backup-to", dir+"/nas", "--encrypt-to", public)
+	x.run(0, "drill", "--backup", dir+"/nas", "--identity", dir+"/key")
 }
 
 // databaseGoesInTheBackup freezes the client in the middle of the rows, and kills the database meanwhile.
