@@ -11,9 +11,16 @@ pub fn by_default(table: &[Stage], all: bool) -> Vec<Stage> {
     chosen
 }
 
-/// All long stages, in an order that the seed decides. The first ones get their turn before the time is over.
+/// On a fresh machine, each of these builds would use up a share before any test has run.
+const LONGER_THAN_A_SHARE: [&str; 2] = ["packages", "releases-of-all-minors"];
+
+fn fits_a_share(stage: &&Stage) -> bool {
+    stage.when == When::All && !stage.needs.iter().any(|need| LONGER_THAN_A_SHARE.contains(need))
+}
+
+/// The long stages, in an order that the seed decides. The first ones get their turn before the time is over.
 pub fn share(table: &[Stage], seed: u64) -> Vec<Stage> {
-    let mut long: Vec<Stage> = table.iter().filter(|stage| stage.when == When::All).cloned().collect();
+    let mut long: Vec<Stage> = table.iter().filter(fits_a_share).cloned().collect();
     let first = seed.checked_rem(long.len() as u64).and_then(|first| usize::try_from(first).ok());
     long.rotate_left(first.unwrap_or(0));
     with_needs(table, long.into_iter())
@@ -69,6 +76,14 @@ mod tests {
         let chosen = by_default(&table(), false);
         let builds: Vec<Stage> = chosen.into_iter().filter(|stage| stage.when == When::Needed).collect();
         assert_eq!(names(&builds), ["programs", "tools", "root", "releases", "lab-tests", "stub"]);
+    }
+
+    #[test]
+    fn a_share_begins_no_build_that_is_longer_than_itself() {
+        let tests = ["TestInstalledPackage", "TestMatrix", "TestPolicyClimbs"].map(str::to_owned);
+        let chosen = share(&crate::table::stages(&tests), 0);
+        let has = |name| names(&chosen).contains(&name);
+        assert_eq!(["TestMatrix", "packages", "releases-of-all-minors"].map(has), [true, false, false]);
     }
 
     #[test]
