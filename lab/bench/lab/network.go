@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"belay.dev/lab/bench/cache"
+	"belay.dev/lab/bench/node"
 )
 
 // network is the lab's own /24: 10.77.NUMBER.0, or of a later block where
@@ -155,7 +156,9 @@ func (l *Lab) raiseBridge(ctx context.Context) error {
 		"link set " + br + " up",
 	}
 	if _, err := net.InterfaceByName(br); err != nil {
-		lines = append([]string{"link add " + br + " type bridge stp_state 0 forward_delay 0"}, lines...)
+		// Without an address of its own, a bridge takes that of a port, and changes it when that node goes.
+		add := "link add " + br + " address " + node.HardwareAddress(l.net.gateway()) + " type bridge stp_state 0 forward_delay 0"
+		lines = append([]string{add}, lines...)
 	}
 	for _, line := range lines {
 		if err := run(ctx, "ip", strings.Fields(line)...); err != nil {

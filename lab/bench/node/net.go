@@ -19,6 +19,12 @@ func (n *Node) Netns() string { return n.group.Name }
 // so it is made of the bridge's short name and the node's index.
 func (n *Node) Link() string { return fmt.Sprintf("%sn%d", n.Bridge, n.Index) }
 
+// HardwareAddress is the same at each boot, like that of a real machine. With a new one, the neighbours would send to the
+// old one for up to a minute.
+func HardwareAddress(ipv4 string) string {
+	return append(net.HardwareAddr{0x02, 0x00}, net.ParseIP(ipv4).To4()...).String()
+}
+
 // plug makes a fresh network for each boot: after a power cut a machine has no
 // rules, no extra links and no connections left, and neither has the node.
 func (n *Node) plug(ctx context.Context) error {
@@ -27,7 +33,7 @@ func (n *Node) plug(ctx context.Context) error {
 		return err
 	}
 	return ip(ctx,
-		fmt.Sprintf("link add %s type veth peer name eth0 netns %s", host, ns),
+		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", host, HardwareAddress(n.Address), ns),
 		fmt.Sprintf("link set %s master %s up", host, n.Bridge),
 		fmt.Sprintf("-n %s link set lo up", ns),
 		fmt.Sprintf("-n %s addr add %s/24 dev eth0", ns, n.Address),
