@@ -88,7 +88,9 @@ fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fau
             return Err(failed("certificates or keys kept changing while the backup was taken"));
         }
     }
-    if confirmed > 0 {
+    // Such a run never goes back to this backup, and it restores because writes are lost: an API server still tells its
+    // last revision after another server has begun an empty table.
+    if confirmed > 0 && !step.sets_aside() {
         let revision = Datastore::unproven(&datastore, step.target().datastore).and_then(|read| read.revision());
         require_confirmed("the backup", revision.attempt(|| "the stored datastore could not be reopened")?, confirmed)?;
     }

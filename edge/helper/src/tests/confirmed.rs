@@ -27,6 +27,15 @@ fn a_backup_that_lacks_a_confirmed_write_is_not_stored() {
 }
 
 #[test]
+fn a_datastore_that_has_lost_writes_does_not_prevent_the_restore_of_its_servers() {
+    let mut node = Node::new();
+    node.target.way_back = WayClass::Aside;
+    node.forward(2);
+    node.act(Op::Backup(Backup { seen: 3_000_924 }));
+    assert!(node.places.backup_dir(RUN).exists());
+}
+
+#[test]
 fn a_stopped_copy_that_lacks_a_confirmed_write_leads_to_no_swap() {
     let node = Node::new();
     node.forward(5);
