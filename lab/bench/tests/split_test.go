@@ -34,7 +34,7 @@ func TestServersSplit(t *testing.T) {
 	x := newSplitBox(t)
 	var accept []string
 	if crossesAMinor() {
-		x.says(1, "belay-split-not-rehearsed", "belay rehearse", "upgrade", "--to", labtest.To, "--yes")
+		x.says(1, "belay-split-not-rehearsed", "--accept", "upgrade", "--to", labtest.To, "--yes")
 		accept = []string{"--accept", "belay-split-not-rehearsed=a test@" + time.Now().AddDate(0, 0, 2).Format(time.DateOnly)}
 	}
 	x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
