@@ -40,8 +40,16 @@ enum Peer {
     /// A helper on this machine. Tokio reaps the process after this is dropped, but never kills it, because it may be
     /// exchanging files.
     Local { _child: Option<Child> },
-    /// A helper on another machine. Dropping this ends the connection and closes the helper's input.
+    /// A helper on another machine. Dropping this closes the helper's input.
     Remote { ssh: Box<Ssh>, _child: openssh::Child<std::sync::Arc<openssh::Session>> },
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        if let (Peer::Remote { ssh, .. }, false) = (&self.peer, self.broken) {
+            ssh.keep_for_next_link();
+        }
+    }
 }
 
 /// The helper that answered the handshake.
@@ -74,7 +82,7 @@ impl Link {
 
     /// Connects over SSH, installs and starts the helper there, and does the handshake.
     async fn open_remote(node: &str, destination: &Destination) -> Result<Self, LinkError> {
-        let ssh = Ssh::connect(destination).await?;
+        let ssh = Ssh::with_helper(destination).await?;
         let mut child = ssh.start_helper().await?;
         let (Some(input), Some(output)) = (child.stdin().take(), child.stdout().take()) else {
             return Err(LinkError::Confused { node: node.to_owned(), what: "start its helper".to_owned() });

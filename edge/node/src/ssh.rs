@@ -5,13 +5,14 @@
 //! it. The node's host key must be in `known_hosts`; Belay sends nothing to a host whose key is unknown.
 
 mod error;
+mod idle;
 mod settings;
 mod upload;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use belay_facts::Destination;
 use belay_wire::{HELPER_PATH, PLANNER_GREETING};
@@ -20,6 +21,7 @@ use tokio::io::AsyncWriteExt as _;
 
 pub use error::SshError;
 use error::{printable, with_causes};
+pub use idle::end_idle_logins;
 pub use settings::{SshSettings, ssh_settings};
 
 /// How long the TCP connection and the key exchange may take.
@@ -34,9 +36,11 @@ const IDLE: usize = 10;
 const PORTS: usize = 5;
 
 /// A connection to one node, and what is known about the login there.
+#[derive(Clone)]
 pub(crate) struct Ssh {
     session: Arc<Session>,
     to: Destination,
+    opened: Instant,
     /// The login is not root, so commands need `sudo -n`.
     sudo: bool,
     /// The output of `uname -m`.
@@ -62,7 +66,7 @@ impl Output {
 
 impl Ssh {
     /// Logs in without any prompt, and only to a host whose key is known.
-    pub(crate) async fn connect(to: &Destination) -> Result<Self, SshError> {
+    async fn connect(to: &Destination) -> Result<Self, SshError> {
         let mut builder = SessionBuilder::default();
         builder
             .known_hosts_check(KnownHosts::Strict)
@@ -88,8 +92,14 @@ impl Ssh {
         // `connect_mux` talks to the master process directly. With an `ssh` process for each channel, a Ctrl-C at the
         // terminal would end the channel to the helper in the middle of a step.
         let session = builder.connect_mux(to.host()).await.map_err(|error| SshError::connecting(to, &error))?;
-        let mut ssh =
-            Self { session: Arc::new(session), to: to.clone(), sudo: false, machine: String::new(), only_plans: false };
+        let mut ssh = Self {
+            session: Arc::new(session),
+            to: to.clone(),
+            opened: Instant::now(),
+            sudo: false,
+            machine: String::new(),
+            only_plans: false,
+        };
         let output = ssh.run("id -u; uname -m", &[], None, ASK).await?;
         if output.stdout.trim() == PLANNER_GREETING {
             return Ok(Self { only_plans: true, ..ssh });
@@ -107,11 +117,19 @@ impl Ssh {
         Ok(ssh)
     }
 
-    /// Starts the helper on the node. Installs it first, unless the same helper is there already.
-    pub(crate) async fn start_helper(&self) -> Result<Child<Arc<Session>>, SshError> {
-        if !self.only_plans {
-            self.install_helper().await?;
+    /// A login to a node that has this coordinator's helper.
+    pub(crate) async fn with_helper(to: &Destination) -> Result<Self, SshError> {
+        if let Some(kept) = Self::take_kept(to).await {
+            return Ok(kept);
         }
+        let ssh = Self::connect(to).await?;
+        if !ssh.only_plans {
+            ssh.install_helper().await?;
+        }
+        Ok(ssh)
+    }
+
+    pub(crate) async fn start_helper(&self) -> Result<Child<Arc<Session>>, SshError> {
         let program = if self.sudo { "sudo" } else { HELPER_PATH };
         let mut command = Session::to_command(Arc::clone(&self.session), program);
         if self.sudo {

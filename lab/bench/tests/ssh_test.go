@@ -79,6 +79,21 @@ func TestRollbackOfAKilledRunOverSSH(t *testing.T) {
 	x.disconnected()
 }
 
+// TestFewLogins: a firewall with `ufw limit` bans an address at its sixth connection in 30 seconds.
+func TestFewLogins(t *testing.T) {
+	t.Parallel()
+	x := newBoxOver(t, lab.Options{}, overSSH)
+	logins := func() int {
+		return strings.Count(labtest.Must(t, x.n, "sh", "-c", "journalctl --sync; journalctl -t sshd -o cat"), "Accepted publickey")
+	}
+	before := logins()
+	x.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
+	if made := logins() - before; made < 1 || made > 5 {
+		t.Errorf("the upgrade logged in %d times", made)
+	}
+	x.disconnected()
+}
+
 // TestSSHRefuses: who answers is known, and who we are there as well, before
 // anything is sent or changed.
 func TestSSHRefuses(t *testing.T) {

@@ -17,8 +17,8 @@ const UPLOAD: Duration = Duration::from_secs(180);
 const INSPECT: &str = r#"if [ -f "$1" ]; then stat -Lc '%u %a' -- "$1"; sha256sum <"$1"; fi"#;
 
 /// Writes the helper to a temporary file, verifies its digest, and renames it. So the path never has an incomplete or
-/// unverified helper.
-const INSTALL: &str = r#"set -eu; umask 022; d=${1%/*}; mkdir -p -- "$d"; find "$d" -maxdepth 1 -name '.belay-helper.*' -mmin +60 -delete || true; t=$(mktemp "$d/.belay-helper.XXXXXX"); trap 'rm -f -- "$t"' EXIT; cat >"$t"; h=$(sha256sum <"$t"); [ "${h%% *}" = "$2" ] || { echo "it arrived as ${h%% *} instead of $2" >&2; exit 65; }; chown 0:0 "$t"; chmod 0755 "$t"; sync; mv -f -- "$t" "$1"; sync"#;
+/// unverified helper. A bare `sync` would also wait for all other disks, and for ever for a dead share.
+const INSTALL: &str = r#"set -eu; umask 022; d=${1%/*}; mkdir -p -- "$d"; find "$d" -maxdepth 1 -name '.belay-helper.*' -mmin +60 -delete || true; t=$(mktemp "$d/.belay-helper.XXXXXX"); trap 'rm -f -- "$t"' EXIT; cat >"$t"; h=$(sha256sum <"$t"); [ "${h%% *}" = "$2" ] || { echo "it arrived as ${h%% *} instead of $2" >&2; exit 65; }; chown 0:0 "$t"; chmod 0755 "$t"; sync "$t"; mv -f -- "$t" "$1"; sync "$d""#;
 
 impl Ssh {
     /// Installs this coordinator's helper on the node, unless exactly the same file is there already.

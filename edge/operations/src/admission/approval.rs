@@ -2,15 +2,17 @@
 //! alone. Here the user only hears of a refusal before the run begins.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use belay_node::{Approve, SignedApproval};
+use belay_node::{Approve, LinkError, SignedApproval};
 use belay_plan::Goal;
+use tokio::sync::Semaphore;
 
 use crate::context::Context;
 use crate::error::Error;
 use crate::given_file::read_given;
 use crate::prepared::Prepared;
-use crate::reaching::link::open_link;
+use crate::reaching::link::{LOGINS_AT_ONCE, open_link};
 use crate::request::Request;
 use crate::running::run::hosts;
 
@@ -49,16 +51,25 @@ pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool)
         .with_hint(format!("begin with the first: belay plan {} -o PLAN", prepared.plan.to)));
     }
     let hosts = hosts(context, &prepared.plan);
+    let (mut answers, turns) = (Vec::new(), Arc::new(Semaphore::new(LOGINS_AT_ONCE)));
     for node in prepared.needing_approval() {
         let (Some(host), Some(artifact)) = (hosts.get(node.node()), node.artifacts.first()) else { continue };
-        let mut link = open_link(host.destination.as_ref()).await?;
-        if link.only_plans() && !keep {
-            log::info!("{} takes only an approved binary, and your key may not ask it about that.", node.node());
-            continue;
-        }
         let (run, signed) = (prepared.plan.id.clone(), prepared.approval.clone());
         let asked = Approve { run, binary: artifact.sha256, restores: node.goal == Goal::Restore, signed, keep };
-        link.approve(asked).await.map_err(|error| {
+        let (name, to, turns) = (node.node().to_owned(), host.destination.clone(), Arc::clone(&turns));
+        let asking = async move {
+            let _turn = turns.acquire().await;
+            let mut link = open_link(to.as_ref()).await?;
+            if link.only_plans() && !keep {
+                log::info!("{name} takes only an approved binary, and your key may not ask it about that.");
+                return Ok(Ok(()));
+            }
+            Ok::<_, LinkError>(link.approve(asked).await.map(drop))
+        };
+        answers.push((node, tokio::spawn(asking)));
+    }
+    for (node, answer) in answers {
+        answer.await.map_err(Error::internal)??.map_err(|error| {
             let error = Error::from(error);
             let how = (node.goal != Goal::Restore && prepared.approval.is_none()).then_some(match context.is_in_pass {
                 true => "a policy writes its plan for that if it has `approval: true`",

@@ -3,6 +3,9 @@
 use belay_facts::Destination;
 use belay_node::{Link, LinkError};
 
+/// Each login holds a process and a copy of the helper, so hundreds at once would fill the memory.
+pub const LOGINS_AT_ONCE: usize = 16;
+
 /// Opens a link to the node over SSH; `None` means this machine.
 pub async fn open_link(node: Option<&Destination>) -> Result<Link, LinkError> {
     Link::open(&node_name(node), node).await

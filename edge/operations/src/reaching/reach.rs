@@ -7,13 +7,11 @@ use belay_node::{Inspected, Link};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::link::LOGINS_AT_ONCE;
 use super::options::NodeOptions;
 use super::problem::{Problem, refusal};
 use super::route::{Known, Route, routes};
 use crate::error::Error;
-
-/// Each login holds a process and a copy of the helper, so hundreds at once would fill the memory.
-const AT_ONCE: usize = 16;
 
 /// A node that answers.
 pub struct ReachedNode {
@@ -54,7 +52,7 @@ pub async fn reach_each(
     // Without root, the digest may be that of a kubeconfig, which can have the same certificates in another form.
     let ca = (known.helper.uid == 0).then_some(cluster.ca);
     let mut logins = JoinSet::new();
-    let (turns, now) = (Arc::new(Semaphore::new(AT_ONCE)), facts.taken_at);
+    let (turns, now) = (Arc::new(Semaphore::new(LOGINS_AT_ONCE)), facts.taken_at);
     for route in routes {
         let turns = Arc::clone(&turns);
         logins.spawn(async move {
