@@ -57,7 +57,7 @@ type Run struct {
 	AtOnce int
 	// Served is what a client was told that knows all servers, where there are several.
 	Served oracle.Served
-	// Gap is the longest time in which one server did not answer.
+	// Gap is the longest time in which one of several servers did not answer.
 	Gap time.Duration
 }
 
@@ -149,7 +149,7 @@ func (b *Bench) Measure(ctx context.Context, way Way) (Run, error) {
 	if err != nil {
 		return run, err
 	}
-	client, gaps, err := b.witnesses(ctx)
+	hear, err := b.witnesses(ctx)
 	if err != nil {
 		return run, err
 	}
@@ -161,13 +161,7 @@ func (b *Bench) Measure(ctx context.Context, way Way) (Run, error) {
 	}
 	run.Seconds = time.Since(begin).Seconds()
 	run.AtOnce = stop().Most
-	run.Gap = gaps()
-	if served, told := client.Stop(); told == nil {
-		run.Served = served
-	} else {
-		err = errors.Join(err, told)
-	}
-	if err != nil {
+	if err = errors.Join(err, hear(&run)); err != nil {
 		return run, fmt.Errorf("%s: %w", way, err)
 	}
 	is, err := b.podLives(ctx)
@@ -202,26 +196,35 @@ func (b *Bench) reset(ctx context.Context) error {
 	return err
 }
 
-// witnesses are a client that knows all servers, and one for each of them.
-func (b *Bench) witnesses(ctx context.Context) (*oracle.Failover, func() time.Duration, error) {
+// witnesses starts a client that knows all servers, and one for each of them.
+// A single server gets none: nothing else can answer while it is away, and
+// their retries would take a processor from the K3s that starts.
+func (b *Bench) witnesses(ctx context.Context) (hear func(*Run) error, err error) {
+	if len(b.Servers) == 1 {
+		return func(*Run) error { return nil }, nil
+	}
 	var all []*oracle.Cluster
 	for _, n := range b.Servers {
 		kubeconfig, err := k3s.AdminConfig(ctx, n)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		c, err := oracle.Connect(kubeconfig)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		all = append(all, c)
 	}
 	gaps, err := oracle.WatchGaps(ctx, all)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	client, err := oracle.StartFailover(ctx, all)
-	return client, gaps, err
+	return func(run *Run) (err error) {
+		run.Gap = gaps()
+		run.Served, err = client.Stop()
+		return err
+	}, err
 }
 
 func (b *Bench) change(ctx context.Context, way Way) error {
