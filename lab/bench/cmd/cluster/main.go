@@ -171,8 +171,12 @@ func makeRuns(ctx context.Context, b *rollout.Bench, shape rollout.Shape, runs i
 				return nil, err
 			}
 			made = append(made, run)
-			say(fmt.Sprintf("run %d of %d, %-10s %5.1f s, %d of %d pods disturbed, %d nodes away at once; %s",
-				i+1, runs, run.Way, run.Seconds, run.Disturbed, run.Pods, run.AtOnce, run.Served))
+			line := fmt.Sprintf("run %d of %d, %-10s %5.1f s, %d of %d pods disturbed, %d nodes away at once",
+				i+1, runs, run.Way, run.Seconds, run.Disturbed, run.Pods, run.AtOnce)
+			if shape.Servers > 1 {
+				line += "; " + run.Served.String()
+			}
+			say(line)
 		}
 	}
 	return made, nil
