@@ -19,6 +19,7 @@ use crate::records::interrupt::Interrupt;
 use crate::records::run_dir::RunDir;
 use crate::records::run_journal::RunJournal;
 use crate::records::sink::Sink;
+use crate::run::batches::in_batches;
 use crate::run::node_runner::NodeRunner;
 use crate::session::ServerNode;
 
@@ -75,11 +76,13 @@ impl Runner {
         sinks: Vec<Box<dyn Sink>>,
         interrupt: Interrupt,
     ) -> Result<Self, RunError> {
-        let mut sessions = Vec::new();
+        let mut connections = Vec::new();
         for node in &plan.nodes {
             let facts = facts.of_node(node.node()).ok_or_else(|| missing(node, "it is not in the facts"))?;
-            sessions.push(NodeRunner::connect(node, host(hosts, node)?, facts, dir).await?);
+            let (host, node, dir) = (host(hosts, node)?.clone(), node.clone(), dir.clone());
+            connections.push(async move { NodeRunner::connect(&node, &host, facts, &dir).await });
         }
+        let sessions = in_batches(connections).await?;
         let yaml = plan.to_yaml().map_err(|error| RunError::Plan { run: plan.id.clone(), why: error.to_string() })?;
         let journal = RunJournal::new(dir.create(&yaml, facts)?, dir);
         let sinks = share_sinks(sinks);
