@@ -50,18 +50,24 @@ impl Effect for Images {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<ImagesProof, Fault> {
-        let added = missing(&self.wanted, &runtime::list(step)?);
+        // Each list starts K3s' large program, so there is a new one only after a change.
+        let mut stored = runtime::list(step)?;
+        let added = missing(&self.wanted, &stored);
         if let Some(archive) = &self.archive {
             let imported = receive(step, archive).and_then(|()| import(step, archive, &added));
-            imported.and(remove_archive(step))?;
+            let removed = remove_archive(step);
+            stored = imported?;
+            removed?;
         }
-        let to_pull = missing(&self.wanted, &runtime::list(step)?);
+        let to_pull = missing(&self.wanted, &stored);
         for (index, image) in to_pull.iter().enumerate() {
             pull(step, image, &format!("pulling {image} ({} of {})", index + 1, to_pull.len()))?;
         }
         // The estimate may have been too low.
         room::ensure_room(step, self.still_written, self.deleted_at)?;
-        if let [image, ..] = missing(&self.wanted, &runtime::list(step)?).as_slice() {
+        if !to_pull.is_empty()
+            && let [image, ..] = missing(&self.wanted, &runtime::list(step)?).as_slice()
+        {
             return Err(failed(format!("{image} was pulled, but the container runtime does not list it")));
         }
         let says = match (&self.archive, to_pull.len()) {
@@ -121,8 +127,9 @@ fn receive(step: &mut Step<'_>, archive: &ImageArchive) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Imports the archive. Like K3s, it also gives its images the names that they have in a `system-default-registry`.
-fn import(step: &mut Step<'_>, archive: &ImageArchive, wanted: &[String]) -> Result<(), Fault> {
+/// Imports the archive. Like K3s, it also gives its images the names that they have in a `system-default-registry`. Returns
+/// what the runtime has then.
+fn import(step: &mut Step<'_>, archive: &ImageArchive, wanted: &[String]) -> Result<Vec<Stored>, Fault> {
     let path = step.image_archive();
     runtime::import(step, &path, &format!("importing {}", archive.name))
         .map_err(|why| failed(format!("containerd did not import {}: {why}", archive.name)))?;
@@ -132,7 +139,7 @@ fn import(step: &mut Step<'_>, archive: &ImageArchive, wanted: &[String]) -> Res
         let lacking = missing(wanted, &stored);
         // What the archive lacks is pulled next.
         if lacking.is_empty() || Instant::now() >= deadline {
-            return Ok(());
+            return Ok(stored);
         }
         for image in lacking.iter().filter_map(|image| ImageName::parse(image)) {
             let is_original = |it: &&Stored| image.is_version_of(&it.name) && image.tag() == it.name.tag();
