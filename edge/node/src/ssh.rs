@@ -32,6 +32,8 @@ const ALIVE: Duration = Duration::from_secs(5);
 const ASK: Duration = Duration::from_secs(20);
 /// If the coordinator was killed, its master process ends after this many idle seconds.
 const IDLE: usize = 10;
+/// For how long later links over the same login rely on a check of the helper's digest.
+const CHECK_HOLDS: Duration = Duration::from_secs(60);
 /// How many local ports are tried for a forward, because another program may take a free port first.
 const PORTS: usize = 5;
 
@@ -40,7 +42,8 @@ const PORTS: usize = 5;
 pub(crate) struct Ssh {
     session: Arc<Session>,
     to: Destination,
-    opened: Instant,
+    /// When the helper's digest was checked. `None` before the first time.
+    helper_checked: Option<Instant>,
     /// The login is not root, so commands need `sudo -n`.
     sudo: bool,
     /// The output of `uname -m`.
@@ -95,7 +98,7 @@ impl Ssh {
         let mut ssh = Self {
             session: Arc::new(session),
             to: to.clone(),
-            opened: Instant::now(),
+            helper_checked: None,
             sudo: false,
             machine: String::new(),
             only_plans: false,
@@ -119,12 +122,13 @@ impl Ssh {
 
     /// A login to a node that has this coordinator's helper.
     pub(crate) async fn with_helper(to: &Destination) -> Result<Self, SshError> {
-        if let Some(kept) = Self::take_kept(to).await {
-            return Ok(kept);
-        }
-        let ssh = Self::connect(to).await?;
-        if !ssh.only_plans {
+        let mut ssh = match Self::take_kept(to).await {
+            Some(kept) => kept,
+            None => Self::connect(to).await?,
+        };
+        if !ssh.only_plans && ssh.helper_checked.is_none_or(|at| at.elapsed() >= CHECK_HOLDS) {
             ssh.install_helper().await?;
+            ssh.helper_checked = Some(Instant::now());
         }
         Ok(ssh)
     }

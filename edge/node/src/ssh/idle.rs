@@ -12,8 +12,6 @@ use super::{IDLE, Ssh};
 
 /// How long a kept login has to show that it still works. After that, a new one is made.
 const ANSWER: Duration = Duration::from_secs(2);
-/// The helper's digest is checked at the login. For how long later links rely on that.
-const CHECK_HOLDS: Duration = Duration::from_secs(60);
 
 static KEPT: Mutex<Vec<(Instant, Ssh)>> = Mutex::new(Vec::new());
 
@@ -27,9 +25,7 @@ fn kept() -> MutexGuard<'static, Vec<(Instant, Ssh)>> {
 impl Ssh {
     /// Only a link without an open request may call this, so that nothing of it is still on its way to the node.
     pub(crate) fn keep_for_next_link(&self) {
-        if self.opened.elapsed() < CHECK_HOLDS {
-            kept().push((Instant::now(), self.clone()));
-        }
+        kept().push((Instant::now(), self.clone()));
     }
 
     /// A login that an earlier link has left, if the node still answers through it.
