@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Mutant, mutated};
-use belay_plan::{ClusterPlan, Goal, Plan, Reached, StepKind};
+use belay_plan::{ClusterPlan, Goal, Plan, Reached, StepKind, WayClass};
 
 use crate::{EndState, RunState};
 
@@ -21,6 +21,10 @@ pub enum Permit {
         why: String,
     },
 }
+
+/// How many nodes get their binary and images at the same time. They share the coordinator's line, and the deadline of a step does not
+/// grow with their number.
+const PREPARED_AT_ONCE: usize = 4;
 
 /// The state of the run on each node, by its name.
 pub type NodeStates = BTreeMap<String, RunState>;
@@ -60,8 +64,11 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
         let all = together.all(|other| states.get(other.node()).is_some_and(|state| is_stopped(other, state)));
         return if all || mutated(Mutant::RestoreBeforeAllStopped) { Permit::Go } else { Permit::Wait };
     }
-    if !is_prepared(own, state) || state.has_begun_turn(node) {
+    if state.has_begun_turn(node) {
         return Permit::Go;
+    } else if !is_prepared(own, state) {
+        let has_to_stage = has_step(own, StepKind::Stage) && !has_begun(own, state, StepKind::Stage);
+        return if has_to_stage && is_line_busy(plan, states, node) { Permit::Wait } else { Permit::Go };
     }
     let is_committed = |name: &String| states.get(name).is_some_and(|state| state.end() == Some(EndState::Committed));
     let group = plan.order.iter().find(|group| !group.nodes.iter().all(is_committed));
@@ -80,6 +87,24 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
             || others().all(|(other, state)| state.end().is_some() || is_prepared(other, state))
     };
     if (is_next || mutated(Mutant::NoTurns)) && all_prepared() { Permit::Go } else { Permit::Wait }
+}
+
+/// Whether so many nodes before this one in the plan are still being prepared that it must wait.
+fn is_line_busy(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
+    let earlier = plan.nodes.iter().rev().skip_while(|other| other.node() != node).skip(1);
+    let is_at_work =
+        |other: &&Plan| states.get(other.node()).is_some_and(|it| it.end().is_none() && !is_prepared(other, it));
+    earlier.filter(is_at_work).nth(PREPARED_AT_ONCE - 1).is_some()
+}
+
+/// Whether the agent before this node runs its new version, so that the turn of this node is near. A server does not count: its way
+/// back would list what this node has written meanwhile as lost.
+#[must_use]
+pub fn is_turn_near(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
+    let mut earlier = plan.order.iter().flat_map(|group| &group.nodes).rev().skip_while(|name| *name != node).skip(1);
+    let Some(last) = earlier.next().and_then(|name| plan.node(name)) else { return false };
+    let has_started = |state: &RunState| state.proof(&format!("{}.{}", last.node(), StepKind::Start)).is_some();
+    last.way_back.class == WayClass::Swap && states.get(last.node()).is_some_and(has_started)
 }
 
 /// Whether a stopped server that is restored together with others must let them go first.
@@ -245,7 +270,7 @@ fn is_stopped(plan: &Plan, state: &RunState) -> bool {
 
 /// Whether a node may have to wait for others before this step.
 pub(crate) fn may_wait_before(kind: StepKind) -> bool {
-    ends_preparation(kind) || matches!(kind, StepKind::Restore | StepKind::Hold)
+    ends_preparation(kind) || matches!(kind, StepKind::Stage | StepKind::Restore | StepKind::Hold)
 }
 
 /// With the first of these steps, servers that are restored together give up their data.

@@ -176,7 +176,6 @@ impl Driver {
             }
         }
         match state.next(plan) {
-            // The preparation leaves K3s alone, so all nodes may do it at the same time.
             Command::Do { step, .. } if now.must_wait && may_wait_before(step.kind) => Act::Wait,
             command => self.announce(command),
         }

@@ -27,7 +27,8 @@ mod unknown;
 pub use accord::Accord;
 pub use budget::{MAX_RESUMES, MAX_TRIES};
 pub use cluster::{
-    ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_etcd_ahead, has_passed_gates, must_finish, permit,
+    ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_etcd_ahead, has_passed_gates, is_turn_near, must_finish,
+    permit,
 };
 pub use command::Command;
 pub use dns_probe::DnsProbe;

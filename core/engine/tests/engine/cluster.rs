@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use belay_engine::{
     Act, Answer, Circumstances, ClusterEnd, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState,
-    Record, RunState, cluster_end, permit,
+    Record, RunState, cluster_end, is_turn_near, permit,
 };
 use belay_facts::{CopyKind, DatastoreKind, Facts, NodeRole, Span};
 use belay_plan::{
@@ -20,11 +20,15 @@ const AT_ONCE: usize = 2;
 const AGENTS: [&str; 3] = ["a1", "a2", "a3"];
 
 fn facts() -> Facts {
+    facts_with(&AGENTS)
+}
+
+fn facts_with(agents: &[&str]) -> Facts {
     let base: serde_json::Value = serde_json::from_str(include_str!("../../../checks/fixtures/base.json")).unwrap();
     let mut facts = Facts::from_json(&base["facts"].to_string()).unwrap();
     let mut agent = facts.nodes[0].clone();
     (agent.role, agent.datastore) = (NodeRole::Agent, None);
-    for name in AGENTS {
+    for &name in agents {
         agent.name = name.into();
         facts.nodes.push(agent.clone());
     }
@@ -45,6 +49,10 @@ fn made_back() -> ClusterPlan {
 }
 
 fn made() -> ClusterPlan {
+    made_for(&facts())
+}
+
+fn made_for(facts: &Facts) -> ClusterPlan {
     let artifact = Artifact {
         name: "k3s".into(),
         arch: "amd64".into(),
@@ -69,7 +77,7 @@ fn made() -> ClusterPlan {
     };
     let request =
         ClusterRequest { each, ssh: BTreeMap::new(), canaries: Vec::new(), at_once: AT_ONCE, without: Vec::new() };
-    plan_cluster(&facts(), &[], &request).unwrap()
+    plan_cluster(facts, &[], &request).unwrap()
 }
 
 fn made_reboot() -> ClusterPlan {
@@ -208,6 +216,10 @@ impl NodeRun {
 
 /// Plays one run. Each number chooses a node, and whether its next step fails.
 fn play(plan: &ClusterPlan, choices: &[u8]) -> (NodeStates, ClusterEnd) {
+    play_and_watch(plan, choices, |_| {})
+}
+
+fn play_and_watch(plan: &ClusterPlan, choices: &[u8], mut watch: impl FnMut(&NodeStates)) -> (NodeStates, ClusterEnd) {
     let mut runs: Vec<NodeRun> = Vec::new();
     let mut states = NodeStates::new();
     for node in &plan.nodes {
@@ -251,6 +263,7 @@ fn play(plan: &ClusterPlan, choices: &[u8]) -> (NodeStates, ClusterEnd) {
         let taken = run.proceed(&mut state, &allowed, choice.is_some_and(|choice| choice > 250));
         let forward = state.turn().is_none();
         states.insert(node.clone(), state);
+        watch(&states);
         if taken == Some(StepKind::Stop) && forward {
             for other in &plan.nodes {
                 let state = &states[other.node()];
@@ -311,6 +324,37 @@ fn an_undisturbed_run_gives_every_node_the_new_version() {
         assert_eq!(end, ClusterEnd::Whole(EndState::Committed));
         assert_eq!(states.len(), 4);
     }
+}
+
+/// Regression: all nodes got their binary at once over one line, and each within the deadline of a single node.
+#[test]
+fn four_nodes_are_staged_at_a_time() {
+    let plan = made_for(&facts_with(&["a1", "a2", "a3", "a4", "a5", "a6", "a7", "a8"]));
+    let most_staged = |choices: &[u8]| {
+        let mut most = 0;
+        let (_, end) = play_and_watch(&plan, choices, |states| {
+            let stages = |(node, state): &(&String, &RunState)| {
+                let step = format!("{node}.stage");
+                state.has_begun(&step) && state.proof(&step).is_none() && state.end().is_none()
+            };
+            most = most.max(states.iter().filter(stages).count());
+        });
+        (most, end)
+    };
+    assert_eq!(most_staged(&[]), (4, ClusterEnd::Whole(EndState::Committed)));
+    proptest!(ProptestConfig::with_cases(40), |(choices in proptest::collection::vec(any::<u8>(), 0..400))| {
+        prop_assert!(most_staged(&choices).0 <= 4);
+    });
+}
+
+#[test]
+fn a_turn_is_near_when_the_agent_before_has_started_and_never_after_a_server() {
+    let plan = made();
+    play_and_watch(&plan, &[], |states| {
+        let has_started = |node: &str| states[node].proof(&format!("{node}.start")).is_some();
+        let near = ["n1", "a1", "a2", "a3"].map(|node| is_turn_near(&plan, states, node));
+        assert_eq!(near, [false, false, has_started("a1"), has_started("a2")]);
+    });
 }
 
 #[test]

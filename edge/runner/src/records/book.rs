@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use belay_cluster::Probe;
-use belay_engine::{Event, Halt, Permit, Record, RunState};
+use belay_engine::{Command, Event, Halt, Permit, Record, RunState};
 use belay_facts::{Coordinator, Span};
 use belay_journal::JournalError;
 use belay_plan::{Moving, Plan, Step, StepKind};
@@ -230,10 +230,18 @@ impl Book {
             .is_ok_and(|allowance| allowance.is_none_or(|it| it.may_stop_k3s(self.clock.wall(), self.clock.boot_id())))
     }
 
-    /// Whether K3s of this node must not be touched yet, because other nodes come first.
+    /// Whether other nodes come first.
     #[must_use]
     pub fn must_wait(&self) -> bool {
         self.fleet.must_wait(self.plan.node())
+    }
+
+    /// Whether this node will soon ask the gates of its step `baseline`, and nothing else happens to it before.
+    #[must_use]
+    pub fn is_baseline_near(&self) -> bool {
+        let is_next =
+            matches!(self.state.next(&self.plan), Command::Do { step, .. } if step.kind == StepKind::Baseline);
+        is_next && self.fleet.is_turn_near(self.plan.node())
     }
 
     /// Waits until this node may go on or another one has turned back, but no longer than this.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use belay_engine::{
     Accord, ClusterEnd, Command, EndState, NodeStates, Permit, RunState, WaysBack, cluster_end, has_passed_gates,
-    must_finish, permit,
+    is_turn_near, must_finish, permit,
 };
 use belay_plan::{ClusterPlan, Moving, StepKind};
 use tokio::sync::watch;
@@ -83,6 +83,10 @@ impl Fleet {
     /// Whether the run of this node may go on.
     pub(crate) fn permit(&self, node: &str) -> Permit {
         permit(&self.plan, &self.lock(), node)
+    }
+
+    pub(crate) fn is_turn_near(&self, node: &str) -> bool {
+        is_turn_near(&self.plan, &self.lock(), node)
     }
 
     pub(crate) fn must_finish(&self, node: &str) -> bool {

@@ -21,6 +21,7 @@ use crate::records::holding::Holding;
 use crate::records::run_dir::RunDir;
 use crate::run::runner::Host;
 use crate::session::{Session, link_fault};
+use crate::steps::baseline::begin_canary_ahead;
 use crate::steps::drain::end_cordon;
 use crate::steps::gate::left_add_ons_unwell;
 use crate::steps::hooks::end_hooks;
@@ -226,6 +227,8 @@ impl NodeRunner {
                 // An agent that waits to go back has its guard armed. The next step meets any fault of this.
                 if self.book.state().turn().is_some() {
                     let _ = self.session.renew_lease().await;
+                } else if self.book.is_baseline_near() {
+                    begin_canary_ahead(&mut self.session, self.book.plan()).await;
                 }
                 self.book.wait_for_others(WAIT_FOR_OTHERS).await;
                 Answer::Done

@@ -19,7 +19,7 @@ impl Session {
         Ok(self.cluster.canary_image.clone().or(in_facts))
     }
 
-    /// Starts a canary pod, unless one runs whose result was not asked for yet. `after_start` says whether K3s was
+    /// Starts a canary pod, unless a recent one has a result that was not asked for yet. `after_start` says whether K3s was
     /// started by this run: the pod from before the stop may still exist then, so the two have different names.
     ///
     /// Returns `None` if the node has no image for it.
@@ -27,7 +27,7 @@ impl Session {
     /// # Errors
     /// If the API cannot be reached now.
     pub async fn begin_canary(&mut self, after_start: bool) -> Result<Option<&mut CanaryAhead>, ClusterError> {
-        if self.cluster.canary.as_ref().is_none_or(CanaryAhead::is_spent)
+        if !self.cluster.canary.as_ref().is_some_and(CanaryAhead::is_usable)
             && let Some(image) = self.canary_image().await?
         {
             let (api, node) = (self.cluster.api().await?, self.node().to_owned());

@@ -3,6 +3,7 @@ use std::time::Duration;
 use belay_cluster::{Api, CanaryOutcome, CanaryTime};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// How long a canary pod may take from its creation until it answers.
 const TIMEOUT: Duration = Duration::from_secs(45);
@@ -13,6 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(45);
 /// already be asked. If this is dropped, nothing watches the pod any more, and the run removes it at its end.
 pub struct CanaryAhead {
     pub image: String,
+    created: Instant,
     started: Option<oneshot::Receiver<CanaryOutcome>>,
     ended: JoinHandle<CanaryOutcome>,
 }
@@ -26,10 +28,15 @@ impl CanaryAhead {
             let _ = sender.send(outcome.clone());
             api.end_canary((&run, when), outcome).await
         });
-        Self { image, started: Some(started), ended }
+        Self { image, created: Instant::now(), started: Some(started), ended }
     }
 
-    /// Whether its result was used. The next gate then needs a new canary pod.
+    /// Whether a gate may take its result: no other gate has, and it is not so old that the node may have changed.
+    pub fn is_usable(&self) -> bool {
+        !self.is_spent() && self.created.elapsed() < TIMEOUT
+    }
+
+    /// Whether its result was used.
     pub fn is_spent(&self) -> bool {
         self.started.is_none()
     }

@@ -26,6 +26,8 @@ pub struct ClusterAccess {
     prober: Option<Prober>,
     /// The last canary pod that was started.
     pub(super) canary: Option<CanaryAhead>,
+    /// Whether the run has tried to start a canary pod before the step `baseline`.
+    pub has_begun_canary_ahead: bool,
     /// The image for canary pods that was found on an agent.
     pub(super) canary_image: Option<String>,
     pub since_start: SinceStart,
@@ -70,6 +72,7 @@ impl ClusterAccess {
             api: None,
             prober: None,
             canary: None,
+            has_begun_canary_ahead: false,
             canary_image: None,
             since_start: SinceStart::default(),
             sites: None,

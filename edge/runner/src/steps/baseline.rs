@@ -7,7 +7,7 @@ use std::time::Duration;
 use belay_cluster::ClusterError;
 use belay_engine::{Fault, FaultKind, Patience};
 use belay_facts::Workload;
-use belay_plan::Step;
+use belay_plan::{GateName, Plan, Step, StepKind};
 use belay_vitals::find_worse;
 use serde_json::Value;
 use tokio::task::JoinHandle;
@@ -26,6 +26,20 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const ATTEMPTS: u32 = 5;
 
 type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
+
+/// Starts the canary pod of the baseline before that step, because a pod takes longer than all other gates. It tries once. The gate
+/// starts another pod if there is none, or if this one is too old by then.
+pub async fn begin_canary_ahead(session: &mut Session, plan: &Plan) {
+    let is_asked =
+        plan.steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::CanaryPod));
+    if !is_asked || std::mem::replace(&mut session.cluster.has_begun_canary_ahead, true) {
+        return;
+    }
+    // The server may have renewed its certificates at its start.
+    if !session.lacks_api() || session.renew_credentials().await.is_ok() {
+        let _ = session.begin_canary(false).await;
+    }
+}
 
 pub async fn take_baseline(
     session: &mut Session,

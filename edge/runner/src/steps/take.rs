@@ -15,7 +15,7 @@ use crate::records::book::Book;
 use crate::records::error::RunError;
 use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
-use crate::steps::baseline::take_baseline;
+use crate::steps::baseline::{begin_canary_ahead, take_baseline};
 use crate::steps::bring_backup::{bring_backup, has_latest_receipt, renew_receipt};
 use crate::steps::copy_backup::copy_backup;
 use crate::steps::disturbed::add_disturbed;
@@ -43,15 +43,11 @@ pub async fn take_step(
     if !book.state().may_be_down(book.plan()) {
         session.read_load().await;
     }
-    // Start the canary pod of the baseline while the binary is staged. Nothing touches K3s meanwhile, and the pod is up
-    // in time. One of several nodes, or one that pulls images, can be staged long before its baseline, so its
-    // canary pod would prove nothing by then.
-    let baseline = book.plan().steps().find(|step| step.kind == StepKind::Baseline);
-    let pulls = book.plan().steps().any(|step| step.kind == StepKind::Images);
-    let asks_soon = step.kind == StepKind::Stage && !pulls && !session.lacks_api() && !session.is_member();
-    if asks_soon && baseline.is_some_and(|step| step.gates.contains(&GateName::CanaryPod)) {
-        let _ = session.begin_canary(false).await;
+    // Nothing touches K3s meanwhile. The turn of any other node is still far.
+    if step.kind == StepKind::Stage && !session.lacks_api() && !session.is_member() {
+        begin_canary_ahead(session, book.plan()).await;
     }
+    let baseline = book.plan().steps().find(|step| step.kind == StepKind::Baseline);
     // A process that resumes the run begins to measure at its first gate.
     if matches!(step.kind, StepKind::ArmGuard | StepKind::Gate | StepKind::Soak)
         && baseline.is_some_and(|it| it.gates.contains(&GateName::Dns))
