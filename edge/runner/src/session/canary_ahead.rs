@@ -66,3 +66,25 @@ impl Drop for CanaryAhead {
         self.ended.abort();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answered(ago: Duration) -> CanaryAhead {
+        let (sender, started) = oneshot::channel();
+        sender.send(CanaryOutcome { answered: true, ..CanaryOutcome::default() }).unwrap();
+        let ended = tokio::spawn(async { CanaryOutcome::default() });
+        CanaryAhead { image: String::new(), created: Instant::now() - ago, started: Some(started), ended }
+    }
+
+    /// Regression: a server's pod answered before the agents were staged, and its baseline took that for the present.
+    #[tokio::test]
+    async fn a_result_serves_one_gate_and_only_while_it_is_recent() {
+        assert!(!answered(TIMEOUT).is_usable());
+        let mut recent = answered(Duration::ZERO);
+        assert!(recent.is_usable());
+        assert!(recent.started().await.answered);
+        assert!(!recent.is_usable());
+    }
+}
