@@ -19,10 +19,6 @@ const AT_ONCE: usize = 2;
 
 const AGENTS: [&str; 3] = ["a1", "a2", "a3"];
 
-fn facts() -> Facts {
-    facts_with(&AGENTS)
-}
-
 fn facts_with(agents: &[&str]) -> Facts {
     let base: serde_json::Value = serde_json::from_str(include_str!("../../../checks/fixtures/base.json")).unwrap();
     let mut facts = Facts::from_json(&base["facts"].to_string()).unwrap();
@@ -37,7 +33,7 @@ fn facts_with(agents: &[&str]) -> Facts {
 
 /// A rollback of all nodes to an earlier version.
 fn made_back() -> ClusterPlan {
-    let (facts, date) = (facts(), "2026-11-24".parse().unwrap());
+    let (facts, date) = (facts_with(&AGENTS), "2026-11-24".parse().unwrap());
     let RestoreRequest { to, source, soak, .. } = restore_request(None);
     let of_agent = |name: &&str| {
         let request = BinaryRestoreRequest { to: to.clone(), source: source.clone(), ssh: None, soak, date };
@@ -49,7 +45,7 @@ fn made_back() -> ClusterPlan {
 }
 
 fn made() -> ClusterPlan {
-    made_for(&facts())
+    made_for(&facts_with(&AGENTS))
 }
 
 fn made_for(facts: &Facts) -> ClusterPlan {
@@ -92,12 +88,12 @@ fn made_reboot() -> ClusterPlan {
         own_checks: Default::default(),
         date: "2026-11-23".parse().unwrap(),
     };
-    plan_reboot(&facts(), &request, None).unwrap()
+    plan_reboot(&facts_with(&AGENTS), &request, None).unwrap()
 }
 
 /// Restores three servers at the same time, and an agent after them.
 fn made_together() -> ClusterPlan {
-    let (facts, date) = (facts(), "2026-11-24".parse().unwrap());
+    let (facts, date) = (facts_with(&AGENTS), "2026-11-24".parse().unwrap());
     let names = ["n1", "n2", "n3"];
     let servers: Vec<Server> = names.iter().map(|name| Server { name: (*name).into(), ssh: None }).collect();
     let of_server = |name: &&str| {
