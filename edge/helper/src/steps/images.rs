@@ -50,7 +50,7 @@ impl Effect for Images {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<ImagesProof, Fault> {
-        // Each list starts K3s' large program, so there is a new one only after a change.
+        // Each list starts K3s' large program, so this step lists the images again only after it has changed them.
         let mut stored = runtime::list(step)?;
         let added = missing(&self.wanted, &stored);
         if let Some(archive) = &self.archive {

@@ -78,7 +78,7 @@ mod tests {
         CanaryAhead { image: String::new(), created: Instant::now() - ago, started: Some(started), ended }
     }
 
-    /// Regression: a server's pod answered before the agents were staged, and its baseline took that for the present.
+    /// A server's pod can answer long before its baseline, because the server waits until all agents are staged.
     #[tokio::test]
     async fn a_result_serves_one_gate_and_only_while_it_is_recent() {
         assert!(!answered(TIMEOUT).is_usable());

@@ -43,7 +43,7 @@ pub async fn take_step(
     if !book.state().may_be_down(book.plan()) {
         session.read_load().await;
     }
-    // Nothing touches K3s meanwhile. The turn of any other node is still far.
+    // The only server goes first, so its canary pod can come up during `stage`. Any other node may wait long for its turn.
     if step.kind == StepKind::Stage && !session.lacks_api() && !session.is_member() {
         begin_canary_ahead(session, book.plan()).await;
     }
