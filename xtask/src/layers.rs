@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 25] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 26] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -23,7 +23,9 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 25] = [
     ("belay-vitals", &["belay-facts"]),
     // Compares the security posture of a node at two times. The helper fills its readings.
     ("belay-posture", &[]),
-    ("belay-checks", &["belay-facts"]),
+    // Reads Helm's charts and records.
+    ("belay-charts", &["belay-facts"]),
+    ("belay-checks", &["belay-facts", "belay-charts"]),
     ("belay-plan", &["belay-facts", "belay-checks", "belay-steps", "belay-written"]),
     ("belay-engine", &["belay-facts", "belay-checks", "belay-plan", "belay-steps", "belay-vitals"]),
     // Compares what a clone serves, and reads the result of a rehearsal from its journal.

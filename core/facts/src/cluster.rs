@@ -127,12 +127,38 @@ pub struct Chart {
 }
 
 /// The values that users set for one chart. Only their names are kept, because the values may be secrets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChartValues {
     /// Such as `traefik`.
     pub chart: String,
     /// `ports`, `ports.web`, `ports.web.redirections`, …; sorted.
     pub keys: Vec<String>,
+    /// Those that the running chart reads, and whose default is another. `None` if Helm's record could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_effect: Option<Vec<String>>,
+    /// Those of them that the chart in the target's binary does not read. Only a plan and a rehearsal have that binary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped: Option<Vec<DroppedValue>>,
+}
+
+/// A value of the user that the running chart reads and the next one does not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DroppedValue {
+    pub chart: String,
+    pub key: String,
+    /// The name under which the next chart reads it, if Belay knows one.
+    pub new_name: Option<String>,
+    /// It is a Service's type or source ranges, or belongs to TLS, a redirect or a middleware.
+    pub limits_access: bool,
+}
+
+impl std::fmt::Display for DroppedValue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.new_name {
+            Some(name) => write!(f, "{}: {} becomes {name}", self.chart, self.key),
+            None => write!(f, "{}: {} has no new name that Belay knows", self.chart, self.key),
+        }
+    }
 }
 
 /// A job `helm-install-…` that has not finished: it is still running, or it keeps failing.

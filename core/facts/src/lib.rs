@@ -41,7 +41,7 @@ pub use architecture::Architecture;
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
 pub use chat::defused;
 pub use cluster::{
-    Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, KubeNode, Readiness,
+    Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, DroppedValue, KubeNode, Readiness,
     StorageClassFacts, UpgradeTool, Workload,
 };
 pub use coordinator::{Coordinator, Life};

@@ -6,6 +6,7 @@ mod build_info;
 mod channel;
 mod channel_file;
 mod channels;
+mod charts;
 mod contents;
 mod download;
 mod error;

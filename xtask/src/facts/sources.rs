@@ -6,7 +6,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.readiness", "`GET /readyz?verbose`"),
     ("cluster.chart_jobs", "Jobs of K3s' Helm controller, and their pods"),
     ("cluster.charts", "HelmCharts, and the jobs that install them"),
-    ("cluster.chart_values", "HelmChartConfigs: names of their values"),
+    ("cluster.chart_values", "HelmChartConfigs: names of their values; Helm's records"),
     ("cluster.storage_classes", "StorageClasses"),
     ("cluster.gateway_api", "annotation `gateway.networking.k8s.io/channel` of the definition of Gateways"),
     ("cluster.nodes", "`GET /api/v1/nodes`, in pages"),

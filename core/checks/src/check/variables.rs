@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use belay_charts::dropped_by_table;
 use belay_facts::{
     ClusterFacts, ConfigFacts, DatastoreFacts, Facts, Growth, K3sVersion, NodeFacts, ObjectFacts, Pre, Span, Unread,
 };
@@ -32,7 +33,8 @@ use crate::releases::release::Releases;
 ///     the nodes or the binary tell, and else a lower bound;
 ///   - what other tables say: `server_flags`, `advisories`, `removed` (flags, gates and APIs that this Kubernetes minor no
 ///     longer has) and `deprecated` (APIs that it warns about).
-/// - `edge.minors`, `edge.downgrade`, `edge.same`, `edge.opens` (advisories). Without a target there is only `edge.from`.
+/// - `edge.minors`, `edge.downgrade`, `edge.same`, `edge.opens` (advisories), `edge.dropped` (values of charts).
+///   Without a target there is only `edge.from`.
 /// - `now`: when the facts were taken, as RFC 3339 in UTC. Such texts, and dates, sort by time.
 ///
 /// Each of `cluster.nodes` also has `minor`, the Kubernetes minor of its kubelet.
@@ -209,7 +211,16 @@ fn edge_variable(facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Json {
         "downgrade": *to < edge.from,
         "same": *to == edge.from,
         "opens": opened(facts, edge, knowledge),
+    "dropped": dropped_values(facts, [&edge.from, to].map(|tag| releases.at_least(tag).traefik_chart)),
     })
+}
+
+/// The chart in the target's binary knows better than the table. `charts` are the majors of Traefik's chart before and after.
+fn dropped_values(facts: &Facts, charts: [Option<u32>; 2]) -> Vec<Json> {
+    let [from, to] = charts.map(Option::unwrap_or_default);
+    let all = facts.cluster.iter().flat_map(|cluster| cluster.chart_values.iter().flatten());
+    let dropped = all.flat_map(|values| values.dropped.clone().unwrap_or_else(|| dropped_by_table(values, from, to)));
+    dropped.map(|it| json!({ "says": it.to_string(), "limits_access": it.limits_access })).collect()
 }
 
 fn version_variable(tag: &K3sVersion, releases: &Releases, knowledge: &Knowledge) -> Json {

@@ -59,7 +59,11 @@ fn images_and_limits_that_the_user_chose_stay() {
     set(&mut facts, "pause-image", "rancher/mirrored-pause:3.6");
     set(&mut facts, "kubelet-arg", "image-gc-high-threshold=95");
     run(&mut facts, "traefik", "rancher/mirrored-library-traefik:3.0.0");
-    let values = ChartValues { chart: "traefik".into(), keys: vec!["image".into(), "image.tag".into()] };
+    let values = ChartValues {
+        chart: "traefik".into(),
+        keys: vec!["image".into(), "image.tag".into()],
+        ..ChartValues::default()
+    };
     facts.cluster.as_mut().unwrap().chart_values = Some(vec![values]);
     let found = add_ons(&facts, 0);
     assert_eq!(

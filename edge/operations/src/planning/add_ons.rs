@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use belay_charts::dropped_by_chart;
 use belay_facts::{Facts, NodeFacts};
 use belay_plan::{AddOns, ImageArchive};
 use belay_runner::vault::Release;
@@ -26,4 +27,28 @@ pub fn warn_of_unknown_images(releases: &[Release]) {
             release.source
         );
     }
+}
+
+/// The rule that blocks if a chart drops a value. Before the download it has only the tables, which the chart may overrule.
+pub const DROPS_ACCESS_LIMIT: &str = "belay-chart-drops-access-limit";
+/// The rule that warns of the other values.
+pub const DROPS_VALUES: &str = "belay-traefik-values-moved";
+
+/// Adds to the facts which values of the user the charts in the release drop. Returns whether the user has set any.
+pub async fn add_dropped_values(facts: &mut Facts, release: Option<&Release>) -> bool {
+    let all = facts.cluster.as_mut().and_then(|cluster| cluster.chart_values.as_mut());
+    let (Some(all), Some(release)) = (all.filter(|all| !all.is_empty()), release) else { return false };
+    let charts = release.charts().await;
+    for values in all {
+        values.dropped = charts.get(&values.chart).and_then(|next| dropped_by_chart(values, next));
+        if values.dropped.is_none() && (values.chart == "traefik" || charts.contains_key(&values.chart)) {
+            let unread =
+                if values.in_effect.is_none() { "that runs".to_owned() } else { format!("in {}", release.tag) };
+            log::warn!(
+                "Belay could not compare your values with the chart {} {unread}, so it knows only the renamed values of its tables.",
+                values.chart
+            );
+        }
+    }
+    true
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use belay_checks::Policy;
+use belay_facts::Facts;
 use belay_plan::{Plan, PlanError};
-use belay_runner::vault::{GITHUB, Origin, Trust};
+use belay_runner::vault::{GITHUB, Origin, Release, Trust};
 
 use crate::context::{Context, today};
 use crate::error::Error;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::given_file::read_plan;
+use crate::planning::add_ons::{DROPS_ACCESS_LIMIT, add_dropped_values};
 use crate::planning::advisories::{count_advisories, learn_cached_contents};
 use crate::planning::download::{download_archive, download_with};
 use crate::planning::judge::judge;
@@ -50,12 +52,16 @@ pub async fn prepare(
     let policy = Policy { accepted: first.accepted.clone(), today: today() };
     let (judged, knowledge) = (without_left_out(&facts, &options), &mut context.known()?.knowledge.clone());
     learn_cached_contents(context, &facts, Some(&plan.to), knowledge);
-    let findings = judge(&judged, Some(plan.to.clone()), &policy, knowledge)?;
     let advisories = count_advisories(&judged, Some(&plan.to), knowledge);
-    for planned in &plan.nodes {
-        let facts = facts.of_node(planned.node()).ok_or(PlanError::Facts)?;
-        planned.ensure_still_valid(&facts, &findings)?;
-    }
+    let judge_or_refuse = |facts: &Facts, knows_charts: bool| {
+        let mut findings = judge(&without_left_out(facts, &options), Some(plan.to.clone()), &policy, knowledge)?;
+        findings.retain(|finding| knows_charts || finding.rule != DROPS_ACCESS_LIMIT);
+        for planned in &plan.nodes {
+            planned.ensure_still_valid(&facts.of_node(planned.node()).ok_or(PlanError::Facts)?, &findings)?;
+        }
+        Ok::<_, Error>(findings)
+    };
+    let mut findings = judge_or_refuse(&facts, false)?;
     let trust = read_trust(vouchers, &[])?;
     if let Some(witness) = trust.witness.as_ref().filter(|_| trust.key.is_none()) {
         for (artifact, answer) in ask_witness_again(&plan, witness).await {
@@ -68,18 +74,21 @@ pub async fn prepare(
             }
         }
     }
-    let mut fetched = BTreeSet::new();
+    let (mut fetched, mut releases) = (BTreeSet::new(), Vec::new());
     for planned in &plan.nodes {
         if fetched.insert(planned.artifacts.first().map(|artifact| (&artifact.arch, artifact.sha256))) {
-            fetch_again(context, mirror, &trust, planned).await?;
+            releases.push(fetch_again(context, mirror, &trust, planned).await?);
         }
+    }
+    if add_dropped_values(&mut facts, releases.first()).await {
+        findings = judge_or_refuse(&facts, true)?;
     }
     let preview = make_preview(context, &facts, &findings, &plan.to, Some(first))?;
     Ok(Prepared { findings, advisories, preview, ..Prepared::new(plan, facts) })
 }
 
 /// Brings the release of a plan into the cache. Wherever it comes from, it must have the digest in the reviewed plan.
-async fn fetch_again(context: &Context, mirror: Option<&Origin>, trust: &Trust, plan: &Plan) -> Result<(), Error> {
+async fn fetch_again(context: &Context, mirror: Option<&Origin>, trust: &Trust, plan: &Plan) -> Result<Release, Error> {
     let artifact = plan.artifacts.first().ok_or_else(|| Error::refused("the plan has no artifact"))?;
     let github = || GITHUB.parse::<Origin>().map_err(Error::internal);
     let origin = match mirror {
@@ -88,13 +97,13 @@ async fn fetch_again(context: &Context, mirror: Option<&Origin>, trust: &Trust, 
     };
     let trust = Trust { pins: vec![artifact.sha256], ..trust.clone() };
     let release = download_with(context, &plan.to, &artifact.arch, &origin, &trust).await?;
-    let Some(planned) = plan.add_ons.as_ref().and_then(|add_ons| add_ons.archive.as_ref()) else { return Ok(()) };
-    let found = download_archive(context, release, &origin).await?.archive;
-    if found.is_none_or(|found| (&found.name, found.sha256) != (&planned.name, planned.sha256)) {
+    let Some(planned) = plan.add_ons.as_ref().and_then(|add_ons| add_ons.archive.as_ref()) else { return Ok(release) };
+    let release = download_archive(context, release, &origin).await?;
+    if release.archive.as_ref().is_none_or(|found| (&found.name, found.sha256) != (&planned.name, planned.sha256)) {
         let missing = format!("the mirror does not have the {} that the plan names ({})", planned.name, planned.sha256);
         return Err(Error::refused(missing).with_hint("name the mirror that has it with --mirror, or make a new plan"));
     }
-    Ok(())
+    Ok(release)
 }
 
 /// The mirror from which the plan took the release: the part of the address before `/<tag>/k3s`.

@@ -10,6 +10,7 @@ use crate::context::{Context, today};
 use crate::error::Error;
 use crate::gathering::facts::gather_facts;
 use crate::gathering::stored_copy::find_copy;
+use crate::planning::add_ons::add_dropped_values;
 use crate::planning::download::{artifact, download_trusted};
 use crate::planning::judge::running_version;
 use crate::planning::own_checks::read_wanted_checks;
@@ -32,7 +33,7 @@ pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Optio
         )?;
     }
     let stored = from.map(|copies| find_copy(context, copies, None)).transpose()?;
-    let (facts, copy) = match &stored {
+    let (mut facts, copy) = match &stored {
         Some(stored) => read_copy(context, stored).await?,
         None => read_server(context).await?,
     };
@@ -40,6 +41,7 @@ pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Optio
     if let Some((to, source)) = wanted {
         let arch = facts.nodes.first().map_or("", |node| node.arch.as_str());
         let binary = download_trusted(context, &to, arch, source).await?;
+        add_dropped_values(&mut facts, Some(&binary)).await;
         target = Some((to, artifact(&binary)));
     }
     let (soak, stays) = release.map_or((Span::ZERO, false), |release| (release.soak, release.stays));

@@ -13,7 +13,7 @@ use crate::defaults::read_defaults;
 use crate::error::Error;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::planning::accepted::accepted_risks;
-use crate::planning::add_ons::{add_ons_of_nodes, warn_of_unknown_images};
+use crate::planning::add_ons::{DROPS_ACCESS_LIMIT, add_dropped_values, add_ons_of_nodes, warn_of_unknown_images};
 use crate::planning::advisories::count_advisories;
 use crate::planning::backup_place::backup_directory;
 use crate::planning::canaries::find_canaries;
@@ -62,6 +62,7 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let judge_or_refuse = |judged: &Facts, knowledge: &Knowledge, knows_binary: bool| {
         let mut findings = judge(judged, Some(to.clone()), &policy, knowledge)?;
         findings.retain(|finding| knows_binary || !may_be_rehearsed || finding.rule != NOT_REHEARSED);
+        findings.retain(|finding| knows_binary || finding.rule != DROPS_ACCESS_LIMIT);
         describe_open_run(&mut findings, gathered.holding.as_ref());
         if !belay_checks::blocks(&findings) {
             return Ok(findings);
@@ -92,8 +93,9 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     };
     let has_learned_nothing = known(&knowledge.releases) == known(&context.known()?.knowledge.releases);
     facts.keep_rehearsals_of(&releases.iter().map(|release| release.digest).collect::<Vec<_>>());
-    let is_same = has_learned_nothing && !may_be_rehearsed && judged.rehearsals == facts.rehearsals;
-    judged.rehearsals.clone_from(&facts.rehearsals);
+    let has_values = add_dropped_values(&mut facts, releases.first()).await;
+    let is_same = has_learned_nothing && !has_values && !may_be_rehearsed && judged.rehearsals == facts.rehearsals;
+    let judged = without_left_out(&facts, &options);
     let findings = if is_same { before_download } else { judge_or_refuse(&judged, knowledge, true)? };
     let advisories = count_advisories(&judged, Some(&to), knowledge);
     warn_of_unknown_images(&releases);

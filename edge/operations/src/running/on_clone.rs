@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_checks::{Edge, Finding, Policy, check};
+use belay_checks::{Edge, Finding, Policy, Verdict, check};
 use belay_facts::{Facts, Rehearsal, RehearsalOutcome};
 use belay_node::NODE_STATE;
 use belay_runner::{RunError, Runner};
@@ -11,6 +11,7 @@ use crate::context::{Context, today};
 use crate::error::Error;
 use crate::exit::Exit;
 use crate::gathering::report::read_report;
+use crate::planning::add_ons::{DROPS_ACCESS_LIMIT, DROPS_VALUES};
 use crate::prepared::{Ended, Prepared};
 use crate::reaching::link::open_link;
 use crate::running::run::{hosts, write_report};
@@ -53,7 +54,11 @@ fn judge_rehearsal(context: &Context, facts: Facts, result: &Rehearsal) -> Resul
     let edge = Edge { from: result.from.clone(), to: Some(result.to.clone()) };
     let mut findings =
         check(&facts, &edge, &context.known()?.knowledge, &Policy { accepted: Vec::new(), today: today() });
-    findings.retain(|finding| finding.rule.starts_with(RULES));
+    // No job runs on a clone, so these two stand for what the charts would do.
+    let is_of_charts = |it: &Finding| {
+        !result.drill && it.verdict == Verdict::Yes && [DROPS_ACCESS_LIMIT, DROPS_VALUES].contains(&it.rule.as_str())
+    };
+    findings.retain(|finding| finding.rule.starts_with(RULES) || is_of_charts(finding));
     Ok(findings)
 }
 

@@ -10,9 +10,11 @@ use std::path::Path;
 use belay_checks::Components;
 use ruzstd::decoding::StreamingDecoder;
 
+/// The real program in the archive.
+pub(super) const K3S: &str = "bin/k3s";
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 const GO_MAGIC: &[u8] = b"\xff Go buildinf:";
-/// The record of K3s has about 50 KiB.
+/// The record of K3s has about 50 KiB, and its largest chart 180 KiB.
 const MAX_RECORD: usize = 512 * 1024;
 /// The archive of K3s unpacks to about 250 MiB.
 const MAX_UNPACKED: u64 = 2 * 1024 * 1024 * 1024;
@@ -21,34 +23,35 @@ const MAX_FRAMES: usize = 64;
 
 /// `None` if the file is not built like K3s.
 pub(super) fn read<R: Read + Seek>(open: impl Fn() -> Option<R>) -> Option<Components> {
-    let mut frames = 0;
-    let found = find_map(&mut open()?, ZSTD_MAGIC, |offset, _| {
-        frames += 1;
-        if frames > MAX_FRAMES { Some(None) } else { read_inner_program(open()?, offset) }
+    let (mut k3s, mut runc) = (None, None);
+    read_programs(open, &[K3S, "bin/runc"], |name, program| {
+        *(if name == K3S { &mut k3s } else { &mut runc }) = find_map(program, GO_MAGIC, |_, record| modules(record));
     });
-    found.flatten()
+    Some(Components { runc: runc.and_then(|text| runc_version(&text)), ..components(&k3s?)? })
 }
 
-/// `None` if no archive with the inner program begins at this offset.
-fn read_inner_program(mut file: impl Read + Seek, offset: u64) -> Option<Option<Components>> {
-    file.seek(SeekFrom::Start(offset)).ok()?;
-    let mut archive = tar::Archive::new(StreamingDecoder::new(BufReader::new(file)).ok()?.take(MAX_UNPACKED));
-    // Raw entries keep the library from reading a long name, of any length, into memory.
-    let (mut k3s, mut runc) = (None, None);
-    for mut entry in archive.entries().ok()?.raw(true).map_while(Result::ok) {
-        let is = |name| entry.path().is_ok_and(|path| path.strip_prefix(".").unwrap_or(&path) == Path::new(name));
-        let found = match (is("bin/k3s"), is("bin/runc")) {
-            (true, _) => &mut k3s,
-            (_, true) => &mut runc,
-            _ => continue,
-        };
-        *found = Some(find_map(&mut entry, GO_MAGIC, |_, record| modules(record)));
-        if k3s.is_some() && runc.is_some() {
-            break;
-        }
-    }
-    let runc = runc.flatten().and_then(|text| runc_version(&text));
-    Some(k3s?.and_then(|text| components(&text)).map(|components| Components { runc, ..components }))
+/// Gives `read` each of these files that the archive in the binary has.
+pub(super) fn read_programs<R: Read + Seek>(
+    open: impl Fn() -> Option<R>,
+    names: &[&str],
+    mut read: impl FnMut(&str, &mut dyn Read),
+) {
+    let mut read_archive = |offset| {
+        let mut file = open()?;
+        file.seek(SeekFrom::Start(offset)).ok()?;
+        let mut archive = tar::Archive::new(StreamingDecoder::new(BufReader::new(file)).ok()?.take(MAX_UNPACKED));
+        // Raw entries keep the library from reading a long name, of any length, into memory.
+        let wanted = archive.entries().ok()?.raw(true).map_while(Result::ok).filter_map(|entry| {
+            let path = entry.path().ok()?.into_owned();
+            Some((names.iter().find(|name| path.strip_prefix(".").unwrap_or(&path) == Path::new(name))?, entry))
+        });
+        wanted.take(names.len()).map(|(name, mut entry)| read(name, &mut entry)).last()
+    };
+    let (Some(mut file), mut frames) = (open(), 0) else { return };
+    find_map(&mut file, ZSTD_MAGIC, |offset, _| {
+        frames += 1;
+        if frames > MAX_FRAMES { Some(()) } else { read_archive(offset) }
+    });
 }
 
 /// runc is built apart, from a tag of its own repository. Go writes that tag since 1.24, and `(devel)` before.
@@ -59,7 +62,11 @@ fn runc_version(modules: &str) -> Option<String> {
 
 /// Gives `parse` each offset of `magic` with the bytes from there on, until it returns something. It holds only twice
 /// [`MAX_RECORD`] in memory.
-fn find_map<T>(from: &mut dyn Read, magic: &[u8], mut parse: impl FnMut(u64, &[u8]) -> Option<T>) -> Option<T> {
+pub(super) fn find_map<T>(
+    from: &mut dyn Read,
+    magic: &[u8],
+    mut parse: impl FnMut(u64, &[u8]) -> Option<T>,
+) -> Option<T> {
     let (mut window, mut offset) = (Vec::new(), 0);
     loop {
         let lacking = 2 * MAX_RECORD - window.len();

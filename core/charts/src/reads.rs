@@ -1,0 +1,46 @@
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+/// The name of a value, level by level.
+pub(crate) type Path = Vec<String>;
+/// A level that may have any name, such as that of a port.
+pub(crate) const ANY: &str = "*";
+
+/// The values that a chart's templates may read, in any of their branches.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reads {
+    /// A template names them.
+    pub(crate) named: BTreeSet<Path>,
+    /// A template uses them with all that lies below them.
+    pub(crate) whole: BTreeSet<Path>,
+}
+
+impl Reads {
+    /// `None` if there is no template, or one that Belay cannot follow.
+    #[must_use]
+    pub fn of_templates(templates: &[String]) -> Option<Self> {
+        crate::trace::trace(templates).filter(|_| !templates.is_empty())
+    }
+
+    /// Whether the chart reads this value, such as `service.type`.
+    #[must_use]
+    pub fn has(&self, key: &str) -> bool {
+        let key: Vec<&str> = key.split('.').collect();
+        let agrees = |path: &Path| path.iter().zip(&key).all(|(level, name)| level == ANY || level == name);
+        self.whole.iter().any(agrees) || self.named.iter().any(|path| path.len() >= key.len() && agrees(path))
+    }
+
+    /// The one name that the templates spell out, and that is `key` with one more level.
+    pub(crate) fn one_level_deeper(&self, key: &str) -> Option<String> {
+        let key: Vec<&str> = key.split('.').collect();
+        let with_level = |path: &Path| {
+            let at = path.iter().zip(&key).position(|(level, name)| level != ANY && level != name)?;
+            let (above, below) = key.split_at(at);
+            let (level, rest) = path.get(at..)?.split_first()?;
+            (at > 0 && rest == below).then(|| [above, &[level], below].concat().join("."))
+        };
+        let mut found: BTreeSet<String> = self.named.iter().filter_map(with_level).collect();
+        found.pop_first().filter(|_| found.is_empty())
+    }
+}

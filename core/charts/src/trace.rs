@@ -1,0 +1,236 @@
+//! Follows a chart's values through its templates. It renders nothing, and takes every branch.
+//!
+//! In doubt a value counts as read: a function that is not known here uses all of its arguments.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::reads::{ANY, Path, Reads};
+use crate::syntax::{Branch, Node, Pipeline, Term, parse};
+
+/// How much work all templates of a chart may cause together. Traefik's need less than a tenth of it.
+const MAX_WORK: usize = 2_000_000;
+/// How deep blocks and calls may lie in each other.
+const MAX_NESTING: usize = 100;
+/// Their result is one of their arguments, or a mix of them.
+const PASS_ON: [&str; 14] = [
+    "and",
+    "coalesce",
+    "compact",
+    "concat",
+    "deepCopy",
+    "default",
+    "merge",
+    "mergeOverwrite",
+    "mustMergeOverwrite",
+    "omit",
+    "or",
+    "pick",
+    "required",
+    "ternary",
+];
+/// They look at nothing below their arguments.
+const ONLY_TEST: [&str; 11] =
+    ["empty", "eq", "keys", "kindIs", "kindOf", "len", "ne", "not", "typeIs", "typeOf", "unset"];
+
+/// What an expression may stand for.
+#[derive(Clone, Default)]
+struct Meaning<'a> {
+    /// Where in it a value of the chart lies, and which one. The place is empty if it is that value itself.
+    values: BTreeSet<(Path, Path)>,
+    /// Set if it is a text that the template spells out.
+    text: Option<&'a str>,
+}
+
+impl<'a> Meaning<'a> {
+    fn any_of(all: impl IntoIterator<Item = Self>) -> Self {
+        Self { values: all.into_iter().flat_map(|it| it.values).collect(), text: None }
+    }
+
+    /// A dictionary that has this under `name`.
+    fn under(&self, name: &str) -> Self {
+        let deeper = |(place, value): &(Path, Path)| ([&[name.to_owned()], place.as_slice()].concat(), value.clone());
+        Self { values: self.values.iter().map(deeper).collect(), text: None }
+    }
+
+    fn as_name(&self) -> &'a str {
+        self.text.unwrap_or(ANY)
+    }
+}
+
+/// The dot and the variables, the innermost last.
+type Scope<'a> = Vec<(&'a str, Meaning<'a>)>;
+
+#[derive(Default)]
+struct Trace<'a> {
+    defined: BTreeMap<&'a str, &'a [Node<'a>]>,
+    /// The named templates that are being followed.
+    calls: Vec<&'a str>,
+    nesting: usize,
+    work: usize,
+    reads: Reads,
+}
+
+/// `None` if a template is none, or causes too much work.
+pub(crate) fn trace(templates: &[String]) -> Option<Reads> {
+    let files: Vec<Vec<Node<'_>>> = templates.iter().map(|text| parse(text)).collect::<Option<_>>()?;
+    let mut trace = Trace { defined: files.iter().flatten().filter_map(definition).collect(), ..Trace::default() };
+    let root = Meaning { values: [(Path::new(), Path::new())].into(), text: None }.under("Values");
+    for nodes in &files {
+        trace.follow(nodes, &mut vec![("", root.clone()), ("$", root.clone())])?;
+    }
+    Some(trace.reads)
+}
+
+fn definition<'a>(node: &'a Node<'a>) -> Option<(&'a str, &'a [Node<'a>])> {
+    let Node::Block(branches) = node else { return None };
+    let Branch { head, body, .. } = branches.first().filter(|it| it.keyword == "define")?;
+    if let Term::Text(name) = head.commands.first()?.first()? { Some((name, body)) } else { None }
+}
+
+/// An assignment may lie in a branch that is not taken, so the variable keeps its earlier meanings.
+fn widen<'a>(scope: &mut Scope<'a>, variable: &str, more: &Meaning<'a>) {
+    if let Some((_, meaning)) = scope.iter_mut().rfind(|(name, _)| *name == variable) {
+        *meaning = Meaning::any_of([std::mem::take(meaning), more.clone()]);
+    }
+}
+
+impl<'a> Trace<'a> {
+    fn follow(&mut self, nodes: &'a [Node<'a>], scope: &mut Scope<'a>) -> Option<()> {
+        self.nesting = Some(self.nesting + 1).filter(|nesting| *nesting < MAX_NESTING)?;
+        for node in nodes {
+            match node {
+                Node::Action(pipeline) => {
+                    let result = self.evaluate(pipeline, scope, false)?;
+                    if pipeline.variables.is_empty() {
+                        self.use_whole(&[result]);
+                    }
+                }
+                Node::Block(branches) => self.follow_block(branches, scope)?,
+            }
+        }
+        self.nesting -= 1;
+        Some(())
+    }
+
+    fn follow_block(&mut self, branches: &'a [Branch<'a>], scope: &mut Scope<'a>) -> Option<()> {
+        let outside = scope.len();
+        for Branch { keyword, head, body } in branches.iter().filter(|it| it.keyword != "define") {
+            let dot = self.evaluate(head, scope, *keyword == "range")?;
+            let with_head = scope.len();
+            scope.extend(matches!(*keyword, "with" | "range").then_some(("", dot)));
+            self.follow(body, scope)?;
+            scope.truncate(with_head);
+        }
+        scope.truncate(outside);
+        Some(())
+    }
+
+    /// `is_loop`: the result is each element of what the pipeline gives.
+    fn evaluate(&mut self, pipeline: &'a Pipeline<'a>, scope: &mut Scope<'a>, is_loop: bool) -> Option<Meaning<'a>> {
+        let mut result = None;
+        for (first, rest) in pipeline.commands.iter().filter_map(|command| command.split_first()) {
+            let mut arguments: Vec<Meaning<'a>> =
+                rest.iter().map(|term| self.look_up(term, scope)).collect::<Option<_>>()?;
+            arguments.extend(result);
+            let meaning = match first {
+                Term::Word(function) if !function.starts_with(['.', '$']) => self.call(function, &arguments)?,
+                term => {
+                    self.use_whole(&arguments);
+                    self.look_up(term, scope)?
+                }
+            };
+            // These functions change their first argument.
+            if let (Term::Word("set" | "merge" | "mergeOverwrite"), Some(Term::Word(variable))) = (first, rest.first())
+            {
+                widen(scope, variable, &meaning);
+            }
+            result = Some(self.count(meaning)?);
+        }
+        let result = self.below(result.unwrap_or_default(), is_loop.then_some(ANY))?;
+        match pipeline.variables.split_last() {
+            Some((last, keys)) if pipeline.declares => {
+                scope.extend(keys.iter().map(|key| (*key, Meaning::default())).chain([(*last, result.clone())]));
+            }
+            Some((last, _)) => widen(scope, last, &result),
+            None => {}
+        }
+        Some(result)
+    }
+
+    fn look_up(&mut self, term: &'a Term<'a>, scope: &mut Scope<'a>) -> Option<Meaning<'a>> {
+        match term {
+            Term::Text(text) => Some(Meaning { text: Some(text), ..Meaning::default() }),
+            Term::Group(pipeline, fields) => {
+                self.nesting += 1;
+                let inner = self.evaluate(pipeline, scope, false)?;
+                self.nesting -= 1;
+                self.below(inner, [*fields])
+            }
+            Term::Word(word) => {
+                let (variable, fields) = word.split_once('.').unwrap_or((word, ""));
+                let found = scope.iter().rfind(|(name, _)| *name == variable);
+                self.below(found.map(|(_, meaning)| meaning.clone()).unwrap_or_default(), [fields])
+            }
+        }
+    }
+
+    /// What lies under these names, each of which may have several levels.
+    fn below(&mut self, mut meaning: Meaning<'a>, names: impl IntoIterator<Item = &'a str>) -> Option<Meaning<'a>> {
+        for name in names.into_iter().flat_map(|names| names.split('.')).filter(|name| !name.is_empty()) {
+            let step = |(place, mut value): (Path, Path)| match place.split_first() {
+                Some((first, rest)) => (first == name || first == ANY || name == ANY).then(|| (rest.to_vec(), value)),
+                None => {
+                    value.push(name.to_owned());
+                    self.reads.named.insert(value.clone());
+                    Some((place, value))
+                }
+            };
+            let values = meaning.values.into_iter().filter_map(step).collect();
+            meaning = self.count(Meaning { values, text: None })?;
+        }
+        self.count(meaning)
+    }
+
+    fn count(&mut self, meaning: Meaning<'a>) -> Option<Meaning<'a>> {
+        self.work += meaning.values.iter().map(|(place, value)| place.len() + value.len()).sum::<usize>() + 1;
+        (self.work < MAX_WORK).then_some(meaning)
+    }
+
+    fn call(&mut self, function: &str, arguments: &[Meaning<'a>]) -> Option<Meaning<'a>> {
+        let entry = |pair: &[Meaning<'a>]| Some(pair.get(1)?.under(pair.first()?.as_name()));
+        match (function, arguments) {
+            ("dict", _) => return Some(Meaning::any_of(arguments.chunks(2).filter_map(entry))),
+            ("list", _) => return Some(Meaning::any_of(arguments.to_vec()).under(ANY)),
+            ("set", [map, pair @ ..]) => return Some(Meaning::any_of(entry(pair).into_iter().chain([map.clone()]))),
+            ("index" | "get", [map, names @ ..]) | ("dig", [names @ .., _, map]) => {
+                return self.below(map.clone(), names.iter().map(Meaning::as_name));
+            }
+            _ if PASS_ON.contains(&function) => return Some(Meaning::any_of(arguments.to_vec())),
+            ("hasKey", [map, name]) => drop(self.below(map.clone(), name.text)?),
+            ("include" | "template", [name, argument]) => self.include(name.as_name(), argument)?,
+            // The second argument is the whole chart, for a template that the user wrote.
+            ("tpl", [text, _]) => self.use_whole(std::slice::from_ref(text)),
+            _ if ONLY_TEST.contains(&function) => {}
+            _ => self.use_whole(arguments),
+        }
+        Some(Meaning::default())
+    }
+
+    fn include(&mut self, name: &'a str, argument: &Meaning<'a>) -> Option<()> {
+        match self.defined.get(name).copied().filter(|_| !self.calls.contains(&name)) {
+            Some(nodes) => {
+                self.calls.push(name);
+                self.follow(nodes, &mut vec![("", argument.clone()), ("$", argument.clone())])?;
+                self.calls.pop();
+            }
+            // A name that is computed is that of a file, as for a checksum. Every file is followed anyway.
+            None if name == ANY && argument.values.iter().all(|(_, value)| value.is_empty()) => {}
+            None => self.use_whole(std::slice::from_ref(argument)),
+        }
+        Some(())
+    }
+
+    fn use_whole(&mut self, meanings: &[Meaning<'a>]) {
+        self.reads.whole.extend(meanings.iter().flat_map(|it| &it.values).map(|(_, value)| value.clone()));
+    }
+}

@@ -1,0 +1,97 @@
+//! The charts in a release. Go embeds their archives in K3s' program as they are (`pkg/static/stage.go` of K3s).
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Read, Seek};
+
+use belay_charts::{ChartArchive, GZIP_MAGIC, Reads};
+use belay_facts::Digest;
+use belay_journal::durable;
+use serde::{Deserialize, Serialize};
+
+use super::Release;
+use super::build_info::{K3S, find_map, read_programs};
+
+#[derive(Serialize, Deserialize)]
+struct Kept {
+    sha256: Digest,
+    /// Another version may follow templates better.
+    belay: String,
+    charts: BTreeMap<String, Reads>,
+}
+
+impl Release {
+    /// Which values each of its charts reads, by the chart's name. Unpacking takes seconds, so the answer stays beside the binary.
+    pub async fn charts(&self) -> BTreeMap<String, Reads> {
+        let (binary, belay) = (self.path.clone(), env!("CARGO_PKG_VERSION").to_owned());
+        let beside = binary.with_extension("charts.json");
+        let kept = std::fs::read(&beside).ok().and_then(|json| serde_json::from_slice::<Kept>(&json).ok());
+        if let Some(kept) = kept.filter(|kept| kept.sha256 == self.digest && kept.belay == belay) {
+            return kept.charts;
+        }
+        log::info!("Reading the charts in {} …", self.tag);
+        let charts =
+            tokio::task::spawn_blocking(move || find_charts(|| File::open(&binary).ok())).await.unwrap_or_default();
+        let kept = Kept { sha256: self.digest, belay, charts };
+        // If it cannot be kept, the next command unpacks the binary again.
+        let _ = durable::replace(&beside, &serde_json::to_vec(&kept).unwrap_or_default(), 0o600);
+        kept.charts
+    }
+}
+
+fn find_charts<R: Read + Seek>(open: impl Fn() -> Option<R>) -> BTreeMap<String, Reads> {
+    let mut found: BTreeMap<String, Option<Reads>> = BTreeMap::new();
+    read_programs(open, &[K3S], |_, program| {
+        find_map::<()>(program, GZIP_MAGIC, |_, bytes| {
+            let chart = ChartArchive::read(bytes)?;
+            let reads = chart.reads();
+            // Nothing here tells which of two versions K3s installs.
+            found
+                .entry(chart.name)
+                .and_modify(|other| drop(other.take_if(|it| Some(&*it) != reads.as_ref())))
+                .or_insert(reads);
+            None
+        });
+    });
+    found.into_iter().filter_map(|(name, reads)| Some((name, reads?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Cursor, Write as _};
+
+    use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+
+    use super::*;
+
+    fn tar_of(files: &[(&str, &[u8])]) -> Vec<u8> {
+        let mut archive = tar::Builder::new(Vec::new());
+        for (name, content) in files {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(content.len() as u64);
+            archive.append_data(&mut header, name, *content).unwrap();
+        }
+        archive.into_inner().unwrap()
+    }
+
+    fn chart(name: &str, value: &str) -> Vec<u8> {
+        let (about, template) = (format!("{{name: {name}, version: 1.0.0}}"), format!("{{{{ .Values.{value} }}}}"));
+        let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        packer
+            .write_all(&tar_of(&[("a/Chart.yaml", about.as_bytes()), ("a/templates/b", template.as_bytes())]))
+            .unwrap();
+        packer.finish().unwrap()
+    }
+
+    #[test]
+    fn a_chart_is_found_wherever_it_lies_unless_the_program_has_two_of_its_name() {
+        for padding in [0, 512 * 1024 - 30, 1024 * 1024 - 30] {
+            let program =
+                [GZIP_MAGIC.to_vec(), vec![0; padding], chart("front", "a"), chart("twice", "a"), chart("twice", "b")]
+                    .concat();
+            let binary = compress_to_vec(tar_of(&[(K3S, &program)]).as_slice(), CompressionLevel::Uncompressed);
+            let found = find_charts(|| Some(Cursor::new(&binary)));
+            assert_eq!((found.len(), found["front"].has("a"), found["front"].has("b")), (1, true, false));
+        }
+    }
+}
