@@ -48,3 +48,6 @@ func Source() string {
 	}
 	return here
 }
+
+// Knowledge is the folder of that clone with Belay's lists of advisories.
+func Knowledge() string { return filepath.Join(Source(), "../../core/checks/knowledge") }

@@ -160,6 +160,19 @@ func (l *Lab) Node(name string) (*node.Node, error) {
 // Nodes lists the lab's nodes by name.
 func (l *Lab) Nodes() ([]*node.Node, error) { return nodesIn(l.dir) }
 
+// Find opens LAB/NAME, or a NAME of the default lab.
+func Find(arg string) (*node.Node, error) {
+	labName, name, two := strings.Cut(arg, "/")
+	if !two {
+		labName, name = Default, arg
+	}
+	n, err := node.Open(filepath.Join(cache.Labs(), labName, name))
+	if err != nil {
+		return nil, fmt.Errorf("no node %s in lab %s", name, labName)
+	}
+	return n, nil
+}
+
 func nodesIn(dir string) ([]*node.Node, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*", "node.json"))
 	if err != nil {

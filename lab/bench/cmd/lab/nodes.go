@@ -7,16 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
-	"belay.dev/lab/bench/cache"
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/layout"
-	"belay.dev/lab/bench/node"
 	"belay.dev/lab/bench/release"
 )
 
@@ -119,7 +116,7 @@ func down(ctx context.Context, args []string) error {
 		return lab.Remove(ctx, *labName)
 	}
 	for _, arg := range f.Args() {
-		n, err := find(arg)
+		n, err := lab.Find(arg)
 		if err != nil {
 			return err
 		}
@@ -166,19 +163,6 @@ func status(_ context.Context, _ []string) error {
 	return nil
 }
 
-// find opens NAME or LAB/NODE.
-func find(arg string) (*node.Node, error) {
-	labName, name, two := strings.Cut(arg, "/")
-	if !two {
-		labName, name = lab.Default, arg
-	}
-	n, err := node.Open(filepath.Join(cache.Labs(), labName, name))
-	if err != nil {
-		return nil, fmt.Errorf("no node %s in lab %s", name, labName)
-	}
-	return n, nil
-}
-
 func label(labName, name string) string {
 	if labName == lab.Default {
 		return name
@@ -190,7 +174,7 @@ func shell(ctx context.Context, args []string) error {
 	if len(args) < 2 {
 		return errUsage
 	}
-	n, err := find(args[1])
+	n, err := lab.Find(args[1])
 	if err != nil {
 		return err
 	}
@@ -214,7 +198,7 @@ func power(ctx context.Context, args []string) error {
 	if len(args) != 2 {
 		return errUsage
 	}
-	n, err := find(args[1])
+	n, err := lab.Find(args[1])
 	if err != nil {
 		return err
 	}
@@ -237,7 +221,7 @@ func disk(ctx context.Context, args []string) error {
 	if len(args) != 3 {
 		return errUsage
 	}
-	n, err := find(args[1])
+	n, err := lab.Find(args[1])
 	if err != nil {
 		return err
 	}
@@ -257,7 +241,7 @@ func put(ctx context.Context, args []string) error {
 	if len(args) != 4 && len(args) != 5 {
 		return errUsage
 	}
-	n, err := find(args[1])
+	n, err := lab.Find(args[1])
 	if err != nil {
 		return err
 	}
@@ -274,7 +258,7 @@ func get(ctx context.Context, args []string) error {
 	if len(args) != 3 {
 		return errUsage
 	}
-	n, err := find(args[1])
+	n, err := lab.Find(args[1])
 	if err != nil {
 		return err
 	}
@@ -290,7 +274,7 @@ func placeBelay(ctx context.Context, args []string) error {
 	if len(args) != 4 {
 		return errUsage
 	}
-	n, err := find(args[1])
+	n, err := lab.Find(args[1])
 	if err != nil {
 		return err
 	}

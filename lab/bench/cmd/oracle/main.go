@@ -11,6 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"belay.dev/lab/bench/cache"
+	"belay.dev/lab/bench/k3s"
+	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/oracle"
 )
 
@@ -24,7 +27,15 @@ const usage = `usage: oracle COMMAND
   diff      [--upgraded] BEFORE AFTER            two inventories
   judge     --log F --after F [--before F] [--losses F] [--upgraded]
             [--stop T] [--stopped T] [--kept REVISION] [--back T]   T as RFC 3339
+  look      --kubeconfig F --out F               versions, add-ons, charts and objects
+  report    --kubeconfig F [OPTIONS] REPORT.json is what a report claims true now?
+            --before F       what "look" wrote before the run
+            --images F       k3s-images.txt of the release
+            --skipped NAME   an add-on that the user has skipped or disabled
+            --written KEY    made in the soak, such as "configmaps shop/prices"
+            --knowledge DIR  the lists of advisories, if not those of this clone
 
+--node [LAB/]NAME takes the kubeconfig from a server of the lab.
 Exit codes: 0 as promised, 1 not, 2 usage.
 `
 
@@ -48,6 +59,8 @@ type arguments struct {
 	from, kept                                  int64
 	limit                                       time.Duration
 	upgraded                                    bool
+	node, images, knowledge                     string
+	skipped, written                            []string
 	rest                                        []string
 }
 
@@ -68,6 +81,11 @@ func parse(command string, args []string) arguments {
 	f.Int64Var(&a.kept, "kept", 0, "")
 	f.DurationVar(&a.limit, "for", 10*time.Second, "")
 	f.BoolVar(&a.upgraded, "upgraded", false, "")
+	f.StringVar(&a.node, "node", "", "")
+	f.StringVar(&a.images, "images", "", "")
+	f.StringVar(&a.knowledge, "knowledge", cache.Knowledge(), "")
+	f.Func("skipped", "", func(name string) error { a.skipped = append(a.skipped, name); return nil })
+	f.Func("written", "", func(key string) error { a.written = append(a.written, key); return nil })
 	_ = f.Parse(args) // ExitOnError
 	a.rest = f.Args()
 	return a
@@ -86,6 +104,10 @@ func run(ctx context.Context, command string, args []string) error {
 		return inventory(ctx, a)
 	case "diff":
 		return diff(a)
+	case "look":
+		return look(ctx, a)
+	case "report":
+		return report(ctx, a)
 	case "judge":
 		return judge(a)
 	}
@@ -94,8 +116,19 @@ func run(ctx context.Context, command string, args []string) error {
 	return nil
 }
 
-func connect(a arguments) (*oracle.Cluster, error) {
-	b, err := os.ReadFile(a.kubeconfig)
+func kubeconfig(ctx context.Context, a arguments) ([]byte, error) {
+	if a.node == "" {
+		return os.ReadFile(a.kubeconfig)
+	}
+	n, err := lab.Find(a.node)
+	if err != nil {
+		return nil, err
+	}
+	return k3s.AdminConfig(ctx, n)
+}
+
+func connect(ctx context.Context, a arguments) (*oracle.Cluster, error) {
+	b, err := kubeconfig(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +136,7 @@ func connect(a arguments) (*oracle.Cluster, error) {
 }
 
 func write(ctx context.Context, a arguments) error {
-	c, err := connect(a)
+	c, err := connect(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -124,7 +157,7 @@ func write(ctx context.Context, a arguments) error {
 }
 
 func follow(ctx context.Context, a arguments) error {
-	c, err := connect(a)
+	c, err := connect(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -143,7 +176,7 @@ func follow(ctx context.Context, a arguments) error {
 }
 
 func watch(ctx context.Context, a arguments) error {
-	c, err := connect(a)
+	c, err := connect(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -163,7 +196,7 @@ func watch(ctx context.Context, a arguments) error {
 }
 
 func inventory(ctx context.Context, a arguments) error {
-	c, err := connect(a)
+	c, err := connect(ctx, a)
 	if err != nil {
 		return err
 	}

@@ -9,4 +9,6 @@ type Object struct {
 	// Change is what the abandoned version had done: created, changed,
 	// deleted, or came-and-went (made and deleted again), which may be left out.
 	Change string `json:"change"`
+	// By is who wrote it: user or system.
+	By string `json:"by,omitempty"`
 }
