@@ -3,6 +3,7 @@
 //! This crate owns versions, digests, durations, and the facts with their file format. The edge crates read the facts;
 //! `core/checks` judges them.
 
+mod add_on;
 mod architecture;
 mod bootstrap;
 mod chat;
@@ -37,6 +38,7 @@ mod userland;
 mod version;
 mod way_class;
 
+pub use add_on::AddOn;
 pub use architecture::Architecture;
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
 pub use chat::defused;

@@ -27,6 +27,9 @@ pub struct Surroundings {
     pub containerd_templates: Option<Vec<ContainerdTemplate>>,
     /// Files in `server/manifests` that contain objects, including K3s' own.
     pub manifests: Option<Vec<Manifest>>,
+    /// The names of the manifests that a `.skip` file keeps K3s from applying, such as `traefik.yaml`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped_manifests: Vec<String>,
     /// Names of the archives in `agent/images`, which K3s imports at every start.
     pub image_archives: Option<Vec<String>>,
     /// Names of the static pods in `agent/pod-manifests`.

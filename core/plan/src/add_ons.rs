@@ -1,8 +1,10 @@
 //! What an upgrade does to K3s' add-ons: which of them get another image, and which images a node needs for that.
 
-use belay_facts::{ClusterFacts, ImageName, NodeFacts, Workload};
+use belay_facts::{AddOn, ClusterFacts, ImageName, NodeFacts, Workload};
 use belay_steps::{ImageArchive, StepKind};
 use serde::{Deserialize, Serialize};
+
+use crate::ClusterPlan;
 
 /// The kubelet's default for how full a disk is, in percent, when it begins to delete unused images.
 const DELETED_AT: u8 = 85;
@@ -11,15 +13,17 @@ pub const DNS_DEPLOYMENT: &str = "Deployment kube-system/coredns";
 /// The name that stands for all jobs of the Helm controller.
 pub const CHART_JOBS: &str = "the jobs that install charts";
 
+/// How the names begin under which `--accept` lets an add-on stay as it was: `belay-add-on-stays-traefik`.
+pub const ADD_ON_STAYS: &str = "belay-add-on-stays-";
+
 const PAUSE: &str = "mirrored-pause";
 /// No workload has this image. local-path starts a pod with it for each new volume.
 const BUSYBOX: &str = "mirrored-library-busybox";
 const LOCAL_PATH: &str = "local-path-provisioner";
 const BALANCER: &str = "klipper-lb";
-const TRAEFIK: &str = "mirrored-library-traefik";
 
 /// The add-ons in the plan of one node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct AddOns {
     /// Whether the release has a `k3s-images.txt`. Without one, `images` and `replaced` are empty.
@@ -27,6 +31,11 @@ pub struct AddOns {
     /// The release's images for the add-ons that the cluster uses, by the names under which it pulls them.
     pub images: Vec<String>,
     pub replaced: Vec<Replaced>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<KeptAddOn>,
+    /// The user has accepted that charts fail. One that does is left open.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub charts_may_fail: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ImageArchive>,
     /// How full the disk is, in percent, when the node's kubelet begins to delete unused images.
@@ -45,6 +54,23 @@ pub struct Replaced {
     pub workload: String,
     pub from: String,
     pub to: String,
+}
+
+impl Replaced {
+    /// Its name for people and for `--accept`, such as `traefik`.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        AddOn::of_workload(&self.workload)
+            .map_or_else(|| self.workload.rsplit('/').next().unwrap_or_default(), |it| it.name)
+    }
+}
+
+/// An add-on that the user has pinned, skipped or disabled. No gate waits for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptAddOn {
+    pub workload: String,
+    pub image: String,
+    pub why: String,
 }
 
 /// What a second DNS pod can do in this cluster.
@@ -76,7 +102,7 @@ impl AddOns {
             return None;
         }
         let listed: Vec<ImageName> = list.into_iter().flatten().filter_map(|line| ImageName::parse(line)).collect();
-        let (mut images, mut replaced) = (Vec::new(), Vec::new());
+        let (mut images, mut replaced, mut kept) = (Vec::new(), Vec::new(), Vec::new());
         for new in &listed {
             let place = |old: &ImageName| old.beside(new).to_string();
             match new.short() {
@@ -84,9 +110,13 @@ impl AddOns {
                 BUSYBOX => {
                     images.extend(running.iter().filter(|(_, old)| old.short() == LOCAL_PATH).map(|it| place(&it.1)))
                 }
-                TRAEFIK if has_own_traefik(cluster) => {}
+
                 _ => {
                     for (workload, old) in running.iter().filter(|(_, old)| old.is_version_of(new)) {
+                        if let Some(why) = why_kept(workload, old, cluster, node) {
+                            kept.push(KeptAddOn { workload: workload.clone(), image: old.to_string(), why });
+                            continue;
+                        }
                         images.push(place(old));
                         if old.tag() != new.tag() {
                             replaced.push(Replaced {
@@ -102,6 +132,7 @@ impl AddOns {
         images.sort();
         images.dedup();
         replaced.dedup();
+        kept.dedup();
         // Only a server with the API replaces add-ons.
         let is_server = node.has_api();
         let spare_dns = spare_dns(cluster).filter(|_| is_server);
@@ -111,6 +142,8 @@ impl AddOns {
             listed: list.is_some(),
             images,
             replaced,
+            kept,
+            charts_may_fail: false,
             archive,
             deleted_at: deleted_at(node),
             spare_dns,
@@ -143,6 +176,24 @@ impl AddOns {
     }
 }
 
+impl ClusterPlan {
+    /// The same rollback, in which each server expects the images that ran before `upgrade`.
+    #[must_use]
+    pub fn with_add_ons_from_before(mut self, upgrade: &Self, date: jiff::civil::Date) -> Self {
+        let back = |it: &Replaced| Replaced { workload: it.workload.clone(), from: it.to.clone(), to: it.from.clone() };
+        for server in self.nodes.iter_mut().filter(|node| node.has_api()) {
+            let then = upgrade.node(server.node()).and_then(|node| node.add_ons.as_ref()).filter(|it| it.listed);
+            server.add_ons = then.map(|then| AddOns {
+                listed: true,
+                replaced: then.replaced.iter().map(back).collect(),
+                deleted_at: then.deleted_at,
+                ..AddOns::default()
+            });
+        }
+        self.signed_again(date)
+    }
+}
+
 fn name_of(workload: &Workload) -> String {
     format!("{} {}/{}", workload.kind, workload.namespace, workload.name)
 }
@@ -161,10 +212,18 @@ fn sandbox_image(node: &NodeFacts) -> Option<ImageName> {
     ImageName::parse(node.sandbox_image.as_ref().filter(|_| node.config.last("pause-image").is_none())?)
 }
 
-/// Whether the user has chosen Traefik's version, which a release then does not change.
-fn has_own_traefik(cluster: &ClusterFacts) -> bool {
-    let mut values = cluster.chart_values.iter().flatten();
-    values.any(|values| values.chart == "traefik" && values.keys.iter().any(|key| key == "image.tag"))
+/// Why a release leaves this user of one of K3s' images as it is. An agent does not know the options of its servers.
+fn why_kept(workload: &str, image: &ImageName, cluster: &ClusterFacts, node: &NodeFacts) -> Option<String> {
+    if workload == CHART_JOBS {
+        let is_pinned = node.config.last("helm-job-image").is_some()
+            || node.config.effective("helm-controller-arg").iter().any(|it| it.contains("job-image"));
+        return (is_pinned || !node.has_helm_controller())
+            .then(|| "as the options of the Helm controller say".to_owned());
+    }
+    match AddOn::of_workload(workload) {
+        Some(add_on) => add_on.why_kept(cluster, node),
+        None => AddOn::ALL.iter().any(|it| it.image == image.short()).then(|| "your own workload".to_owned()),
+    }
 }
 
 fn deleted_at(node: &NodeFacts) -> u8 {

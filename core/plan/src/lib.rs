@@ -41,7 +41,7 @@ mod waves;
 mod way_back;
 mod yaml;
 
-pub use add_ons::{AddOns, CHART_JOBS, DNS_DEPLOYMENT, Replaced, SpareDns};
+pub use add_ons::{ADD_ON_STAYS, AddOns, CHART_JOBS, DNS_DEPLOYMENT, KeptAddOn, Replaced, SpareDns};
 pub use belay_facts::WayClass;
 pub use belay_steps::{ImageArchive, StepKind, Together};
 pub use cluster_plan::{CLUSTER_FORMAT, ClusterLint, ClusterPlan, Group, Server};

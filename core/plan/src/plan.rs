@@ -38,7 +38,7 @@ pub struct Plan {
     /// The state to restore. Exactly the plans with the goal `restore` have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSource>,
-    /// What an upgrade does to K3s' add-ons. `None` in other plans, and in those of early versions.
+    /// What an upgrade or its rollback does to K3s' add-ons. `None` in other plans, and in those of early versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_ons: Option<AddOns>,
     pub way_back: WayBack,

@@ -32,7 +32,7 @@ pub struct PlanRequest {
     pub ssh: Option<Destination>,
     /// The class of the way back: `keep`, or `binary` if the user asked for it.
     pub class: WayClass,
-    /// The user accepted that charts may fail to install, so the gate `charts` is not asked.
+    /// The user accepted that charts may fail to install.
     pub charts_may_fail: bool,
     /// What the release tables say about the parts of K3s that write to disk.
     pub parts: Vec<Part>,
@@ -67,12 +67,14 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
     let (class, backups) = (way_class(facts, node, request.class), backup_steps(node));
     let backup_to = request.backup_to.clone().filter(|_| !backups.is_empty());
     let (mut gates, not_asked) = askable_gates(facts);
-    gates.retain(|gate| *gate != GateName::Charts || !request.charts_may_fail);
+    let add_ons =
+        request.add_ons.get(&node.name).map(|it| AddOns { charts_may_fail: request.charts_may_fail, ..it.clone() });
+    gates.retain(|gate| *gate != GateName::Charts || !request.charts_may_fail || add_ons.is_some());
     gates.push(GateName::Posture);
     if !request.own_checks.0.is_empty() {
         gates.push(GateName::Checks);
     }
-    let add_ons = request.add_ons.get(&node.name).cloned();
+
     if add_ons.is_some() && node.has_api() {
         gates.push(GateName::AddOns);
     }

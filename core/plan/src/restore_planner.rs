@@ -123,7 +123,9 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
     let measures = Measures::of(node, source.binary_size, soak);
-    let (gates, not_asked) = askable_gates(facts);
+    let (mut gates, not_asked) = askable_gates(facts);
+    // The soak waits for the old charts all the same, but one that fails must not bring the unwanted version back.
+    gates.retain(|gate| *gate != GateName::Charts);
     let of_server = measures.expect_of_member(keeps_api(facts, node));
     let (way_back, expect) = match way_class(facts, node, WayClass::Keep) {
         WayClass::Swap => (measures.way_back_of_agent(), measures.expect_of_agent()),

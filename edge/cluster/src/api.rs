@@ -1,4 +1,6 @@
+use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -8,6 +10,7 @@ use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
 use kube::client::Body;
 use kube::{Client, Config};
+use tokio::sync::Mutex;
 
 use crate::address::Address;
 use crate::{ClusterError, Endpoint, Login, tls};
@@ -25,6 +28,8 @@ pub(crate) const CONNECT: Duration = Duration::from_secs(5);
 pub struct Api {
     pub(crate) client: Client,
     address: String,
+    /// The records of Helm that are known to be what their HelmCharts name. They are large, and gates ask every second.
+    pub(crate) applied_charts: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Api {
@@ -80,7 +85,7 @@ impl Api {
         // Callers poll if they need to. A retry in `kube` would hide what the server answered, and when.
         config.default_retry = false;
         let client = Client::try_from(config).map_err(|e| ClusterError::of_kube(asking, &address.text, &e))?;
-        let api = Self { client, address: address.text };
+        let api = Self { client, address: address.text, applied_charts: Arc::default() };
         let (status, text) = api.get(asking, "/version", 64 * 1024).await?;
         if status.is_success() || status.is_server_error() || status == StatusCode::FORBIDDEN {
             Ok(api)
@@ -122,15 +127,26 @@ impl Api {
         path: &str,
         longest: usize,
     ) -> Result<(StatusCode, String), ClusterError> {
-        let unreadable = |why: String| ClusterError::Unreadable { asking: asking.to_owned(), why };
-        let request = Request::get(path).body(Body::empty()).map_err(|e| unreadable(e.to_string()))?;
+        let (status, bytes) = self.send(asking, Request::get(path).body(Body::empty()), longest).await?;
+        Ok((status, String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    /// Like `get`, for any request and any answer.
+    pub(crate) async fn send(
+        &self,
+        asking: &str,
+        request: http::Result<Request<Body>>,
+        longest: usize,
+    ) -> Result<(StatusCode, Vec<u8>), ClusterError> {
+        let request =
+            request.map_err(|e| ClusterError::Unreadable { asking: asking.to_owned(), why: e.to_string() })?;
         let answer = async {
             let response =
                 self.client.send(request).await.map_err(|e| ClusterError::of_kube(asking, &self.address, &e))?;
             let status = response.status();
             let body = Limited::new(response.into_body(), longest).collect().await;
             let bytes = body.map_err(|e| ClusterError::of_transport(asking, &self.address, e.as_ref()))?.to_bytes();
-            Ok((status, String::from_utf8_lossy(&bytes).into_owned()))
+            Ok((status, bytes.into()))
         };
         match tokio::time::timeout(REQUEST, answer).await {
             Ok(answer) => answer,

@@ -15,7 +15,7 @@ pub(crate) const CHART: &str = "helmcharts.helm.cattle.io/chart";
 pub(crate) const INSTALL_PREFIX: &str = "helm-install-";
 const JOB: &str = "batch.kubernetes.io/job-name";
 /// Helm prints the reason of a failure at the end of its log.
-const LAST_LINES: &str = "tailLines=5&limitBytes=4096";
+const LAST_LINES: &str = "tailLines=20&limitBytes=32768";
 
 impl Api {
     /// All jobs that install a chart and have not finished, sorted by name.
@@ -40,7 +40,7 @@ impl Api {
         Ok(jobs)
     }
 
-    /// The last line in the log of a failing job; empty if the log cannot be read.
+    /// Helm's error in the log of a failing job, or else its last line; empty if the log cannot be read.
     pub async fn last_log_line(&self, job: &ChartJob) -> String {
         let Some((namespace, name)) = job.name.split_once('/') else { return String::new() };
         let of_job = ListParams::default().labels(&format!("{JOB}={name}"));
@@ -53,11 +53,11 @@ impl Api {
             let path = format!("/api/v1/namespaces/{namespace}/pods/{name}/log?previous={previous}&{LAST_LINES}");
             if let Ok((status, text)) = self.get("reading the log of a job", &path, 64 * 1024).await
                 && status.is_success()
-                && let Some(line) = text.lines().rev().find(|line| !line.trim().is_empty())
+                && let Some(line) = error_in(&text)
                 // The kubelet answers this with 200 if the container has been removed.
                 && !line.starts_with("unable to retrieve container logs")
             {
-                return line.trim().to_owned();
+                return line;
             }
         }
         String::new()
@@ -105,6 +105,15 @@ fn waiting_reason(container: &ContainerStatus) -> Option<String> {
     Some(words.into_iter().flatten().collect::<Vec<_>>().join(": "))
 }
 
+/// Helm's error can have several lines. The job's script begins its own with `+`.
+fn error_in(log: &str) -> Option<String> {
+    let lines: Vec<&str> = log.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let Some(first) = lines.iter().rposition(|line| line.starts_with("Error:")) else {
+        return lines.last().map(|line| (*line).to_owned());
+    };
+    Some(lines.into_iter().skip(first).take_while(|line| !line.starts_with('+')).collect::<Vec<_>>().join(" "))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -142,5 +151,14 @@ mod tests {
         let job_facts = chart_job(&job(&json!([{ "type": "Failed", "status": "True" }])), &[pod(2, &waiting, &failed)]);
         assert!(job_facts.given_up && job_facts.waits == "CrashLoopBackOff: back-off 20s", "{job_facts:?}");
         assert_eq!(chart_job(&job(&json!([])), &[]).waits, "", "a job whose pod has not been created yet");
+    }
+
+    #[test]
+    fn helms_error_is_found_also_if_the_script_goes_on() {
+        assert_eq!(
+            error_in("+ helm upgrade\nError: UPGRADE FAILED:\n  no ports\n+ exit\n").unwrap(),
+            "Error: UPGRADE FAILED: no ports"
+        );
+        assert_eq!(error_in("one\ntwo\n\n").unwrap(), "two");
     }
 }

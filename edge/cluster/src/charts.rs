@@ -1,20 +1,19 @@
 //! The charts of K3s' Helm controller: what each of them asks for, and what Helm itself has recorded of it.
 
-use std::collections::BTreeMap;
-
 use belay_facts::Chart;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Container, Secret};
+use k8s_openapi::api::core::v1::Container;
 use kube::ResourceExt as _;
-use kube::api::ListParams;
+use kube::api::{DeleteParams, Preconditions};
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use serde_json::Value;
 
 use crate::chart_jobs::{INSTALL_PREFIX, has_condition};
+use crate::helm_records::{DEPLOYED, Revision};
 use crate::{Api, ClusterError, Read};
 
 /// How far a chart is installed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChartState {
     /// With its namespace: `kube-system/traefik`.
     pub name: String,
@@ -27,6 +26,12 @@ pub struct ChartState {
     /// The status in Helm's newest record, if the job has finished and the status is not `deployed`. A job can end well
     /// after Helm has failed.
     pub bad_record: Option<String>,
+    /// Helm's error in that record.
+    pub error: String,
+    /// How Helm's newest record differs from what the HelmChart names, as a clause. Only read while no job is at work.
+    pub unapplied: Option<String>,
+    /// The UID of its job, if that has ended well.
+    pub ended_job: Option<String>,
 }
 
 impl Api {
@@ -45,7 +50,7 @@ impl Api {
         Ok(found)
     }
 
-    /// How far each chart is installed. This reads only the labels of Helm's records, not their content.
+    /// How far each chart is installed.
     pub async fn chart_states(&self) -> Result<Vec<ChartState>, ClusterError> {
         let charts = self.helm_charts().await?;
         if charts.is_empty() {
@@ -53,11 +58,35 @@ impl Api {
         }
         // Helm writes its record before its job ends, so the jobs are read first.
         let jobs = self.install_jobs().await?;
-        let (secrets, of_helm) =
-            (kube::Api::<Secret>::all(self.client.clone()), ListParams::default().labels("owner=helm"));
-        let records = self.ask("listing Helm's records", secrets.list_metadata(&of_helm)).await?;
-        let records: Vec<Record> = records.iter().filter_map(|it| Record::of(it.namespace()?, it.labels())).collect();
-        Ok(charts.iter().map(|chart| state(chart, job_of(chart, &jobs), &records)).collect())
+        let revisions = self.helm_revisions().await?;
+        let mut states = Vec::new();
+        for chart in charts.iter().filter(|chart| is_managed(chart)) {
+            let (job, namespace) = (job_of(chart, &jobs), chart.namespace().unwrap_or_default());
+            let target = Some(spec(chart, "targetNamespace")).filter(|target| !target.is_empty()).unwrap_or(&namespace);
+            let newest = Revision::newest(&revisions, target, &chart.name_any());
+            let mut state = state(chart, job, newest);
+            match newest.filter(|_| job.is_none() || state.ended_job.is_some()) {
+                Some(newest) if state.bad_record.is_some() => {
+                    state.error = self.helm_record(newest).await?.map(|it| it.description).unwrap_or_default();
+                }
+                Some(newest) => state.unapplied = self.unapplied(chart, newest).await?,
+                None => {}
+            }
+            states.push(state);
+        }
+        Ok(states)
+    }
+
+    /// Deletes the job of a chart, so that the controller makes a new one. A job that has taken its place meanwhile stays.
+    pub async fn delete_ended_job(&self, chart: &ChartState) -> Result<(), ClusterError> {
+        let (Some((namespace, name)), Some(uid)) = (chart.job.split_once('/'), &chart.ended_job) else { return Ok(()) };
+        let only_this =
+            DeleteParams::background().preconditions(Preconditions { uid: Some(uid.clone()), resource_version: None });
+        let jobs = kube::Api::<Job>::namespaced(self.client.clone(), namespace);
+        match self.ask_for(&format!("deleting the job {}", chart.job), jobs.delete(name, &only_this)).await {
+            Ok(_) | Err(ClusterError::Status { status: 409, .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// None if K3s' Helm controller has never run.
@@ -70,40 +99,40 @@ impl Api {
     }
 }
 
-/// One revision of a release, by the labels of its Secret.
-struct Record {
-    namespace: String,
-    release: String,
-    revision: u64,
-    status: String,
-}
-
-impl Record {
-    fn of(namespace: String, labels: &BTreeMap<String, String>) -> Option<Self> {
-        let (release, status) = (labels.get("name")?.clone(), labels.get("status")?.clone());
-        Some(Self { namespace, release, revision: labels.get("version")?.parse().ok()?, status })
-    }
-}
-
-fn state(chart: &DynamicObject, job: Option<&Job>, records: &[Record]) -> ChartState {
+fn state(chart: &DynamicObject, job: Option<&Job>, newest: Option<&Revision>) -> ChartState {
     let (namespace, name, source) = (chart.namespace().unwrap_or_default(), chart.name_any(), spec(chart, "chart"));
-    let target = Some(spec(chart, "targetNamespace")).filter(|target| !target.is_empty()).unwrap_or(&namespace);
-    let newest = records.iter().filter(|it| it.namespace == target && it.release == name).max_by_key(|it| it.revision);
+
     let is_done = job.is_some_and(|job| has_condition(job, "Complete"));
     let mut variables = container(job).into_iter().flat_map(|it| it.env.iter().flatten());
     let of_job = variables.find(|it| it.name == "CHART").and_then(|it| it.value.as_deref());
     ChartState {
         name: full_name(chart),
         job: format!("{namespace}/{INSTALL_PREFIX}{name}"),
-        is_on_servers: source.contains("%{KUBERNETES_API}%/static/"),
+        is_on_servers: path_on_servers(chart).is_some(),
         // With a repository, the controller puts its name in front.
         has_old_job: of_job.is_some_and(|of_job| !of_job.ends_with(source)),
-        bad_record: newest.filter(|it| is_done && it.status != "deployed").map(|it| it.status.clone()),
+        bad_record: newest.filter(|it| is_done && it.status != DEPLOYED).map(|it| it.status.clone()),
+        ended_job: job.filter(|_| is_done).and_then(|job| job.uid()),
+        ..ChartState::default()
     }
 }
 
+/// The controller leaves the other charts as they are (`shouldManage` in its `pkg/controllers/chart/chart.go`).
+fn is_managed(chart: &DynamicObject) -> bool {
+    chart.metadata.deletion_timestamp.is_none()
+        && !chart.annotations().contains_key("helmcharts.helm.cattle.io/unmanaged")
+}
+
+/// Where each server serves the archive of this chart.
+pub(crate) fn path_on_servers(chart: &DynamicObject) -> Option<&str> {
+    spec(chart, "chart")
+        .split_once("%{KUBERNETES_API}%")
+        .map(|(_, path)| path)
+        .filter(|path| path.starts_with("/static/"))
+}
+
 /// Whether Helm looks for the newest version each time. An archive has only one, wherever it lies.
-fn floats(chart: &DynamicObject) -> bool {
+pub(crate) fn floats(chart: &DynamicObject) -> bool {
     let (source, version) = (spec(chart, "chart"), spec(chart, "version"));
     let has_versions = match source.strip_prefix("oci://") {
         Some(reference) => reference.rsplit('/').next().is_some_and(|name| !name.contains([':', '@'])),
@@ -115,7 +144,7 @@ fn floats(chart: &DynamicObject) -> bool {
     spec(chart, "chartContent").is_empty() && has_versions && !is_exact
 }
 
-fn spec<'a>(chart: &'a DynamicObject, field: &str) -> &'a str {
+pub(crate) fn spec<'a>(chart: &'a DynamicObject, field: &str) -> &'a str {
     chart.data.get("spec").and_then(|spec| spec.get(field)).and_then(Value::as_str).unwrap_or_default().trim()
 }
 
@@ -166,16 +195,11 @@ mod tests {
             )
             .unwrap()
         };
-        let record = |revision, status: &str| Record {
-            namespace: "kube-system".into(),
-            release: "front".into(),
-            revision,
-            status: status.into(),
-        };
-        let (chart, records) = (chart(json!({ "chart": source })), [record(9, "deployed"), record(10, "failed")]);
-        let done = state(&chart, Some(&job(source, "True")), &records);
+        let (chart, failed) =
+            (chart(json!({ "chart": source })), Revision { status: "failed".into(), ..Revision::default() });
+        let done = state(&chart, Some(&job(source, "True")), Some(&failed));
         assert_eq!((done.is_on_servers, done.has_old_job, done.bad_record.as_deref()), (true, false, Some("failed")));
-        assert_eq!(state(&chart, Some(&job(source, "False")), &records).bad_record, None, "the job tries again");
-        assert!(state(&chart, Some(&job(&source.replace('2', "1"), "True")), &records[..1]).has_old_job);
+        assert_eq!(state(&chart, Some(&job(source, "False")), Some(&failed)).bad_record, None, "the job tries again");
+        assert!(state(&chart, Some(&job(&source.replace('2', "1"), "True")), None).has_old_job);
     }
 }

@@ -9,9 +9,9 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict, WaitingIsPointless};
+use belay_engine::{Event, Fault, FaultKind, GateAnswer, LeftOpen, Verdict, WaitingIsPointless};
 use belay_facts::{Digest, K3sVersion, Span, Workload};
-use belay_plan::{GateName, OwnCheck, Step};
+use belay_plan::{ADD_ON_STAYS, GateName, OwnCheck, Step};
 use belay_posture::Reading;
 use serde_json::Value;
 
@@ -27,6 +27,7 @@ mod charts;
 mod checks;
 mod datastore;
 mod dns;
+mod earlier_version;
 mod identity;
 mod invocation;
 mod kubelet;
@@ -44,6 +45,7 @@ pub(crate) mod waiting;
 pub(crate) mod workloads;
 
 use cause::record_failed_gate;
+pub use earlier_version::{left_add_ons_unwell, wait_for_applications};
 pub use soak::soak;
 use unsettled::Unsettled;
 use waiting::Waiting;
@@ -79,6 +81,8 @@ pub struct Expectation {
     pub executable: Option<Digest>,
     /// Whether the run goes back, so that `version` is the old one.
     pub goes_back: bool,
+    /// The same, or the run is a rollback or a restore. An add-on that does not arrive is then only noted.
+    pub is_earlier: bool,
     /// The workloads from before the stop.
     pub workloads: Vec<Workload>,
     pub unsettled: Unsettled,
@@ -92,6 +96,13 @@ pub struct Expectation {
     pub posture: Option<Reading>,
     /// The names of the risks that the user had accepted when the run began.
     pub accepted: Vec<String>,
+}
+
+impl Expectation {
+    /// Whether the run goes on if this add-on stays as it is.
+    fn lets_stay(&self, add_on: &str) -> bool {
+        self.is_earlier || self.accepted.iter().any(|name| name.strip_prefix(ADD_ON_STAYS) == Some(add_on))
+    }
 }
 
 /// The answer of a gate that was asked once.
@@ -117,6 +128,11 @@ pub enum Answer {
 }
 
 impl Answer {
+    /// A yes with what stays open.
+    fn yes_except(says: &str, open: &[LeftOpen]) -> Self {
+        Self::Yes { says: says.to_owned(), evidence: serde_json::json!({ LeftOpen::FIELD: open }) }
+    }
+
     fn not_yet(says: impl std::fmt::Display) -> Self {
         Self::NotYet { says: says.to_string(), evidence: Value::Null }
     }
@@ -138,6 +154,7 @@ fn ask_once<'a>(gate: GateName, session: &'a mut Session, expected: &'a Expectat
         GateName::Dns => Box::pin(dns::ask(session)),
         GateName::Network => Box::pin(network::ask(session, expected)),
         GateName::Workloads => Box::pin(workloads::ask(session, expected)),
+        GateName::AddOns if expected.is_earlier => Box::pin(add_ons::ask_with_charts(session, expected)),
         GateName::AddOns => Box::pin(add_ons::ask(session, expected)),
         GateName::Charts => Box::pin(charts::ask(session, expected)),
         GateName::Routes => Box::pin(routes::ask(session, expected)),
@@ -173,34 +190,6 @@ pub async fn ask_all(
     Ok(Ok(serde_json::json!({ "answers": answers })))
 }
 
-/// On the way back, waits for the add-ons and the sites after the gates have said yes. Neither can fail the step, because no
-/// other version is left to try. Returns what the gate `add-ons` says, if that is not yes.
-pub async fn wait_for_applications(
-    session: &mut Session,
-    step: &Step,
-    expected: &Expectation,
-    book: &mut Book,
-) -> Result<Result<Option<String>, Fault>, RunError> {
-    let is_planned = |gate: &GateName| book.plan().steps().any(|step| step.gates.contains(gate));
-    let gates: Vec<GateName> = [GateName::AddOns, GateName::Routes].into_iter().filter(is_planned).collect();
-    let (mut waiting, mut unfinished) = (Waiting::begin(session, step.deadline), None);
-    for gate in gates {
-        let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
-            Ok(answer) if answer.verdict == Verdict::Yes => continue,
-            Ok(answer) => answer,
-            Err(fault) => return Ok(Err(fault)),
-        };
-        // If the old K3s itself has ended meanwhile, the way back has failed after all.
-        if ended_invocation(session, step, expected).await.is_some() {
-            let answer = GateAnswer { name: GateName::Invocation, ..answer };
-            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
-        }
-        book.record(Event::Note { says: format!("the old version is back, but {}", answer.says) })?;
-        unfinished = unfinished.or((gate == GateName::AddOns).then_some(answer.says));
-    }
-    Ok(Ok(unfinished))
-}
-
 /// The one rule for a gate that says "not yet", in every step: it waits as long as there is progress. Returns the verdict
 /// and its reason when waiting has become pointless.
 async fn give_up(
@@ -226,7 +215,7 @@ async fn ask_until_settled(
     session: &mut Session,
     (step, gate): (&Step, GateName),
     expected: &Expectation,
-    book: &Book,
+    book: &mut Book,
     waiting: &mut Waiting,
 ) -> Result<GateAnswer, Fault> {
     let asked = Instant::now();
@@ -247,6 +236,7 @@ async fn ask_until_settled(
             Some(answer) => answer,
             None => ask_once(gate, session, expected).await,
         };
+        charts::repeat_skipped_job(session, book).await;
         let settled =
             |verdict, says, evidence| GateAnswer { name, verdict, says, evidence, after: Span::from(asked.elapsed()) };
         match answer {

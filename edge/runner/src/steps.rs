@@ -7,6 +7,7 @@ pub(crate) mod disturbed;
 pub(crate) mod drain;
 mod encrypt_backup;
 pub(crate) mod gate;
+mod helm;
 pub(crate) mod hooks;
 pub(crate) mod images;
 pub(crate) mod kured;

@@ -26,12 +26,24 @@ pub(crate) fn add_ons_rows(add_ons: &AddOns) -> Vec<(&'static str, String)> {
         }
     });
     let sites = add_ons.spare_balancers.then(|| "spare pods keep the addresses of the load balancers".to_owned());
-    let rows = [("add-ons", Some(replaced)), ("images", images), ("DNS", dns.map(str::to_owned)), ("sites", sites)];
+    let kept =
+        add_ons.kept.iter().map(|it| format!("{} on {} ({})", last(&it.workload, '/'), last(&it.image, ':'), it.why));
+    let kept = kept.reduce(|all, next| format!("{all} · {next}"));
+    let rows = [
+        ("add-ons", Some(replaced)),
+        ("stays", kept),
+        ("images", images),
+        ("DNS", dns.map(str::to_owned)),
+        ("sites", sites),
+    ];
     rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
 }
 
 /// `coredns (1.14.1 → 1.14.4)`
 fn describe(add_on: &Replaced) -> String {
-    let last = |text: &str, after: char| text.rsplit(after).next().unwrap_or_default().to_owned();
     format!("{} ({} → {})", last(&add_on.workload, '/'), last(&add_on.from, ':'), last(&add_on.to, ':'))
+}
+
+fn last(text: &str, after: char) -> &str {
+    text.rsplit(after).next().unwrap_or_default()
 }

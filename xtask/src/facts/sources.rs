@@ -82,6 +82,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.around.containerd_templates", "`DATA/agent/etc/containerd/*.toml.tmpl`"),
     ("node.around.manifests", "`DATA/server/manifests`"),
     ("node.around.image_archives", "`DATA/agent/images`"),
+    ("node.around.skipped_manifests", "`*.skip` in `DATA/server/manifests`"),
     ("node.around.static_pods", "`DATA/agent/pod-manifests`"),
     ("node.around.auto_updates", "`/etc/apt/apt.conf.d`, `/etc/dnf/automatic.conf`"),
     ("node.around.other_units", "`systemctl`, unit files"),

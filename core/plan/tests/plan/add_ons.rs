@@ -113,3 +113,31 @@ fn every_node_has_its_images_before_anything_is_asked_and_the_soak_of_a_server_j
     assert_eq!(asking.map(|step| step.id.as_str()).collect::<Vec<_>>(), ["n1.soak"]);
     assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
 }
+
+#[test]
+fn nothing_waits_for_an_add_on_that_is_pinned_skipped_disabled_or_the_users_own() {
+    let mut facts = given::facts(0);
+    run(&mut facts, "traefik", "rancher/mirrored-library-traefik:3.0.0");
+    run(&mut facts, "metrics-server", "rancher/mirrored-metrics-server:v0.7.0");
+    run(&mut facts, "second-storage", "rancher/local-path-provisioner:v0");
+    assert_eq!(
+        add_ons(&facts, 0).replaced.iter().map(|it| it.name()).collect::<Vec<_>>(),
+        ["coredns", "traefik", "metrics-server"]
+    );
+
+    set(&mut facts, "disable", "servicelb, metrics-server");
+    facts.nodes[0].around.get_or_insert_default().skipped_manifests = vec!["coredns.yaml".into()];
+    let values = ChartValues { chart: "traefik".into(), keys: vec!["image.tag".into()], ..ChartValues::default() };
+    facts.cluster.as_mut().unwrap().chart_values = Some(vec![values]);
+    let found = add_ons(&facts, 0);
+    assert_eq!(found.replaced, []);
+    assert_eq!(
+        found.kept.iter().map(|it| it.why.as_str()).collect::<Vec<_>>(),
+        [
+            "your own workload",
+            "skipped by coredns.yaml.skip",
+            "pinned by image.tag in its HelmChartConfig",
+            "disabled, so this one is your own"
+        ]
+    );
+}

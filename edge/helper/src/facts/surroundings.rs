@@ -52,6 +52,10 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         Ok(text) => Some(text.trim() == "1"),
         Err(error) => (error.kind() == ErrorKind::NotFound).then_some(false),
     };
+    // An agent applies no manifests, not even those that a former server left.
+    let is_agent = found.is_some_and(|found| found.role == NodeRole::Agent);
+    let (manifests, skipped) =
+        if is_agent { Some(Default::default()) } else { manifests(&data_dir.join("server/manifests")) }.unzip();
     Surroundings {
         addresses: addresses(places),
         inotify_instances: number("sys/fs/inotify/max_user_instances"),
@@ -62,11 +66,8 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         swap: counted("meminfo", "SwapTotal:", 1024),
         oom_kills: counted("vmstat", "oom_kill ", 1),
         containerd_templates: containerd_templates(&agent.join("etc/containerd")),
-        manifests: match found.map(|found| found.role) {
-            // An agent applies no manifests, not even those that a former server left.
-            Some(NodeRole::Agent) => Some(Vec::new()),
-            _ => manifests(&data_dir.join("server/manifests")),
-        },
+        manifests,
+        skipped_manifests: skipped.unwrap_or_default(),
         image_archives: names(&agent.join("images")).map(|mut names| {
             names.retain(|name| [".tar", ".tar.gz", ".tar.zst", ".tgz", ".zst"].iter().any(|end| name.ends_with(end)));
             names
@@ -231,7 +232,8 @@ fn clock_synchronized(places: &Places) -> Option<bool> {
 
 /// Reads the manifests that K3s applies: `.yaml`, `.yml` and `.json` in the directory and all directories below it
 /// (`pkg/deploy` of K3s).
-fn manifests(dir: &Path) -> Option<Vec<Manifest>> {
+/// The names of the skipped files come second.
+fn manifests(dir: &Path) -> Option<(Vec<Manifest>, Vec<String>)> {
     let (mut found, mut skipped) = (Vec::new(), Vec::new());
     let mut pending = vec![PathBuf::new()];
     while let Some(below) = pending.pop() {
@@ -257,7 +259,7 @@ fn manifests(dir: &Path) -> Option<Vec<Manifest>> {
         !skipped.iter().any(|skipped| *skipped == name)
     });
     found.sort_by(|a, b| a.file.cmp(&b.file));
-    Some(found)
+    Some((found, skipped))
 }
 
 /// The files that switch on automatic updates: unattended-upgrades of Debian and Ubuntu, and dnf-automatic of Fedora
@@ -334,7 +336,7 @@ mod tests {
         let templates = containerd_templates(&data.join("agent/etc/containerd")).unwrap();
         assert!(templates[0].data_path && !templates[0].base && !templates[0].cri_v1);
         let manifests = manifests(&data.join("server/manifests")).unwrap();
-        assert_eq!(manifests.iter().map(|manifest| manifest.file.as_str()).collect::<Vec<_>>(), ["own/pdb.yaml"]);
+        assert_eq!(manifests.0.iter().map(|manifest| manifest.file.as_str()).collect::<Vec<_>>(), ["own/pdb.yaml"]);
         assert_eq!(names(&data.join("none")), Some(Vec::new()));
         let places = Places::under(dir.path());
         assert_eq!(cpu_features(&places), None);

@@ -1,6 +1,7 @@
 //! Reads the risks that the user accepts with `--accept RULE=REASON@DATE`.
 
 use belay_checks::{Acceptance, Knowledge, Policy};
+use belay_plan::ADD_ON_STAYS;
 use belay_posture::{ACCEPT_PREFIX, acceptable_names, is_acceptable};
 
 use crate::context::today;
@@ -33,8 +34,10 @@ pub fn parse_acceptance(text: &str, by: &str, knowledge: &Knowledge) -> Result<A
     }
     let acceptance =
         Acceptance { rule: rule.trim().to_owned(), reason: reason.trim().to_owned(), by: by.to_owned(), until };
-    // What the gate `posture` finds is no rule, because it is known only after the start.
-    if is_acceptable(&acceptance.rule) {
+    // What the gates `posture` and `add-ons` find is no rule, because it is known only after the start.
+    if is_acceptable(&acceptance.rule)
+        || acceptance.rule.strip_prefix(ADD_ON_STAYS).is_some_and(|name| !name.is_empty())
+    {
         return Ok(acceptance);
     }
     let Some(known) = knowledge.rule(&acceptance.rule) else {

@@ -81,12 +81,12 @@ async fn prepare_committed(
             return Err(Error::refused(format!("no node has a version from run {} that could be taken back", run.id))
                 .with_hint(format!("see what the run did: belay report {}", run.id)));
         } else if !data_go_back {
-            return Ok(Prepared::new(back.plan_binaries()?, back.facts));
+            return Ok(Prepared::new(back.plan_binaries()?.with_add_ons_from_before(&run, back.date), back.facts));
         }
     }
     let mut link = open_link(server.as_ref()).await?;
     let earlier = read_earlier(context, &mut link, CopyKind::Kept, &run.id).await?;
-    let plan = back.plan_server(&earlier)?;
+    let plan = back.plan_server(&earlier)?.with_add_ons_from_before(&run, back.date);
     ensure_loss_is_confirmed(&mut link, &back, &earlier.copy, committed_at, (asked, mode)).await?;
     Ok(Prepared::new(plan, back.facts))
 }

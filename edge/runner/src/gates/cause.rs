@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
-use belay_plan::{GateName, Step};
+use belay_plan::{ADD_ON_STAYS, GateName, Step};
 use belay_vitals::Stuck;
 
 use super::Expectation;
@@ -49,10 +49,16 @@ pub async fn record_failed_gate(
     }
     let hint = match (answer.name, stuck) {
         (_, Some((pod, why))) => Some(why.advice(&pod)),
-        (Charts, None) => Some(
-            "mend the values of the chart for the new version, or leave it as it fails: --accept 'belay-chart-fails=REASON@DATE'"
-                .to_owned(),
-        ),
+        (Charts | AddOns, None) => {
+            answer.evidence.get(super::add_ons::STAYS).and_then(|name| name.as_str()).map(|name| {
+                let mend = if answer.name == Charts {
+                    "choose another release, mend your values for the chart"
+                } else {
+                    "remove what sets its image"
+                };
+                format!("{mend}, or go on without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
+            })
+        }
         (GateName::Posture, None) => super::posture::hint(&answer.evidence),
         (Checks, None) => Some("mend the application, or leave the check out: --skip-check NAME".to_owned()),
         _ => None,

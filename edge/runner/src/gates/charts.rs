@@ -1,181 +1,131 @@
-//! Are the charts installed that K3s brings along?
+//! Has Helm applied the charts that the HelmCharts name?
 //!
-//! K3s' Helm controller installs each chart with a job, which begins some time after K3s is ready. If a new chart
-//! refuses the values that the old one took, its job fails for ever while all pods run on.
+//! K3s' Helm controller installs each chart with a job, which begins some time after K3s is ready. That job may fail for ever
+//! while all pods run on, or end well without having applied anything. So Helm's own record decides (ADR 0043).
 //!
-//! A job fetches K3s' own charts from any server, and each has only those of its version. So these jobs may fail until the
-//! last server is upgraded (ADR 0035).
+//! A job fetches K3s' own charts from any server, and an old server lacks the new ones. So these jobs may fail until the last
+//! server is upgraded (ADR 0035).
 
 use std::time::{Duration, Instant};
 
-use belay_cluster::ClusterError;
-use belay_facts::ChartJob;
+use belay_cluster::{Api, ChartState, ClusterError};
+use belay_engine::{Event, LeftOpen, OpenKind};
+use belay_facts::{ChartJob, NodeFacts};
 use serde_json::json;
 
+use super::add_ons::STAYS;
 use super::cause::shorten;
 use super::{Answer, Expectation, servers};
+use crate::records::book::Book;
 use crate::session::Session;
-use crate::session::since_start::SinceStart;
 
-/// How long a job may work, or wait for its next attempt, without any other sign of progress. The kubelet pauses for up to
-/// five minutes between attempts. After that, the job of a user's chart is only worth a warning.
-const JOB_PATIENCE: Duration = Duration::from_secs(6 * 60);
-/// How many new failures of a job count as a no. A single one may mean that the job began too early and will succeed.
-const FAILURES: u32 = 2;
-/// How long the API may take to send the last log line of a job.
+mod standing;
+
+use standing::{Seen, Standing};
+
+/// How long the API may take to send the log of a job.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 
-#[derive(Debug, PartialEq, Eq)]
-enum ChartState<'a> {
-    Installed,
-    Installing(&'a ChartJob),
-    Failing(&'a ChartJob),
-}
-
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
-    ask_cluster(session, expected).await.unwrap_or_else(Answer::not_yet)
+    let answer = ask_cluster(session, expected).await.unwrap_or_else(Answer::not_yet);
+    session.cluster.since_start.chart_work = match &answer {
+        Answer::Working { says, .. } | Answer::NotYet { says, .. } => Some(says.clone()),
+        Answer::Yes { .. } | Answer::No { .. } => None,
+    };
+    answer
 }
 
 async fn ask_cluster(session: &mut Session, expected: &Expectation) -> Result<Answer, ClusterError> {
     let api = session.cluster.api().await?;
+    let (seen, is_all) = read(session, &api, expected).await?;
+    let may_fail = session.add_ons.as_ref().is_some_and(|add_ons| add_ons.charts_may_fail);
+    let (mut open, mut waits) = (Vec::new(), None);
+    for (job, standing) in session.cluster.since_start.judge_charts(&seen, Instant::now()) {
+        let (says, is_fault) = match standing {
+            Standing::Works(says) => {
+                waits.get_or_insert(Answer::Working { says, late: false });
+                continue;
+            }
+            Standing::Stuck(says) if !may_fail && !expected.lets_stay(add_on_of(job)) => {
+                waits = Some(Answer::NotYet { says, evidence: json!({ "now": seen.jobs }) });
+                continue;
+            }
+            Standing::Skipped(chart) => {
+                // The job before it may still be at work, and would make the next one end in the same way.
+                if api.helm_work(session.clock.wall()).await?.is_none() {
+                    session.cluster.since_start.to_repeat.get_or_insert_with(|| chart.clone());
+                }
+                waits.get_or_insert(Answer::Working {
+                    says: format!("Helm has not applied the chart {}", chart.name),
+                    late: false,
+                });
+                continue;
+            }
+            Standing::Stuck(says) | Standing::Late(says) => (says, false),
+            Standing::Fails(job) => (describe_failure(&api, job).await, true),
+            Standing::Wrong(says) => (says, true),
+        };
+        if is_fault && !may_fail && !expected.lets_stay(add_on_of(job)) {
+            return Ok(Answer::No {
+                says,
+                evidence: json!({ "before": seen.before, "now": seen.jobs, STAYS: add_on_of(job) }),
+            });
+        }
+        let what = if seen.is_of_k3s(job) { OpenKind::AddOn } else { OpenKind::Chart };
+        let next = format!("read the log of that job: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
+        open.push(LeftOpen { what, name: job.to_owned(), says, next });
+    }
+    let says = if is_all { "no chart waits to be installed" } else { "K3s' own charts wait for the last server" };
+    Ok(waits.unwrap_or_else(|| Answer::yes_except(says, &open)))
+}
+
+/// Reads the charts and jobs that count now, and whether these are all.
+async fn read(session: &mut Session, api: &Api, expected: &Expectation) -> Result<(Seen, bool), ClusterError> {
     // A job that the controller replaces between the two reads is seen as unfinished in the second.
-    let (charts, mut now) = (api.chart_states().await?, api.chart_jobs().await?);
-    let is_on_servers = |job: &ChartJob| charts.iter().any(|chart| chart.job == job.name && chart.is_on_servers);
-    let cluster = session.cluster.before.cluster.as_ref();
-    let mut before = cluster.and_then(|cluster| cluster.chart_jobs.clone()).unwrap_or_default();
-    let was_mixed = servers::one_had_version(session, expected);
-    if was_mixed {
-        // This release was at work before this run, so a failure of that time is no excuse.
-        before.retain(|job| !is_on_servers(job));
-    }
-    let is_last = servers::all_have_version(session, expected).await?;
-    let all = now.len();
-    now.retain(|job| is_last || !is_on_servers(job));
-    let late = session.cluster.since_start.charts_asked.get_or_insert_with(Instant::now).elapsed() >= JOB_PATIENCE;
-    match session.cluster.since_start.judge(&before, &now, late) {
-        ChartState::Installed => {}
-        ChartState::Installing(job) => {
-            let says = format!("the job {} is not done yet", job.name);
-            let works = job.waits.is_empty() || job.waits.starts_with("CrashLoopBackOff");
-            return Ok(if works && !(late && is_on_servers(job)) {
-                Answer::Working { says, late }
-            } else {
-                Answer::NotYet { says, evidence: json!({ "now": now }) }
-            });
-        }
-        ChartState::Failing(job) => {
-            let last_line = tokio::time::timeout(LOG_TIMEOUT, api.last_log_line(job)).await.unwrap_or_default();
-            let quote =
-                if last_line.is_empty() { String::new() } else { format!(". It said last: {}", shorten(&last_line)) };
-            let says = format!("the job {} has failed {} times, and did not before{quote}", job.name, job.failures);
-            return Ok(Answer::No { says, evidence: json!({ "before": before, "now": now }) });
-        }
-    }
+    let (mut charts, mut jobs) = (api.chart_states().await?, api.chart_jobs().await?);
+    let of_k3s: Vec<String> = charts.iter().filter(|it| it.is_on_servers).map(|it| it.job.clone()).collect();
+    let facts = &session.cluster.before;
+    let mut before = facts.cluster.as_ref().and_then(|cluster| cluster.chart_jobs.clone()).unwrap_or_default();
     // Only a plan with add-ons has noted which charts were unwell before.
-    let is_excused = |chart: &belay_cluster::ChartState| {
-        expected.unsettled.charts.contains(&chart.name) && !(was_mixed && chart.is_on_servers)
-    };
-    for chart in charts.iter().filter(|chart| session.add_ons.is_some() && !is_excused(chart)) {
-        if chart.has_old_job {
-            return Ok(Answer::Working {
-                says: format!("K3s has not begun to install the chart {}", chart.name),
-                late,
-            });
-        }
-        if let Some(status) = &chart.bad_record {
-            let says =
-                format!("the job of the chart {} has ended, but Helm records the release as {status}", chart.name);
-            return Ok(Answer::No { says, evidence: json!({ "chart": chart.name, "status": status }) });
-        }
+    let knows_charts =
+        (session.add_ons.is_some() || expected.is_earlier) && facts.nodes.iter().all(NodeFacts::has_helm_controller);
+    // If this release was at work before this run, a failure of that time is no excuse.
+    let was_mixed = !expected.is_earlier && servers::one_had_version(session, expected);
+    before.retain(|job| !(of_k3s.contains(&job.name) && (was_mixed || job.failures == 0 && !job.given_up)));
+    let is_excused = |it: &ChartState| expected.unsettled.charts.contains(&it.name) && !(was_mixed && it.is_on_servers);
+    charts.retain(|chart| knows_charts && !is_excused(chart));
+
+    // K3s never removes a chart's archive, so every server has the earlier one.
+    let is_all = of_k3s.is_empty() || expected.is_earlier || servers::all_have_version(session, expected).await?;
+    if !is_all {
+        jobs.retain(|job| !of_k3s.contains(&job.name));
+        charts.iter_mut().filter(|chart| chart.is_on_servers).for_each(|chart| chart.unapplied = None);
     }
-    let says =
-        if now.len() < all { "K3s' own charts wait for the last server" } else { "no chart waits to be installed" };
-    Ok(Answer::Yes { says: says.to_owned(), evidence: json!({}) })
+    Ok((Seen { charts, jobs, before, of_k3s }, is_all))
 }
 
-impl SinceStart {
-    /// Compares the jobs with those from before the run. A job that failed then may go on failing, and the gate does
-    /// not wait for a job that was unfinished then.
-    fn judge<'a>(&mut self, before: &[ChartJob], now: &'a [ChartJob], late: bool) -> ChartState<'a> {
-        let earlier = |job: &ChartJob| before.iter().find(|earlier| earlier.name == job.name);
-        let mut state = ChartState::Installed;
-        for job in now {
-            // Fewer failures than at first mean that K3s made the job anew. Its failures are then counted from 0.
-            let first = self.failures.entry(job.name.clone()).or_insert(job.failures);
-            *first = job.failures.min(*first);
-            let enough = if late { 1 } else { FAILURES };
-            let fails = job.given_up || job.failures.saturating_sub(*first) >= enough;
-            if fails && earlier(job).is_none_or(|earlier| earlier.failures == 0 && !earlier.given_up) {
-                return ChartState::Failing(job);
-            }
-            if earlier(job).is_none() && state == ChartState::Installed {
-                state = ChartState::Installing(job);
-            }
-        }
-        state
-    }
+async fn describe_failure(api: &Api, job: &ChartJob) -> String {
+    let error = tokio::time::timeout(LOG_TIMEOUT, api.last_log_line(job)).await.unwrap_or_default();
+    let quote = if error.is_empty() { String::new() } else { format!(". It said last: {}", shorten(&error)) };
+    format!("the job {} has failed {} times, and did not before{quote}", job.name, job.failures)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// `traefik` for the jobs of the charts `traefik` and `traefik-crd`.
+fn add_on_of(job: &str) -> &str {
+    job.split_once("/helm-install-").map_or(job, |(_, chart)| chart.trim_end_matches("-crd"))
+}
 
-    fn job(name: &str, failures: u32) -> ChartJob {
-        ChartJob { name: name.to_owned(), failures, given_up: false, waits: String::new() }
+/// Has K3s run the job again that the gate has found. The journal has that first. It is safe to repeat, and needs no undo:
+/// the new job applies what the HelmChart names then.
+pub(super) async fn repeat_skipped_job(session: &mut Session, book: &mut Book) {
+    let Some(chart) = session.cluster.since_start.to_repeat.take() else { return };
+    let says = format!("{}. Belay deletes the job, and so has K3s run it again", standing::describe_skipped(&chart));
+    if book.record(Event::Note { says }).is_err() || book.journal_error().is_some() {
+        return;
     }
-
-    #[test]
-    fn a_job_that_fails_twice_is_failing_and_after_the_longest_pause_once_is_enough() {
-        let mut charts = SinceStart::default();
-        let early = [job("traefik", 1)];
-        assert_eq!(
-            charts.judge(&[], &early, false),
-            ChartState::Installing(&early[0]),
-            "the job may have begun too early, and tries again"
-        );
-        let once = [job("traefik", 2)];
-        assert_eq!(charts.judge(&[], &once, false), ChartState::Installing(&once[0]));
-        assert_eq!(
-            charts.judge(&[], &once, true),
-            ChartState::Failing(&once[0]),
-            "after the longest pause one failure is enough"
-        );
-        let twice = [job("traefik", 3)];
-        assert_eq!(charts.judge(&[], &twice, false), ChartState::Failing(&twice[0]));
-        assert_eq!(charts.judge(&[], &[], false), ChartState::Installed);
-    }
-
-    #[test]
-    fn the_failures_of_a_job_that_k3s_made_anew_are_counted_from_0() {
-        let mut charts = SinceStart::default();
-        charts.judge(&[], &[job("traefik", 5)], false);
-        for failures in [0, 1] {
-            let now = [job("traefik", failures)];
-            assert_eq!(charts.judge(&[], &now, false), ChartState::Installing(&now[0]));
-        }
-        let now = [job("traefik", 2)];
-        assert_eq!(charts.judge(&[], &now, false), ChartState::Failing(&now[0]));
-    }
-
-    #[test]
-    fn a_job_that_failed_before_the_run_may_go_on_failing() {
-        let failed_before = [job("grafana", 40)];
-        let mut charts = SinceStart::default();
-        for failures in 40..44 {
-            assert_eq!(charts.judge(&failed_before, &[job("grafana", failures)], false), ChartState::Installed);
-        }
-        let mut other = job("traefik", 0);
-        other.given_up = true;
-        let now = [job("grafana", 44), other];
-        assert_eq!(charts.judge(&failed_before, &now, false), ChartState::Failing(&now[1]));
-    }
-
-    #[test]
-    fn the_gate_does_not_wait_for_a_job_that_was_unfinished_before_but_it_may_not_fail() {
-        let before = [job("traefik", 0)];
-        let mut charts = SinceStart::default();
-        assert_eq!(charts.judge(&before, &[job("traefik", 0)], false), ChartState::Installed);
-        let now = [job("traefik", 2)];
-        assert_eq!(charts.judge(&before, &now, false), ChartState::Failing(&now[0]));
+    session.cluster.since_start.note_repeat(&chart, Instant::now());
+    if let Err(error) = async { session.cluster.api().await?.delete_ended_job(&chart).await }.await {
+        // An error of the journal comes again with the next record.
+        let _ = book.record(Event::Note { says: error.to_string() });
     }
 }

@@ -112,6 +112,7 @@ mod tests {
             accepted: Vec::new(),
             posture: None,
             goes_back: false,
+            is_earlier: false,
             unsettled: super::super::Unsettled::default(),
             version: "v1.36.3+k3s1".parse().unwrap(),
             start_begun: Some(at(wall)),

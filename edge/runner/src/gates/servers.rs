@@ -4,7 +4,7 @@ use belay_facts::KubeNode;
 use super::Expectation;
 use crate::session::Session;
 
-/// Whether every server runs the expected version or a later one. Only then has each of them the charts of that version.
+/// Whether every server runs the expected version or is beyond it. Only then has each of them the charts of that version.
 pub async fn all_have_version(session: &mut Session, expected: &Expectation) -> Result<bool, ClusterError> {
     if !session.is_member() {
         return Ok(true);
@@ -24,5 +24,7 @@ fn servers(nodes: &[KubeNode]) -> impl Iterator<Item = &KubeNode> {
 }
 
 fn has_version(server: &KubeNode, expected: &Expectation) -> bool {
-    server.kubelet.parse::<belay_facts::K3sVersion>().is_ok_and(|version| version >= expected.version)
+    server.kubelet.parse::<belay_facts::K3sVersion>().is_ok_and(|version| {
+        if expected.is_earlier { version <= expected.version } else { version >= expected.version }
+    })
 }

@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
+use belay_engine::{Event, Fault, FaultKind, GateAnswer, LeftOpen, Verdict};
 use belay_facts::Span;
 use belay_plan::{GateName, Step};
 use belay_posture::Comparison;
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 
 use super::waiting::Waiting;
 use super::{
@@ -22,7 +22,7 @@ use crate::records::error::RunError;
 use crate::session::Session;
 
 /// How long there may be no progress while a gate does not say yes. It is the same time as in the step `gate`.
-const PROGRESS_LIMIT: Span = Span::seconds(180);
+pub(super) const PROGRESS_LIMIT: Span = Span::seconds(180);
 /// How often the API may fail to take the spare DNS pod out of its Service.
 const MAX_REFUSALS: u32 = 30;
 
@@ -68,8 +68,16 @@ pub async fn soak(
             // The spare pod may have answered for a new CoreDNS that does not, so one more round follows without it.
             match session.retire_spare_dns().await {
                 Ok(false) => {
-                    let proof = serde_json::json!({ "rounds": rounds, "soaked": passed });
-                    return add_posture(session, step, &expected, book, proof).await;
+                    let mut proof =
+                        Map::from_iter([("rounds".to_owned(), json!(rounds)), ("soaked".to_owned(), json!(passed))]);
+                    proof.extend(pending.left_open.map(|open| (LeftOpen::FIELD.to_owned(), json!(open))));
+                    if expected.is_earlier
+                        && let Err(fault) =
+                            super::wait_for_applications(session, (step, &expected), book, &mut proof).await?
+                    {
+                        return Ok(Err(fault));
+                    }
+                    return add_posture(session, step, &expected, book, proof.into()).await;
                 }
                 Ok(true) => {}
                 Err(_) if refusals < MAX_REFUSALS => refusals += 1,
@@ -132,6 +140,8 @@ struct Working {
 struct Pending {
     gates: BTreeSet<GateName>,
     waiting: Option<Waiting>,
+    /// What the gates of the last round have left open. `None` if none of them looks at add-ons.
+    left_open: Option<Vec<LeftOpen>>,
 }
 
 /// Waits until each gate has said yes once, except the slow ones. The soak runs while it waits for those.
@@ -163,11 +173,13 @@ async fn ask_round(
     pending: &mut Pending,
 ) -> Result<Result<Option<Working>, Fault>, RunError> {
     let mut working = None;
+    pending.left_open = None;
     for gate in gates_of_round(&step.gates) {
         if let Err(fault) = session.renew_lease().await {
             return Ok(Err(fault));
         }
         let answer = ask_once(gate, session, expected).await;
+        super::charts::repeat_skipped_job(session, book).await;
         if !matches!(answer, Answer::NotYet { .. })
             && pending.gates.remove(&gate)
             && let Some(waiting) = &mut pending.waiting
@@ -175,7 +187,12 @@ async fn ask_round(
             waiting.note_yes(session, gate);
         }
         let (verdict, says, evidence) = match answer {
-            Answer::Yes { .. } => continue,
+            Answer::Yes { evidence, .. } => {
+                if let Some(open) = LeftOpen::listed_in(&evidence) {
+                    pending.left_open.get_or_insert_default().extend(open);
+                }
+                continue;
+            }
             Answer::Working { says, late } => {
                 working = working.filter(|other: &Working| !other.late).or(Some(Working { says, late }));
                 continue;

@@ -14,6 +14,7 @@ use belay_facts::{Facts, Mutant, mutated};
 use belay_plan::Plan;
 use belay_wire::Op;
 
+use crate::gates::left_add_ons_unwell;
 use crate::records::book::{Book, Shared};
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
@@ -23,7 +24,6 @@ use crate::run::runner::Host;
 use crate::session::{Session, link_fault};
 use crate::steps::baseline::begin_canary_ahead;
 use crate::steps::drain::end_cordon;
-use crate::steps::gate::left_add_ons_unwell;
 use crate::steps::hooks::end_hooks;
 use crate::steps::kured::end_kured;
 use crate::steps::node_events::tell_of_end;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use belay_engine::{Event, Fault, ProbeState, Record};
 use belay_facts::Workload;
-use belay_plan::{GateName, Step, StepKind};
+use belay_plan::{GateName, Goal, Step, StepKind};
 use belay_steps::{Op, StageProof, StartProof};
 use serde_json::Value;
 
@@ -18,16 +18,6 @@ use crate::sites::watch::KnownSite;
 use crate::steps::disturbed::add_disturbed;
 use crate::steps::vitals::{keep_log, may_be_asked, note_new_errors};
 
-/// The field in the proof of a way back's gate that names the add-ons which did not get well.
-const UNFINISHED: &str = "unfinished";
-
-/// Whether the run has gone back, and has left an add-on that is not well.
-pub(crate) fn left_add_ons_unwell(book: &Book) -> bool {
-    book.records()
-        .iter()
-        .any(|record| matches!(&record.event, Event::Outcome { proof, .. } if proof.get(UNFINISHED).is_some()))
-}
-
 pub(crate) async fn take_gate(
     session: &mut Session,
     step: &Step,
@@ -37,11 +27,9 @@ pub(crate) async fn take_gate(
     let mut answered = gates::ask_all(session, step, &expected, book).await?;
     if expected.goes_back
         && let Ok(Value::Object(proof)) = &mut answered
+        && let Err(fault) = gates::wait_for_applications(session, (step, &expected), book, proof).await?
     {
-        match gates::wait_for_applications(session, step, &expected, book).await? {
-            Ok(unfinished) => proof.extend(unfinished.map(|says| (UNFINISHED.to_owned(), says.into()))),
-            Err(fault) => return Ok(Err(fault)),
-        }
+        return Ok(Err(fault));
     }
     // Read the log of a refused version only after the old one is back. Nothing may delay the stop of a version that a gate
     // has refused.
@@ -126,6 +114,7 @@ pub(crate) fn expectation(session: &Session, step: &Step, book: &Book) -> Expect
         },
         executable: if is_new_version { staged.map(|proof| proof.inner) } else { None },
         goes_back: turned_at.is_some(),
+        is_earlier: turned_at.is_some() || plan.goal == Goal::Restore,
         workloads,
         // What the release broke at the turn of an earlier server is no excuse at this one.
         unsettled: Unsettled::of_all(

@@ -21,6 +21,7 @@ use crate::steps::copy_backup::copy_backup;
 use crate::steps::disturbed::add_disturbed;
 use crate::steps::drain::{may_be_cordoned, take_drain};
 use crate::steps::gate::{add_sites, expectation, take_gate};
+use crate::steps::helm::wait_for_helm;
 use crate::steps::hooks::take_hooks;
 use crate::steps::images::{ensure_images, take_images, wanted_images};
 use crate::steps::kured::take_kured;
@@ -56,6 +57,12 @@ pub async fn take_step(
     }
     if step.kind == StepKind::ArmGuard {
         tell_of_begin(session, book).await;
+    }
+    // `baseline` must not see a chart half installed, and a job may begin again between it and the stop.
+    if matches!(step.kind, StepKind::Baseline | StepKind::Stop)
+        && let Err(fault) = wait_for_helm(session, book).await
+    {
+        return Ok(Err(fault));
     }
     let taken = match step.kind {
         StepKind::Images => Ok(take_images(session, step, book, artifact).await),

@@ -1,6 +1,6 @@
 //! Tells which components of K3s a cluster uses, and in which version they run.
 
-use belay_facts::{DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole};
+use belay_facts::{AddOn, DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole};
 
 use super::component::AdvisoryComponent;
 use super::version::Version;
@@ -106,11 +106,10 @@ fn add_on(component: AdvisoryComponent, facts: &Facts) -> InUse {
         return InUse::Unknown;
     };
     let tags = workloads.iter().flat_map(|workload| &workload.images).filter_map(|image| component.tag_in(image));
-    let is_pinned = cluster
-        .chart_values
-        .iter()
-        .flatten()
-        .any(|values| Some(values.chart.as_str()) == name && values.keys.iter().any(|key| key == "image.tag"));
+    let is_pinned = AddOn::ALL.iter().filter(|it| Some(it.name) == name).any(|it| {
+        it.pinned_by(cluster).is_some()
+            || servers(facts).map(|server| it.why_kept(cluster, server).is_some()).min() == Some(true)
+    });
     // `None` is the least, so one image without a number makes the version unknown.
     match tags.map(Version::of_component).min() {
         None => InUse::No,

@@ -1,0 +1,87 @@
+//! K3s' own add-ons, and how a user keeps a release from changing one.
+
+use crate::{ClusterFacts, NodeFacts};
+
+/// An add-on that K3s runs as a workload in `kube-system`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct AddOn {
+    /// As K3s' option `disable` has it.
+    pub name: &'static str,
+    /// The last part of the path of its image.
+    pub image: &'static str,
+    /// The name of its workload. One that ends with `-` is the beginning of several.
+    workload: &'static str,
+    /// The file in `server/manifests` that has its image.
+    manifest: Option<&'static str>,
+}
+
+impl AddOn {
+    pub const TRAEFIK: Self = Self {
+        name: "traefik",
+        image: "mirrored-library-traefik",
+        workload: "traefik",
+        manifest: Some("traefik.yaml"),
+    };
+    pub const ALL: [Self; 5] = [
+        Self {
+            name: "coredns",
+            image: "mirrored-coredns-coredns",
+            workload: "coredns",
+            manifest: Some("coredns.yaml"),
+        },
+        Self {
+            name: "local-storage",
+            image: "local-path-provisioner",
+            workload: "local-path-provisioner",
+            manifest: Some("local-storage.yaml"),
+        },
+        Self {
+            name: "metrics-server",
+            image: "mirrored-metrics-server",
+            workload: "metrics-server",
+            manifest: Some("metrics-server-deployment.yaml"),
+        },
+        Self { name: "servicelb", image: "klipper-lb", workload: "svclb-", manifest: None },
+        Self::TRAEFIK,
+    ];
+
+    /// The add-on of a workload such as `Deployment kube-system/coredns`.
+    #[must_use]
+    pub fn of_workload(workload: &str) -> Option<&'static Self> {
+        let (_, name) = workload.split_once(" kube-system/")?;
+        Self::ALL.iter().find(|it| name == it.workload || it.workload.ends_with('-') && name.starts_with(it.workload))
+    }
+
+    /// Why a new K3s on this server leaves the add-on as it is.
+    #[must_use]
+    pub fn why_kept(&self, cluster: &ClusterFacts, server: &NodeFacts) -> Option<String> {
+        let mut disabled = server.config.effective("disable").into_iter().flat_map(|items| items.split(','));
+        if disabled.any(|item| item.trim() == self.name) {
+            return Some("disabled, so this one is your own".to_owned());
+        }
+        if *self == Self::TRAEFIK && !server.has_helm_controller() {
+            return Some("the Helm controller is disabled".to_owned());
+        }
+        let mut skipped = server.around.iter().flat_map(|around| &around.skipped_manifests);
+        let skipped =
+            skipped.find(|file| Some(file.as_str()) == self.manifest).map(|file| format!("skipped by {file}.skip"));
+        skipped.or_else(|| Some(format!("pinned by {} in its HelmChartConfig", self.pinned_by(cluster)?)))
+    }
+
+    /// The value of its chart with which the user has chosen its image.
+    #[must_use]
+    pub fn pinned_by<'a>(&self, cluster: &'a ClusterFacts) -> Option<&'a str> {
+        let of_chart = cluster.chart_values.iter().flatten().filter(|values| values.chart == self.name);
+        of_chart
+            .flat_map(|values| &values.keys)
+            .map(String::as_str)
+            .find(|key| matches!(*key, "image.tag" | "image.digest"))
+    }
+}
+
+impl NodeFacts {
+    #[must_use]
+    pub fn has_helm_controller(&self) -> bool {
+        self.config.last("disable-helm-controller") != Some("true")
+    }
+}

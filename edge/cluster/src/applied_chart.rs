@@ -1,0 +1,104 @@
+//! Compares Helm's newest record of a release with what its HelmChart names.
+//!
+//! A job ends well without applying anything if another one has written a revision since it was made (`check_revision` in
+//! klipper-helm's `entry`). That happens at most starts of a new K3s, which first runs the job for the old chart.
+
+use belay_charts::{ChartArchive, ChartSettings, HelmRecord};
+use http::Request;
+use kube::ResourceExt as _;
+use kube::client::Body;
+use kube::core::DynamicObject;
+
+use crate::chart_values::written_in;
+use crate::charts::{floats, path_on_servers, spec};
+use crate::helm_records::Revision;
+use crate::{Api, ClusterError};
+
+const MAX_ARCHIVE: usize = 16 * 1024 * 1024;
+
+impl Api {
+    /// How the record differs, as a clause. `None` also if it cannot be compared.
+    pub(crate) async fn unapplied(
+        &self,
+        chart: &DynamicObject,
+        newest: &Revision,
+    ) -> Result<Option<String>, ClusterError> {
+        let both = format!("{:?}", (chart.uid(), chart.metadata.generation, &newest.secret.uid));
+        if self.applied_charts.lock().await.contains(&both) || !spec(chart, "chartContent").is_empty() {
+            return Ok(None);
+        }
+        let Some(record) = self.helm_record(newest).await? else { return Ok(None) };
+        let wanted = match path_on_servers(chart) {
+            Some(path) => self.version_in(path, &record).await,
+            None => version_from_repository(chart).map(str::to_owned),
+        };
+        let differs = match wanted.filter(|wanted| !is_same_version(wanted, &record.version)) {
+            Some(wanted) => Some(format!("Helm has version {} of the chart, not {wanted}", record.version)),
+            None if path_on_servers(chart).is_some() => self.missing_value(chart, &record).await?,
+            None => None,
+        };
+        if differs.is_none() {
+            self.applied_charts.lock().await.insert(both);
+        }
+        Ok(differs)
+    }
+
+    /// The version of an archive on the servers. Its name may mislead, so a difference is looked up in the archive itself.
+    async fn version_in(&self, path: &str, record: &HelmRecord) -> Option<String> {
+        let by_name = version_in_name(path, &record.chart).map(str::to_owned);
+        if by_name.as_ref() == Some(&record.version) {
+            return by_name;
+        }
+        let answer = self.send("reading a chart", Request::get(path).body(Body::empty()), MAX_ARCHIVE).await;
+        answer.ok().and_then(|(_, bytes)| Some(ChartArchive::read(&bytes)?.version)).or(by_name)
+    }
+
+    /// Many releases keep their chart, and name only another image in its values.
+    async fn missing_value(&self, chart: &DynamicObject, record: &HelmRecord) -> Result<Option<String>, ClusterError> {
+        let configs = self.chart_configs().await?;
+        let of_user =
+            match configs.iter().find(|it| (it.namespace(), it.name_any()) == (chart.namespace(), chart.name_any())) {
+                Some(config) => self.settings_of(config).await,
+                None => Some(ChartSettings::default()),
+            };
+        let own = written_in(chart).filter(|_| chart.data.pointer("/spec/valuesSecrets").is_none());
+        let set = chart.data.pointer("/spec/set").map(ChartSettings::of).unwrap_or_default();
+        Ok(own.zip(of_user).and_then(|(own, of_user)| {
+            let key = own.first_missing_in(&record.settings, &of_user.overruled_by(set))?;
+            Some(format!("Helm has another value for {key} than the HelmChart"))
+        }))
+    }
+}
+
+fn version_in_name<'a>(path: &'a str, chart: &str) -> Option<&'a str> {
+    let version = path.rsplit('/').next()?.strip_prefix(chart)?.strip_prefix('-')?.strip_suffix(".tgz")?;
+    version.starts_with(|c: char| c.is_ascii_digit()).then_some(version)
+}
+
+/// Helm ignores `version` for an archive, and the tag in a registry need not be the version in the chart.
+fn version_from_repository(chart: &DynamicObject) -> Option<&str> {
+    let source = spec(chart, "chart");
+    (!floats(chart) && !source.contains("://") && !source.ends_with(".tgz")).then(|| spec(chart, "version"))
+}
+
+/// Who names no build after a `+` takes any.
+fn is_same_version(wanted: &str, installed: &str) -> bool {
+    let rest = installed.trim_start_matches('v').strip_prefix(wanted.trim_start_matches(['=', 'v']));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('+'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_spellings_of_a_version_are_no_difference() {
+        assert!(is_same_version("1.2.3", "v1.2.3") && is_same_version("=v1.2.3", "1.2.3+up4"));
+        assert!(!is_same_version("1.2.3", "1.2.30") && !is_same_version("1.2.3+up5", "1.2.3+up4"));
+        assert_eq!(
+            version_in_name("/static/charts/traefik-crd-40.1.3+up40.1.0.tgz", "traefik-crd"),
+            Some("40.1.3+up40.1.0")
+        );
+        assert_eq!(version_in_name("/static/charts/shop-latest.tgz", "shop"), None);
+    }
+}

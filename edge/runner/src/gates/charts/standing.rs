@@ -1,0 +1,164 @@
+//! Judges how far each chart is, from one reading and the readings before it. This asks nobody.
+
+use std::time::{Duration, Instant};
+
+use belay_cluster::ChartState;
+use belay_facts::ChartJob;
+
+use crate::gates::cause::shorten;
+use crate::session::since_start::SinceStart;
+
+/// How long a job may work, or wait for its next attempt, without any other sign of progress. The kubelet pauses for up to
+/// five minutes between attempts.
+const JOB_PATIENCE: Duration = Duration::from_secs(6 * 60);
+/// How long a bad record may last. A job that was replaced may still write it, and later controllers mend it themselves.
+const RECORD_PATIENCE: Duration = Duration::from_secs(60);
+/// How long a deleted job may still be listed.
+const GONE_WITHIN: Duration = Duration::from_secs(15);
+/// How many new failures of a job count as a no. A single one may mean that the job began too early and will succeed.
+const FAILURES: u32 = 2;
+/// How often Belay has K3s run the job of one chart again.
+const REPEATS: usize = 2;
+
+/// What the gate has read.
+#[derive(Default)]
+pub(super) struct Seen {
+    pub charts: Vec<ChartState>,
+    /// The jobs that have not ended well.
+    pub jobs: Vec<ChartJob>,
+    /// The same before the run. One that failed then may go on failing, and nothing waits for one that was unfinished then.
+    pub before: Vec<ChartJob>,
+    /// The names of the jobs of K3s' own charts.
+    pub of_k3s: Vec<String>,
+}
+
+/// How far a chart is that is not installed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Standing<'a> {
+    Works(String),
+    /// It may wait only as long as something else makes progress.
+    Stuck(String),
+    /// The chart of a user takes longer than the run waits.
+    Late(String),
+    /// Its job has ended without applying it, and must run again.
+    Skipped(&'a ChartState),
+    Fails(&'a ChartJob),
+    Wrong(String),
+}
+
+impl Seen {
+    pub(super) fn is_of_k3s(&self, job: &str) -> bool {
+        self.of_k3s.iter().any(|it| it == job)
+    }
+
+    /// Other charts fail until this one has installed its definitions (`validate-install-crd.yaml` in K3s' chart of Traefik).
+    fn has_definitions(&self, job: &str) -> bool {
+        job.ends_with("-crd") && self.is_of_k3s(job)
+    }
+}
+
+impl SinceStart {
+    /// Each chart that is not installed, by the name of its job.
+    pub(super) fn judge_charts<'a>(&mut self, seen: &'a Seen, now: Instant) -> Vec<(&'a str, Standing<'a>)> {
+        let mut names: Vec<&str> =
+            seen.jobs.iter().map(|it| &*it.name).chain(seen.charts.iter().map(|it| &*it.job)).collect();
+        names.sort_by_key(|name| (!seen.has_definitions(name), *name));
+        names.dedup();
+        let (mut found, mut lacks_definitions) = (Vec::new(), false);
+        for name in names {
+            let is_held_back = lacks_definitions && !seen.has_definitions(name);
+            let standing =
+                match (seen.jobs.iter().find(|it| it.name == name), seen.charts.iter().find(|it| it.job == name)) {
+                    (Some(job), _) => self.judge_job(job, seen, is_held_back, now),
+                    (None, chart) => chart.and_then(|chart| self.judge_record(chart, is_held_back, now)),
+                };
+            lacks_definitions |=
+                seen.has_definitions(name) && matches!(standing, Some(Standing::Works(_) | Standing::Skipped(_)));
+            found.extend(standing.map(|standing| (name, standing)));
+        }
+        found
+    }
+
+    fn judge_job<'a>(
+        &mut self,
+        job: &'a ChartJob,
+        seen: &Seen,
+        is_held_back: bool,
+        now: Instant,
+    ) -> Option<Standing<'a>> {
+        self.bad_records.remove(&job.name);
+        let was_held_back = self.held_back.remove(&job.name);
+        self.held_back.extend(is_held_back.then(|| job.name.clone()));
+        if was_held_back && !is_held_back {
+            self.charts_asked = Some(now);
+        }
+        let is_late = self.waited_for_charts(now) >= JOB_PATIENCE;
+        // An attempt that runs now has begun too early as well.
+        let excused = job.failures + u32::from(job.waits.is_empty());
+        let first = self.failures.entry(job.name.clone()).or_insert(job.failures);
+        if is_held_back || was_held_back {
+            *first = excused;
+        } else if excused < *first {
+            // K3s has made the job anew.
+            *first = job.failures;
+        }
+        let fails = job.given_up || job.failures.saturating_sub(*first) >= if is_late { 1 } else { FAILURES };
+        let says = format!("the job {} is not done yet", job.name);
+        let works = ["CrashLoopBackOff", "ContainerCreating"].iter().any(|it| job.waits.starts_with(it))
+            || job.waits.is_empty();
+        Some(match seen.before.iter().find(|earlier| earlier.name == job.name) {
+            earlier if fails && earlier.is_none_or(|it| it.failures == 0 && !it.given_up) => Standing::Fails(job),
+            Some(_) => return None,
+            None if works && !is_late => Standing::Works(says),
+            None if works && !seen.is_of_k3s(&job.name) => Standing::Late(says),
+            None => Standing::Stuck(says),
+        })
+    }
+
+    fn judge_record<'a>(&mut self, chart: &'a ChartState, is_held_back: bool, now: Instant) -> Option<Standing<'a>> {
+        let waited = self.waited_for_charts(now);
+        if let Some(status) = chart.bad_record.as_ref().filter(|_| !chart.has_old_job) {
+            let error = if chart.error.is_empty() { String::new() } else { format!(": {}", shorten(&chart.error)) };
+            let says = format!(
+                "the job of the chart {} has ended, but Helm records the release as {status}{error}",
+                chart.name
+            );
+            let since = *self.bad_records.entry(chart.job.clone()).or_insert(now);
+            // Belay never repeats this job. It would uninstall a failed release, and with definitions go all their objects.
+            return Some(if now - since < RECORD_PATIENCE { Standing::Works(says) } else { Standing::Wrong(says) });
+        }
+        self.bad_records.remove(&chart.job);
+        if !chart.has_old_job && chart.unapplied.is_none() {
+            return None;
+        }
+        let deleted = self.repeated.get(&chart.job).map(Vec::as_slice).unwrap_or_default();
+        let has_ended = chart.ended_job.as_ref().is_some_and(|uid| !deleted.contains(uid) || waited >= GONE_WITHIN);
+        let says = format!("K3s has not begun to install the chart {}", chart.name);
+        Some(match has_ended && !chart.has_old_job && !is_held_back {
+            true if deleted.len() < REPEATS && waited < 2 * JOB_PATIENCE => Standing::Skipped(chart),
+            true => Standing::Wrong(describe_skipped(chart)),
+            false if waited < JOB_PATIENCE || is_held_back => Standing::Works(says),
+            false if chart.is_on_servers => Standing::Wrong(says),
+            false => Standing::Late(says),
+        })
+    }
+
+    fn waited_for_charts(&mut self, now: Instant) -> Duration {
+        now - *self.charts_asked.get_or_insert(now)
+    }
+
+    /// The new job gets the whole time, and all of its failures count.
+    pub(super) fn note_repeat(&mut self, chart: &ChartState, now: Instant) {
+        self.repeated.entry(chart.job.clone()).or_default().extend(chart.ended_job.clone());
+        self.failures.insert(chart.job.clone(), 0);
+        self.held_back.remove(&chart.job);
+        self.charts_asked = Some(now);
+    }
+}
+
+pub(super) fn describe_skipped(chart: &ChartState) -> String {
+    format!("the job {} has ended, but {}", chart.job, chart.unapplied.as_deref().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests;
