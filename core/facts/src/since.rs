@@ -19,6 +19,8 @@ pub struct Since {
     pub lost_sites: Option<Vec<String>>,
     /// Workloads with fewer ready pods than before the run, each with its numbers.
     pub lost_workloads: Option<Vec<String>>,
+    /// Services of K3s' add-ons that were seen to be exposed more widely than before the run, each with what changed.
+    pub wider_services: Vec<String>,
     /// What nodes were short of while the run worked on them.
     pub shortages: Vec<ShortageSince>,
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ports::compare_ports;
-use crate::{ACCEPT_PREFIX, Control, Reading, controls};
+use crate::{ACCEPT_PREFIX, Control, Reading, compare_services, controls};
 
 const ADMINS: &str = "cluster-admins";
 const CIS_OF_ADMINS: &str = "5.1.1";
@@ -55,7 +55,7 @@ pub enum Effect {
 /// never a change.
 #[must_use]
 pub fn compare(before: &Reading, now: &Reading, accepted: &[String]) -> Comparison {
-    let mut comparison = Comparison::default();
+    let mut comparison = compare_services(before, now.services.as_ref(), accepted);
     let (mut judged, mut differing) = (BTreeSet::new(), Vec::new());
     for control in controls().iter().filter(|control| !before.lacks(&control.reads) && !now.lacks(&control.reads)) {
         let (Some(old), Some(new)) = (before.values.get(&control.reads), now.values.get(&control.reads)) else {
@@ -76,7 +76,7 @@ pub fn compare(before: &Reading, now: &Reading, accepted: &[String]) -> Comparis
         }
     }
     // Several controls may read one value, whose change is told once.
-    comparison.different = differing.into_iter().filter(|(key, _)| judged.insert(key)).map(|(_, it)| it).collect();
+    comparison.different.extend(differing.into_iter().filter(|(key, _)| judged.insert(key)).map(|(_, it)| it));
     compare_ports(before, now, accepted, &mut comparison);
     if !now.without.contains("kube-apiserver") {
         compare_admins(before, now, &mut comparison);
@@ -139,7 +139,8 @@ impl Comparison {
     /// Its name in the evidence of the gate, and in the proof of the soak.
     pub const FIELD: &str = "posture";
 
-    fn going_back(&self) -> impl Iterator<Item = &Change> {
+    /// The changes that take the release back.
+    pub fn going_back(&self) -> impl Iterator<Item = &Change> {
         self.worse.iter().filter(|change| change.effect == Effect::GoesBack)
     }
 

@@ -3,6 +3,8 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
+use crate::services::SERVICE;
+
 /// How the names begin under which `--accept` takes a change for the worse.
 pub const ACCEPT_PREFIX: &str = "belay-posture-";
 /// Accepts every new port. `port-10255` accepts one.
@@ -48,11 +50,11 @@ pub fn controls() -> &'static [Control] {
     &CONTROLS
 }
 
-/// The names that `--accept` takes, with one port as an example.
+/// The names that `--accept` takes, with one Service and one port as examples.
 #[must_use]
 pub fn acceptable_names() -> Vec<String> {
     let of_gate = controls().iter().filter(|control| control.gate).map(|control| control.name.as_str());
-    of_gate.chain(["port-10255", ALL_PORTS]).map(|name| format!("{ACCEPT_PREFIX}{name}")).collect()
+    of_gate.chain(["service-traefik", "port-10255", ALL_PORTS]).map(|name| format!("{ACCEPT_PREFIX}{name}")).collect()
 }
 
 /// Whether the gate `posture` knows this name.
@@ -60,7 +62,10 @@ pub fn acceptable_names() -> Vec<String> {
 pub fn is_acceptable(name: &str) -> bool {
     let port = name.strip_prefix(ACCEPT_PREFIX).and_then(|name| name.strip_prefix("port-"));
     let is_port = |text: &str| text.parse::<u16>().is_ok_and(|port| port > 0 && port.to_string() == text);
-    port.is_some_and(is_port) || acceptable_names().iter().any(|known| known == name)
+    let service = name.strip_prefix(ACCEPT_PREFIX).and_then(|name| name.strip_prefix(SERVICE));
+    port.is_some_and(is_port)
+        || service.is_some_and(|name| !name.is_empty())
+        || acceptable_names().iter().any(|known| known == name)
 }
 
 impl Control {

@@ -9,6 +9,7 @@ mod control;
 mod flags;
 mod ports;
 mod reading;
+mod services;
 mod setting;
 
 pub use asked_ports::asked_ports;
@@ -17,4 +18,5 @@ pub use control::{ACCEPT_PREFIX, Control, acceptable_names, controls, is_accepta
 pub use flags::Flags;
 pub use ports::{OpenPort, Ports, Protocol};
 pub use reading::{Reading, Values};
+pub use services::{Exposure, Services, compare_services};
 pub use setting::{COMPONENTS, KUBELET, SET, key, kubelet_values, live_kubelet_values, values_of};

@@ -72,7 +72,7 @@ impl Ports {
     }
 }
 
-fn is_within(address: IpAddr, network: &str) -> bool {
+pub(crate) fn is_within(address: IpAddr, network: &str) -> bool {
     let Some((first, length)) = network.split_once('/') else { return false };
     let (Ok(first), Ok(length)) = (first.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
     match (address, first) {

@@ -2,7 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::Ports;
+use crate::{Ports, Services};
 
 /// Values by their key, such as `kube-apiserver.profiling`. A key that is missing is unknown.
 pub type Values = BTreeMap<String, String>;
@@ -22,6 +22,9 @@ pub struct Reading {
     pub ports: Option<Ports>,
     /// Who is bound to the role `cluster-admin`. `None` on an agent, or if the API did not tell.
     pub admins: Option<BTreeSet<String>>,
+    /// The Services of K3s' add-ons. `None` in the same cases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub services: Option<Services>,
 }
 
 impl Reading {

@@ -90,7 +90,7 @@ impl Api {
     }
 
     /// None if K3s' Helm controller has never run.
-    async fn helm_charts(&self) -> Result<Vec<DynamicObject>, ClusterError> {
+    pub(crate) async fn helm_charts(&self) -> Result<Vec<DynamicObject>, ClusterError> {
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("helm.cattle.io", "v1", "HelmChart"));
         match self.list_cached(Read::Charts, &kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind)).await {
             Err(error) if error.is_absent() => Ok(Vec::new()),

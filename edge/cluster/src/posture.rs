@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use belay_posture::{Exposure, Services};
 use http::{Request, StatusCode};
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, Subject};
+use kube::ResourceExt as _;
 use kube::api::{ListParams, PostParams};
 use kube::client::Body;
 use kube::{Client, Config};
 use serde_json::{Value, json};
 
 use crate::address::Address;
+use crate::charts::path_on_servers;
 use crate::{Api, Endpoint, tls};
 
 const ASKING: &str = "reading the security posture";
@@ -80,6 +83,21 @@ impl Api {
         Some(ports.filter_map(|port| u16::try_from(port).ok()).collect())
     }
 
+    /// The Services in `kube-system` that K3s has made from its manifests and its own charts.
+    pub async fn add_on_services(&self) -> Option<Services> {
+        let services = kube::Api::<Service>::namespaced(self.client.clone(), "kube-system");
+        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await.ok()?;
+        let charts = self.helm_charts().await.ok()?;
+        let is_of_k3s = |service: &Service| {
+            let annotation = |name: &str| service.annotations().get(name).map_or("", String::as_str);
+            annotation("objectset.rio.cattle.io/owner-gvk").ends_with("Kind=Addon")
+                || charts
+                    .iter()
+                    .any(|it| path_on_servers(it).is_some() && it.name_any() == annotation("meta.helm.sh/release-name"))
+        };
+        Some(services.into_iter().filter(is_of_k3s).map(|service| (service.name_any(), exposure(service))).collect())
+    }
+
     /// The networks from which the pods of a node get their addresses.
     pub async fn pod_networks(&self, node: &str) -> Option<Vec<String>> {
         let nodes = kube::Api::<Node>::all(self.client.clone());
@@ -93,5 +111,22 @@ impl Api {
         let (status, text) =
             tokio::time::timeout(KUBELET_TIME, self.get(ASKING, &path, MAX_ANSWER)).await.ok()?.ok()?;
         serde_json::from_str(&text).ok().filter(|_| status.is_success())
+    }
+}
+
+fn exposure(service: Service) -> Exposure {
+    let annotated = service.annotations().get("service.beta.kubernetes.io/load-balancer-source-ranges").cloned();
+    let spec = service.spec.unwrap_or_default();
+    let ranges = spec.load_balancer_source_ranges.map(|ranges| ranges.join(",")).or(annotated).unwrap_or_default();
+    Exposure {
+        kind: spec.type_.unwrap_or_default(),
+        ports: spec
+            .ports
+            .iter()
+            .flatten()
+            .map(|it| format!("{}/{}", it.port, it.protocol.as_deref().unwrap_or("TCP")))
+            .collect(),
+        addresses: spec.external_ips.into_iter().flatten().collect(),
+        source_ranges: ranges.split([',', ' ']).filter(|range| !range.is_empty()).map(str::to_owned).collect(),
     }
 }

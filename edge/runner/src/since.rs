@@ -11,6 +11,7 @@ use belay_engine::{Event, Record};
 use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Workload};
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, Plan, StepKind};
+use belay_posture::{Reading, compare_services};
 use belay_vitals::{Counted, PodLife, find_worse, new_errors, restarts_since};
 use belay_wire::{Observation, Reply, Request};
 use jiff::Timestamp;
@@ -122,6 +123,7 @@ pub async fn gather_since(
     };
     if let Some(api) = &api {
         add_workloads(api, &earlier, &mut since).await;
+        add_services(api, &earlier, &mut since, &mut gathered.notes).await;
         add_pods(api, &earlier, passed, &mut since).await;
         add_latencies(api, server, &earlier, &mut since).await;
     }
@@ -169,6 +171,19 @@ async fn add_workloads(api: &Api, earlier: &[Earlier], since: &mut Since) {
     if let (Some(before), Ok(now)) = (before, api.workloads().await) {
         since.lost_workloads = Some(find_worse(false, &before, &now));
     }
+}
+
+async fn add_services(api: &Api, earlier: &[Earlier], since: &mut Since, notes: &mut Vec<String>) {
+    let readings = earlier.iter().map(|one| (one, evidence_of::<Reading>(&one.baseline, GateName::Posture, "reading")));
+    let Some((first, before)) = readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(one, _)| one.begun)
+    else {
+        return;
+    };
+    let accepted: Vec<String> = first.plan.accepted.iter().map(|risk| risk.rule.clone()).collect();
+    let now = api.add_on_services().await;
+    notes.extend(now.is_none().then(|| "the Services of the add-ons".to_owned()));
+    since.wider_services =
+        compare_services(&before, now.as_ref(), &accepted).going_back().map(|it| it.says.clone()).collect();
 }
 
 async fn add_pods(api: &Api, earlier: &[Earlier], passed: Span, since: &mut Since) {

@@ -5,4 +5,5 @@
 mod captured;
 mod controls;
 mod ports;
+mod services;
 mod settings;

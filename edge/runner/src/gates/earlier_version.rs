@@ -3,6 +3,7 @@
 
 use belay_engine::{Event, Fault, GateAnswer, LeftOpen, OpenKind, Verdict};
 use belay_plan::{GateName, Goal, Step};
+use belay_posture::Change;
 use serde_json::{Map, Value, json};
 
 use super::soak::PROGRESS_LIMIT;
@@ -53,6 +54,11 @@ pub async fn wait_for_applications(
         } else {
             book.record(Event::Note { says: format!("the old version is back, but {}", answer.says) })?;
         }
+    }
+    for Change { control, says, .. } in super::posture::wider_services(session, expected).await {
+        let next =
+            "close that Service: set the new names of your values too, in the HelmChartConfig of its chart".to_owned();
+        open.push(LeftOpen { what: OpenKind::Control, name: control, says, next });
     }
     for LeftOpen { says, .. } in &open {
         book.record(Event::Note { says: format!("the old version is back, but {says}") })?;

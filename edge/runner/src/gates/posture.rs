@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use belay_posture::{Comparison, compare};
+use belay_posture::{Change, Comparison, compare, compare_services};
 use serde_json::{Value, json};
 
 use super::{Answer, Expectation};
@@ -42,4 +42,11 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
 pub(super) fn hint(evidence: &Value) -> Option<String> {
     let comparison: Comparison = serde_json::from_value(evidence.get(Comparison::FIELD)?.clone()).ok()?;
     Some(format!("choose another release, or accept the change: {}", comparison.accept_options()))
+}
+
+/// The Services that are exposed more widely than before, and not accepted. This reads little, so the soak asks in every round.
+pub(super) async fn wider_services(session: &mut Session, expected: &Expectation) -> Vec<Change> {
+    let Some(before) = expected.posture.as_ref().filter(|before| before.services.is_some()) else { return Vec::new() };
+    let now = async { session.cluster.api().await.ok()?.add_on_services().await }.await;
+    compare_services(before, now.as_ref(), &expected.accepted).going_back().cloned().collect()
 }

@@ -174,7 +174,9 @@ async fn ask_round(
 ) -> Result<Result<Option<Working>, Fault>, RunError> {
     let mut working = None;
     pending.left_open = None;
-    for gate in gates_of_round(&step.gates) {
+    // A private site must not stay open until the end of the soak.
+    let is_exposed = !super::posture::wider_services(session, expected).await.is_empty();
+    for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
         if let Err(fault) = session.renew_lease().await {
             return Ok(Err(fault));
         }

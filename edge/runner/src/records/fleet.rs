@@ -100,7 +100,8 @@ impl Fleet {
 
     /// The proofs of a step on all nodes that have taken it.
     pub(crate) fn proofs(&self, kind: StepKind) -> Vec<serde_json::Value> {
-        self.lock().iter().filter_map(|(node, state)| state.proof(&format!("{node}.{kind}")).cloned()).collect()
+        let (states, in_order) = (self.lock(), self.plan.order.iter().flat_map(|group| &group.nodes));
+        in_order.filter_map(|node| states.get(node)?.proof(&format!("{node}.{kind}")).cloned()).collect()
     }
 
     pub(crate) fn do_all_end_well(&self) -> bool {

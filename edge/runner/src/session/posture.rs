@@ -45,9 +45,10 @@ async fn add_node(api: &Api, node: &str, reading: &mut Reading) {
     }
 }
 
-/// Adds the administrators, and fills the gaps that a rotated log leaves.
+/// Adds the administrators and the Services, and fills the gaps that a rotated log leaves.
 async fn add_server(api: &Api, reading: &mut Reading) {
     reading.admins = api.cluster_admins().await;
+    reading.services = api.add_on_services().await;
     if !reading.values.contains_key(key::ALWAYS_ALLOW) {
         let allows = api.allows_everything().await;
         reading.values.extend(allows.map(|is| (key::ALWAYS_ALLOW.to_owned(), is.to_string())));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use belay_engine::{Event, Fault, ProbeState, Record};
 use belay_facts::Workload;
 use belay_plan::{GateName, Goal, Step, StepKind};
+use belay_posture::Reading;
 use belay_steps::{Op, StageProof, StartProof};
 use serde_json::Value;
 
@@ -128,9 +129,16 @@ pub(crate) fn expectation(session: &Session, step: &Step, book: &Book) -> Expect
             .filter(|check| !session.rehearsing.failing_checks.contains(&check.name))
             .cloned()
             .collect(),
-        posture: (!before_stop).then(|| evidence_of(&baseline, GateName::Posture, posture::READING)),
+        posture: (!before_stop).then(|| posture_before(&baseline, book)),
         accepted: accepted.map(|risk| risk.rule.clone()).collect(),
     }
+}
+
+/// Helm may change a Service between the turns of two servers, so the Services from before the first one count.
+fn posture_before(baseline: &Value, book: &Book) -> Reading {
+    let reading = |proof: &Value| evidence_of::<Reading>(proof, GateName::Posture, posture::READING);
+    let first = book.proofs_of_all_nodes(StepKind::Baseline).iter().find_map(|proof| reading(proof).services);
+    Reading { services: first.filter(|_| book.plan().has_api()), ..reading(baseline) }
 }
 
 /// The record that announced a step for the first time.
