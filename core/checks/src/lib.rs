@@ -19,7 +19,7 @@ mod tables;
 
 pub use apis::api_user::{ApiFate, ApiSource, ApiUser};
 pub use apis::api_users::api_users;
-pub use check::advisories::advisory_balance;
+pub use check::advisories::{advisories_seen, advisory_balance};
 pub use check::ask_rules::{Edge, check};
 pub use check::baseline::{Baseline, BaselineError};
 pub use check::space::Space;

@@ -20,6 +20,9 @@ pub struct FollowUp {
     pub at: Timestamp,
     /// What is worse than before the run, one text for each finding. Empty if nothing is.
     pub worse: Vec<String>,
+    /// The findings that only inform.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub noticed: Vec<String>,
 }
 
 impl FollowUps {
@@ -55,7 +58,7 @@ mod tests {
         assert_eq!(plan.due(ended, at(9)), None);
         assert_eq!(plan.due(ended, at(10)), Some(minutes(10)));
         let done = |plan: &mut FollowUps, after| {
-            plan.done.push(FollowUp { after: minutes(after), at: at(after), worse: Vec::new() });
+            plan.done.push(FollowUp { after: minutes(after), at: at(after), worse: Vec::new(), noticed: Vec::new() });
         };
         done(&mut plan, 10);
         assert_eq!(plan.due(ended, at(59)), None);

@@ -1,3 +1,5 @@
+use belay_facts::{ClusterFacts, K3sVersion};
+use belay_vitals::full_name;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -27,10 +29,34 @@ pub enum OpenKind {
 impl LeftOpen {
     /// Its name in the evidence of a gate, and in the proof of a step.
     pub const FIELD: &str = "left-open";
+    /// The name of what stands for add-ons whose pods did not get ready.
+    pub const ROLLOUTS: &str = "rollouts";
 
     /// `None` if that gate or step has not looked at the add-ons.
     #[must_use]
     pub fn listed_in(proof: &Value) -> Option<Vec<Self>> {
         Vec::deserialize(proof.get(Self::FIELD)?).ok()
+    }
+
+    /// Whether the cluster shows that this is no longer so. `then` is the cluster at the end of the run, which led to `version`.
+    #[must_use]
+    pub fn is_over(&self, then: Option<&ClusterFacts>, now: &ClusterFacts, version: &K3sVersion) -> bool {
+        let images = |cluster: &ClusterFacts| {
+            Some(cluster.workloads.as_ref()?.iter().find(|it| full_name(it) == self.name).map(|it| it.images.clone()))
+        };
+        let has_job =
+            |cluster: &ClusterFacts| Some(cluster.chart_jobs.as_ref()?.iter().any(|job| job.name == self.name));
+        match self.what {
+            OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
+            OpenKind::Control => false,
+            _ if self.name == Self::ROLLOUTS => now
+                .workloads
+                .as_ref()
+                .is_some_and(|all| all.iter().all(|it| it.namespace != "kube-system" || it.ready >= it.desired)),
+            OpenKind::AddOn | OpenKind::Chart => {
+                then.and_then(images).zip(images(now)).is_some_and(|(then, now)| then != now)
+                    || then.and_then(has_job).zip(has_job(now)) == Some((true, false))
+            }
+        }
     }
 }

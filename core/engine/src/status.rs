@@ -4,6 +4,8 @@ use belay_facts::{Coordinator, Destination, K3sVersion, Life};
 use jiff::Timestamp;
 use serde::Serialize;
 
+use crate::LeftOpen;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Status {
@@ -15,6 +17,9 @@ pub struct Status {
     pub unit: String,
     /// The run that has not ended, or else the last one.
     pub run: Option<RunStatus>,
+    /// What the last run that touched K3s has left open, unless it has changed since.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_open: Vec<LeftOpen>,
     /// The last proven backup on that node.
     pub backup: Option<Proven>,
     pub drill: Option<Proven>,
@@ -98,6 +103,12 @@ impl Status {
         if let Some((verdict, next)) = trouble {
             return Advice { well: false, verdict, next };
         }
+        if let Some(open) = self.left_open.first() {
+            // The user has accepted it, or has been told by the run.
+            let verdict = "All nodes are ready, but the last change of K3s left something open.".to_owned();
+            let next = if open.next.contains("belay ") { self.on_this_cluster(&open.next) } else { open.next.clone() };
+            return Advice { well: true, verdict, next };
+        }
         let mut versions = self.nodes.iter().filter_map(|node| node.version.as_ref());
         let differ = versions.next().is_some_and(|first| versions.any(|it| it != first));
         let (verdict, command) = match &self.backup {
@@ -110,7 +121,11 @@ impl Status {
     }
 
     fn belay(&self, command: &str) -> String {
-        format!("belay {command}{}", self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default())
+        self.on_this_cluster(&format!("belay {command}"))
+    }
+
+    fn on_this_cluster(&self, command: &str) -> String {
+        format!("{command}{}", self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default())
     }
 
     fn advice_on_node(&self, node: &NodeStatus, is_asked: bool) -> Option<(String, String)> {

@@ -46,7 +46,9 @@ impl ChannelFile {
                 continue;
             };
             let has_got_worse = history.0.iter().any(|any| any.to == run.to && any.worse().next().is_some());
-            if has_got_worse || is_undone(run, later, running) {
+            let mut upgrades = history.0.iter().rev().filter(|any| any.goal == Goal::Upgrade && any.to == run.to);
+            let lacks_add_on = upgrades.find_map(|any| any.has_add_ons) == Some(false);
+            if has_got_worse || lacks_add_on || is_undone(run, later, running) {
                 releases.remove(&run.to);
             } else if has_had_its_time(run, later, after, now) {
                 let binaries = binaries_of(history.0.get(..history.0.len() - later.len()).unwrap_or_default(), &run.to);

@@ -2,12 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{ClusterEnd, EndState, FaultKind, FollowUps, Halt, NodeStates, RunState, TurnCause, cluster_end};
+use belay_engine::{
+    ClusterEnd, EndState, FaultKind, FollowUps, Halt, LeftOpen, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
+};
 use belay_facts::{Digest, K3sVersion};
 use belay_plan::{ClusterPlan, Goal, Reached, StepKind};
 use jiff::Timestamp;
 
 use crate::{Allowance, Switch};
+
+/// Follow-ups of earlier versions have stored this finding as worse. It only informs.
+const NEW_ERRORS: &str = "K3s logs errors that the old version never logged";
 
 /// A run of this cluster, whoever began it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +33,8 @@ pub struct PastRun {
     /// The digest of the binary that the run has left on its nodes, by processor.
     pub binaries: BTreeMap<String, Digest>,
     pub has_proven_backup: bool,
+    /// Whether all of K3s' add-ons had arrived at its last server. `None` if it has not looked.
+    pub has_add_ons: Option<bool>,
     pub aftermath: Aftermath,
 }
 
@@ -64,6 +71,10 @@ impl PastRun {
         let binaries = committed.flat_map(|(node, _)| &node.artifacts).map(|it| (it.arch.clone(), it.sha256)).collect();
         let has_proven_backup = with_states()
             .any(|(node, state)| state.proof(&format!("{}.{}", node.node(), StepKind::ProveBackup)).is_some());
+        let in_order = plan.order.iter().flat_map(|group| &group.nodes);
+        let open = in_order
+            .rev()
+            .find_map(|node| LeftOpen::listed_in(states.get(node)?.proof(&format!("{node}.{}", StepKind::Soak))?));
         let (id, to) = (plan.id.clone(), plan.to.clone());
         Some(Self {
             id,
@@ -77,6 +88,7 @@ impl PastRun {
             allowance,
             binaries,
             has_proven_backup,
+            has_add_ons: open.map(|open| open.iter().all(|it| it.what != OpenKind::AddOn)),
             aftermath,
         })
     }
@@ -85,7 +97,9 @@ impl PastRun {
     pub fn worse(&self) -> impl Iterator<Item = &str> {
         let title = |finding| str::split(finding, " (").next();
         let found = self.aftermath.follow_ups.done.iter().flat_map(|done| &done.worse).map(String::as_str);
-        found.filter(move |finding| self.aftermath.accepted.iter().all(|accepted| title(accepted) != title(finding)))
+        found
+            .filter(|finding| !finding.starts_with(NEW_ERRORS))
+            .filter(move |finding| self.aftermath.accepted.iter().all(|accepted| title(accepted) != title(finding)))
     }
 
     /// Whether a node has kept another K3s from it.

@@ -20,6 +20,12 @@ const USUAL: &[&str] = &[
     "handler helm-controller-chart-registration: DesiredSet - Replace Wait",
     "handler helm-controller-chart-registration: failed to update kube-system/helm-install-",
     "job_controller.go \"Unhandled Error",
+    // metrics-server is away, as after each boot.
+    "metrics.k8s.io",
+    "remote_available_controller.go",
+    "resource_quota_controller.go",
+    // A pod fails, which other gates and rules judge.
+    "Error syncing pod",
     // A client has gone in the middle of its request.
     "timeout.go \"Post-timeout activity",
     "wrap.go \"Timeout or abort while handling",

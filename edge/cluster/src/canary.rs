@@ -9,6 +9,8 @@ use crate::{Api, CanaryTime, ClusterError, canary_pod};
 
 /// The interval at which the state of the pod is read.
 const POLL: Duration = Duration::from_millis(100);
+/// How long the API may take to tell why the pod has not started.
+const REASON: Duration = Duration::from_secs(3);
 /// How long the kubelet may take to stop the pod. After that the pod is deleted without waiting for the kubelet.
 const STOPPED: Duration = Duration::from_secs(5);
 /// How long the pod may then take to disappear from the API.
@@ -57,7 +59,11 @@ impl Api {
         }
         let deadline = Instant::now() + within;
         if timeout_at(deadline, self.watch_canary(&name, node, image, &mut outcome)).await.is_err() {
-            let last = std::mem::take(&mut outcome.message);
+            let reason = tokio::time::timeout(REASON, self.kubelet_reason(&name)).await.ok().flatten();
+            let last = reason.map_or_else(
+                || outcome.message.clone(),
+                |reason| format!("{}; the kubelet says: {reason}", outcome.message),
+            );
             outcome.message = format!("not done within {}: {last}", belay_facts::Span::from(within));
         }
         outcome

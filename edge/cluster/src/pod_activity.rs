@@ -15,21 +15,30 @@ impl Api {
         let mut pods = self.all_from_cache("listing the pods", &kube::Api::<Pod>::all(self.client.clone())).await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !canary_pod::is_of_belay(pod));
         // Only an event tells a pull from a volume that cannot be mounted. Events have no cache, so they are read on need.
-        let events = if pods.iter().any(|pod| images_awaited(pod).next().is_some()) {
-            let (events, pulls) =
-                (kube::Api::<Event>::all(self.client.clone()), ListParams::default().fields("reason=Pulling"));
-            self.ask("listing the events of pulls", events.list(&pulls))
-                .await
-                .map(|list| list.items)
-                .unwrap_or_default()
-        } else {
-            Vec::new()
+        let (pulls, warnings) = match pods.iter().any(|pod| images_awaited(pod).next().is_some()) {
+            true => tokio::join!(self.events_of_pods("reason=Pulling"), self.events_of_pods("type=Warning")),
+            false => Default::default(),
         };
-        Ok(activity(&pods, &events))
+        Ok(activity(&pods, &pulls, &warnings))
+    }
+
+    /// Why the kubelet does not start this pod in `kube-system`. The pod's own status says only `ContainerCreating`.
+    pub(crate) async fn kubelet_reason(&self, name: &str) -> Option<String> {
+        let pod = self.ask("reading a pod", self.pods_of_kube_system().get(name)).await.ok()?;
+        last_warning(&pod, &self.events_of_pods(&format!("type=Warning,involvedObject.name={name}")).await)
+    }
+
+    /// None if the API does not tell them.
+    async fn events_of_pods(&self, fields: &str) -> Vec<Event> {
+        let (events, of_pods) = (
+            kube::Api::<Event>::all(self.client.clone()),
+            ListParams::default().fields(&format!("involvedObject.kind=Pod,{fields}")),
+        );
+        self.ask("listing the events of pods", events.list(&of_pods)).await.map(|list| list.items).unwrap_or_default()
     }
 }
 
-fn activity(pods: &[Pod], pulls: &[Event]) -> PodActivity {
+fn activity(pods: &[Pod], pulls: &[Event], warnings: &[Event]) -> PodActivity {
     let mut found = PodActivity::default();
     for pod in pods {
         let namespace = pod.namespace().unwrap_or_default();
@@ -39,7 +48,8 @@ fn activity(pods: &[Pod], pulls: &[Event]) -> PodActivity {
                 found.pulling.extend(images_awaited(pod).cloned());
             }
         }
-        found.stuck.extend(stuck(pod).map(|why| (format!("{namespace}/{}", pod.name_any()), why)));
+        let why = stuck(pod).or_else(|| Some(Stuck::NoContainer { why: last_warning(pod, warnings)? }));
+        found.stuck.extend(why.map(|why| (format!("{namespace}/{}", pod.name_any()), why)));
     }
     found
 }
@@ -106,6 +116,16 @@ fn stuck(pod: &Pod) -> Option<Stuck> {
     })
 }
 
+/// What the kubelet has last complained of, if it has still not made the pod's container.
+fn last_warning(pod: &Pod, warnings: &[Event]) -> Option<String> {
+    const MAX_LENGTH: usize = 400;
+    images_awaited(pod).next()?;
+    let is_of_kubelet =
+        |it: &&Event| it.involved_object.uid == pod.metadata.uid && it.reason.as_deref() != Some("FailedScheduling");
+    let last = warnings.iter().filter(is_of_kubelet).max_by_key(|it| &it.last_timestamp)?;
+    Some(last.message.as_ref()?.chars().filter(|c| !c.is_control()).take(MAX_LENGTH).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -133,10 +153,25 @@ mod tests {
         ];
         let pull =
             |uid: &str| serde_json::from_value(json!({ "metadata": {}, "involvedObject": { "uid": uid } })).unwrap();
-        let found = activity(&pods, &[pull("dns"), pull("lb"), pull("step")]);
+        let found = activity(&pods, &[pull("dns"), pull("lb"), pull("step")], &[]);
         assert_eq!(Vec::from_iter(found.pulling), ["a/dns:2"]);
         assert_eq!(Vec::from_iter(found.ready.keys()), ["dns ", "lb ", "volume "], "a workflow is never progress");
         let stuck: Vec<String> = found.stuck.iter().map(|(pod, why)| why.describe(pod)).collect();
         assert_eq!(stuck, ["pod kube-system/lb cannot pull a/lb:2: 429 Too Many Requests"]);
+    }
+
+    #[test]
+    fn a_pod_that_stays_in_container_creating_has_the_last_reason_of_its_kubelet() {
+        let warning = |uid: &str, message: &str, minute: u8| {
+            let at = format!("2026-12-28T02:0{minute}:00Z");
+            serde_json::from_value(
+                json!({ "metadata": {}, "involvedObject": { "uid": uid }, "message": message, "lastTimestamp": at }),
+            )
+            .unwrap()
+        };
+        let warnings =
+            [warning("dns", "no sandbox", 2), warning("dns", "no volume", 1), warning("other", "no room", 3)];
+        let found = activity(&[pod("dns", json!({ "reason": "ContainerCreating" }))], &[], &warnings);
+        assert_eq!(found.stuck["kube-system/dns"].describe("dns"), "pod dns cannot start: no sandbox");
     }
 }

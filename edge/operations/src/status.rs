@@ -1,8 +1,8 @@
 //! Reads what is going on in the cluster. It waits for nothing, so that it answers also while K3s is down.
 
-use belay_engine::{ClusterEnd, EndState, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
+use belay_engine::{ClusterEnd, EndState, LeftOpen, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
 use belay_facts::{CopyKind, Facts, KubeNode, NodeFacts, NodeRole, RehearsalOutcome};
-use belay_plan::datastore_damage;
+use belay_plan::{Goal, datastore_damage};
 use belay_policy::State;
 use belay_runner::{Clock, Holding, RunDir, gather, timer};
 
@@ -35,6 +35,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
         ssh: context.node().cloned(),
         unit: own.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
         run: run_status(context, gathered.holding.as_ref(), last.as_ref().map(|(_, run)| run)),
+        left_open: still_open(context, facts).unwrap_or_default(),
         backup: backup.map(|backup| Proven { run: backup.run.clone(), at: backup.taken_at(), held: true }),
         drill: drill.map(|drill| Proven {
             run: drill.run,
@@ -43,6 +44,19 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
         }),
         policy: context.node().is_none().then(|| policy_line(context)).flatten(),
     })
+}
+
+/// What the last run that restarted K3s on another version has left open, without what is different by now.
+fn still_open(context: &Context, facts: &Facts) -> Option<Vec<LeftOpen>> {
+    let now = facts.cluster.as_ref()?;
+    let has_touched_k3s = |run: &RunDir| {
+        run.plan().is_ok_and(|plan| plan.cluster.id == now.id && matches!(plan.goal, Goal::Upgrade | Goal::Restore))
+            && !matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Unchanged))))
+    };
+    let run = context.state.runs().ok()?.into_iter().rfind(has_touched_k3s)?;
+    let (mut report, then) = (read_report(&run).ok()?, run.facts("facts-after.json").and_then(|facts| facts.cluster));
+    report.left_open.retain(|open| !open.is_over(then.as_ref(), now, &report.to));
+    Some(report.left_open)
 }
 
 fn is_same_cluster(now: &Facts, own: &NodeFacts, then: &Facts) -> bool {

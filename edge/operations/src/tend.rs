@@ -1,7 +1,7 @@
 //! Makes the upgrade, the follow-up or the drill that is due, and tells people if nobody works on a run any
 //! more. `belay.timer` has that done by `belay tend`, and so does a node that has acted alone.
 
-use belay_checks::{Finding, Policy, Verdict};
+use belay_checks::{Finding, Policy, Severity, Verdict};
 use belay_engine::FollowUp;
 use belay_policy::{Outlook, State};
 use belay_report::{count, date_and_time, planned_duration};
@@ -135,7 +135,8 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     let now = Clock::of_this_machine().wall();
     let Some(after) = follow_ups.due(ended, now) else { return Ok(None) };
     let nodes = nodes_of(context, &run.cluster_plan()?);
-    let done = FollowUp { after, at: now, worse: find_worse(context, &run).await };
+    let (worse, noticed) = find_worse(context, &run).await;
+    let done = FollowUp { after, at: now, worse, noticed };
     follow_ups.done.push(done.clone());
     run.keep_follow_ups(&follow_ups)?;
     publish_worse(&run.id(), &nodes, u64::try_from(done.worse.len()).ok()).await;
@@ -144,6 +145,7 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
         [] => format!("{when}, nothing is worse than before it"),
         worse => format!("{when}, {} worse: {}", count(worse.len(), "thing is", "things are"), worse.join("; ")),
     };
+    let text = done.noticed.iter().fold(text, |text, noticed| format!("{text}. Noticed: {noticed}"));
     deliver_about(&context.state, Topic::FollowUp, recipients, &message_about(&run.id(), &done, &text)).await;
     rest_if_done(context);
     Ok(Some(Tended { follow_up: Some(done), ..Tended::saying(text) }))
@@ -206,15 +208,18 @@ async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: Lef
     Ok(Tended { exit, ..Tended::saying(left.says) })
 }
 
-/// What is worse than before the run, one text for each finding. If Belay cannot find out, that is worse, too.
-async fn find_worse(context: &Context, run: &RunDir) -> Vec<String> {
+/// What is worse than before the run, and what only informs. If Belay cannot find out, that is worse, too.
+async fn find_worse(context: &Context, run: &RunDir) -> (Vec<String>, Vec<String>) {
     let policy = Policy { accepted: Vec::new(), today: today() };
     let (gathered, findings) = match judge_since(context, run, &policy).await {
         Ok(judged) => judged,
-        Err(error) => return vec![format!("Belay could not look: {}", error.message)],
+        Err(error) => return (vec![format!("Belay could not look: {}", error.message)], Vec::new()),
     };
     let silent = gathered.facts.cluster.is_none().then(|| "the API of K3s does not answer".to_owned());
-    silent.into_iter().chain(findings.iter().filter_map(worse_in_words)).collect()
+    let in_words = |informs| {
+        findings.iter().filter(move |it| (it.severity == Severity::Info) == informs).filter_map(worse_in_words)
+    };
+    (silent.into_iter().chain(in_words(false)).collect(), in_words(true).collect())
 }
 
 /// A shortage during the run is over, and its report has told of it. It must not hold a policy up.

@@ -36,9 +36,9 @@ pub(crate) fn advisories_sentence(balance: &AdvisoryBalance) -> String {
     format!("advisories: {}", parts.join(" · "))
 }
 
-/// The advisories of a run, if it has brought the target to all nodes. Any other run has not closed them.
+/// The advisories of a run, if it has committed and Belay has seen what ran then.
 pub(crate) fn in_effect(report: &Report) -> Option<&AdvisoryBalance> {
-    report.advisories.as_ref().filter(|_| report.result == Some("committed") && !report.goal.is_on_clone())
+    report.advisories.as_ref().filter(|it| it.seen && report.result == Some("committed") && !report.goal.is_on_clone())
 }
 
 fn number(advisories: &[CountedAdvisory]) -> String {

@@ -41,7 +41,7 @@ fn tally(report: &Report) -> String {
     let done = nodes.iter().filter(|node| node.result == Some(EndState::Committed)).count();
     let is_same = nodes.iter().all(|node| node.to == report.to);
     let version = if is_same { report.to.to_string() } else { "the version from before the upgrade".to_owned() };
-    let gates = if done == nodes.len() { ", and every gate said yes" } else { "" };
+    let gates = if done == nodes.len() && report.passed_every_gate() { ", and every gate said yes" } else { "" };
     match (done, nodes.as_slice()) {
         (1, [only]) => format!("{} runs {version}{gates}.", only.node),
         (0, [_]) => "No other node was part of this run.".to_owned(),
@@ -54,7 +54,7 @@ fn tally(report: &Report) -> String {
 pub(crate) fn next(report: &Report) -> Vec<String> {
     let Some(worst) = report.worst_node().map(|node| &node.report) else { return Vec::new() };
     if !report.is_halted() || report.goal == Goal::Reboot {
-        return worst.next.clone();
+        return crate::verdict::next(worst);
     }
     let command = match &report.restore {
         Some(source) => format!("belay rollback {}", source.run),

@@ -9,6 +9,7 @@ use crate::model::Report;
 use crate::quantity::planned_duration;
 use crate::{count, date_and_time, duration};
 
+mod add_ons;
 mod advisories;
 mod changes;
 mod facts;
@@ -48,6 +49,7 @@ pub fn html(report: &Report) -> String {
             body {
                 main {
                     (head(report))
+                    (add_ons::left_open(report))
                     @if report.per_node.is_empty() {
                         (rehearsal::rehearsal(report))
                         (course(report))
@@ -61,6 +63,7 @@ pub fn html(report: &Report) -> String {
                     (changes::follow_ups(report))
                     (facts::facts(report))
                     (preview::preview(report))
+                    (add_ons::add_ons(report))
                     (advisories::advisories(report))
                     (risks::artifacts(report))
                     (risks::risks(report))

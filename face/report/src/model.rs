@@ -2,7 +2,7 @@
 //! formats are made from it.
 
 use belay_checks::{Acceptance, AdvisoryBalance, Finding};
-use belay_engine::{DnsProbe, EndState, Event, FollowUp, Record, RunState, WatchedSite};
+use belay_engine::{DnsProbe, EndState, Event, FollowUp, LeftOpen, Record, RunState, WatchedSite};
 use belay_facts::{Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
 use belay_plan::{Artifact, Expect, Goal, Plan, Preview, RestoreSource, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
@@ -20,6 +20,7 @@ mod dns;
 mod facts;
 mod gate;
 mod journal;
+mod left_open;
 mod load;
 mod lost;
 mod per_node;
@@ -36,6 +37,7 @@ pub use disturbed::Disturbed;
 pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};
+pub use left_open::AddOnReport;
 pub use lost::{Lost, LostObject, sorted_by_author};
 pub use per_node::NodeReport;
 pub use posture::NodePosture;
@@ -69,6 +71,14 @@ pub struct Report {
     pub exit_code: Option<u8>,
     /// What the user should do next, in order.
     pub next: Vec<String>,
+    /// Add-ons that did not arrive, nodes that were left out, and controls that got worse.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_open: Vec<LeftOpen>,
+    #[serde(skip)]
+    pub last_look: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
+    /// The images of K3s' add-ons, as they were read after the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub add_ons: Vec<AddOnReport>,
     pub started: Option<jiff::Timestamp>,
     pub took: Option<Span>,
     /// The steps of the way forward. If the run went back, the steps of the way back follow.
@@ -100,7 +110,7 @@ pub struct Report {
     pub artifacts: Vec<Artifact>,
     pub accepted: Vec<Acceptance>,
     pub findings: Vec<Finding>,
-    /// What the upgrade closes, leaves and opens if it commits, as it was counted when the run started.
+    /// What the upgrade has closed, left and opened. Unless it is `seen`, this is what the plan expected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advisories: Option<AdvisoryBalance>,
     /// The expected effect on workloads; `None` if there was no preview, or it was not kept.
@@ -184,6 +194,9 @@ impl Report {
                 .as_ref()
                 .map(|end| end.state.exit_code(is_requested || turn.as_ref().is_some_and(|turn| turn.asked))),
             next: Vec::new(),
+            left_open: Vec::new(),
+            last_look: left_open::last_look(records),
+            add_ons: left_open::add_ons(after),
             started: records.first().map(|record| record.at),
             took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
             api: api::api(records, turn_at, &steps),
@@ -232,8 +245,7 @@ impl Report {
                 (report.verdict, report.next, report.exit_code) = (verdict, next, Some(1));
             }
         } else {
-            report.verdict = verdict::verdict(&report);
-            report.next = verdict::next(&report);
+            report.conclude(verdict::verdict, verdict::next);
         }
         report
     }

@@ -22,10 +22,14 @@ pub fn since_text(facts: &Facts, findings: &[Finding], style: Style) -> String {
 pub(crate) fn follow_ups_text(done: &[FollowUp], style: Style) -> String {
     let line = |done: &FollowUp| {
         let when = format!("{} later ({})", planned_duration(done.after), date_and_time(done.at));
-        match done.worse.as_slice() {
-            [] => style.paragraph(Mark::Yes, &format!("{when}: nothing was worse than before")),
-            worse => style.paragraph(Mark::No, &format!("{when}: {}", worse.join("; "))),
-        }
+        let (mark, worse) = match done.worse.as_slice() {
+            [] => (Mark::Yes, "nothing was worse than before".to_owned()),
+            worse => (Mark::No, worse.join("; ")),
+        };
+        style.paragraph(
+            mark,
+            &done.noticed.iter().fold(format!("{when}: {worse}"), |all, it| format!("{all}. Noticed: {it}")),
+        )
     };
     done.iter().map(line).collect()
 }

@@ -38,6 +38,9 @@ pub fn status_text(status: &Status, style: Style) -> String {
         "run",
         &status.run.as_ref().map_or("none yet".to_owned(), |it| format!("{}: {}", it.run, style.cut(&it.says, 240))),
     );
+    text.extend(
+        status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("open", &style.cut(&open.says, 240))),
+    );
     text += &row("backup", &proven(&status.backup, "proven"));
     text += &row("drill", &proven(&status.drill, "held"));
     text +=

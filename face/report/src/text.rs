@@ -294,7 +294,7 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
             }));
         }
         Some(EndState::Committed) => {
-            mark = Mark::Yes;
+            mark = if report.left_open.is_empty() { Mark::Yes } else { Mark::Unsure };
             parts.push(report.verdict.clone());
             parts.extend(report.lost.as_ref().and_then(Lost::given_up_sentence));
             parts.push(format!("Took {}.", report.took.map(duration).unwrap_or_default()));

@@ -25,6 +25,7 @@ pub(crate) fn verdict(report: &Report) -> String {
             let copied = report.copied.as_ref().map_or_else(String::new, |copied| format!(" and in {copied}"));
             format!("{node} is backed up in {path}{copied}; proven: {level}.")
         }
+        EndState::Committed if !report.passed_every_gate() => format!("{node} runs {to}."),
         EndState::Committed => format!("{node} runs {to}, and every gate said yes through the soak."),
         EndState::Restored if turn.is_some_and(|turn| turn.asked) => {
             format!("{node} is back on {from}, as asked. The cluster is {}.", as_it_was(report))
@@ -71,8 +72,8 @@ pub(crate) fn not_well_yet(report: &Report) -> Option<String> {
         return Some(format!("not well yet: {first} is still away{others}"));
     }
     let back = report.steps.iter().filter(|step| step.back);
-    let unfinished = back.filter_map(|step| step.proof()?.get("unfinished")?.as_str()).next_back()?;
-    Some(format!("not well yet: {unfinished}"))
+    let unfinished = back.filter_map(|step| step.proof()?.get("unfinished")?.as_str()).next_back();
+    Some(format!("not well yet: {}", unfinished.or(report.left_open.first().map(|it| it.says.as_str()))?))
 }
 
 /// Completes "the cluster is …" for a run that went back.

@@ -14,7 +14,24 @@ use crate::releases::advisory::balance::{AdvisoryBalance, CountedAdvisory};
 pub fn advisory_balance(facts: &Facts, edge: &Edge, knowledge: &Knowledge, today: Date) -> AdvisoryBalance {
     let Knowledge { advisories, releases, .. } = knowledge;
     let days = Age::in_days(advisories.as_of, today);
-    AdvisoryBalance::new(facts, (&edge.from, edge.to.as_ref()), (advisories, releases), days)
+    AdvisoryBalance::new((facts, None), (&edge.from, edge.to.as_ref()), (advisories, releases), days)
+}
+
+/// The same after the run, from what the cluster ran `before` and `after` it.
+#[must_use]
+pub fn advisories_seen(
+    (before, after): (&Facts, &Facts),
+    edge: &Edge,
+    knowledge: &Knowledge,
+    today: Date,
+) -> AdvisoryBalance {
+    let Knowledge { advisories, releases, .. } = knowledge;
+    AdvisoryBalance::new(
+        (before, Some(after)),
+        (&edge.from, edge.to.as_ref()),
+        (advisories, releases),
+        Age::in_days(advisories.as_of, today),
+    )
 }
 
 pub(crate) fn opened(facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Vec<CountedAdvisory> {

@@ -3,7 +3,7 @@
 use belay_checks::AdvisoryComponent::{self, Containerd, Coredns, Etcd, Flannel, K3s, Kubernetes, Runc, Traefik};
 use belay_checks::{
     Acceptance, AdvisoryBalance, Components, Contents, CountedAdvisory, Knowledge, OsvRecord, Severity,
-    advisory_balance, check,
+    advisories_seen, advisory_balance, check,
 };
 use serde_json::{Value as Json, json};
 
@@ -171,4 +171,23 @@ fn no_upgrade_to_the_newest_release_of_the_next_minor_opens_anything() {
         let found = balance(json!({"edge": edge, "node": {"datastore": {"kind": "etcd"}}}));
         assert_eq!(ids(&found.opens), [""; 0], "{}", pair[1]);
     }
+}
+
+#[test]
+fn after_a_run_only_what_has_really_changed_closes_an_advisory() {
+    let with = |tag: &str| {
+        let cluster = json!({"workloads": workloads(&[&format!("rancher/mirrored-library-traefik:{tag}")])});
+        Fixture::patched(json!({"node": config("disable", "servicelb"), "cluster": cluster}))
+    };
+    let before = with("3.6.9");
+    let seen = |tag| {
+        advisories_seen((&before.facts(), &with(tag).facts()), &before.edge, knowledge(), "2026-09-01".parse().unwrap())
+    };
+    assert_eq!(ids(&seen("3.6.9").closes), [""; 0]);
+    let arrived = seen("3.7.1");
+    assert_eq!(versions(&arrived, Traefik), "3.6.9 3.7.1");
+    assert!(
+        !arrived.closes.is_empty() && arrived.closes.iter().all(|it| it.component == Traefik),
+        "the node is still old"
+    );
 }

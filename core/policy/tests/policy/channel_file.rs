@@ -29,6 +29,14 @@ fn a_release_is_published_after_its_time_with_its_digest() {
 }
 
 #[test]
+fn new_errors_that_an_earlier_version_stored_as_worse_hold_nothing() {
+    let mut runs = [got_worse(upgrade("1.36.3", 1), false)];
+    runs[0].aftermath.follow_ups.done[0].worse = vec!["K3s logs errors that the old version never logged (n1)".into()];
+    assert_eq!(newest(&runs, 20).unwrap(), "v1.36.3+k3s1");
+    assert_eq!(History(runs.to_vec()).worse_since_upgrade(), None);
+}
+
+#[test]
 fn a_release_that_has_not_proven_itself_is_never_published() {
     let good = || upgrade("1.36.3", 1);
     let mut unseen = good();
@@ -37,6 +45,10 @@ fn a_release_that_has_not_proven_itself_is_never_published() {
     for (why, runs) in [
         ("went back", vec![PastRun { end: Some(ClusterEnd::Whole(EndState::Restored)), ..good() }]),
         ("an agent went back", vec![PastRun { end: Some(ClusterEnd::Halted), ..good() }]),
+        (
+            "an add-on did not arrive, and an agent came later",
+            vec![PastRun { has_add_ons: Some(false), ..good() }, good()],
+        ),
         ("got worse", vec![got_worse(good(), false)]),
         ("got worse, and came to one more agent", vec![got_worse(good(), false), upgrade("1.36.3", 2)]),
         ("went back on one more agent", vec![good(), PastRun { end: None, gave_up: Some(tag("1.36.3")), ..good() }]),

@@ -43,6 +43,7 @@ pub fn upgrade(to: &str, day: u8) -> PastRun {
         allowance: None,
         binaries: [("amd64".to_owned(), Digest::of(to.as_bytes()))].into(),
         has_proven_backup: true,
+        has_add_ons: None,
         aftermath: Aftermath { ended: Some(at(&format!("2027-01-{day:02}T00:00Z"))), ..Aftermath::default() },
     }
 }
@@ -52,6 +53,7 @@ pub fn got_worse(mut run: PastRun, is_accepted: bool) -> PastRun {
         after: Span::seconds(600),
         at: Timestamp::UNIX_EPOCH,
         worse: vec!["K3s restarted (times: 2)".into()],
+        noticed: Vec::new(),
     };
     run.aftermath.follow_ups.done = vec![found];
     run.aftermath.accepted = vec![if is_accepted { "K3s restarted (times: 1)" } else { "A site is slow" }.into()];

@@ -28,6 +28,7 @@ fn after_run(to: &str, target: &str, end: EndState) -> History {
         gave_up: (end == EndState::Restored).then(|| tag(to)),
         allowance: Some(allowance(target)),
         binaries: Default::default(),
+        has_add_ons: Some(true),
         has_proven_backup: true,
         aftermath: Default::default(),
     }])

@@ -1,7 +1,9 @@
 //! Finds out which versions the target contains, and has `belay_checks` count the advisories of an upgrade.
 
-use belay_checks::{AdvisoryBalance, Contents, Edge, Knowledge, advisory_balance};
+use belay_checks::{AdvisoryBalance, Contents, Edge, Knowledge, advisories_seen, advisory_balance};
 use belay_facts::{Facts, K3sVersion};
+use belay_plan::Goal;
+use belay_runner::RunDir;
 use belay_runner::vault::{Release, cached_path, kept_contents};
 
 use crate::context::{Context, today};
@@ -11,6 +13,15 @@ use crate::planning::judge::running_version;
 pub fn count_advisories(facts: &Facts, to: Option<&K3sVersion>, knowledge: &Knowledge) -> Option<AdvisoryBalance> {
     let edge = Edge { from: running_version(facts).ok()?, to: to.cloned() };
     Some(advisory_balance(facts, &edge, knowledge, today()))
+}
+
+/// Counts again when an upgrade has ended. `None` for any other run, and if no API has told what runs.
+pub fn count_advisories_after(context: &Context, run: &RunDir, after: &Facts) -> Option<AdvisoryBalance> {
+    let plan = run.plan().ok().filter(|plan| plan.goal == Goal::Upgrade && after.cluster.is_some())?;
+    let (before, knowledge) = (run.facts("facts.json")?, &mut context.known().ok()?.knowledge.clone());
+    learn_cached_contents(context, &before, Some(&plan.to), knowledge);
+    let edge = Edge { from: running_version(&before).ok()?, to: Some(plan.to) };
+    Some(advisories_seen((&before, after), &edge, knowledge, today()))
 }
 
 /// Learns what the releases in the cache have told earlier plans: the target, and the one that runs. This downloads

@@ -37,6 +37,11 @@ pub fn read_history(context: &Context) -> Result<History, Error> {
 
 /// The lost follow-ups may have found something worse.
 fn damaged(error: &RunError) -> FollowUps {
-    let lost = FollowUp { after: Span::ZERO, at: jiff::Timestamp::UNIX_EPOCH, worse: vec![error.to_string()] };
+    let lost = FollowUp {
+        after: Span::ZERO,
+        at: jiff::Timestamp::UNIX_EPOCH,
+        worse: vec![error.to_string()],
+        noticed: Vec::new(),
+    };
     FollowUps { after: Vec::new(), done: vec![lost] }
 }

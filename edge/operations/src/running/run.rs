@@ -15,6 +15,7 @@ use crate::error::{Error, Kind};
 use crate::exit::Exit;
 use crate::gathering::facts::gather_facts;
 use crate::gathering::report::{keep_notes, report_with};
+use crate::planning::advisories::count_advisories_after;
 use crate::prepared::{Ended, Prepared};
 use crate::root::ensure_root;
 use crate::running::signals::listen_for_signals;
@@ -146,6 +147,10 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
         Ok(plan) => gather_facts(context.node_for(Some(&plan)).as_ref()).await.ok().map(|gathered| gathered.facts),
         Err(_) => None,
     };
+    if let Some(seen) = after.as_ref().and_then(|after| count_advisories_after(context, dir, after)) {
+        // Otherwise the report has the count of the plan, and says so.
+        let _ = dir.keep("advisories.json", &seen);
+    }
     let report = match report_with(dir, after.as_ref()) {
         Ok(report) => report,
         Err(error) => {

@@ -50,7 +50,7 @@ pub async fn wait_for_applications(
         } else if gate == GateName::AddOns {
             proof.insert(UNFINISHED.to_owned(), json!(answer.says));
             let next = "look at the add-ons: k3s kubectl -n kube-system get pods".to_owned();
-            open.push(LeftOpen { what: OpenKind::AddOn, name: gate.to_string(), says: answer.says, next });
+            open.push(LeftOpen { what: OpenKind::AddOn, name: LeftOpen::ROLLOUTS.to_owned(), says: answer.says, next });
         } else {
             book.record(Event::Note { says: format!("the old version is back, but {}", answer.says) })?;
         }

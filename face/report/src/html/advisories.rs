@@ -2,7 +2,7 @@ use belay_checks::CountedAdvisory;
 use maud::{Markup, html};
 
 use super::section;
-use crate::advisories_text::{advisories_sentence, in_effect};
+use crate::advisories_text::advisories_sentence;
 use crate::model::Report;
 
 /// The advisories that the upgrade opens, closes and leaves, and the versions for which they were counted.
@@ -22,7 +22,12 @@ pub(super) fn advisories(report: &Report) -> Markup {
             }
         }
     });
-    let lead = if in_effect(report).is_some() { "" } else { "This holds only once all nodes run the new version." };
+    let is_seen = report.advisories.as_ref().is_some_and(|balance| balance.seen);
+    let lead = if is_seen {
+        "Counted from what ran after the run."
+    } else {
+        "This holds only once all nodes and add-ons run the new version."
+    };
     section("advisories", "Security advisories", lead, content)
 }
 

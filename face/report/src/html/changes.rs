@@ -40,13 +40,14 @@ pub(super) fn follow_ups(report: &Report) -> Markup {
     let content = (!report.follow_ups.is_empty()).then(|| {
         markup! {
             div.scroll { table.facts {
-                thead { tr { th { "after" } th { "at" } th { "worse than before the upgrade" } } }
+                thead { tr { th { "after" } th { "at" } th { "worse than before the upgrade" } th { "noticed" } } }
                 tbody {
                     @for done in &report.follow_ups {
                         tr {
                             td { (planned_duration(done.after)) }
                             td { (date_and_time(done.at)) }
                             td { @if done.worse.is_empty() { "nothing" } @else { ul { @for worse in &done.worse { li { (worse) } } } } }
+                            td { (done.noticed.join("; ")) }
                         }
                     }
                 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_engine::{ClusterEnd, EndState, WatchedSite};
 
 use super::{EndReport, NodeReport, Report, client_gap, dns};
-use crate::{cluster_verdict, quantity};
+use crate::{cluster_verdict, quantity, verdict};
 
 impl Report {
     /// Adds how the run went on each of several nodes. `end` is that of the whole run, and `without` are the nodes that
@@ -29,8 +29,13 @@ impl Report {
         (self.per_node, self.without) = (per_node, without);
         let worst = self.worst_node().and_then(|node| node.report.end.clone());
         self.end = end.and(worst).map(|own| EndReport { at: last.unwrap_or(own.at), ..own });
-        self.verdict = cluster_verdict::verdict(&self);
-        self.next = cluster_verdict::next(&self);
+        let looked = |own: &Self| own.last_look.as_ref().map(|(at, _)| *at);
+        let newest = self.per_node.iter().filter_map(|node| looked(&node.report)).max();
+        for own in self.per_node.iter_mut().map(|node| &mut node.report).filter(|own| looked(own) < newest) {
+            own.last_look = None;
+            own.conclude(verdict::verdict, verdict::next);
+        }
+        self.conclude(cluster_verdict::verdict, cluster_verdict::next);
         self
     }
 

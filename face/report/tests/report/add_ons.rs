@@ -70,3 +70,28 @@ fn a_way_back_does_not_call_the_cluster_as_it_was_while_a_site_is_away_and_print
     assert!(!shown.contains("as it was") && !report.verdict.contains("as it was") && !shown.contains('{'), "{shown}");
     assert!(report.next[0].starts_with("find out why https://shop.example/ is away"));
 }
+
+#[test]
+fn an_add_on_that_did_not_arrive_stands_in_every_form_and_in_next() {
+    let says = "traefik runs 3.6.9, not 3.7.1";
+    for (mut story, last) in [(story::committed(), "n1.soak"), (story::kubelet_no(), "n1.back.gate")] {
+        for record in &mut story.records {
+            if let Event::Outcome { step, proof, .. } = &mut record.event
+                && step == last
+            {
+                *proof = json!({ "left-open": [{ "what": "add-on", "name": "traefik", "says": says, "next": "look at it" }] });
+            }
+        }
+        let report = report(&story);
+        for form in
+            [report.verdict.clone(), words(&text(&report, Style::default(), None)), markdown(&report), html(&report)]
+        {
+            assert!(
+                form.contains(says) && !form.contains("every gate said yes") && !form.contains("is as it was"),
+                "{form}"
+            );
+        }
+        assert_eq!(serde_json::to_value(&report).unwrap()["left-open"][0]["says"], says);
+        assert!(report.next[0] == "look at it" && !report.next.concat().contains("nothing"), "{:?}", report.next);
+    }
+}

@@ -20,8 +20,9 @@ fn balance() -> AdvisoryBalance {
     serde_json::from_value(balance).unwrap()
 }
 
-fn report(story: &Story) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[]).with_advisories(Some(balance()))
+fn report(story: &Story, seen: bool) -> Report {
+    Report::from_journal(&story.plan, &story.records, None, None, &[])
+        .with_advisories(Some(AdvisoryBalance { seen, ..balance() }))
 }
 
 fn words(text: &str) -> String {
@@ -29,10 +30,10 @@ fn words(text: &str) -> String {
 }
 
 #[test]
-fn a_run_that_went_back_claims_no_closed_advisories() {
+fn a_run_that_went_back_or_saw_nothing_afterwards_claims_no_closed_advisories() {
     assert_eq!(words(&advisories_text(&balance(), Style::default())), format!("! advisories: {LINE}"));
-    for (story, holds) in [(story::committed(), true), (story::kubelet_no(), false)] {
-        let report = report(&story);
+    for (story, holds) in [(story::committed(), true), (story::committed(), false), (story::kubelet_no(), false)] {
+        let report = report(&story, holds);
         assert_eq!(words(&text(&report, Style::default(), None)).contains(LINE), holds);
         assert_eq!(markdown(&report).contains("closes 2"), holds);
         assert_eq!(html(&report).contains("holds only once"), !holds);
@@ -41,7 +42,7 @@ fn a_run_that_went_back_claims_no_closed_advisories() {
 
 #[test]
 fn the_page_and_json_have_every_advisory() {
-    let report = report(&story::committed());
+    let report = report(&story::committed(), true);
     let (page, json) = (html(&report), serde_json::to_string(&report).unwrap());
     assert!((1..=7).all(|number| [&page, &json].iter().all(|it| it.contains(&format!("CVE-{number}")))));
     assert!(page.contains("&lt;script&gt;") && !page.contains("<script>"));

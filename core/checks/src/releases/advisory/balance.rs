@@ -30,6 +30,9 @@ pub struct AdvisoryBalance {
     pub list_days: i32,
     /// How many OSV records of the user were added to the list.
     pub own_records: usize,
+    /// Whether the versions after the upgrade were read from the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub seen: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,8 +56,9 @@ pub struct CountedComponent {
 }
 
 impl AdvisoryBalance {
+    /// `afterwards` are the facts from after the run, if it has ended.
     pub(crate) fn new(
-        facts: &Facts,
+        (facts, afterwards): (&Facts, Option<&Facts>),
         (from, to): (&K3sVersion, Option<&K3sVersion>),
         (list, releases): (&Advisories, &Releases),
         list_days: i32,
@@ -69,7 +73,10 @@ impl AdvisoryBalance {
                 InUse::As(version) => (Some(version), new.as_ref()),
                 InUse::Pinned(version) => (Some(version), None),
             };
-            let after = new.map_or_else(|| before.clone(), |new| new.of(component).cloned());
+            let after = match afterwards {
+                Some(facts) => running(component, facts, from, releases),
+                None => new.map_or_else(|| before.clone(), |new| new.of(component).cloned()),
+            };
             match before.zip(after) {
                 Some(both) => drop(versions.insert(component, both)),
                 None => not_counted.push(component),
@@ -106,7 +113,19 @@ impl AdvisoryBalance {
             list_as_of: list.as_of,
             list_days,
             own_records: list.own_records,
+            seen: afterwards.is_some(),
         }
+    }
+}
+
+/// The version of a component after a run. A node that stayed behind keeps the advisories of `from` open.
+fn running(component: AdvisoryComponent, facts: &Facts, from: &K3sVersion, releases: &Releases) -> Option<Version> {
+    let kubelets = facts.cluster.iter().flat_map(|it| &it.nodes).filter_map(|node| node.kubelet.parse().ok());
+    let oldest = kubelets.chain(facts.oldest_version()).min()?.max(from.clone());
+    match InUse::of(component, facts, &oldest) {
+        InUse::No | InUse::Unknown => None,
+        InUse::AsReleased => releases.contents(&oldest).of(component).cloned(),
+        InUse::As(version) | InUse::Pinned(version) => Some(version),
     }
 }
 
