@@ -5,6 +5,7 @@
 
 mod add_on;
 mod architecture;
+mod author;
 mod bootstrap;
 mod chat;
 mod cluster;
@@ -40,6 +41,7 @@ mod way_class;
 
 pub use add_on::AddOn;
 pub use architecture::Architecture;
+pub use author::Author;
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
 pub use chat::defused;
 pub use cluster::{

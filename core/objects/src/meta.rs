@@ -6,9 +6,9 @@ use crate::Message;
 use crate::object::TypeMeta;
 use crate::value::{Field, Value};
 
-const METADATA: Field = Field(1, "metadata");
-const LABELS: Field = Field(11, "labels");
-const ANNOTATIONS: Field = Field(12, "annotations");
+pub(crate) const METADATA: Field = Field(1, "metadata");
+pub(crate) const LABELS: Field = Field(11, "labels");
+pub(crate) const ANNOTATIONS: Field = Field(12, "annotations");
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 

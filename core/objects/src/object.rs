@@ -71,6 +71,21 @@ impl<'a> Object<'a> {
         Some(Self { api_version, kind, meta, body })
     }
 
+    /// The same object without its UID and in this namespace, as the API takes protobuf. `None` if it is JSON.
+    #[must_use]
+    pub fn protobuf_in(&self, namespace: &str) -> Option<Vec<u8>> {
+        let Value::Bytes(raw) = self.body else { return None };
+        let field = |number: u8, parts: &[&[u8]]| {
+            let (mut head, content) = (vec![number << 3 | 2], parts.concat());
+            buffa::encoding::encode_varint(content.len() as u64, &mut head);
+            [head, content].concat()
+        };
+        // Protobuf merges a message that comes twice, and the later fields win.
+        let metadata = field(1, &[&field(3, &[namespace.as_bytes()]), &field(5, &[])]);
+        let type_meta = field(1, &[&field(1, &[self.api_version.as_bytes()]), &field(2, &[self.kind.as_bytes()])]);
+        Some([MAGIC, &type_meta, &field(2, &[raw, &metadata])].concat())
+    }
+
     /// Its metadata.
     #[must_use]
     pub fn meta(&self) -> &Meta<'a> {

@@ -58,6 +58,7 @@ mod shot;
 mod spare_balancers;
 mod spare_dns;
 mod spare_pods;
+mod stored_object;
 mod take_over;
 mod tls;
 mod upgrade_tools;

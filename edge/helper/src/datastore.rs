@@ -147,6 +147,19 @@ impl Datastore {
         })
     }
 
+    /// Calls `each` with those of `keys` that are live, and their values.
+    pub(crate) fn values(&self, keys: &[String], each: &mut dyn FnMut(&str, &[u8])) -> Result<(), DatastoreError> {
+        match self {
+            Sqlite(database) => {
+                for key in keys {
+                    database.value(key)?.inspect(|value| each(key, value));
+                }
+            }
+            Etcd(store) => store.values(keys, each)?,
+        }
+        Ok(())
+    }
+
     /// False when some of what was written cannot be told.
     pub(crate) fn is_complete(&self) -> bool {
         match self {

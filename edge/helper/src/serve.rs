@@ -264,6 +264,7 @@ fn answer_request<W: Write>(
         Request::Difference { what, run, within } => {
             Ok(Reply::Difference(restorable::difference(places, *what, run, within.duration())?))
         }
+        Request::LostValues { run } => Ok(Reply::LostValues(crate::datastore::lost::kept_values(places, run))),
         Request::Objects { fresh, within } => {
             Ok(Reply::Objects(Box::new(crate::requests::inventory::inventory(places, *fresh, within.duration())?)))
         }

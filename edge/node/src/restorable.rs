@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use belay_facts::{CopyKind, Digest, Span};
-use belay_wire::{Difference, Earlier, Reply, Request, Restorable};
+use belay_wire::{Difference, Earlier, LostValues, Reply, Request, Restorable};
 use tokio::io::AsyncRead;
 
 use crate::{Link, LinkError};
@@ -70,6 +70,18 @@ impl Link {
             _ => None,
         }
         .ok_or_else(|| LinkError::Confused { node: self.node().to_owned(), what: doing.to_owned() })
+    }
+
+    /// The content of the users' objects that the way back of a run has lost.
+    ///
+    /// # Errors
+    /// If the node does not answer.
+    pub async fn lost_values(&mut self, run: &str) -> Result<LostValues, LinkError> {
+        let what = "send the objects that were set aside";
+        match self.call(&Request::LostValues { run: run.to_owned() }, what, COMPARE, |_| {}).await? {
+            Reply::LostValues(values) => Ok(values),
+            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
+        }
     }
 
     /// The objects that were written after one of these earlier states.

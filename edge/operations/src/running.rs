@@ -2,6 +2,7 @@
 
 pub mod after_boot;
 pub mod history;
+mod lost_objects;
 pub mod on_clone;
 pub mod run;
 pub mod signals;

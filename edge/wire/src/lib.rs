@@ -29,7 +29,8 @@ pub use leftover::{Leftover, LeftoverKind};
 pub use load::LoadLook;
 pub use port::{PortClosed, PortHistory};
 pub use reply::{
-    BackupListing, Difference, Fault, FaultKind, Held, Inspection, Observation, PemFile, Progress, Reply, StepProbe,
+    BackupListing, Difference, Fault, FaultKind, Held, Inspection, LostValues, Observation, PemFile, Progress, Reply,
+    StepProbe,
 };
 pub use request::{Approve, HELLO_VERSION, Mutation, Request, Way};
 pub use under_way::{StartupWork, Work};

@@ -95,6 +95,7 @@ pub enum Reply {
     Leftovers(Vec<Leftover>),
     Restorables(Vec<Restorable>),
     Difference(Difference),
+    LostValues(LostValues),
     Earlier(Box<Earlier>),
     Abandonment(Abandonment),
     Objects(Box<Inventory>),
@@ -215,6 +216,17 @@ pub enum StepProbe {
     Partial {
         what: String,
     },
+}
+
+/// Objects as the datastore had them, in base64, by their keys.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostValues(pub BTreeMap<String, String>);
+
+/// Only the keys, because the values may be Secrets.
+impl std::fmt::Debug for LostValues {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.0.keys()).finish()
+    }
 }
 
 /// What clients have written since an earlier state.

@@ -1,7 +1,8 @@
 //! Prints why a command failed, and what to type next.
 
+use belay_facts::Author;
 use belay_operations::{Detail, Error, Exit, Kind, LostWrites};
-use belay_report::{LostObject, Mark, findings_text, sorted_by_author};
+use belay_report::{LostObject, Mark, findings_text};
 use serde_json::json;
 
 use crate::output::{self, print, print_note};
@@ -47,15 +48,16 @@ pub fn unread_text(notes: &[String]) -> String {
 }
 
 fn print_lost_objects(LostWrites { lost, .. }: &LostWrites) {
-    let (style, objects) = (output::style(), lost_objects(lost));
-    for object in sorted_by_author(&objects).into_iter().take(MAX_SHOWN) {
+    let (style, mut objects) = (output::style(), lost_objects(lost));
+    objects.retain(|object| object.author() == Author::User);
+    for object in objects.iter().take(MAX_SHOWN) {
         print(&style.paragraph(Mark::Plain, &format!("{:13} {}", object.change.replace('-', " "), object.display())));
     }
     let more = objects.len().saturating_sub(MAX_SHOWN) as u64 + lost.unlisted;
     if more > 0 {
         print(&style.paragraph(Mark::Plain, &format!("and {more} more; --output json lists all")));
     }
-    if !lost.complete && !objects.is_empty() {
+    if !lost.complete && !lost.objects.is_empty() {
         print(
             &style.paragraph(Mark::Unsure, "The datastore no longer has all changes, so this list may be incomplete."),
         );
@@ -63,7 +65,8 @@ fn print_lost_objects(LostWrites { lost, .. }: &LostWrites) {
 }
 
 fn lost_objects(lost: &belay_node::Difference) -> Vec<LostObject> {
-    let convert = |belay_node::LostObject { resource, namespace, name, change, key, .. }| LostObject {
+    let convert = |belay_node::LostObject { resource, namespace, name, change, key, by }| LostObject {
+        by: by.or(Some(Author::by_name(&resource, &namespace, &name))),
         resource,
         namespace,
         name,

@@ -1,5 +1,6 @@
 //! The report of a run as one HTML page, without scripts and without anything loaded from elsewhere.
 
+use belay_facts::Author;
 use maud::{DOCTYPE, Markup, PreEscaped, html as markup};
 
 use belay_engine::EndState;
@@ -132,9 +133,9 @@ fn head(report: &Report) -> Markup {
                 }
                 @if let Some(lost) = &report.lost {
                     @if lost.given_up {
-                        (figure("Given up", &count(lost.objects.len(), "object", "objects"), "written since then"))
+                        (figure("Given up", &count(lost.by(Author::User).count(), "object of yours", "objects of yours"), "written since then"))
                     } @else {
-                        (figure("Set aside", &count(lost.objects.len(), "object", "objects"), "written after the swap"))
+                        (figure("Set aside", &count(lost.by(Author::User).count(), "object of yours", "objects of yours"), "written after the swap"))
                     }
                 }
                 @if let Some(level) = report.receipt.as_ref().and_then(|receipt| receipt.level.as_ref()) {

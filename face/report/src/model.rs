@@ -38,7 +38,7 @@ pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};
 pub use left_open::AddOnReport;
-pub use lost::{Lost, LostObject, sorted_by_author};
+pub use lost::{Lost, LostObject, SavedObjects, count_by_author};
 pub use per_node::NodeReport;
 pub use posture::NodePosture;
 pub use receipt::Receipt;

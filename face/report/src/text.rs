@@ -233,9 +233,7 @@ fn going_back(report: &Report, turn: &TurnReport, style: Style) -> String {
         match (lost.complete, n) {
             (true, 0) => line.push_str(" Only heartbeats were written after the swap."),
             (true, _) => line.push_str(&format!(
-                " {} written after the swap {} set aside (listed in the report).",
-                count(n, "object", "objects"),
-                if n == 1 { "is" } else { "are" }
+                " Written after the swap, and set aside: {}.", lost.counted()
             )),
             (false, _) => line.push_str(&format!(
                 " Everything written after the swap is set aside in {}. It could not be read completely, so the list in the report ({n}) is incomplete.",
@@ -342,7 +340,11 @@ fn next_steps(report: &Report, style: Style) -> String {
     let mut first = true;
     for step in &report.next {
         let label = if first { "Next: " } else { "      " };
-        for (index, line) in style.wrap(step, style.width.saturating_sub(8)).iter().enumerate() {
+        // A command that is broken over two lines cannot be copied.
+        let command = report.lost.as_ref().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
+        let command = command.filter(|it| !it.is_empty() && step.ends_with(it));
+        let words = style.wrap(step.trim_end_matches(command.unwrap_or("\n")), style.width.saturating_sub(8));
+        for (index, line) in words.into_iter().chain(command.map(|it| style.plain(it))).enumerate() {
             out.push_str(&format!("  {}{line}\n", if index == 0 { label } else { "      " }));
         }
         first = false;

@@ -156,7 +156,7 @@ pub(crate) fn difference(places: &Places, what: CopyKind, run: &str, within: Dur
         Err(fault) => Ok((Lost::default(), Some(fault.message))),
     };
     tree::remove_tree(&scratch)?;
-    let (Lost { complete, mut objects, uncounted }, unread) = compared?;
+    let (Lost { complete, mut objects, uncounted, .. }, unread) = compared?;
     let unlisted = objects.len().saturating_sub(LISTED) as u64;
     objects.truncate(LISTED);
     Ok(Difference { complete, objects, unlisted, uncounted, unread })

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use belay_wire::{Change, LostObject};
+use belay_wire::{Change, LostObject, LostValues};
 use serde::{Deserialize, Serialize};
 
 use crate::datastore::{Datastore, DatastoreError};
+
+mod content;
+
+pub(crate) use content::{keep_values, kept_values};
 
 /// The list of a put-back, kept in `lost.json` beside the node's journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +18,8 @@ pub(crate) struct Lost {
     pub complete: bool,
     pub objects: Vec<LostObject>,
     pub uncounted: BTreeMap<String, u64>,
+    #[serde(skip)]
+    pub values: LostValues,
 }
 
 /// From where on the abandoned datastore was written by itself.
@@ -68,6 +74,8 @@ pub(crate) fn compare(kept: &Datastore, since: Since, abandoned: &Datastore) -> 
         }
     }
     lost.objects.sort_unstable();
+    // The list is right without it, so a value that cannot be read fails nothing.
+    let _ = content::add_content(&mut lost, kept, abandoned);
     Ok(lost)
 }
 
@@ -77,7 +85,7 @@ impl Lost {
             Kind::Own => {}
             Kind::Counted(what) => *self.uncounted.entry(what.to_owned()).or_default() += 1,
             Kind::Object { resource, namespace, name } => {
-                self.objects.push(LostObject { resource, namespace, name, change, key: key.to_owned() });
+                self.objects.push(LostObject { resource, namespace, name, change, key: key.to_owned(), by: None });
             }
         }
     }
@@ -97,7 +105,7 @@ enum Kind {
 
 /// What a key of the datastore is. Kubernetes' form is `/registry/[group/]resource/[namespace/]name`.
 fn kind(key: &str) -> Kind {
-    if key == "compact_rev_key" || key.starts_with("gap-") || key == "/registry/health" {
+    if key.starts_with("compact_rev_key") || key.starts_with("gap-") || key == "/registry/health" {
         return Kind::Own;
     }
     // K3s' certificates and keys, encrypted; put back with the directory.

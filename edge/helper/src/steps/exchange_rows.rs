@@ -6,7 +6,7 @@ use belay_wire::Fault;
 
 use crate::datastore::Datastore;
 use crate::datastore::external::Exchange;
-use crate::datastore::lost::{Lost, Since, compare};
+use crate::datastore::lost::{Lost, Since, compare, keep_values};
 use crate::exchange::plan::MARGIN;
 use crate::exchange::rows::{exchange_of, scratch_of_rows, stored_rows};
 use crate::files::fault::{Attempt as _, refused};
@@ -46,6 +46,7 @@ impl Effect for ExchangeRows {
         let left = what_is_left(step, &exchange, loaded.1).unwrap_or_default();
         let _ = durable::remove(&scratch_of_rows(step));
         let _ = serde_json::to_vec(&left).map(|json| durable::replace(&step.left_list(), &json, 0o600));
+        keep_values(step.places, &step.mutation.run, &left);
         Ok(RowsProof { before: exchange.before, revision })
     }
 

@@ -12,7 +12,7 @@ use belay_wire::{Fault, PutBackProof};
 
 use crate::datastore::Datastore;
 use crate::datastore::home::Home;
-use crate::datastore::lost::{Lost, Since, compare};
+use crate::datastore::lost::{Lost, Since, compare, keep_values};
 use crate::datastore::mark::is_marked;
 use crate::exchange::binary::has_binary;
 use crate::exchange::down::Down;
@@ -104,6 +104,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let json = serde_json::to_vec(&lost).attempt(|| "the list of what is left behind has no JSON form")?;
     durable::replace(&step.left_list(), &json, 0o600)
         .attempt(|| "the list of what is left behind could not be written")?;
+    keep_values(step.places, &step.mutation.run, &lost);
     let staged = step.run().staged.clone().ok_or_else(|| refused("nothing is staged on this node"))?;
     let highest = rebuilt.revision.max(kept.revision).max(seen);
     Ok(ExchangePlan {
@@ -174,9 +175,11 @@ fn list_what_is_left(step: &mut Step<'_>, copy: &Home, revision: u64) {
     let kind = step.target().datastore;
     let read =
         Datastore::of_home(copy, kind).and_then(|earlier| Ok((earlier, Datastore::of_home(&step.home(), kind)?)));
-    let lost = read.and_then(|(earlier, present)| compare(&earlier, Since::forked(revision), &present));
-    let json = serde_json::to_vec(&lost.unwrap_or_default()).unwrap_or_default();
+    let lost =
+        read.and_then(|(earlier, present)| compare(&earlier, Since::forked(revision), &present)).unwrap_or_default();
+    let json = serde_json::to_vec(&lost).unwrap_or_default();
     let _ = durable::replace(&step.left_list(), &json, 0o600);
+    keep_values(step.places, &step.mutation.run, &lost);
 }
 
 fn restore_proof(step: &Step<'_>, plan: &ExchangePlan) -> PutBackProof {

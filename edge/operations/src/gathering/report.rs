@@ -13,10 +13,12 @@ use crate::error::Error;
 
 /// The file with notes from after the end of a run.
 const NOTES: &str = "notes.json";
+/// The file that says where the lost objects of the user are.
+pub const SAVED_OBJECTS: &str = "saved-objects.json";
 
 /// The report of a run from the current records of its journal.
 pub fn read_report(dir: &RunDir) -> Result<Report, Error> {
-    report_with(dir, dir.facts("facts-after.json").as_ref())
+    Ok(report_with(dir, dir.facts("facts-after.json").as_ref())?.with_saved_objects(read_saved(dir, SAVED_OBJECTS)))
 }
 
 /// The report with these facts from after the run instead of the saved ones.

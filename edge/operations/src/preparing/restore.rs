@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use belay_facts::{CopyKind, Destination};
-use belay_node::{Link, Restorable};
+use belay_node::{Link, LostObject, Restorable};
 use belay_plan::{EarlierState, GoingBack, Refusal};
-use belay_report::{count, size};
+use belay_report::{count_by_author, size};
 
 use super::several_servers::plan_servers;
 use crate::context::{Context, today};
@@ -102,20 +102,20 @@ pub async fn ensure_loss_is_confirmed(
     }
     let since = jiff::Timestamp::from_second(since.as_second()).unwrap_or(since);
     let lost = link.difference(copy.what, &copy.run).await?;
-    let (verb, moment) = match copy.what {
-        CopyKind::Kept => ("rollback", "commit"),
-        CopyKind::Backup => ("restore", "backup"),
+    let (verb, moment, state) = match copy.what {
+        CopyKind::Kept => ("rollback", "commit", format!("as it was before run {}", copy.run)),
+        CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
     };
     let wrong_time =
         typed.map(|_| format!("the time that you typed is not that of the {moment}; ")).unwrap_or_default();
-    let objects = lost.objects.len().saturating_add(usize::try_from(lost.unlisted).unwrap_or(usize::MAX));
+
     let what = match &lost.unread {
         Some(unread) => format!("everything written since then, which Belay cannot list: {unread}"),
-        None => format!("{} written since then", count(objects, "object", "objects")),
+        None => count_by_author(lost.objects.iter().map(LostObject::author), lost.unlisted),
     };
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{without}", copy.run);
-    Err(Error::refused(format!("{wrong_time}going back to {} as of {} loses {what}", copy.version, copy.taken_at()))
+    Err(Error::refused(format!("{wrong_time}going back to {} {state} loses {what}", copy.version))
         .with_hint(format!("to go back and lose them, type the time of the {moment}: {command}"))
         .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
         .with_detail(Detail::LostWrites(Box::new(LostWrites { earlier: copy.clone(), since, lost }))))

@@ -14,10 +14,11 @@ use crate::context::Context;
 use crate::error::{Error, Kind};
 use crate::exit::Exit;
 use crate::gathering::facts::gather_facts;
-use crate::gathering::report::{keep_notes, report_with};
+use crate::gathering::report::{SAVED_OBJECTS, keep_notes, report_with};
 use crate::planning::advisories::count_advisories_after;
 use crate::prepared::{Ended, Prepared};
 use crate::root::ensure_root;
+use crate::running::lost_objects::save_lost_objects;
 use crate::running::signals::listen_for_signals;
 use crate::running::telling::{reachable_recipients, tell_of_begin, tell_of_end, tell_of_error};
 use crate::running::tending::rest_if_done;
@@ -158,6 +159,10 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
             return Ended { exit, report: None, page: None };
         }
     };
+    let saved = save_lost_objects(context, context.node_for(dir.plan().ok().as_ref()).as_ref(), &report).await;
+    // The report that is being written has it too.
+    saved.iter().for_each(|saved| drop(dir.keep(SAVED_OBJECTS, saved)));
+    let report = report.with_saved_objects(saved);
     let untold = tell_of_end(&context.state, recipients, &report).await;
     let report = report.with_notes(keep_notes(dir, untold));
     let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));

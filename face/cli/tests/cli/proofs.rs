@@ -34,6 +34,7 @@ fn the_report_reads_every_field_of_a_receipt() {
 #[test]
 fn the_report_reads_every_field_about_lost_writes() {
     let object = LostObject {
+        by: None,
         resource: "configmaps".into(),
         namespace: "default".into(),
         name: "a".into(),

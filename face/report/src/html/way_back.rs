@@ -1,8 +1,9 @@
+use belay_facts::Author;
 use belay_plan::WayClass;
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Lost, Report, sorted_by_author};
+use crate::model::{Lost, Report};
 use crate::quantity::planned_duration;
 use crate::{count, date_and_time, size};
 
@@ -16,17 +17,11 @@ pub(super) fn lost(report: &Report) -> Markup {
             @if lost.objects.is_empty() {
                 p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the swap." } }
             } @else {
-                div.scroll { table {
-                    thead { tr { th { "change" } th { "resource" } th { "namespace" } th { "name" } } }
-                    tbody { @for object in sorted_by_author(&lost.objects) {
-                        tr {
-                            td { span.change.(object.change) { (object.change.replace('-', " ")) } }
-                            td { (object.resource) }
-                            td { @if object.namespace.is_empty() { span.none { "cluster" } } @else { (object.namespace) } }
-                            td { (object.name) @if !object.key.is_empty() { br; code.quiet { (object.key) } } }
-                        }
-                    } }
-                } }
+                p { (lost.counted()) "." }
+                (objects(lost, Author::User))
+                @if lost.by(Author::System).next().is_some() {
+                    details.more { summary { "Those of K3s, its controllers and Belay" } (objects(lost, Author::System)) }
+                }
                 @if lost.unlisted > 0 {
                     p { "And " (lost.unlisted) " more, named in " code { @if lost.given_up { "left.json" } @else { "lost.json" } } " beside the run's journal on the node." }
                 }
@@ -42,9 +37,29 @@ pub(super) fn lost(report: &Report) -> Markup {
     section("lost", "Objects that are no longer in the cluster", lead, content)
 }
 
+fn objects(lost: &Lost, author: Author) -> Markup {
+    html! {
+        @if lost.by(author).next().is_some() {
+            div.scroll { table {
+                thead { tr { th { "change" } th { "resource" } th { "namespace" } th { "name" } } }
+                tbody { @for object in lost.by(author) { tr {
+                    td { span.change.(object.change) { (object.change.replace('-', " ")) } }
+                    td { (object.resource) }
+                    td { @if object.namespace.is_empty() { span.none { "cluster" } } @else { (object.namespace) } }
+                    td { (object.name) @if !object.key.is_empty() { br; code.quiet { (object.key) } } }
+                } } }
+            } }
+        }
+    }
+}
+
 fn lost_details(lost: &Lost) -> Markup {
     html! {
         dl.pairs {
+            @if let Some(saved) = &lost.saved {
+                @if saved.objects > 0 { div { dt { "yours come back with" } dd { code { (saved.command) } } } }
+                @for why in &saved.left_out { div { dt { "not saved" } dd { (why) } } }
+            }
             @if !lost.abandoned.is_empty() { div { dt { "set aside in" } dd { code { (lost.abandoned) } } } }
             @if !lost.uncounted.is_empty() {
                 div { dt { "heartbeats, not listed" } dd {

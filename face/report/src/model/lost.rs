@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use belay_facts::Author;
 use belay_plan::StepKind;
 use serde::{Deserialize, Serialize};
 
-use super::StepReport;
+use super::{Report, StepReport};
+use crate::count;
 
 /// The objects that the abandoned version had written, from the proof of `put-back`. For a successful restore, the
 /// objects that it gave up.
@@ -35,6 +37,8 @@ pub struct Lost {
     pub revision: u64,
     pub kept_revision: u64,
     pub abandoned_revision: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<SavedObjects>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,39 +51,33 @@ pub struct LostObject {
     /// `created`, `changed`, `deleted` or `came-and-went`.
     pub change: String,
     pub key: String,
+    #[serde(default)]
+    pub by: Option<Author>,
 }
 
-/// Kinds that Kubernetes and K3s write, and users hardly ever.
-const SYSTEM_KINDS: [&str; 12] = [
-    "nodes",
-    "csinodes",
-    "endpoints",
-    "endpointslices",
-    "addons",
-    "etcdsnapshotfiles",
-    "apiservices",
-    "flowschemas",
-    "prioritylevelconfigurations",
-    "ipaddresses",
-    "servicecidrs",
-    "leasecandidates",
-];
-/// The default roles of Kubernetes whose names do not begin with `system:`.
-const SYSTEM_ROLES: [&str; 4] = ["admin", "cluster-admin", "edit", "view"];
+/// The file with the lost objects of the user.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SavedObjects {
+    /// On the machine on which Belay ran. Empty if it could save none.
+    pub file: String,
+    pub objects: usize,
+    /// The command that applies them.
+    pub command: String,
+    /// The objects that the file lacks, each with the reason.
+    pub left_out: Vec<String>,
+}
 
 impl LostObject {
-    /// Whether K3s, a controller or Belay probably wrote the object, and not a user. This is the case for objects in
-    /// their own namespaces, for kinds that users hardly ever write, and for roles that K3s updates at every start.
-    fn is_written_by_system(&self) -> bool {
-        let kind = self.resource.rsplit('/').next().unwrap_or_default();
-        let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| self.name.starts_with(prefix));
-        let is_system_role =
-            SYSTEM_ROLES.contains(&self.name.as_str()) || has_prefix(&["system:", "k3s-", "local-path-provisioner-"]);
-        self.namespace.starts_with("kube-")
-            || self.namespace.starts_with("belay-")
-            || has_prefix(&["belay-"])
-            || SYSTEM_KINDS.contains(&kind)
-            || self.namespace.is_empty() && is_system_role
+    #[must_use]
+    pub fn author(&self) -> Author {
+        self.by.unwrap_or_else(|| Author::by_name(&self.resource, &self.namespace, &self.name))
+    }
+
+    /// Whether a user wrote it, and it was still there at the end.
+    #[must_use]
+    pub fn can_be_applied(&self) -> bool {
+        self.author() == Author::User && matches!(self.change.as_str(), "created" | "changed")
     }
 
     /// Such as `configmaps default/settings`; the key in the datastore if the object has no name.
@@ -97,33 +95,63 @@ impl Lost {
     /// Says where the objects are that a restore gave up.
     pub(crate) fn given_up_sentence(&self) -> Option<String> {
         let n = self.objects.len().saturating_add(usize::try_from(self.unlisted).unwrap_or(usize::MAX));
-        let (objects, place) = (crate::count(n, "object", "objects"), &self.abandoned);
+        let (objects, place) = (self.counted(), &self.abandoned);
         self.given_up.then(|| match n {
             0 => format!("If the server had data before the restore, they are kept in {place}."),
-            _ => format!(
-                "{objects} written since then are no longer in the cluster (listed in the report), but kept in {place}."
-            ),
+            _ => format!("Written since then, and set aside in {place}: {objects}."),
         })
     }
 
-    /// Describes the first `max` objects, those of users first, and returns how many more there are.
+    /// Describes the first `max` objects of users, and returns how many more they have.
     #[must_use]
     pub fn first(&self, max: usize) -> (Vec<String>, usize) {
-        let objects = sorted_by_author(&self.objects);
-        let named = objects.iter().take(max);
-        let named: Vec<String> = named.map(|o| format!("{} {}", o.change.replace('-', " "), o.display())).collect();
-        let all = objects.len().saturating_add(usize::try_from(self.unlisted).unwrap_or(usize::MAX));
-        let more = all.saturating_sub(named.len());
-        (named, more)
+        let mut of_users = self.by(Author::User);
+        let named =
+            of_users.by_ref().take(max).map(|o| format!("{} {}", o.change.replace('-', " "), o.display())).collect();
+        (named, of_users.count())
+    }
+
+    pub(crate) fn by(&self, author: Author) -> impl Iterator<Item = &LostObject> {
+        self.objects.iter().filter(move |object| object.author() == author)
+    }
+
+    pub(crate) fn counted(&self) -> String {
+        count_by_author(self.objects.iter().map(LostObject::author), self.unlisted)
     }
 }
 
-/// Sorts the objects of users before those that K3s and Belay write by themselves. The order is otherwise unchanged.
+/// Such as `1 object of yours, and 49 of K3s and Belay`.
 #[must_use]
-pub fn sorted_by_author(objects: &[LostObject]) -> Vec<&LostObject> {
-    let mut objects: Vec<&LostObject> = objects.iter().collect();
-    objects.sort_by_key(|object| object.is_written_by_system());
-    objects
+pub fn count_by_author(authors: impl Iterator<Item = Author>, unlisted: u64) -> String {
+    let (yours, others): (Vec<_>, Vec<_>) = authors.partition(|author| *author == Author::User);
+    let parts = [
+        Some(format!("{} of yours", count(yours.len(), "object", "objects"))),
+        (!others.is_empty()).then(|| format!("{} of K3s and Belay", others.len())),
+        (unlisted > 0).then(|| format!("{unlisted} more that may be anybody's")),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", and ")
+}
+
+impl Report {
+    /// Adds the file with the lost objects of the user, and the command that applies it.
+    #[must_use]
+    pub fn with_saved_objects(mut self, saved: Option<SavedObjects>) -> Self {
+        let (Some(lost), Some(saved)) = (&mut self.lost, saved) else { return self };
+        let objects = |n| count(n, "object", "objects");
+        let apply =
+            (saved.objects > 0).then(|| format!("to get {} of yours back: {}", objects(saved.objects), saved.command));
+        let lacks = saved.left_out.first().map(|first| {
+            format!("Belay could not save {} of yours for kubectl, such as {first}.", objects(saved.left_out.len()))
+        });
+        lost.saved = Some(saved);
+        let more: Vec<String> = apply.into_iter().chain(lacks).collect();
+        if self.next.first().is_some_and(|first| first.starts_with("nothing.")) {
+            self.put_first(more)
+        } else {
+            self.next.extend(more)
+        }
+        self
+    }
 }
 
 /// The lost objects of the first node that was put back. If the run restored a state and did not go back, the objects
@@ -135,7 +163,8 @@ pub(super) fn lost(steps: &[StepReport], turned: bool) -> Option<Lost> {
         None if !turned => (proof_of(StepKind::Restore)?, true),
         None => return None,
     };
-    let lost = serde_json::from_value(proof.clone()).unwrap_or_else(|_| incomplete_list(proof));
+    let mut lost = serde_json::from_value(proof.clone()).unwrap_or_else(|_| incomplete_list(proof));
+    lost.objects.iter_mut().for_each(|object| object.by = Some(object.author()));
     let table = proof_of(StepKind::ExchangeRows).and_then(|proof| proof.get("before")?.as_str());
     let abandoned = table.map_or_else(|| lost.abandoned.clone(), |table| format!("the table {table} of the database"));
     Some(Lost { given_up, abandoned, ..lost })
@@ -157,6 +186,7 @@ fn incomplete_list(proof: &serde_json::Value) -> Lost {
         revision: revision("revision").unwrap_or(0),
         kept_revision: revision("kept-revision").unwrap_or(0),
         abandoned_revision: revision("abandoned-revision"),
+        saved: None,
     }
 }
 
@@ -166,13 +196,14 @@ mod tests {
 
     /// Only the first objects are named. The lost objects of users must not be hidden behind those of the system.
     #[test]
-    fn objects_of_users_come_before_those_of_the_system() {
+    fn objects_of_users_are_counted_apart_from_those_of_the_system() {
         let object = |resource: &str, namespace: &str, name: &str| LostObject {
             resource: resource.into(),
             namespace: namespace.into(),
             name: name.into(),
             change: "changed".into(),
             key: format!("/registry/{resource}/{name}"),
+            by: None,
         };
         let mut objects: Vec<LostObject> =
             (0..20).map(|n| object("clusterroles", "", &format!("system:controller:{n}"))).collect();
@@ -185,11 +216,11 @@ mod tests {
             object("secrets", "shop", "admin"),
             object("secrets", "shop", "zz-mine"),
         ]);
-        let named: Vec<String> = sorted_by_author(&objects).into_iter().take(4).map(LostObject::display).collect();
-        let of_users = ["clusterroles auditors", "secrets shop/admin", "secrets shop/zz-mine"];
+        let lost = Lost { objects, ..incomplete_list(&serde_json::Value::Null) };
         assert_eq!(
-            (&named[..3], named[3].as_str()),
-            (&of_users.map(str::to_owned)[..], "clusterroles system:controller:0")
+            lost.first(2),
+            (vec!["changed clusterroles auditors".to_owned(), "changed secrets shop/admin".to_owned()], 1)
         );
+        assert_eq!(lost.counted(), "3 objects of yours, and 24 of K3s and Belay");
     }
 }

@@ -143,7 +143,7 @@ impl Store {
         let mut latest = self.stored()?;
         let mut revision = self.stored_revision()?;
         if let Some(tail) = &self.tail {
-            tail.replay(&mut latest, &mut revision);
+            tail.replay(&mut latest, &mut revision, &mut |_, _| {});
         }
         Ok((latest, revision))
     }
@@ -229,6 +229,24 @@ impl Store {
             Some(latest) => Ok(Some(message::bytes(&self.record(latest)?, 5).unwrap_or_default().to_vec())),
             None => Ok(None),
         }
+    }
+
+    /// Calls `each` with those of `keys` that are live, and their values. What is only in the log counts too.
+    pub(crate) fn values(&self, keys: &[String], each: &mut dyn FnMut(&str, &[u8])) -> Result<(), StoreError> {
+        let (mut latest, mut in_log) = (self.stored()?, BTreeMap::new());
+        if let Some(tail) = &self.tail {
+            tail.replay(&mut latest, &mut self.stored_revision()?, &mut |key, value| {
+                drop(in_log.insert(key.to_vec(), value.to_vec()))
+            });
+        }
+        for key in keys {
+            let Some(latest) = latest.get(key.as_bytes()).filter(|latest| latest.live) else { continue };
+            match in_log.get(key.as_bytes()) {
+                Some(value) => each(key, value),
+                None => each(key, message::bytes(&self.record(latest)?, 5).unwrap_or_default()),
+            }
+        }
+        Ok(())
     }
 
     fn record(&self, latest: &Latest) -> Result<Vec<u8>, StoreError> {

@@ -76,10 +76,15 @@ impl Tail {
         self.complete
     }
 
-    /// Applies the entries as etcd would.
-    pub(super) fn replay(&self, latest: &mut BTreeMap<Vec<u8>, Latest>, revision: &mut u64) {
+    /// Applies the entries as etcd would, and gives `put` each key and value that they write.
+    pub(super) fn replay(
+        &self,
+        latest: &mut BTreeMap<Vec<u8>, Latest>,
+        revision: &mut u64,
+        put: &mut dyn FnMut(&[u8], &[u8]),
+    ) {
         for request in &self.requests {
-            let mut change = Change { latest, revision: revision.saturating_add(1), sub: 0 };
+            let mut change = Change { latest, on_put: put, revision: revision.saturating_add(1), sub: 0 };
             for field in Message(request) {
                 // etcd `api/etcdserverpb/raft_internal.proto`.
                 match field {
@@ -102,6 +107,7 @@ impl Tail {
 /// One entry being applied: all its changes have one revision.
 struct Change<'a> {
     latest: &'a mut BTreeMap<Vec<u8>, Latest>,
+    on_put: &'a mut dyn FnMut(&[u8], &[u8]),
     revision: u64,
     sub: u64,
 }
@@ -113,6 +119,7 @@ impl Change<'_> {
             self.latest.get(key).filter(|latest| latest.live).map_or(0, |latest| latest.version).saturating_add(1);
         let now = Latest { revision: self.revision, sub: self.sub, version, live: true };
         self.latest.insert(key.to_vec(), now);
+        (self.on_put)(key, message::bytes(request, 2).unwrap_or_default());
         self.sub += 1;
     }
 

@@ -8,7 +8,7 @@ use belay_wire::{Fault, KeepProof};
 
 use crate::datastore::Datastore;
 use crate::datastore::home::Home;
-use crate::datastore::lost::{Lost, Since, compare};
+use crate::datastore::lost::{Lost, Since, compare, keep_values};
 use crate::datastore::mark::is_marked;
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
@@ -72,6 +72,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     // Ignores errors: a full disk must not stop the way back because of a list. Both datastores still exist and can be
     // compared again.
     let _ = serde_json::to_vec(&lost).map(|json| durable::replace(&step.lost_list(), &json, 0o600));
+    keep_values(step.places, &step.mutation.run, &lost);
     let highest = kept_revision.max(abandoned_revision.unwrap_or(0)).max(seen);
     let margin = if abandoned_revision.is_some() { MARGIN } else { LARGE_MARGIN };
     Ok(ExchangePlan {

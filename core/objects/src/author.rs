@@ -1,0 +1,95 @@
+//! Tells the objects of users from those that a cluster writes by itself.
+
+use belay_facts::{Author, Digest};
+
+use crate::meta::{ANNOTATIONS, LABELS, METADATA};
+use crate::{Field, Object, Value};
+
+const CHARTS_OF_K3S: [&[u8]; 3] = [b"traefik", b"traefik-crd", b"gateway-api-crd"];
+/// How the names begin under which K3s and its components write.
+const MANAGERS_OF_K3S: [&[u8]; 6] =
+    [b"k3s", b"kube-", b"kubelet", b"api-priority-and-fairness", b"deploy@", b"helm-controller@"];
+/// K3s sets it on all that it makes from its manifests and in its controllers, and makes those objects again.
+const APPLIED_BY_K3S: &str = "objectset.rio.cattle.io/hash";
+
+impl Object<'_> {
+    /// `None` if it does not say who has written it.
+    #[must_use]
+    pub fn author(&self) -> Option<Author> {
+        let meta = self.meta();
+        let annotation = |name| self.body().get(METADATA)?.pair(ANNOTATIONS, name).map(Value::raw);
+        let (release, namespace) = match meta.label("owner") {
+            Some(b"helm") => (meta.label("name"), Some(meta.namespace)),
+            _ => (annotation("meta.helm.sh/release-name"), annotation("meta.helm.sh/release-namespace")),
+        };
+        let is_of_chart = release.is_some_and(|name| CHARTS_OF_K3S.contains(&name))
+            && namespace.is_none_or(|it| it == b"kube-system");
+        let is_of_belay = meta.namespace == b"kube-system" && meta.name.starts_with(b"belay-");
+        let is_applied =
+            meta.label(APPLIED_BY_K3S).is_some() && annotation("objectset.rio.cattle.io/owner-gvk").is_some();
+        if meta.owner.is_some() || is_applied || is_of_chart || is_of_belay || self.kind == "Node" {
+            return Some(Author::System);
+        }
+        let is_k3s = |name: &[u8]| MANAGERS_OF_K3S.iter().any(|it| name.starts_with(it));
+        meta.managers().map(|it| if is_k3s(it.name) { Author::System } else { Author::User }).min()
+    }
+
+    /// A digest that stays the same while only its status changes. `None` for a kind without generations.
+    #[must_use]
+    pub fn digest_without_status(&self) -> Option<Digest> {
+        let metadata = self.body().get(METADATA)?;
+        let generation = Some(metadata.get(Field(7, "generation"))?.number()).filter(|it| *it > 0)?;
+        let mut parts = vec![metadata.get(Field(5, "uid"))?.text().into_owned()];
+        for field in [LABELS, ANNOTATIONS] {
+            metadata.pairs(field, |name, value| parts.push(format!("{}={}", name.escape_ascii(), value.text())));
+        }
+        Digest::of_json(&(generation, parts))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn read<T>(metadata: &serde_json::Value, what: fn(&Object<'_>) -> T) -> T {
+        what(
+            &Object::decode(json!({ "apiVersion": "v1", "kind": "Any", "metadata": metadata }).to_string().as_bytes())
+                .unwrap(),
+        )
+    }
+
+    #[test]
+    fn an_object_in_kube_system_is_the_users_unless_k3s_makes_it_again() {
+        let author = |manager: &str, mut metadata: serde_json::Value| {
+            metadata["namespace"] = json!("kube-system");
+            metadata["managedFields"] = json!([{ "manager": "k3s" }, { "manager": manager }]);
+            read(&metadata, |it| it.author()).unwrap()
+        };
+        assert_eq!(author("kubectl-edit", json!({ "name": "coredns-custom" })), Author::User);
+        assert_eq!(author("Helm", json!({ "labels": { "owner": "helm", "name": "cilium" } })), Author::User);
+        for (manager, metadata) in [
+            ("deploy@n1", json!({})),
+            ("unknown", json!({ "name": "belay-probe" })),
+            ("Helm", json!({ "labels": { "owner": "helm", "name": "traefik" } })),
+            ("helm", json!({ "annotations": { "meta.helm.sh/release-name": "traefik-crd" } })),
+            ("operator", json!({ "ownerReferences": [{ "kind": "Cluster", "name": "db" }] })),
+        ] {
+            assert_eq!(author(manager, metadata), Author::System, "{manager}");
+        }
+    }
+
+    #[test]
+    fn a_new_label_is_more_than_a_new_status() {
+        let digest = |generation: u8, label: &str, version: &str| {
+            read(
+                &json!({ "uid": "u", "generation": generation, "labels": { "a": label }, "resourceVersion": version }),
+                |it| it.digest_without_status(),
+            )
+        };
+        assert_eq!(digest(1, "x", "1").unwrap(), digest(1, "x", "2").unwrap());
+        assert!(digest(1, "x", "1") != digest(2, "x", "1") && digest(1, "x", "1") != digest(1, "y", "1"));
+        assert_eq!(digest(0, "x", "1"), None);
+    }
+}

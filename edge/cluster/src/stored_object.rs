@@ -1,0 +1,124 @@
+//! Turns an object as a datastore has it into one that `kubectl apply` takes.
+//!
+//! Kubernetes stores its own kinds in protobuf. The API server knows all their fields, so a dry run has it translate them.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use belay_objects::{Object, Undecoded};
+use http::{Method, Request, StatusCode, header};
+use kube::client::Body;
+use serde_json::{Value, json};
+
+use crate::Api;
+
+const MAX_ANSWER: usize = 8 * 1024 * 1024;
+/// What belonged to the lost object alone, and the cluster sets anew.
+const SET_BY_CLUSTER: [(&str, &[&str]); 3] = [
+    ("", &["status"]),
+    ("/metadata", &["uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"]),
+    (
+        "/metadata/annotations",
+        &[
+            "kubectl.kubernetes.io/last-applied-configuration",
+            "deployment.kubernetes.io/revision",
+            "pv.kubernetes.io/bind-completed",
+        ],
+    ),
+];
+
+impl Api {
+    /// `stored` is the value in base64, and `resource` such as `deployments`. This changes nothing in the cluster.
+    ///
+    /// # Errors
+    /// Why the object cannot be applied, as a clause that quotes nothing of it.
+    pub async fn manifest_of(&self, resource: &str, stored: &str) -> Result<Value, String> {
+        let stored = STANDARD.decode(stored).unwrap_or_default();
+        let object = Object::decode(&stored).map_err(|why| match why {
+            Undecoded::Encrypted => "it is stored encrypted",
+            Undecoded::Foreign => "Belay cannot read it",
+        })?;
+        if object.meta().gone_by.is_some() {
+            return Err("it was being deleted".to_owned());
+        }
+        if object.api_version == "apiextensions.k8s.io/v1beta1" {
+            return Err("it is stored in a version that the API does not take".to_owned());
+        }
+        Ok(without_traces(match serde_json::from_slice(&stored) {
+            Ok(json) => json,
+            Err(_) => self.translate(resource, &object).await?,
+        }))
+    }
+
+    async fn translate(&self, resource: &str, object: &Object<'_>) -> Result<Value, String> {
+        let namespace = String::from_utf8_lossy(object.meta().namespace);
+        let (mut status, mut answer) = self.dry_run(resource, object, &namespace).await?;
+        // Its namespace is among the lost objects too.
+        if status == StatusCode::NOT_FOUND && !namespace.is_empty() {
+            (status, answer) = self.dry_run(resource, object, "default").await?;
+        }
+        let manifest = serde_json::from_slice::<Value>(&answer).ok().filter(|_| status.is_success());
+        let mut manifest = manifest.ok_or_else(|| format!("the API does not take it ({status})"))?;
+        manifest.pointer_mut("/metadata/namespace").into_iter().for_each(|it| *it = json!(namespace));
+        Ok(manifest)
+    }
+
+    async fn dry_run(
+        &self,
+        resource: &str,
+        object: &Object<'_>,
+        namespace: &str,
+    ) -> Result<(StatusCode, Vec<u8>), String> {
+        // The name of a role may have any character, and must not end the path before `dryRun`.
+        let escaped = |name: &[u8]| name.iter().fold(String::new(), |all, byte| all + &format!("%{byte:02X}"));
+        let root = if object.api_version.contains('/') { "apis" } else { "api" };
+        let within =
+            if namespace.is_empty() { String::new() } else { format!("/namespaces/{}", escaped(namespace.as_bytes())) };
+        let all = format!("/{root}/{}{within}/{resource}", object.api_version).replace(['?', '#'], "");
+        let send = async |method, path: String| {
+            let request = Request::builder().method(method).uri(path + "?dryRun=All");
+            let request = request
+                .header(header::CONTENT_TYPE, "application/vnd.kubernetes.protobuf")
+                .header(header::ACCEPT, "application/json");
+            let body = Body::from(object.protobuf_in(namespace).unwrap_or_default());
+            self.send("translating it", request.body(body), MAX_ANSWER).await.map_err(|error| error.to_string())
+        };
+        match send(Method::PUT, format!("{all}/{}", escaped(object.meta().name))).await? {
+            (status, _) if !status.is_success() => send(Method::POST, all).await,
+            updated => Ok(updated),
+        }
+    }
+}
+
+fn without_traces(mut manifest: Value) -> Value {
+    let of_kind: Option<(&str, &[&str])> = match manifest.get("kind").and_then(Value::as_str) {
+        Some("Service") if manifest.pointer("/spec/clusterIP").is_some_and(|it| it != "None") => {
+            Some(("/spec", &["clusterIP", "clusterIPs"]))
+        }
+        // With the UID of the lost claim, the volume would count as released, and its data be deleted.
+        Some("PersistentVolume") => Some(("/spec/claimRef", &["uid", "resourceVersion"])),
+        _ => None,
+    };
+    for (place, names) in SET_BY_CLUSTER.into_iter().chain(of_kind) {
+        if let Some(Value::Object(fields)) = manifest.pointer_mut(place) {
+            fields.retain(|name, _| !names.contains(&name.as_str()));
+        }
+    }
+    manifest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_waits_for_its_claim_again_and_a_headless_service_stays_so() {
+        let volume = json!({ "kind": "PersistentVolume", "metadata": { "name": "v", "uid": "1" }, "spec": { "claimRef": { "name": "c", "uid": "2" } }, "status": {} });
+        assert_eq!(
+            without_traces(volume),
+            json!({ "kind": "PersistentVolume", "metadata": { "name": "v" }, "spec": { "claimRef": { "name": "c" } } })
+        );
+        let service =
+            |address| without_traces(json!({ "kind": "Service", "spec": { "clusterIP": address } }))["spec"].clone();
+        assert_eq!([service("None"), service("10.43.0.9")], [json!({ "clusterIP": "None" }), json!({})]);
+    }
+}

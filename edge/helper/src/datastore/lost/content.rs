@@ -1,0 +1,60 @@
+//! Who wrote the objects that a way back loses, and the content of those that users wrote.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use belay_facts::Author;
+use belay_journal::durable;
+use belay_objects::Object;
+use belay_wire::{LostObject, LostValues};
+
+use super::{LISTED, Lost};
+use crate::datastore::{Datastore, DatastoreError};
+use crate::files::places::Places;
+
+/// This many bytes fit into one answer, and into the room that a run reserves.
+const MAX_VALUES: usize = 8 * 1024 * 1024;
+/// It may hold Secrets, so it lies apart from the journals, and the next way back replaces it.
+const FILE: &str = "lost-values.json";
+
+pub(super) fn add_content(lost: &mut Lost, kept: &Datastore, abandoned: &Datastore) -> Result<(), DatastoreError> {
+    let mut objects: BTreeMap<String, &mut LostObject> =
+        lost.objects.iter_mut().take(LISTED).map(|it| (it.key.clone(), it)).collect();
+    let keys: Vec<String> = objects.keys().cloned().collect();
+    let (mut before, mut room) = (BTreeMap::new(), MAX_VALUES);
+    kept.values(&keys, &mut |key, value| {
+        if let (Some(listed), Ok(object)) = (objects.get_mut(key), Object::decode(value)) {
+            listed.by = object.author();
+            before.extend(object.digest_without_status().map(|digest| (key.to_owned(), digest)));
+        }
+    })?;
+    abandoned.values(&keys, &mut |key, value| {
+        let Some(listed) = objects.get_mut(key) else { return };
+        if let Ok(object) = Object::decode(value) {
+            let has_only_new_status =
+                before.get(key).is_some_and(|digest| Some(*digest) == object.digest_without_status());
+            listed.by = if has_only_new_status { Some(Author::System) } else { object.author() };
+        }
+        if let Some(left) = room.checked_sub(key.len() + value.len()).filter(|_| listed.author() == Author::User) {
+            room = left;
+            lost.values.0.insert(key.to_owned(), STANDARD.encode(value));
+        }
+    })
+}
+
+/// Ignores errors: a full disk must not stop a way back, and the abandoned datastore stays.
+pub(crate) fn keep_values(places: &Places, run: &str, lost: &Lost) {
+    let path = places.state.join(FILE);
+    if path.exists() || !lost.values.0.is_empty() {
+        let _ = serde_json::to_vec(&(run, &lost.values)).map(|json| durable::replace(&path, &json, 0o600));
+    }
+}
+
+/// None unless this run was the last one to go back.
+pub(crate) fn kept_values(places: &Places, run: &str) -> LostValues {
+    let kept =
+        fs::read(places.state.join(FILE)).ok().and_then(|json| serde_json::from_slice::<(String, _)>(&json).ok());
+    kept.filter(|(of, _)| of == run).map(|(_, values)| values).unwrap_or_default()
+}
