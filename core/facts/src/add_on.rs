@@ -80,6 +80,24 @@ impl AddOn {
 }
 
 impl NodeFacts {
+    /// Whether its pods run in Docker, or in another runtime than K3s' containerd.
+    #[must_use]
+    pub fn has_own_runtime(&self) -> bool {
+        self.config.last("docker") == Some("true") || self.config.last("container-runtime-endpoint").is_some()
+    }
+
+    /// How full a disk is, in percent, when its kubelet begins to delete unused images.
+    #[must_use]
+    pub fn images_deleted_at(&self) -> u8 {
+        const DEFAULT: u8 = 85;
+        let arguments = self.config.effective("kubelet-arg");
+        let argument =
+            arguments.iter().rev().find_map(|it| it.trim_start_matches('-').strip_prefix("image-gc-high-threshold="));
+        let mut settings = self.config.components.iter().rev();
+        let setting = settings.find(|it| it.component == "kubelet" && it.name == "imageGCHighThresholdPercent");
+        argument.or(setting.map(|it| it.value.as_str())).and_then(|percent| percent.parse().ok()).unwrap_or(DEFAULT)
+    }
+
     #[must_use]
     pub fn has_helm_controller(&self) -> bool {
         self.config.last("disable-helm-controller") != Some("true")

@@ -82,6 +82,9 @@ pub struct KubeNode {
     pub told: Option<Vec<ConfigKey>>,
     pub ready: bool,
     pub unschedulable: bool,
+    /// A taint keeps CoreDNS off it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tainted: bool,
     pub pressure: Vec<String>,
     /// Whether the cluster has a hash of this node's password. If it has, it refuses the node when the node comes with
     /// another password. Only read for the node that is checked.

@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-use crate::{ConfigFacts, FirewallFacts, ModuleFacts, NodeRole};
+use crate::{ConfigFacts, DiskFacts, FirewallFacts, ModuleFacts, NodeRole};
 
 /// The environment of K3s on a node: everything outside of K3s that may make its next start differ from the last one.
 /// `None` means "could not be read".
@@ -32,6 +32,9 @@ pub struct Surroundings {
     pub skipped_manifests: Vec<String>,
     /// Names of the archives in `agent/images`, which K3s imports at every start.
     pub image_archives: Option<Vec<String>>,
+    /// The file system on which K3s' own containerd keeps its images.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image_disk: Option<DiskFacts>,
     /// Names of the static pods in `agent/pod-manifests`.
     pub static_pods: Option<Vec<String>>,
     /// Configuration files that switch on automatic updates of the system.

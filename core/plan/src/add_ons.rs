@@ -6,8 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::ClusterPlan;
 
-/// The kubelet's default for how full a disk is, in percent, when it begins to delete unused images.
-const DELETED_AT: u8 = 85;
 /// K3s' Deployment of CoreDNS.
 pub const DNS_DEPLOYMENT: &str = "Deployment kube-system/coredns";
 /// The name that stands for all jobs of the Helm controller.
@@ -21,6 +19,7 @@ const PAUSE: &str = "mirrored-pause";
 const BUSYBOX: &str = "mirrored-library-busybox";
 const LOCAL_PATH: &str = "local-path-provisioner";
 const BALANCER: &str = "klipper-lb";
+const DNS: &str = "mirrored-coredns-coredns";
 
 /// The add-ons in the plan of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +27,7 @@ const BALANCER: &str = "klipper-lb";
 pub struct AddOns {
     /// Whether the release has a `k3s-images.txt`. Without one, `images` and `replaced` are empty.
     pub listed: bool,
-    /// The release's images for the add-ons that the cluster uses, by the names under which it pulls them.
+    /// The images that change, by the names under which the cluster pulls them. With an archive, all that it uses.
     pub images: Vec<String>,
     pub replaced: Vec<Replaced>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -94,9 +93,7 @@ impl AddOns {
         archive: Option<ImageArchive>,
     ) -> Option<Self> {
         // Like K3s itself, Belay imports archives only into K3s' own containerd.
-        let has_own_runtime =
-            node.config.last("docker") == Some("true") || node.config.last("container-runtime-endpoint").is_some();
-        let archive = archive.filter(|_| !has_own_runtime);
+        let archive = archive.filter(|_| !node.has_own_runtime());
         let running = running_images(cluster);
         if running.is_empty() && list.is_none() && archive.is_none() {
             return None;
@@ -105,8 +102,13 @@ impl AddOns {
         let (mut images, mut replaced, mut kept) = (Vec::new(), Vec::new(), Vec::new());
         for new in &listed {
             let place = |old: &ImageName| old.beside(new).to_string();
+            // A node without a registry needs every image, because a pod may move to it.
+            let is_brought = |old: &ImageName| archive.is_some() || old.tag() != new.tag();
             match new.short() {
-                PAUSE => images.extend(sandbox_image(node).filter(|old| old.is_version_of(new)).as_ref().map(place)),
+                PAUSE => images.extend(
+                    sandbox_image(node).filter(|old| old.is_version_of(new) && is_brought(old)).as_ref().map(place),
+                ),
+                BUSYBOX if archive.is_none() => {}
                 BUSYBOX => {
                     images.extend(running.iter().filter(|(_, old)| old.short() == LOCAL_PATH).map(|it| place(&it.1)))
                 }
@@ -117,7 +119,7 @@ impl AddOns {
                             kept.push(KeptAddOn { workload: workload.clone(), image: old.to_string(), why });
                             continue;
                         }
-                        images.push(place(old));
+                        images.extend(is_brought(old).then(|| place(old)));
                         if old.tag() != new.tag() {
                             replaced.push(Replaced {
                                 workload: workload.clone(),
@@ -136,7 +138,9 @@ impl AddOns {
         // Only a server with the API replaces add-ons.
         let is_server = node.has_api();
         let spare_dns = spare_dns(cluster).filter(|_| is_server);
-        let changes = |old: &ImageName| old.short() == BALANCER && !images.contains(&old.to_string());
+        let changes = |old: &ImageName| {
+            old.short() == BALANCER && !listed.iter().any(|new| old.is_version_of(new) && old.tag() == new.tag())
+        };
         let spare_balancers = is_server && running.iter().any(|(_, old)| changes(old));
         Some(Self {
             listed: list.is_some(),
@@ -145,7 +149,7 @@ impl AddOns {
             kept,
             charts_may_fail: false,
             archive,
-            deleted_at: deleted_at(node),
+            deleted_at: node.images_deleted_at(),
             spare_dns,
             spare_balancers,
         })
@@ -161,6 +165,14 @@ impl AddOns {
     pub fn outgoing_dns(&self) -> Option<&str> {
         let dns = self.replaced.iter().find(|add_on| add_on.workload == DNS_DEPLOYMENT)?;
         (self.spare_dns == Some(SpareDns::Bridges)).then_some(&dns.from)
+    }
+
+    /// The images that an agent may lack. It may never run them, and no pod, name or site waits for them.
+    #[must_use]
+    pub fn optional_on_agents(&self) -> Vec<String> {
+        let is_needed =
+            |image: &String| ImageName::parse(image).is_some_and(|it| [PAUSE, BALANCER, DNS].contains(&it.short()));
+        self.images.iter().filter(|image| !is_needed(image)).cloned().collect()
     }
 
     /// Whether the run starts spare pods.
@@ -226,19 +238,10 @@ fn why_kept(workload: &str, image: &ImageName, cluster: &ClusterFacts, node: &No
     }
 }
 
-fn deleted_at(node: &NodeFacts) -> u8 {
-    let arguments = node.config.effective("kubelet-arg");
-    let argument =
-        arguments.iter().rev().find_map(|it| it.trim_start_matches('-').strip_prefix("image-gc-high-threshold="));
-    let mut settings = node.config.components.iter().rev();
-    let setting = settings.find(|it| it.component == "kubelet" && it.name == "imageGCHighThresholdPercent");
-    argument.or(setting.map(|it| it.value.as_str())).and_then(|percent| percent.parse().ok()).unwrap_or(DELETED_AT)
-}
-
 /// `None` if the cluster needs no second pod: it has several already, or another DNS than that of K3s.
 fn spare_dns(cluster: &ClusterFacts) -> Option<SpareDns> {
     let dns = cluster.workloads.iter().flatten().find(|workload| name_of(workload) == DNS_DEPLOYMENT);
     dns.filter(|dns| dns.desired == 1 && cluster.dns.is_some())?;
-    let open = cluster.nodes.iter().filter(|node| node.ready && !node.unschedulable).count();
+    let open = cluster.nodes.iter().filter(|node| node.ready && !node.unschedulable && !node.tainted).count();
     Some(if open == 1 && cluster.nodes.len() > 1 { SpareDns::GivesWay } else { SpareDns::Bridges })
 }

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use belay_facts::{ConfigKey, KubeNode};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Taint;
 use k8s_openapi::api::core::v1::{Node, NodeCondition, Secret};
 use kube::api::ListParams;
 use serde::{Deserialize, Serialize};
@@ -135,6 +136,7 @@ pub(crate) fn node_facts(node: &Node) -> KubeNode {
         told: annotations.and_then(reported_settings),
         ready: true_conditions().any(|condition| condition.type_ == "Ready"),
         unschedulable: node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or(false),
+        tainted: node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(keeps_dns_off),
         pressure,
         password: None,
         certificates: None,
@@ -164,6 +166,14 @@ fn reported_settings(annotations: &BTreeMap<String, String>) -> Option<Vec<Confi
 
 fn conditions(node: &Node) -> impl Iterator<Item = &NodeCondition> {
     node.status.iter().filter_map(|status| status.conditions.as_ref()).flatten()
+}
+
+/// By the tolerations in `manifests/coredns.yaml` of K3s.
+fn keeps_dns_off(taint: &Taint) -> bool {
+    !matches!(
+        (taint.key.as_str(), taint.effect.as_str()),
+        (_, "PreferNoSchedule") | ("CriticalAddonsOnly", _) | ("node-role.kubernetes.io/control-plane", "NoSchedule")
+    )
 }
 
 #[cfg(test)]
@@ -207,6 +217,7 @@ mod tests {
             told: Some(vec![key("token", "(secret)"), key("debug", "true")]),
             ready: false,
             unschedulable: true,
+            tainted: false,
             pressure: vec!["DiskPressure".into(), "PIDPressure".into()],
             password: None,
             certificates: None,

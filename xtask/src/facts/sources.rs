@@ -31,6 +31,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.nodes[].encryption", "Node annotation `k3s.io/encryption-config-hash`"),
     ("cluster.nodes[].told", "Node annotations `k3s.io/node-args` and `k3s.io/node-env`"),
     ("cluster.nodes[].ready", "Node condition `Ready`"),
+    ("cluster.nodes[].tainted", "Node `spec.taints`"),
     ("cluster.nodes[].unschedulable", "Node `spec.unschedulable`"),
     ("cluster.nodes[].pressure", "Node conditions that end in `Pressure`"),
     (
@@ -81,6 +82,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.around.oom_kills", "`/proc/vmstat`"),
     ("node.around.containerd_templates", "`DATA/agent/etc/containerd/*.toml.tmpl`"),
     ("node.around.manifests", "`DATA/server/manifests`"),
+    ("node.around.image_disk", "`statvfs` of `DATA/agent/containerd`"),
     ("node.around.image_archives", "`DATA/agent/images`"),
     ("node.around.skipped_manifests", "`*.skip` in `DATA/server/manifests`"),
     ("node.around.static_pods", "`DATA/agent/pod-manifests`"),

@@ -53,7 +53,8 @@ use crate::releases::release::Releases;
 ///
 /// Rules about nodes can use `node`, the facts of one node. Some of them are replaced by derived ones: `config`,
 /// `config_keys`, `shared_settings`, `args`, `kubelet_args`, `arguments` (component, name, value, place), `gates`, `kernel_number` (5015 for
-/// 5.15), `start_seconds` (how long the last start took), `open_runs` and `needs`. `daily_growth` (bytes), `sync_99_ms`
+/// 5.15), `start_seconds` (how long the last start took), `open_runs`, `full_image_disk` and `needs`.
+/// `daily_growth` (bytes), `sync_99_ms`
 /// and `flush_ms` are 0 if there was nothing to measure.
 pub(crate) fn shared_variables(facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Json {
     let cluster = facts.cluster.as_ref().map_or_else(|| json!({}), cluster_variable);
@@ -145,6 +146,7 @@ pub(crate) fn node_variable(node: &NodeFacts, unread: &[Unread]) -> Json {
             members.insert("open_runs".into(), json!(node.helper.open_run.iter().collect::<Vec<_>>()));
         }
         members.insert("needs".into(), json!(Space::needed_on(node)));
+        members.insert("full_image_disk".into(), json!(full_image_disk(node).as_slice()));
         members.insert("kernel_number".into(), json!(kernel_number(&node.kernel)));
         let start = node.unit.as_ref().and_then(|unit| unit.last_start);
         members.insert("start_seconds".into(), json!(start.map(Span::as_seconds)));
@@ -163,6 +165,15 @@ pub(crate) fn node_variable(node: &NodeFacts, unread: &[Unread]) -> Json {
         members.insert("flush_ms".into(), json!(flush));
     }
     without_unread_facts(facts, "node", unread)
+}
+
+/// How full the disk of the images is, if the kubelet deletes unused ones from it. It rounds the free part down.
+fn full_image_disk(node: &NodeFacts) -> Option<String> {
+    let disk = node.around.as_ref()?.image_disk.as_ref().filter(|_| !node.has_own_runtime())?;
+    let (full, limit) =
+        (100_u64.saturating_sub(disk.free.saturating_mul(100).checked_div(disk.total)?), node.images_deleted_at());
+    (limit < 100 && full >= limit.into())
+        .then(|| format!("{} is {full} % full, and the kubelet's limit is {limit} %", disk.path))
 }
 
 fn configuration_variables(config: &ConfigFacts) -> Map<String, Json> {

@@ -30,7 +30,7 @@ fn set(facts: &mut Facts, key: &str, value: &str) {
 }
 
 #[test]
-fn a_node_gets_the_images_of_the_add_ons_that_run_from_the_registry_that_they_use() {
+fn a_node_gets_the_images_that_change_and_from_an_archive_all_that_run() {
     let mut facts = given::facts(0);
     facts.nodes[0].sandbox_image = Some("rancher/mirrored-pause:3.6".into());
     run(&mut facts, "local-path-provisioner", "nas.example/rancher/local-path-provisioner:v1");
@@ -44,9 +44,15 @@ fn a_node_gets_the_images_of_the_add_ons_that_run_from_the_registry_that_they_us
             "docker.io/rancher/klipper-helm:v2",
             "docker.io/rancher/mirrored-coredns-coredns:1.14.4",
             "docker.io/rancher/mirrored-pause:3.10",
-            "nas.example/rancher/local-path-provisioner:v1",
-            "nas.example/rancher/mirrored-library-busybox:1.37.0",
         ]
+    );
+    assert_eq!(found.optional_on_agents(), ["docker.io/rancher/klipper-helm:v2"]);
+    let archive = belay_plan::ImageArchive { name: "a.tar".into(), sha256: belay_facts::Digest::of(b""), size: 1 };
+    let all =
+        AddOns::of(facts.cluster.as_ref().unwrap(), &facts.nodes[0], Some(&LIST.map(str::to_owned)), Some(archive));
+    assert_eq!(
+        all.unwrap().images[3..],
+        ["nas.example/rancher/local-path-provisioner:v1", "nas.example/rancher/mirrored-library-busybox:1.37.0"]
     );
     let replaced: Vec<&str> = found.replaced.iter().map(|it| it.workload.as_str()).collect();
     assert_eq!(replaced, ["the jobs that install charts", "Deployment kube-system/coredns"]);
@@ -78,6 +84,9 @@ fn only_a_single_coredns_pod_gets_a_spare_one_and_the_plan_knows_when_it_must_gi
     assert_eq!((add_ons(&facts, 0).spare_dns, add_ons(&facts, 1).spare_dns), (Some(SpareDns::Bridges), None));
     let nodes = &mut facts.cluster.as_mut().unwrap().nodes;
     nodes.push(belay_facts::KubeNode { name: "a1".into(), unschedulable: true, ..nodes[0].clone() });
+    assert_eq!(add_ons(&facts, 0).spare_dns, Some(SpareDns::GivesWay));
+    let agent = facts.cluster.as_mut().unwrap().nodes.last_mut().unwrap();
+    (agent.unschedulable, agent.tainted) = (false, true);
     assert_eq!(add_ons(&facts, 0).spare_dns, Some(SpareDns::GivesWay));
     facts.cluster.as_mut().unwrap().workloads.as_mut().unwrap()[0].desired = 2;
     assert_eq!(add_ons(&facts, 0).spare_dns, None);

@@ -68,6 +68,7 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         containerd_templates: containerd_templates(&agent.join("etc/containerd")),
         manifests,
         skipped_manifests: skipped.unwrap_or_default(),
+        image_disk: super::disk::disk_facts(&agent.join("containerd"), false).ok(),
         image_archives: names(&agent.join("images")).map(|mut names| {
             names.retain(|name| [".tar", ".tar.gz", ".tar.zst", ".tgz", ".zst"].iter().any(|end| name.ends_with(end)));
             names

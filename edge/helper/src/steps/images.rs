@@ -34,7 +34,11 @@ impl Effect for Images {
         if self.archive.is_some() || !missing(&self.wanted, &runtime::list(step)?).is_empty() {
             return Ok(Found::NotDone);
         }
-        Ok(Found::Done(ImagesProof { added: Vec::new(), says: format!("all {} were there", self.wanted.len()) }))
+        Ok(Found::Done(ImagesProof {
+            added: Vec::new(),
+            left: Vec::new(),
+            says: format!("all {} were there", self.wanted.len()),
+        }))
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
@@ -43,16 +47,21 @@ impl Effect for Images {
         }
         // An earlier attempt may have left it.
         remove_archive(step)?;
-        let stored = runtime::list(step)?;
-        let new = room::estimate(&missing(&self.wanted, &stored), &stored, self.archive.as_ref());
-        room::ensure_room(step, new.saturating_add(self.still_written), self.deleted_at)?;
+        if !self.may_lack_room {
+            ensure_room(self, step, &runtime::list(step)?)?;
+        }
         Ok(Before::default())
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<ImagesProof, Fault> {
         // Each list starts K3s' large program, so this step lists the images again only after it has changed them.
         let mut stored = runtime::list(step)?;
-        let added = missing(&self.wanted, &stored);
+        let mut added = missing(&self.wanted, &stored);
+        if self.may_lack_room && ensure_room(self, step, &stored).is_err() {
+            self.archive.iter().for_each(|_| step.channel.finish_bytes());
+            let says = format!("{} not pulled ahead: the kubelet would delete them from its full disk", added.len());
+            return Ok(ImagesProof { added: Vec::new(), left: added, says });
+        }
         if let Some(archive) = &self.archive {
             let imported = receive(step, archive).and_then(|()| import(step, archive, &added));
             let removed = remove_archive(step);
@@ -60,22 +69,33 @@ impl Effect for Images {
             removed?;
         }
         let to_pull = missing(&self.wanted, &stored);
+        let (mut left, mut why) = (Vec::new(), None);
         for (index, image) in to_pull.iter().enumerate() {
-            pull(step, image, &format!("pulling {image} ({} of {})", index + 1, to_pull.len()))?;
+            if let Err(answer) = pull(step, image, &format!("pulling {image} ({} of {})", index + 1, to_pull.len())) {
+                if step.channel.orphaned() || !(self.optional.contains(image) || needs_login(&answer)) {
+                    return Err(failed_pull(image, &answer));
+                }
+                left.push(image.clone());
+                why = Some(answer);
+            }
         }
+        added.retain(|image| !left.contains(image));
         // The estimate may have been too low.
-        room::ensure_room(step, self.still_written, self.deleted_at)?;
+        if !self.may_lack_room {
+            room::ensure_room(step, self.still_written, self.deleted_at)?;
+        }
         if !to_pull.is_empty()
-            && let [image, ..] = missing(&self.wanted, &runtime::list(step)?).as_slice()
+            && let [image, ..] = missing(&added, &runtime::list(step)?).as_slice()
         {
             return Err(failed(format!("{image} was pulled, but the container runtime does not list it")));
         }
-        let says = match (&self.archive, to_pull.len()) {
+        let says = match (&self.archive, to_pull.len() - left.len()) {
             (Some(archive), 0) => format!("imported {}", archive.name),
             (Some(archive), pulled) => format!("imported {}, pulled {pulled} more", archive.name),
             (None, pulled) => format!("pulled {pulled} of {}", self.wanted.len()),
         };
-        Ok(ImagesProof { added, says })
+        let says = says + &why.map(|why| format!("; {} not pulled ahead: {why}", left.len())).unwrap_or_default();
+        Ok(ImagesProof { added, left, says })
     }
 
     /// No later step needs the proof, so images that were there already need no record.
@@ -89,20 +109,37 @@ fn missing(wanted: &[String], stored: &[Stored]) -> Vec<String> {
     wanted.iter().filter(|image| !is_stored(image)).cloned().collect()
 }
 
-fn pull(step: &mut Step<'_>, image: &str, doing: &str) -> Result<(), Fault> {
+fn ensure_room(images: &Images, step: &Step<'_>, stored: &[Stored]) -> Result<(), Fault> {
+    let new = room::estimate(&missing(&images.wanted, stored), stored, images.archive.as_ref());
+    room::ensure_room(step, new.saturating_add(images.still_written), images.deleted_at)
+}
+
+/// The error is the registry's answer.
+fn pull(step: &mut Step<'_>, image: &str, doing: &str) -> Result<(), String> {
     let mut attempt = 1;
     loop {
         let Err(answer) = runtime::pull(step, image, doing) else { return Ok(()) };
-        if attempt == PULLS || step.channel.orphaned() || step.is_late() {
-            let hint = format!(
-                "try it on the node: k3s crictl pull {image}. Without a registry, put the release's air-gap archive beside its \
-                 binary in the --mirror"
-            );
-            return Err(Fault { hint: Some(hint), ..failed(format!("cannot pull {image}: {answer}")) });
+        if attempt == PULLS || needs_login(&answer) || step.channel.orphaned() || step.is_late() {
+            return Err(answer);
         }
         thread::sleep(PAUSE_BETWEEN_PULLS * attempt);
         attempt += 1;
     }
+}
+
+/// The kubelet may have a login that `crictl` lacks: from a credential provider, its `config.json` or a pull secret.
+fn needs_login(answer: &str) -> bool {
+    ["unauthorized", "403 forbidden", "authorization failed", "no basic auth"]
+        .iter()
+        .any(|words| answer.to_lowercase().contains(words))
+}
+
+fn failed_pull(image: &str, answer: &str) -> Fault {
+    let hint = format!(
+        "try it on the node: k3s crictl pull {image}. Without a registry, put the release's air-gap archive beside its \
+         binary in the --mirror"
+    );
+    Fault { hint: Some(hint), ..failed(format!("cannot pull {image}: {answer}")) }
 }
 
 /// Writes the archive to the disk, and verifies it there.

@@ -39,7 +39,7 @@ fn node(refusals: u32) -> Node {
 }
 
 fn wanting(image: &str) -> Images {
-    Images { wanted: vec![image.to_owned()], archive: None, deleted_at: 100, still_written: 0 }
+    Images { wanted: vec![image.to_owned()], deleted_at: 100, ..Images::default() }
 }
 
 /// Sends `content` as the archive that should contain [`DNS`].
@@ -95,4 +95,29 @@ fn another_archive_than_that_of_the_plan_is_not_imported() {
     let fault = send_archive(&node, DNS, "docker.io/rancher/dns:6\n").unwrap_err();
     assert!(fault.message.starts_with("images.tar arrived with sha256:"), "{}", fault.message);
     assert_eq!(fs::read_to_string(node.path("stored")).unwrap(), "docker.io/rancher/dns:1\n");
+}
+
+#[test]
+fn an_accepted_full_disk_a_missing_login_and_an_optional_image_leave_the_pull_to_the_kubelet() {
+    let (full, closed) = (node(0), node(99));
+    fs::write(closed.path("bin/k3s"), K3S.replace("429 Too Many Requests", "401 Unauthorized")).unwrap();
+    for (proof, why) in [
+        (full.prove(Images { still_written: u64::MAX / 2, may_lack_room: true, ..wanting(DNS) }), "full disk"),
+        (closed.prove(wanting(DNS)), "401 Unauthorized"),
+        (node(99).prove(Images { optional: vec![DNS.to_owned()], ..wanting(DNS) }), "429 Too Many Requests"),
+    ] {
+        assert_eq!((proof.added.len(), proof.left), (0, vec![DNS.to_owned()]));
+        assert!(proof.says.contains("1 not pulled ahead") && proof.says.ends_with(why), "{}", proof.says);
+    }
+    assert!(!full.path("pulls").exists());
+    assert_eq!(node(0).prove(Images { may_lack_room: true, ..wanting(DNS) }).added, [DNS], "this node has room");
+}
+
+#[test]
+fn the_disk_that_the_runtime_names_is_measured() {
+    let node = node(0);
+    let answer =
+        r#"*imagefsinfo*) echo '{"status": {"imageFilesystems": [{"fsId": {"mountpoint": "/proc"}}]}}';; esac"#;
+    fs::write(node.path("bin/k3s"), K3S.replace("esac", answer)).unwrap();
+    assert!(node.fault(wanting(DNS).into(), FaultKind::Refused).contains("the disk of /proc "));
 }

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::records::book::Book;
 use crate::records::error::RunError;
+use crate::records::evidence::part_of;
 use crate::session::{Session, link_fault};
 
 /// How often a pull looks whether the run must halt.
@@ -50,6 +51,15 @@ pub async fn ensure_images(
     let Some(step) = step.filter(|_| wanted_images(session).is_some_and(|images| !images.wanted.is_empty())) else {
         return Ok(Ok(()));
     };
+    // Another attempt would meet the same obstacle, and count against the same limit of pulls.
+    if let Some(left) = book.state().proof(&step.id).and_then(|proof| part_of::<Vec<String>>(proof, "left")) {
+        let says = format!(
+            "{} pulls {} only after the stop. An add-on can be away meanwhile",
+            session.node(),
+            left.join(", ")
+        );
+        return book.record(Event::Note { says }).map(Ok);
+    }
     let proof = match take_images(session, &step, book, binary).await {
         Ok(proof) => proof,
         Err(fault) => return Ok(Err(fault)),
@@ -75,12 +85,16 @@ pub(super) fn wanted_images(session: &Session) -> Option<Images> {
         archive: add_ons.archive.clone(),
         deleted_at: add_ons.deleted_at,
         still_written: sizes.into_iter().flatten().flatten().sum(),
+        optional: if node.is_none() { add_ons.optional_on_agents() } else { Vec::new() },
+        may_lack_room: false,
     })
 }
 
 async fn request_images(session: &mut Session, step: &Step, book: &Book, binary: &Path) -> Result<Reply, LinkError> {
     let what = format!("do {}", step.id);
     let images = wanted_images(session).ok_or_else(|| LinkError::Confused { node: session.node().to_owned(), what })?;
+    let images =
+        Images { may_lack_room: book.plan().accepted.iter().any(|risk| risk.rule == Images::FULL_DISK), ..images };
     let progress = |now: Progress| book.set_progress(&now.doing, now.done, now.total);
     let Some(archive) = images.archive.as_ref().map(|archive| binary.with_file_name(&archive.name)) else {
         return session.request_step(step, Way::Do, Op::Images(images), progress).await;

@@ -1,6 +1,6 @@
 //! The container runtime of the node, asked through the installed K3s.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -47,7 +47,16 @@ pub(super) fn list(step: &Step<'_>) -> Result<Vec<Stored>, Fault> {
     Ok(names.collect())
 }
 
-/// Pulls as the kubelet does, so that `registries.yaml` counts. `ctr` would pass it by. The error is the registry's answer.
+/// Where the runtime keeps its images, if it tells. Docker and a user's own containerd have another place than K3s.
+pub(super) fn store(step: &Step<'_>) -> Option<PathBuf> {
+    let output = run_well(&mut k3s(step, &["crictl", "imagefsinfo", "-o", "json"]), QUESTION).ok()?;
+    let answer: serde_json::Value = serde_json::from_str(&output.stdout).ok()?;
+    // Before 1.29, crictl knows only one file system.
+    let disk = answer.pointer("/status/imageFilesystems/0").or(answer.get("status"))?;
+    disk.pointer("/fsId/mountpoint")?.as_str().map(PathBuf::from)
+}
+
+/// Pulls through the CRI, so that `registries.yaml` counts. `ctr` would pass it by. The error is the registry's answer.
 pub(super) fn pull(step: &mut Step<'_>, image: &str, doing: &str) -> Result<(), String> {
     let command = k3s(step, &["crictl", "pull", image]);
     run_with_progress(step, command, doing)
