@@ -1,5 +1,7 @@
 //! Finds the values of a user that the running chart reads and the next one does not.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use belay_facts::{ChartValues, DroppedValue};
 
 use crate::Reads;
@@ -29,8 +31,22 @@ const FURTHER_SERVICES: &str = "service.additionalServices.";
 #[must_use]
 pub fn dropped_by_chart(values: &ChartValues, next: &Reads) -> Option<Vec<DroppedValue>> {
     let ignored = values.in_effect.as_ref()?.iter().filter(|key| !next.has(key));
+    // A template may pass a whole level on, such as `service.spec`. Then only the user's own values show the new name.
+    let mut deeper: BTreeMap<String, &String> = BTreeMap::new();
+    let in_effect: BTreeSet<&String> = values.in_effect.iter().flatten().collect();
+    for name in values.keys.iter().filter(|name| next.has(name)) {
+        let levels: Vec<&str> = name.split('.').collect();
+        if let [above @ .., _, last] = levels.as_slice() {
+            let shorter = format!("{}.{last}", above.join("."));
+            deeper.extend(in_effect.contains(&shorter).then_some((shorter, name)));
+        }
+    }
     let new_name = |key: &str| {
-        later_names(key, 0, u32::MAX).into_iter().find(|name| next.has(name)).or_else(|| next.one_level_deeper(key))
+        later_names(key, 0, u32::MAX)
+            .into_iter()
+            .find(|name| next.has(name))
+            .or_else(|| next.one_level_deeper(key))
+            .or_else(|| deeper.get(key).copied().cloned())
     };
     Some(ignored.filter_map(|key| unless_set_twice(values, key, new_name(key))).collect())
 }

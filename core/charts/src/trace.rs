@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::reads::{ANY, Path, Reads};
 use crate::syntax::{Branch, Node, Pipeline, Term, parse};
 
-/// How much work all templates of a chart may cause together. Traefik's need less than a tenth of it.
+/// How much work all templates of a chart may cause together. It ends templates that call each other for ever.
 const MAX_WORK: usize = 2_000_000;
 /// How deep blocks and calls may lie in each other.
 const MAX_NESTING: usize = 100;

@@ -71,6 +71,18 @@ fn dropped(yaml: &str) -> Vec<String> {
 }
 
 #[test]
+fn both_names_also_help_for_a_value_that_no_table_knows() {
+    let found = |keys: &[&str]| {
+        let keys = keys.iter().map(|key| (*key).to_owned()).collect();
+        let values =
+            ChartValues { keys, in_effect: Some(vec!["service.tlsOnly".to_owned()]), ..ChartValues::default() };
+        in_words(&dropped_by_chart(&values, &reads(NEW).unwrap()).unwrap())
+    };
+    assert_eq!(found(&["service.tlsOnly"]), ["service.tlsOnly - true"]);
+    assert_eq!(found(&["service.spec.tlsOnly", "service.tlsOnly"]), [""; 0]);
+}
+
+#[test]
 fn a_dropped_value_is_found_with_its_new_name_however_the_file_is_saved() {
     let text = "colour: red\nports: {web: {timeout: 3, tls: {options: strict}}}\nservice:\n  loadBalancerSourceRanges: [10.0.0.0/8]\n";
     for text in

@@ -9,7 +9,7 @@ use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::Images,
     precondition: "the disk stays below the level at which the kubelet deletes unused images, unless that is accepted",
-effect: "imports the release's air-gap archive, or pulls the images of its add-ons through the node's registries",
+    effect: "imports the release's air-gap archive, or pulls the images of its add-ons through the node's registries",
     proof: "the container runtime lists every image, except those that the proof leaves to the kubelet",
     undo: "none needed: it only adds images",
     idempotence: Idempotence::Repeat,
@@ -31,17 +31,17 @@ pub struct Images {
     pub deleted_at: u8,
     /// How many bytes the later steps of the run write to the disk.
     pub still_written: u64,
-/// Those of `wanted` whose pull may fail.
-#[serde(default, skip_serializing_if = "Vec::is_empty")]
-pub optional: Vec<String>,
-/// The user has accepted [`Images::FULL_DISK`]. Without room the step then brings nothing, and does not fail.
-#[serde(default, skip_serializing_if = "std::ops::Not::not")]
-pub may_lack_room: bool,
+    /// Those of `wanted` whose pull may fail.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub optional: Vec<String>,
+    /// The user has accepted [`Images::FULL_DISK`]. Without room the step then brings nothing, and does not fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lack_room: bool,
 }
 
 impl Images {
-/// The rule about a disk from which the kubelet deletes unused images.
-pub const FULL_DISK: &str = "belay-image-disk-full";
+    /// The rule about a disk from which the kubelet deletes unused images.
+    pub const FULL_DISK: &str = "belay-image-disk-full";
 }
 
 impl NodeStep for Images {
@@ -67,9 +67,9 @@ pub struct ImageArchive {
 pub struct ImagesProof {
     /// The images that the node did not have before.
     pub added: Vec<String>,
-/// Those that the kubelet must pull after the stop.
-#[serde(default, skip_serializing_if = "Vec::is_empty")]
-pub left: Vec<String>,
+    /// Those that the kubelet must pull after the stop.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left: Vec<String>,
     /// The same for people: `3 of 4 images pulled`.
     pub says: String,
 }

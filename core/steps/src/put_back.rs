@@ -86,14 +86,16 @@ pub struct LostObject {
     pub change: Change,
     /// The key in the datastore, which identifies objects whose key has an unusual form.
     pub key: String,
-/// `None` if the object does not tell, and in the lists of earlier versions.
-#[serde(default, skip_serializing_if = "Option::is_none")]
-pub by: Option<Author>,
+    /// `None` if the object does not tell, and in the lists of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<Author>,
 }
 
 impl LostObject {
-#[must_use]
-pub fn author(&self) -> Author { self.by.unwrap_or_else(|| Author::by_name(&self.resource, &self.namespace, &self.name)) }
+    #[must_use]
+    pub fn author(&self) -> Author {
+        self.by.unwrap_or_else(|| Author::by_name(&self.resource, &self.namespace, &self.name))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

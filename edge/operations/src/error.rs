@@ -90,7 +90,8 @@ impl Error {
         let Some(Detail::Blocked { findings, .. }) = self.detail.as_deref() else { return self.hints.clone() };
         let blocking =
             findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(*it)) && !it.evidence.is_empty());
-        let seen = blocking.filter_map(|it| Some(format!("look at {}: {}", it.node.as_ref()?, it.evidence.join("; "))));
+        let seen = blocking
+            .map(|it| format!("look at {}: {}", it.node.as_deref().unwrap_or("the cluster"), it.evidence.join("; ")));
         self.hints.iter().cloned().chain(seen).collect()
     }
 

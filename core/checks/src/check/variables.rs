@@ -222,7 +222,7 @@ fn edge_variable(facts: &Facts, edge: &Edge, knowledge: &Knowledge) -> Json {
         "downgrade": *to < edge.from,
         "same": *to == edge.from,
         "opens": opened(facts, edge, knowledge),
-    "dropped": dropped_values(facts, [&edge.from, to].map(|tag| releases.at_least(tag).traefik_chart)),
+        "dropped": dropped_values(facts, [&edge.from, to].map(|tag| releases.at_least(tag).traefik_chart)),
     })
 }
 

@@ -46,14 +46,14 @@ fn users_of_a_read_only_system_were_told_to_move_to_another_file_system() {
 }
 
 #[test]
-fn values_that_the_chart_of_the_target_refuses_are_found() {
+fn values_that_the_chart_of_the_target_ignores_are_found() {
     let values = |key: &str| {
         json!({ "cluster": { "chart_values": [{ "chart": "traefik", "keys": [key] }] },
-            "edge": { "from": "v1.35.5+k3s1", "to": "v1.35.9+k3s1" } })
+            "edge": { "from": "v1.35.1+k3s1", "to": "v1.35.9+k3s1" } })
     };
-    for refused in ["ports.web.redirections", "providers.kubernetesIngressNginx"] {
-        let found = finding("belay-traefik-values-moved", values(refused)).unwrap();
-        assert!(found.evidence[0].contains(refused), "{found:?}");
+    for old in ["ports.web.redirections", "providers.kubernetesIngressNginx"] {
+        let found = finding("belay-traefik-values-moved", values(old)).unwrap();
+        assert!(found.evidence[0].contains(old), "{found:?}");
     }
     assert_eq!(finding("belay-traefik-values-moved", values("ports.web.http.redirections")), None);
 }

@@ -126,6 +126,7 @@ fn every_node_has_its_images_before_anything_is_asked_and_the_soak_of_a_server_j
 #[test]
 fn nothing_waits_for_an_add_on_that_is_pinned_skipped_disabled_or_the_users_own() {
     let mut facts = given::facts(0);
+    facts.nodes[0].config.keys.retain(|it| !it.key.starts_with("disable"));
     run(&mut facts, "traefik", "rancher/mirrored-library-traefik:3.0.0");
     run(&mut facts, "metrics-server", "rancher/mirrored-metrics-server:v0.7.0");
     run(&mut facts, "second-storage", "rancher/local-path-provisioner:v0");

@@ -36,6 +36,11 @@ impl Report {
     /// Sets `verdict` and `next`, with all that the run has left open.
     pub(super) fn conclude(&mut self, verdict: fn(&Self) -> String, next: fn(&Self) -> Vec<String>) {
         self.left_open = if self.end.is_some() { self.find_left_open() } else { Vec::new() };
+        let has_passed = self.passed_every_gate();
+        if let Some(end) = self.end.as_mut().filter(|end| !has_passed && end.state == belay_engine::EndState::Committed)
+        {
+            "the soak has ended, and something is left open".clone_into(&mut end.why);
+        }
         (self.verdict, self.next) = (verdict(self), next(self));
         // The verdict has named the nodes, and after a way back the first thing that is not well.
         let untold = self.left_open.iter().filter(|it| it.what != OpenKind::Node && !self.verdict.contains(&it.says));

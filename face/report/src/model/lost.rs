@@ -51,7 +51,7 @@ pub struct LostObject {
     /// `created`, `changed`, `deleted` or `came-and-went`.
     pub change: String,
     pub key: String,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<Author>,
 }
 
