@@ -59,7 +59,8 @@ func (h *hearing) arrivals() {
 		if open.What != "add-on" && open.What != "chart" {
 			continue
 		}
-		name := open.Name[strings.LastIndex(open.Name, "/")+1:]
+		// A report names an add-on by its workload or by the job of its chart.
+		name := strings.TrimPrefix(open.Name[strings.LastIndex(open.Name, "/")+1:], "helm-install-")
 		if ofWorkload := addOnOf(name); ofWorkload != "" {
 			name = ofWorkload
 		}
