@@ -32,6 +32,10 @@ const (
 	RecordFails Fault = "record-fails"
 	// PodFails installs a Deployment whose new pod cannot start. The old one stays ready.
 	PodFails Fault = "pod-fails"
+	// NeverApplied has only jobs that complete without applying the chart. In other releases only the first one does.
+	NeverApplied Fault = "never-applied"
+	// SlowDefinitions has a job of traefik-crd that runs until that of traefik has failed four times.
+	SlowDefinitions Fault = "slow-definitions"
 )
 
 // config is what a server's config.yaml says of add-ons.
@@ -63,8 +67,12 @@ func (a AddOns) put(ctx context.Context, n *node.Node) error {
 type Registry struct {
 	// Takes is the time of one pull.
 	Takes time.Duration
+	// Slow limits that to the images whose name contains it.
+	Slow string
 	// Refuses is the answer for each image whose name contains the key.
 	Refuses map[string]string
+	// WantsLogin answers crictl with 401. The kubelet has the login.
+	WantsLogin bool
 }
 
 // Put makes it the registry of a node, from the next pull on.

@@ -28,7 +28,8 @@ func Image(repository, tag string) string {
 	return repository + ":" + strings.Replace(strings.TrimPrefix(tag, "v"), "+", "-", 1)
 }
 
-func imagesOf(tag string) []string {
+// ImagesOf are those in the list of one of the lab's releases.
+func ImagesOf(tag string) []string {
 	return []string{Image(HelmJob, tag), Image(CoreDNS, tag), Image(Traefik, tag), Image(Unused, tag), "docker.io/rancher/mirrored-pause:3.6"}
 }
 
@@ -56,7 +57,7 @@ func (d Dir) WithLists(out Dir, tags ...string) error {
 		if err := linkOrCopy(binary, filepath.Join(out.Folder(tag), "k3s")); err != nil {
 			return err
 		}
-		list := strings.Join(imagesOf(tag), "\n") + "\n"
+		list := strings.Join(ImagesOf(tag), "\n") + "\n"
 		if err := os.WriteFile(filepath.Join(out.Folder(tag), ImageList), []byte(list), 0o644); err != nil {
 			return err
 		}
@@ -80,7 +81,7 @@ func linkOrCopy(from, to string) error {
 
 // WriteAirgap puts the archive of the release `of` into the folder of a tag. It leaves the checksums as they are.
 func (d Dir) WriteAirgap(tag, of string) error {
-	archive, err := image.Named(imagesOf(of), "data", []byte(of))
+	archive, err := image.Named(ImagesOf(of), "data", []byte(of))
 	if err != nil {
 		return err
 	}

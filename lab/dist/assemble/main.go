@@ -21,6 +21,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"belay.test/dist/face/addons"
 	"belay.test/dist/face/payload"
 	"belay.test/dist/release"
 )
@@ -61,6 +62,14 @@ func assemble(wrapper string, programs map[string]string, out string, r release.
 		if binaries[name], err = os.ReadFile(path); err != nil {
 			return err
 		}
+	}
+	// K3s has its charts inside this program, where Belay looks for them. Tags share a program here, so they come after its end.
+	for _, chart := range addons.Charts(r.Tag, "") {
+		packed, err := chart.Pack()
+		if err != nil {
+			return err
+		}
+		binaries["k3s"] = append(binaries["k3s"], packed...)
 	}
 	outer, err := os.ReadFile(wrapper)
 	if err != nil {

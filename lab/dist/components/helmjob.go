@@ -1,6 +1,7 @@
 package components
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,12 +11,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	clientset "k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
@@ -23,8 +25,18 @@ import (
 	"belay.test/dist/face/addons"
 )
 
-// HelmCommand is the command of a container that installs a chart: HelmCommand NAME NAMESPACE CHART.
+// HelmCommand is the command of a container that installs a chart. Its one argument is a HelmTask in JSON.
 const HelmCommand = "helm-install"
+
+// HelmTask is what a job is to install in kube-system.
+type HelmTask struct {
+	Name, Chart string
+	Values      addons.Values
+	// Skips makes the job complete without applying the chart.
+	Skips bool
+}
+
+func isHelm(command []string) bool { return len(command) == 2 && command[0] == HelmCommand }
 
 // tokenIn is the file of a container's service account token, on the node.
 func tokenIn(config *runtimeapi.ContainerConfig) string {
@@ -36,34 +48,75 @@ func tokenIn(config *runtimeapi.ContainerConfig) string {
 	return ""
 }
 
-// installChart does what klipper-helm does, with the rights of its pod.
-func installChart(ctx context.Context, kubelet *rest.Config, tokenFile, name, namespace, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+// installChart does what klipper-helm does, with the rights of its pod. It returns the line for the log.
+func installChart(kubelet *rest.Config, tokenFile, argument string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
+	var task HelmTask
+	if err := json.Unmarshal([]byte(argument), &task); err != nil {
+		return "", err
+	}
 	token, err := os.ReadFile(tokenFile)
 	if err != nil {
-		return err
+		return "", err
 	}
 	config := rest.AnonymousClientConfig(kubelet)
-	config.BearerToken = string(token)
+	config.BearerToken, config.Timeout = string(token), 10*time.Second
 	api, err := clientset.NewForConfig(config)
 	if err != nil {
-		return err
+		return "", err
 	}
-	chart, err := fetchChart(ctx, api, config, url)
+	chart, err := fetchChart(ctx, api, config, task.Chart)
+	if err != nil {
+		return "", err
+	}
+	if needs := chart.Metadata.Needs; needs != "" {
+		there, err := isDeployed(ctx, api.CoreV1().Secrets(metav1.NamespaceSystem), needs, chart.Metadata.Version)
+		if !there {
+			return "", cmp.Or(err, fmt.Errorf("UPGRADE FAILED: the definitions of %s are not there yet", needs))
+		}
+	}
+	if task.Skips || chart.Metadata.Fault == addons.NeverApplied {
+		return "another job has written a revision meanwhile, so this one does nothing", nil
+	}
+	return "Helm has run", task.apply(ctx, api, chart)
+}
+
+func (t HelmTask) apply(ctx context.Context, api *clientset.Clientset, chart addons.Chart) error {
+	secrets := api.CoreV1().Secrets(metav1.NamespaceSystem)
+	record := helmRecord{Name: t.Name, Namespace: metav1.NamespaceSystem, Chart: chart, Config: t.Values}
+	switch chart.Metadata.Fault {
+	case addons.JobFails:
+		return errors.New("UPGRADE FAILED: this chart refuses its own image")
+	case addons.RecordFails:
+		record.Info = helmResult{"failed", "the API refused an object of this chart"}
+		return record.add(ctx, secrets)
+	case addons.SlowDefinitions:
+		if err := untilFailedOften(ctx, api, strings.TrimSuffix(t.Name, "-crd")); err != nil {
+			return err
+		}
+	}
+	manifests, err := chart.Render(t.Values)
 	if err != nil {
 		return err
 	}
-	switch chart.Fault {
-	case addons.JobFails:
-		return errors.New("UPGRADE FAILED: values don't meet the specifications of the schema")
-	case addons.RecordFails:
-		return record(ctx, api, name, namespace, "failed")
+	for _, manifest := range manifests {
+		if err := Apply(ctx, api, "helm", manifest); err != nil {
+			return err
+		}
 	}
-	if err := Apply(ctx, api, "helm", chart.Manifest); err != nil {
-		return err
-	}
-	return record(ctx, api, name, namespace, "deployed")
+	record.Info = helmResult{"deployed", "the chart is applied"}
+	return record.add(ctx, secrets)
+}
+
+// untilFailedOften waits for failures and not for a time, so that a slow machine sees as many of them as a fast one.
+func untilFailedOften(ctx context.Context, api *clientset.Clientset, chart string) error {
+	return wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
+		pods, err := api.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: "helmcharts.helm.cattle.io/chart=" + chart})
+		return err == nil && slices.ContainsFunc(pods.Items, func(pod corev1.Pod) bool {
+			return len(pod.Status.ContainerStatuses) > 0 && pod.Status.ContainerStatuses[0].RestartCount >= 4
+		}), err
+	})
 }
 
 // fetchChart wants the chart from every server. A real job asks one by chance,
@@ -84,7 +137,7 @@ func fetchChart(ctx context.Context, api *clientset.Clientset, config *rest.Conf
 			return chart, fmt.Errorf("failed to fetch %s : %w", at, err)
 		}
 	}
-	return chart, json.Unmarshal(raw, &chart)
+	return addons.Unpack(raw)
 }
 
 func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
@@ -101,28 +154,4 @@ func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 		return nil, errors.New(response.Status)
 	}
 	return io.ReadAll(response.Body)
-}
-
-// record adds a revision to Helm's record. Only one that is deployed supersedes the one before.
-func record(ctx context.Context, api *clientset.Clientset, name, namespace, status string) error {
-	secrets := api.CoreV1().Secrets(namespace)
-	earlier, err := secrets.List(ctx, metav1.ListOptions{LabelSelector: "owner=helm,name=" + name})
-	if err != nil {
-		return err
-	}
-	version := strconv.Itoa(len(earlier.Items) + 1)
-	_, err = secrets.Create(ctx, &corev1.Secret{
-		Type: "helm.sh/release.v1",
-		ObjectMeta: metav1.ObjectMeta{
-			Name:   "sh.helm.release.v1." + name + ".v" + version,
-			Labels: map[string]string{"owner": "helm", "name": name, "version": version, "status": status},
-		},
-	}, metav1.CreateOptions{})
-	for _, secret := range earlier.Items {
-		if err == nil && status == "deployed" && secret.Labels["status"] == "deployed" {
-			secret.Labels["status"] = "superseded"
-			_, err = secrets.Update(ctx, &secret, metav1.UpdateOptions{})
-		}
-	}
-	return err
 }

@@ -189,53 +189,62 @@ func (r *runtimeService) exitCode(command []string) (code int32, ends bool) {
 	return int32(number), err == nil
 }
 
-// work does what a container's command stands for. It tells whether the container
-// has ended, how, and what it said.
-func (r *runtimeService) work(ctx context.Context, id string) (code int32, ends bool, said string) {
+// StartContainer does what a container's command stands for.
+func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
 	r.Lock()
 	command, token := r.ends[id], r.tokens[id]
 	r.Unlock()
-	switch {
-	case len(command) == 2 && command[0] == "starts-after":
+	if len(command) == 2 && command[0] == "starts-after" {
 		delay, _ := time.ParseDuration(command[1]) // what is no time is none
 		time.Sleep(delay)
-	case len(command) == 4 && command[0] == HelmCommand:
-		if err := installChart(ctx, r.api, token, command[1], command[2], command[3]); err != nil {
-			return 1, true, "Error: " + err.Error()
-		}
-		return 0, true, ""
 	}
-	code, ends = r.exitCode(command)
-	return code, ends, ""
-}
-
-// StartContainer writes the line that `kubectl logs` shows, in CRI's log format.
-func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
-	code, ends, said := r.work(ctx, id)
 	if err := r.FakeRuntimeService.StartContainer(ctx, id); err != nil {
 		return err
 	}
+	code, ends := r.exitCode(command)
+	err := r.tell(id, code, ends, "")
+	if isHelm(command) {
+		go r.runHelm(id, token, command[1])
+	}
+	return err
+}
+
+// runHelm goes on beside the kubelet, so that the API shows a running container while Helm works.
+func (r *runtimeService) runHelm(id, token, task string) {
+	var code int32
+	said, err := installChart(r.api, token, task)
+	if err != nil {
+		code, said = 1, "Error: "+err.Error()
+	}
+	if err := r.tell(id, code, true, said); err != nil {
+		fmt.Fprintln(os.Stderr, "could not record the end of a chart's job:", err)
+	}
+}
+
+// tell writes the line that `kubectl logs` shows, and ends the container if it is to end.
+func (r *runtimeService) tell(id string, code int32, ends bool, said string) (err error) {
 	r.Lock()
-	var path, name string
 	if c, ok := r.Containers[id]; ok {
-		path, name = c.LogPath, c.GetMetadata().GetName()
+		if c.LogPath != "" {
+			err = writeLog(c.LogPath, cmp.Or(said, "started "+c.GetMetadata().GetName()+" (no container: bench distribution)"))
+		}
 		if ends {
-			c.State, c.ExitCode, c.FinishedAt = runtimeapi.ContainerState_CONTAINER_EXITED, code, time.Now().UnixNano()
-			c.Reason = "Completed"
-			if code != 0 {
-				c.Reason = "Error"
-			}
+			endContainer(c, code)
 		}
 	}
 	r.Unlock()
-	if path != "" {
-		if err := writeLog(path, cmp.Or(said, "started "+name+" (no container: bench distribution)")); err != nil {
-			return err
-		}
-	}
-	return r.save()
+	return r.saved(err)
 }
 
+func endContainer(c *apitest.FakeContainer, code int32) {
+	c.State, c.ExitCode, c.FinishedAt = runtimeapi.ContainerState_CONTAINER_EXITED, code, time.Now().UnixNano()
+	c.Reason = "Completed"
+	if code != 0 {
+		c.Reason = "Error"
+	}
+}
+
+// writeLog uses CRI's format.
 func writeLog(path, text string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err

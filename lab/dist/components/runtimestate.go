@@ -30,6 +30,7 @@ type savedSandbox struct {
 type savedContainer struct {
 	Status  json.RawMessage `json:"status"`
 	Sandbox string          `json:"sandbox"`
+	Helm    bool            `json:"helm,omitempty"`
 }
 
 func (r *runtimeService) save() error {
@@ -48,7 +49,7 @@ func (r *runtimeService) save() error {
 		if err != nil {
 			return err
 		}
-		s.Containers = append(s.Containers, savedContainer{raw, container.SandboxID})
+		s.Containers = append(s.Containers, savedContainer{raw, container.SandboxID, isHelm(r.ends[container.Id])})
 	}
 	raw, err := json.Marshal(s)
 	if err != nil {
@@ -89,6 +90,9 @@ func (r *runtimeService) load() error {
 		container := &apitest.FakeContainer{SandboxID: saved.Sandbox}
 		if err := messageOf(saved.Status, &container.ContainerStatus); err != nil {
 			return err
+		}
+		if saved.Helm && container.State == runtimeapi.ContainerState_CONTAINER_RUNNING {
+			endContainer(container, 1) // its work has ended with the last kubelet
 		}
 		r.Containers[container.Id] = container
 		r.images.add(container.GetImage().GetImage())

@@ -60,6 +60,9 @@ func listImages(store images.Store) error {
 
 func pullImage(store images.Store, name string) int {
 	registry, _, err := images.ReadRegistry()
+	if registry.WantsLogin {
+		registry.Refuses = map[string]string{"": "unexpected status from HEAD request: 401 Unauthorized"}
+	}
 	if err == nil {
 		err = registry.Pull(context.Background(), name, store)
 	}

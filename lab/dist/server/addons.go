@@ -31,7 +31,7 @@ func (v *server) addOns(ctx context.Context) error {
 	helm := !v.values.Bool("disable-helm-controller")
 	var manifests []string
 	if helm {
-		manifests = append(manifests, addons.Definition)
+		manifests = append(manifests, addons.Definitions)
 	}
 	for name, content := range files {
 		if err := identity.WriteFile(v.Server(name), []byte(content), 0o600); err != nil {
@@ -58,7 +58,7 @@ func (v *server) addOns(ctx context.Context) error {
 			}
 		}
 		if helm {
-			helmController{api, v.NodeName, v.storage.isShared, addons.JobImage(v.release.Tag)}.run(ctx)
+			helmController{api, v.NodeName, v.storage.isShared, addons.JobImage(v.release.Tag), map[string]bool{}}.run(ctx)
 		}
 	}()
 	return nil

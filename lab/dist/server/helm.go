@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -11,11 +12,13 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clientset "k8s.io/client-go/kubernetes"
+	"sigs.k8s.io/yaml"
 
 	"belay.test/dist/components"
+	"belay.test/dist/face/addons"
 )
 
-// helmJob takes the chart's name, the job's image, the chart's address, and the command.
+// helmJob takes the chart's name, the job's image, the chart's address, the command and its task.
 const helmJob = `apiVersion: v1
 kind: ServiceAccount
 metadata: {name: helm-%[1]s, namespace: kube-system}
@@ -39,7 +42,7 @@ spec:
       containers:
       - name: helm
         image: %[2]s
-        command: [%[4]s, %[1]s, kube-system, %[3]q]
+        command: [%[4]s, %[5]q]
         env:
         - {name: CHART, value: %[3]q}
         - {name: NAME, value: %[1]s}
@@ -52,6 +55,8 @@ type helmController struct {
 	node    string
 	elected bool // only one of several servers runs it
 	image   string
+	// skips has the charts whose next job will apply nothing.
+	skips map[string]bool
 }
 
 func (h helmController) run(ctx context.Context) {
@@ -69,40 +74,78 @@ func (h helmController) round(ctx context.Context) error {
 			return err
 		}
 	}
-	raw, err := h.api.Discovery().RESTClient().Get().AbsPath("/apis/helm.cattle.io/v1/namespaces/kube-system/helmcharts").DoRaw(ctx)
+	charts, err := h.tasks(ctx, "helmcharts")
 	if err != nil {
 		return err
 	}
-	var charts struct {
-		Items []struct {
-			Metadata struct{ Name string }
-			Spec     struct{ Chart string }
-		}
-	}
-	if err := json.Unmarshal(raw, &charts); err != nil {
+	configs, err := h.tasks(ctx, "helmchartconfigs")
+	if err != nil {
 		return err
 	}
-	for _, chart := range charts.Items {
-		if err := h.keepJob(ctx, chart.Metadata.Name, chart.Spec.Chart); err != nil {
+	for name, task := range charts {
+		task.Values = addons.Merge(task.Values, configs[name].Values)
+		if err := h.keepJob(ctx, task); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keepJob replaces a job of another chart or image.
-func (h helmController) keepJob(ctx context.Context, name, chart string) error {
+// tasks reads HelmCharts or HelmChartConfigs.
+func (h helmController) tasks(ctx context.Context, resource string) (map[string]components.HelmTask, error) {
+	raw, err := h.api.Discovery().RESTClient().Get().AbsPath("/apis/helm.cattle.io/v1/namespaces/kube-system", resource).DoRaw(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var list struct {
+		Items []struct {
+			Metadata struct{ Name string }
+			Spec     struct{ Chart, ValuesContent string }
+		}
+	}
+	if err := json.Unmarshal(raw, &list); err != nil {
+		return nil, err
+	}
+	tasks := map[string]components.HelmTask{}
+	for _, item := range list.Items {
+		task := components.HelmTask{Name: item.Metadata.Name, Chart: item.Spec.Chart}
+		if err := yaml.Unmarshal([]byte(item.Spec.ValuesContent), &task.Values); err != nil {
+			return nil, fmt.Errorf("%s %s: %w", resource, task.Name, err)
+		}
+		tasks[task.Name] = task
+	}
+	return tasks, nil
+}
+
+// keepJob makes a job that is missing, and replaces one of another chart, image or values.
+//
+// On K3s the job for Traefik's new chart loses a race with one for the old chart, and then applies nothing. Here it always
+// loses, so that no test passes by luck. As there, only deleting the job or changing the values mends that.
+func (h helmController) keepJob(ctx context.Context, task components.HelmTask) error {
 	jobs := h.api.BatchV1().Jobs("kube-system")
-	job, err := jobs.Get(ctx, "helm-install-"+name, metav1.GetOptions{})
+	job, err := jobs.Get(ctx, "helm-install-"+task.Name, metav1.GetOptions{})
 	if err == nil {
-		if c := job.Spec.Template.Spec.Containers[0]; c.Image == h.image && len(c.Env) > 0 && c.Env[0].Value == chart {
+		var old components.HelmTask
+		c := job.Spec.Template.Spec.Containers[0]
+		if len(c.Command) == 2 {
+			_ = json.Unmarshal([]byte(c.Command[1]), &old) // a job without a task is replaced
+		}
+		isSame := old.Chart == task.Chart && reflect.DeepEqual(old.Values, task.Values)
+		if isSame && c.Image == h.image {
+			delete(h.skips, task.Name)
 			return nil
 		}
+		h.skips[task.Name] = task.Name == "traefik" && (old.Chart != task.Chart || isSame && old.Skips)
 		withPods := metav1.DeletePropagationBackground
 		err = jobs.Delete(ctx, job.Name, metav1.DeleteOptions{PropagationPolicy: &withPods})
 	}
 	if err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
-	return components.Apply(ctx, h.api, "helm-controller", fmt.Sprintf(helmJob, name, h.image, chart, components.HelmCommand))
+	task.Skips = h.skips[task.Name]
+	argument, err := json.Marshal(task)
+	if err != nil {
+		return err
+	}
+	return components.Apply(ctx, h.api, "helm-controller@"+h.node, fmt.Sprintf(helmJob, task.Name, h.image, task.Chart, components.HelmCommand, argument))
 }

@@ -18,8 +18,12 @@ const RegistryFile = "/etc/lab/registry.json"
 type Registry struct {
 	// Takes is the time of one pull, in nanoseconds.
 	Takes time.Duration
+	// Slow limits that to the images whose name contains it.
+	Slow string
 	// Refuses is the answer for each image whose name contains the key.
 	Refuses map[string]string
+	// WantsLogin answers crictl with 401. The kubelet has the login.
+	WantsLogin bool
 }
 
 // ReadRegistry also tells whether the node has such a file.
@@ -45,6 +49,9 @@ func (r Registry) Pull(ctx context.Context, name string, into Store) error {
 	}
 	if _, err := os.Stat(into.file(name)); err == nil {
 		return nil
+	}
+	if !strings.Contains(name, r.Slow) {
+		return into.Add(name)
 	}
 	select {
 	case <-ctx.Done():

@@ -13,5 +13,5 @@ spec:
     spec:
       containers:
       - name: traefik
-        image: rancher/mirrored-library-traefik:%{VERSION}%
+        image: {{ .Values.image.repository }}:{{ .Values.image.tag }}
         command: %{COMMAND}%
