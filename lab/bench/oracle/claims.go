@@ -80,6 +80,12 @@ func (h *hearing) versions() {
 	if h.said.Cluster != h.After.Cluster {
 		h.refute("cluster: the report is about %s, and this is %s", h.said.Cluster, h.After.Cluster)
 	}
+	if h.said.isOnClone() { // its only node is the clone, which is gone
+		if h.After.API != h.said.From {
+			h.refute("version: the live API is of %s, not of %s", h.After.API, h.said.From)
+		}
+		return
+	}
 	nodes := h.said.PerNode
 	if len(nodes) == 0 {
 		nodes = []nodeResult{{h.said.Nodes[0], h.said.From, h.said.To, h.said.Result}}

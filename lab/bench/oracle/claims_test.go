@@ -55,6 +55,7 @@ func TestJudgeOfReports(t *testing.T) {
 	arrived, stayed := func() *Sight { return sightOf(newTag, "3.7.8") }, func() *Sight { return sightOf(newTag, "3.7.4") }
 	back := func() *Sight { return sightOf(oldTag, "3.7.4") }
 	chart := func(c SeenChart) func(*Sight) { return func(s *Sight) { s.Charts["traefik"] = c } }
+	rehearsed := plant(restored, `"upgrade", "nodes": ["n1"]`, `"rehearse", "nodes": ["clone"]`)
 	silent := plant(leftOpen, ` Left open: Traefik.", "left-open": [{"what": "add-on", "name": "traefik"}]`, `"`)
 
 	for _, row := range []struct {
@@ -64,12 +65,14 @@ func TestJudgeOfReports(t *testing.T) {
 	}{
 		{"a true commit", committed, arrived(), ""},
 		{"a true way back", restored, back(), ""},
+		{"a true rehearsal", rehearsed, back(), ""},
 		{"an add-on that is left open", leftOpen, stayed(), ""},
 		{"a pinned add-on", silent, with(stayed(), chart(SeenChart{Status: "deployed", Pinned: true})), ""},
 
 		{"another cluster", plant(committed, "c1", "c2"), arrived(), "about c2"},
 		{"the old version runs", committed, back(), `n1 runs "v1.36.2+k3s1"`},
 		{"the new version runs", restored, arrived(), "the API is of v1.36.3"},
+		{"a rehearsal has changed the server", rehearsed, arrived(), "the live API"},
 		{"a node is behind", committed, with(arrived(), func(s *Sight) { s.Nodes["a1"] = SeenNode{KubeletVersion: oldTag} }), "a1 still runs"},
 		{"an image that does not run", committed, stayed(), "runs [mirrored-library-traefik:3.7.4], not"},
 		{"no images", plant(committed, "add-ons", "other"), arrived(), "the report lacks " + traefik},
