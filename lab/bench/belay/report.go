@@ -48,7 +48,15 @@ type Report struct {
 		Rule, Severity string
 		Evidence       []string
 	} `json:"findings"`
+	LeftOpen []LeftOpen                `json:"left-open"`
+	Notes    []json.RawMessage         `json:"notes"`
+	PerNode  []struct{ Report Report } `json:"per-node"`
+	// JSON is the whole report, for its judge.
+	JSON []byte `json:"-"`
 }
+
+// LeftOpen is something that a run has left to the user.
+type LeftOpen struct{ What, Name string }
 
 // Rehearsal is the result of a rehearsal or a drill.
 type Rehearsal struct {
@@ -183,6 +191,11 @@ type LostReport struct {
 	Revision          int64  `json:"revision"`
 	KeptRevision      int64  `json:"kept-revision"`
 	AbandonedRevision *int64 `json:"abandoned-revision"`
+	// Saved is the file with the user's objects, and the command that applies it.
+	Saved *struct {
+		File, Command string
+		Objects       int
+	} `json:"saved"`
 }
 
 // JournalReport is what the report says about its journal.
@@ -193,7 +206,7 @@ type JournalReport struct {
 
 // ReadReport reads report.json.
 func ReadReport(text []byte) (*Report, error) {
-	var r Report
+	r := Report{JSON: text}
 	if err := json.Unmarshal(text, &r); err != nil {
 		return nil, fmt.Errorf("report: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
+	"belay.dev/lab/bench/oracle"
 	"belay.dev/lab/bench/release"
 )
 
@@ -35,7 +36,7 @@ func newAddOnBox(t *testing.T, has k3s.AddOns, opt lab.Options, link string, tag
 	if err := release.Default().WithLists(mirror, tags...); err != nil {
 		t.Fatal(err)
 	}
-	opt.DiskMB, opt.K3s.AddOns = ownDisk, has
+	opt.DiskMB, opt.K3s.AddOns = max(opt.DiskMB, ownDisk), has
 	x := &addOnBox{newBoxOf(t, tags[0], opt, link), has, mirror}
 	if len(x.nodes()) > 1 {
 		x.meets()
@@ -88,6 +89,36 @@ func (x *addOnBox) pullsFrom(registry k3s.Registry) {
 	}
 }
 
+// hasAddOns is for the moment after a commit, which must have waited for them.
+func (x *addOnBox) hasAddOns(tag string) {
+	x.t.Helper()
+	if err := x.addOnsOf(tag); err != nil {
+		x.t.Fatalf("the run has committed, but: %v", err)
+	}
+}
+
+// upgradesTruly demands an exit code, and a report that is true.
+func (x *addOnBox) upgradesTruly(code int, tag string, accepted ...string) belay.Result {
+	x.t.Helper()
+	args := []string{"upgrade", "--to", tag, "--soak", "5s", "--yes"}
+	for _, name := range accepted {
+		args = append(args, "--accept", name+"=we know of it@"+time.Now().AddDate(0, 0, 7).Format(time.DateOnly))
+	}
+	before := x.sight()
+	r := x.run(code, args...)
+	x.judgeReport(r.Report, oracle.Truth{Before: before, Images: release.ImagesOf(tag)})
+	return r
+}
+
+// jobsRunAgain counts how often Belay says that it had a chart's job run again, on the node where it says so most often.
+func jobsRunAgain(r *belay.Report) int {
+	n := strings.Count(fmt.Sprintf("%s", r.Notes), "has K3s run it again")
+	for _, node := range r.PerNode {
+		n = max(n, jobsRunAgain(&node.Report))
+	}
+	return n
+}
+
 // commitsUnnoticed upgrades while a visitor on the last node asks DNS. The run
 // must have waited for the add-ons, and must leave no pod of its own.
 func (x *addOnBox) commitsUnnoticed(tag string) {
@@ -95,10 +126,10 @@ func (x *addOnBox) commitsUnnoticed(tag string) {
 	nodes := x.nodes()
 	stop := dns.Visitor(x.t.Context(), nodes[len(nodes)-1])
 	defer stop()
-	r := x.run(0, "upgrade", "--to", tag, "--soak", "5s", "--yes")
-	if err := x.addOnsOf(tag); err != nil {
-		x.t.Errorf("the run has committed, but: %v", err)
-		x.soonHasAddOns(tag)
+	r := x.upgradesTruly(0, tag)
+	x.hasAddOns(tag)
+	if x.has.Chart && jobsRunAgain(r.Report) == 0 {
+		x.t.Errorf("the chart's first job applies nothing, and the report does not say that it ran again: %s", r.Report.Notes)
 	}
 	x.noSpareDNS()
 	visit := stop()

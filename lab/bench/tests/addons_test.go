@@ -14,7 +14,7 @@ import (
 )
 
 // TestServersWithChangedCharts: the job of the new chart fails until the last server has the chart. That is no reason
-// to go back.
+// to go back. Then it completes without applying the chart, and must run again.
 func TestServersWithChangedCharts(t *testing.T) {
 	t.Parallel()
 	tags := []string{labtest.From, labtest.To, labtest.Next, labtest.Unknown}
@@ -62,7 +62,8 @@ func TestBrokenAddOn(t *testing.T) {
 	}
 }
 
-// brokenBy upgrades a new cluster to a release with this fault. Belay must go back, and name the add-on.
+// brokenBy upgrades a new cluster to a release with this fault, which shows only when the chart's job runs again. Belay must go
+// back, and name the add-on and the cause.
 func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addOnBox {
 	t.Helper()
 	has := k3s.AddOns{Chart: true, Faults: map[string]k3s.Fault{labtest.To: fault}}
@@ -70,8 +71,15 @@ func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addO
 	if fault == k3s.PodFails {
 		x.hasShortDeadlines()
 	}
-	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
-	expectWords(t, causeOf(r), "traefik")
+	r := x.upgradesTruly(3, labtest.To)
+	expectWords(t, causeOf(r), "traefik", map[k3s.Fault]string{
+		k3s.JobFails:    "Error: UPGRADE FAILED: this chart refuses its own image",
+		k3s.RecordFails: "the API refused an object of this chart",
+		k3s.PodFails:    "pod",
+	}[fault])
+	if jobsRunAgain(r.Report) == 0 {
+		t.Errorf("the report does not say that the job ran again: %s", r.Report.Notes)
+	}
 	return x
 }
 

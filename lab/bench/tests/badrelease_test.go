@@ -15,6 +15,7 @@ import (
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/layout"
 	"belay.dev/lab/bench/node"
+	"belay.dev/lab/bench/oracle"
 	"belay.dev/lab/bench/release"
 )
 
@@ -121,7 +122,8 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	if row.green {
 		look = watchLights(t.Context(), x.n)
 	}
-	r := row.failsOn(x, to)
+	before := x.sight()
+	r, written := row.failsOn(x, to)
 	if r.Report.State() != "restored" || r.Report.Turn == nil || r.Report.Turn.Asked {
 		t.Fatalf("the report of a way back by itself: %s", clip(r.Stdout, 4000))
 	}
@@ -134,26 +136,32 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	x.servesFrom(old, from)
 	x.tidy()
 	x.judge(cutOf(x.journal()), r.Report, false)
+	x.judgeReport(r.Report, oracle.Truth{Before: before, Written: written})
 	if lost := r.Report.Lost; lost != nil && lost.AbandonedRevision != nil && *lost.AbandonedRevision > lost.KeptRevision {
 		x.gone(lost.KeptRevision + 1)
 	}
 	if row.leaves != "" {
 		labtest.Must(t, x.n, "sh", "-ec", row.leaves)
 	}
+	if written != nil && p.link == local {
+		x.getsLateWorkBack(r.Report)
+	}
 }
 
-// failsOn upgrades to the bad release, and demands the exit code of a way back.
-func (row badRelease) failsOn(x *box, to string) belay.Result {
+// failsOn upgrades to the bad release, and demands the exit code of a way back. If the release gets to its soak, a user writes
+// objects there.
+func (row badRelease) failsOn(x *box, to string) (r belay.Result, written []string) {
 	x.t.Helper()
 	if row.spec.After != whenKilled {
-		return x.run(3, "upgrade", "--to", to, "--soak", "5s", "--yes")
+		return x.run(3, "upgrade", "--to", to, "--soak", "5s", "--yes"), nil
 	}
 	x.soakingTo(to)
+	written = x.writesLateWork()
 	x.followed()
 	labtest.Must(x.t, x.n, "systemctl", "kill", "--signal=KILL", "--kill-whom=main", "k3s")
-	r := x.end(5 * time.Minute)
+	r = x.end(5 * time.Minute)
 	x.check(r, 3, "upgrade", "(K3s is killed in the soak)")
-	return r
+	return r, written
 }
 
 // named demands that the report names the cause, and no other.

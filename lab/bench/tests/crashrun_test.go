@@ -39,6 +39,7 @@ type after struct {
 // crash carries out a row and demands what has to be true at the end of every
 // one: one version everywhere, the cluster that it was, and the oracle exact.
 func (c *crashLane) crash(x *box, row crashRow) {
+	before := x.sight()
 	g := c.begin(x, row)
 	seen := after{was: x.serverInode()}
 	if row.fault == powerCut {
@@ -90,6 +91,10 @@ func (c *crashLane) crash(x *box, row crashRow) {
 	cut := lineOf(row.kind, state, g, j, seen, x.serverInode())
 	// Pods that were evicted stay beside those that came for them.
 	x.judge(cut, report, serves == labtest.To || evicted)
+	// A run that ends on a full disk can write down neither what it saw nor the lost objects.
+	if row.fault == powerCut {
+		x.judgeReport(report, oracle.Truth{Before: before})
+	}
 	if x.t.Failed() {
 		x.t.Logf("%s\n%s", x.story0(), x.guardLog())
 		return

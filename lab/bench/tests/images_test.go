@@ -1,6 +1,8 @@
 package tests
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,10 +14,11 @@ import (
 )
 
 // TestSlowLine: the new CoreDNS takes long to pull, and Belay's tables lack the release. DNS answers all the time.
+// Traefik arrives, although its first job applies nothing.
 func TestSlowLine(t *testing.T) {
 	t.Parallel()
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.To, labtest.Unknown)
-	x.pullsFrom(k3s.Registry{Takes: 15 * time.Second})
+	x := newAddOnBox(t, k3s.AddOns{DNS: true, Chart: true}, lab.Options{}, local, labtest.To, labtest.Unknown)
+	x.pullsFrom(k3s.Registry{Takes: 15 * time.Second, Slow: "coredns"})
 	x.commitsUnnoticed(labtest.Unknown)
 	// The lab's DNS follows the API without a delay, so it loses no question even without the exchange.
 	if made := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Created", "-o", "name"); strings.Count(made, "/coredns-") < 3 {
@@ -56,6 +59,40 @@ func TestImagesThatCannotBeHad(t *testing.T) {
 
 	must(x.mirror.WriteAirgap(to, to))
 	x.commitsUnnoticed(to)
+}
+
+// TestImagesOnAFullDisk: the kubelet would delete images that are pulled ahead. Once that is accepted, the run does without.
+func TestImagesOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	const rule = "belay-image-disk-full"
+	// A tenth of this disk is still enough for the run itself.
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{DiskMB: 3 * ownDisk}, local, labtest.From, labtest.To)
+	isFound := func() bool { return slices.Contains(x.findings(), finding{rule, "yes"}) }
+	if isFound() {
+		t.Errorf("%s on an empty disk", rule)
+	}
+	x.types(`fallocate -l $(($(stat -f -c '(%a - %b * 13 / 100) * %S' /var/lib))) /var/lib/fill`)
+	if !isFound() {
+		t.Errorf("no %s on a disk that is 87 %% full", rule)
+	}
+	x.commitsWithoutPulling(rule)
+}
+
+// TestImagesBehindALogin: only the kubelet has the registry's login, so crictl gets a 401.
+func TestImagesBehindALogin(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+	x.pullsFrom(k3s.Registry{WantsLogin: true})
+	x.commitsWithoutPulling()
+}
+
+func (x *addOnBox) commitsWithoutPulling(accepted ...string) {
+	x.t.Helper()
+	r := x.upgradesTruly(0, labtest.To, accepted...)
+	x.hasAddOns(labtest.To)
+	expectWords(x.t, fmt.Sprint(r.Report.Steps), "not pulled ahead")
+	pulled := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Pulling", "-o", "jsonpath={.items[*].message}")
+	expectWords(x.t, pulled, strings.TrimPrefix(release.Image(release.CoreDNS, labtest.To), "docker.io/"))
 }
 
 // staysUnchanged demands that an upgrade ends before the stop, and that it says these words.

@@ -10,6 +10,7 @@ import (
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
+	"belay.dev/lab/bench/oracle"
 )
 
 // TestPolicyFile: K3s keeps its process for each reason to wait, also after a power cut. At the time that Belay has
@@ -73,8 +74,10 @@ func TestPolicyFile(t *testing.T) {
 		t.Fatalf("the next start is %s", next)
 	}
 	u.setClock(next)
+	before := u.sight()
 	u.passes(0, "up-to-date")
 	u.runsVersion(labtest.To)
+	u.judgeReport(u.run(0, "report").Report, oracle.Truth{Before: before})
 	u.passes(0, "up-to-date")
 
 	u.types("mount --bind -o ro " + belay.State + " " + belay.State)

@@ -115,6 +115,7 @@ func TestRehearsal(t *testing.T) {
 	life := x.life()
 	x.witness()
 	r := x.rehearsalHolds("rehearse", "--to", labtest.To, "--soak", "1s", "--checks", checks)
+	x.judgeReport(r, oracle.Truth{})
 	x.judge(oracle.Cut{}, nil, false)
 	if n := oracle.Tally(x.story); n[oracle.Refused] > 0 || x.life() != life {
 		t.Errorf("the live K3s was disturbed: writes %v, %s and now %s", n, life, x.life())

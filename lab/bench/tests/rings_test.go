@@ -17,9 +17,8 @@ import (
 )
 
 const (
-	repository = "/srv/git/rings.git"
-	broughtTo  = "/srv/office.json"
-	// Another minor version logs errors of new kinds on some kernels, which a follow-up finds worse.
+	repository   = "/srv/git/rings.git"
+	broughtTo    = "/srv/office.json"
 	earlierPatch = "v1.36.2+k3s1"
 )
 

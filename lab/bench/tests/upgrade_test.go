@@ -15,6 +15,7 @@ import (
 func (x *box) upgrades(more ...string) {
 	t := x.t
 	x.witness()
+	before := x.sight()
 	r := x.run(0, append([]string{"upgrade", "--to", labtest.To, "--soak", "5s", "--yes"}, more...)...)
 	if r.Report.State() != "committed" {
 		t.Fatalf("exit 0, and the report says %q: %s", r.Report.State(), r.Stdout)
@@ -24,6 +25,7 @@ func (x *box) upgrades(more ...string) {
 		t.Errorf("it was restarted: %+v, %v", s, err)
 	}
 	x.tidy()
+	x.judgeReport(r.Report, oracle.Truth{Before: before})
 	v := x.judge(oracle.Cut{}, r.Report, true)
 	if n := oracle.Tally(x.story); n[oracle.Unanswered]+n[oracle.Refused] == 0 || v.Objects == 0 {
 		t.Errorf("the writer did not live through an outage: %v", n)
@@ -88,6 +90,7 @@ func (x *box) ofRun(run, name string) string {
 func (x *box) rollbackAfterCommit(run string) {
 	t := x.t
 	x.witness()
+	before := x.sight()
 	life := x.life()
 	journal := x.ofRun(run, "journal")
 	r := x.run(1, "rollback")
@@ -117,6 +120,7 @@ func (x *box) rollbackAfterCommit(run string) {
 	}
 	x.serves(labtest.From)
 	x.tidy()
+	x.judgeReport(r.Report, oracle.Truth{Before: before})
 	upgrade, err := x.b.Journal(t.Context(), run)
 	if err != nil {
 		t.Fatal(err)
