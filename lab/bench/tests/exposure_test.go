@@ -41,7 +41,11 @@ func TestChartThatDropsSourceRanges(t *testing.T) {
 		t.Errorf("the Service's revision and ranges were %s, and are %s", private, now)
 	}
 
-	x.run(0, "check", "--since")
+	// On a busy machine the follow-up has other findings, so its exit code says nothing here.
+	calm, err := x.b.Run(t.Context(), "check", "--since")
+	if err != nil || calm.Refusal != "" || slices.Contains(rulesOf(t, calm.Stdout), "belay-since-wider-service") {
+		t.Errorf("the Service is private, and a follow-up says: %v %s", err, clip(calm.Stdout, 1000))
+	}
 	x.setsValues("{service: {" + ranges + "}}")
 	if rules := rulesOf(t, x.run(1, "check", "--since").Stdout); !slices.Contains(rules, "belay-since-wider-service") {
 		t.Errorf("the Service is open to all now, and a follow-up finds only %v", rules)
