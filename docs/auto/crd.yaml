@@ -46,6 +46,32 @@ spec:
                 description: A directory of the server that gets a second copy of the backup.
                 nullable: true
                 type: string
+              backups:
+                description: >-
+                  Regular backups, at any time of day. With this key, Belay also removes old
+                  ones. A policy may have it without a release.
+                nullable: true
+                properties:
+                  every:
+                    description: "How often, from 1h to 31d. Default: 1d."
+                    nullable: true
+                    type: string
+                  keepDaily:
+                    description: "For how many days the last backup of each stays. Default: 7."
+                    format: int32
+                    nullable: true
+                    type: integer
+                  keepMonthly:
+                    description: "The same for months. Default: 6."
+                    format: int32
+                    nullable: true
+                    type: integer
+                  keepWeekly:
+                    description: "The same for weeks. Default: 4."
+                    format: int32
+                    nullable: true
+                    type: integer
+                type: object
               canary:
                 description: "The agents that go first: names, or label selectors such as site=office. Default: one of each processor and system."
                 items:

@@ -38,6 +38,12 @@ groups:
         annotations:
           summary: "The upgrade policy of {{ $labels.instance }} is stalled: {{ $labels.state }}"
           description: "See why: belay auto status"
+      - alert: K3sBackupMissing
+        expr: belay_backup_failed == 1 or belay_backup_overdue_timestamp_seconds < time()
+        labels: {severity: warning}
+        annotations:
+          summary: "The regular backup of {{ $labels.instance }} has failed or is overdue"
+          description: "See why: belay status"
       - alert: K3sClusterFallsBehind
         expr: belay_cluster_release < scalar(max(belay_cluster_release offset 14d))
         labels: {severity: warning}

@@ -73,3 +73,21 @@ tests:
             exp_annotations:
               summary: shop-2 runs an older K3s than another cluster ran 14 days ago
               description: "See why: belay auto status"
+  - interval: 1m
+    input_series:
+      - {series: 'belay_backup_failed{instance="farm"}', values: 0x10 1x30}
+      - {series: 'belay_backup_failed{instance="shop"}', values: 0x40}
+      - {series: 'belay_backup_overdue_timestamp_seconds{instance="shop"}', values: 1200x40}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: K3sBackupMissing, exp_alerts: []}
+      - eval_time: 30m
+        alertname: K3sBackupMissing
+        exp_alerts:
+          - exp_labels: {instance: farm, severity: warning}
+            exp_annotations:
+              summary: The regular backup of farm has failed or is overdue
+              description: "See why: belay status"
+          - exp_labels: {instance: shop, severity: warning}
+            exp_annotations:
+              summary: The regular backup of shop has failed or is overdue
+              description: "See why: belay status"

@@ -20,8 +20,14 @@ pub struct Status {
     /// What the last run that touched K3s has left open, unless it has changed since.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_open: Vec<LeftOpen>,
-    /// The last proven backup on that node.
+    /// The last good backup on that node.
     pub backup: Option<Proven>,
+    /// K3s runs another cluster than that of this backup, and nobody has confirmed it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub another_cluster: bool,
+    /// Why the regular backup has failed, or that it is overdue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_trouble: Option<String>,
     pub drill: Option<Proven>,
     /// `None` if no policy is on.
     pub policy: Option<PolicyLine>,
@@ -97,16 +103,24 @@ impl Status {
         let waits_for_user = self.policy.as_ref().filter(|policy| policy.needs_user);
         let on_nodes = || self.nodes.iter().enumerate().find_map(|(place, node)| self.advice_on_node(node, place == 0));
         let failed_drill = self.drill.as_ref().filter(|drill| !drill.held);
-        let trouble = (self.run.as_ref().and_then(|run| self.advice_on_run(run)).or_else(on_nodes))
-            .or_else(|| waits_for_user.map(|_| ("The policy waits for you.".into(), "belay auto status".into())))
-            .or_else(|| failed_drill.map(|_| ("The last drill did not hold.".into(), self.belay("drill"))));
+        let trouble = (self
+            .run
+            .as_ref()
+            .and_then(|run| self.advice_on_run(run))
+            .or_else(|| self.advice_on_another_cluster())
+            .or_else(on_nodes))
+        .or_else(|| {
+            self.backup_trouble.as_ref().map(|_| ("Regular backups do not work.".into(), "belay auto status".into()))
+        })
+        .or_else(|| waits_for_user.map(|_| ("The policy waits for you.".into(), "belay auto status".into())))
+        .or_else(|| failed_drill.map(|_| ("The last drill did not hold.".into(), self.belay("drill"))));
         if let Some((verdict, next)) = trouble {
             return Advice { well: false, verdict, next };
         }
         if let Some(open) = self.left_open.first() {
             // The user has accepted it, or has been told by the run.
             let verdict = "All nodes are ready, but the last change of K3s left something open.".to_owned();
-            let next = if open.next.contains("belay ") { self.on_this_cluster(&open.next) } else { open.next.clone() };
+            let next = open.next.clone();
             return Advice { well: true, verdict, next };
         }
         let mut versions = self.nodes.iter().filter_map(|node| node.version.as_ref());
@@ -121,11 +135,19 @@ impl Status {
     }
 
     fn belay(&self, command: &str) -> String {
-        self.on_this_cluster(&format!("belay {command}"))
+        format!("belay {command}{}", self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default())
     }
 
-    fn on_this_cluster(&self, command: &str) -> String {
-        format!("{command}{}", self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default())
+    fn advice_on_another_cluster(&self) -> Option<(String, String)> {
+        let (run, confirm) =
+            (&self.backup.as_ref().filter(|_| self.another_cluster)?.run, self.belay("backup --new-cluster"));
+        let says = format!(
+            "K3s runs another cluster than before, so its data may be lost. The last backup of the earlier one is {run}."
+        );
+        Some((
+            format!("{says} If you have installed K3s anew on purpose, type: {confirm}"),
+            self.belay(&format!("restore {run}")),
+        ))
     }
 
     fn advice_on_node(&self, node: &NodeStatus, is_asked: bool) -> Option<(String, String)> {

@@ -6,6 +6,8 @@
 mod add_on;
 mod architecture;
 mod author;
+mod backup_choice;
+mod backup_origin;
 mod bootstrap;
 mod chat;
 mod cluster;
@@ -42,6 +44,8 @@ mod way_class;
 pub use add_on::AddOn;
 pub use architecture::Architecture;
 pub use author::Author;
+pub use backup_choice::{BackupChoice, KnownBackup, Retention, choose_backups};
+pub use backup_origin::{BackupOrigin, BackupReason};
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
 pub use chat::defused;
 pub use cluster::{

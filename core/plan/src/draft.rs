@@ -50,6 +50,7 @@ impl Draft {
             backup_to: self.backup_to,
             boot_backup: self.boot_backup,
             clone_from: None,
+            reason: None,
             encrypt_to: Vec::new(),
             last_drill: facts.last_drill().filter(|_| self.goal == Goal::Upgrade).map(LastDrill::of),
             accepted: self.accepted,

@@ -4,7 +4,7 @@
 //! and `restore_planner.rs` make plans, `lint.rs` has their rules, and `inverse.rs` derives the way back.
 
 use belay_checks::{Acceptance, Finding};
-use belay_facts::{Destination, Digest, Facts, K3sVersion};
+use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion};
 use serde::{Deserialize, Serialize};
 
 use crate::outline::{collect_unknown_fields, digest_of};
@@ -52,6 +52,9 @@ pub struct Plan {
     /// Whether the run starts the K3s in the backup as an isolated clone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub boot_backup: bool,
+    /// Why a backup is taken, if the goal does not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<BackupReason>,
     /// The copy of a backup on the coordinator from which the clone is made. `None`: from a new backup of the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clone_from: Option<String>,
@@ -274,6 +277,18 @@ impl Plan {
     #[must_use]
     pub fn backs_up(&self) -> bool {
         self.steps().any(|step| step.kind == crate::StepKind::Backup)
+    }
+
+    /// Why the run makes that backup.
+    #[must_use]
+    pub fn backup_reason(&self) -> BackupReason {
+        self.reason.unwrap_or(match self.goal {
+            Goal::Backup => BackupReason::ByHand,
+            Goal::Upgrade => BackupReason::Upgrade,
+            Goal::Reboot => BackupReason::Reboot,
+            Goal::Restore => BackupReason::Restore,
+            Goal::Rehearse | Goal::Drill => BackupReason::Unknown,
+        })
     }
 
     /// The artifact for a node's architecture.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use belay_checks::{Acceptance, Finding};
-use belay_facts::{DatastoreKind, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
+use belay_facts::{BackupReason, DatastoreKind, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
 use belay_steps::Sizes;
 
 use crate::draft::{Draft, only_node};
@@ -118,6 +118,8 @@ pub struct BackupRequest {
     pub backup_to: Option<String>,
     /// Whether to start the K3s in the backup as an isolated clone.
     pub boots: bool,
+    /// `None` for a plain `belay backup`.
+    pub reason: Option<BackupReason>,
     /// The date for the id of the plan.
     pub date: jiff::civil::Date,
 }
@@ -127,7 +129,7 @@ pub struct BackupRequest {
 /// # Errors
 /// The refusal says what prevents the plan.
 pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusal> {
-    let BackupRequest { ssh, backup_to, boots, date } = request;
+    let BackupRequest { ssh, backup_to, boots, reason, date } = request;
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
     if node.has_only_control_plane() {
@@ -172,7 +174,9 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusa
         accepted: Vec::new(),
         own_checks: Default::default(),
     };
-    draft.into_plan(facts, material, date)
+    let mut plan = Plan { reason, ..draft.into_plan(facts, material, date)? };
+    plan.sign(date);
+    Ok(plan)
 }
 
 /// The gates that can give an answer in this cluster, and the others. The plan lists both, so that no gate is dropped

@@ -138,7 +138,9 @@ pub(crate) fn ensure_same_name_and_addresses(node: &NodeFacts, earlier: &Earlier
 /// `by` is `etcd`, or the setting that names the address.
 pub(crate) fn ensure_address(node: &NodeFacts, address: &String, by: &str) -> Result<(), Refusal> {
     let own = node.around.as_ref().and_then(|around| around.addresses.clone());
-    let Some(own) = own.filter(|own| !own.contains(address)) else { return Ok(()) };
+    // The facts leave out the addresses that every machine has.
+    let is_loopback = address.parse::<core::net::IpAddr>().is_ok_and(|it| it.is_loopback());
+    let Some(own) = own.filter(|own| !is_loopback && !own.contains(address)) else { return Ok(()) };
     let why = match by {
         "etcd" => "etcd finds its server under this address".to_owned(),
         flag => format!("`{flag}` in its configuration names this address"),

@@ -57,6 +57,13 @@ pub struct Permission {
 /// Decides, and brings the memory up to date.
 pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) -> Decision {
     let Situation { policy, switch, approval, history, release, running, proposed_plan, now, .. } = situation.clone();
+    let Some(wanted) = &policy.wanted else {
+        (memory.proposal, memory.refusal) = (None, None);
+        return Decision::Rest(Outlook::new(
+            State::UpToDate,
+            "the policy asks for backups, and for no upgrade".to_owned(),
+        ));
+    };
     if let Some(oldest) = running.first().filter(|oldest| **oldest >= release) {
         (memory.proposal, memory.refusal) = (None, None);
         let newer = if *oldest > release { format!(", which is newer than {release}") } else { String::new() };
@@ -90,7 +97,7 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
     let approval = approval.filter(|approval| memory.proposal.as_ref().is_some_and(|it| it.digest == approval.plan));
     let candidate = Candidate {
         release: release.clone(),
-        first_seen: memory.see(&policy.wanted, &release, now),
+        first_seen: memory.see(wanted, &release, now),
         paused_until: switch.paused_until,
         last_start: history.last_start(&release),
         lacks_approval: needs_approval && approval.is_none(),

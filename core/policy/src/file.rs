@@ -52,6 +52,7 @@ pub fn line_of(text: &str, field: Field) -> u64 {
     let found = match field {
         Field::Spec(key) => spec.get(key),
         Field::Window(key) => spec.get("window").and_then(|window| window.get(key)),
+        Field::Backups(key) => spec.get("backups").and_then(|backups| backups.get(key)),
         Field::Freeze(index) => item("freeze", index),
         Field::Accept(index) => item("accept", index),
     };

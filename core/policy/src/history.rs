@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_engine::{
     ClusterEnd, EndState, FaultKind, FollowUps, Halt, LeftOpen, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
 };
-use belay_facts::{Digest, K3sVersion};
+use belay_facts::{BackupReason, Digest, K3sVersion};
 use belay_plan::{ClusterPlan, Goal, Reached, StepKind};
 use jiff::Timestamp;
 
@@ -32,7 +32,8 @@ pub struct PastRun {
     pub allowance: Option<Allowance>,
     /// The digest of the binary that the run has left on its nodes, by processor.
     pub binaries: BTreeMap<String, Digest>,
-    pub has_proven_backup: bool,
+    /// Whether it is a regular backup of the policy.
+    pub is_regular: bool,
     /// Whether all of K3s' add-ons had arrived at its last server. `None` if it has not looked.
     pub has_add_ons: Option<bool>,
     pub aftermath: Aftermath,
@@ -69,8 +70,7 @@ impl PastRun {
         let with_states = || plan.nodes.iter().filter_map(|node| Some((node, states.get(node.node())?)));
         let committed = with_states().filter(|(_, state)| state.end() == Some(EndState::Committed));
         let binaries = committed.flat_map(|(node, _)| &node.artifacts).map(|it| (it.arch.clone(), it.sha256)).collect();
-        let has_proven_backup = with_states()
-            .any(|(node, state)| state.proof(&format!("{}.{}", node.node(), StepKind::ProveBackup)).is_some());
+        let is_regular = plan.nodes.iter().any(|node| node.reason == Some(BackupReason::Regular));
         let in_order = plan.order.iter().flat_map(|group| &group.nodes);
         let open = in_order
             .rev()
@@ -87,7 +87,7 @@ impl PastRun {
             failure,
             allowance,
             binaries,
-            has_proven_backup,
+            is_regular,
             has_add_ons: open.map(|open| open.iter().all(|it| it.what != OpenKind::AddOn)),
             aftermath,
         })
@@ -112,7 +112,7 @@ impl PastRun {
     #[must_use]
     pub fn is_for_a_pass(&self, switch: Option<&Switch>, now: Timestamp) -> bool {
         let is_active = switch.is_some_and(|switch| switch.paused_until.is_none_or(|until| until <= now));
-        !self.needs_human && self.goal != Goal::Restore && (self.allowance.is_some() || is_active)
+        !self.needs_human && self.goal != Goal::Restore && (self.allowance.is_some() || self.is_regular || is_active)
     }
 
     pub(crate) fn has_committed(&self) -> bool {

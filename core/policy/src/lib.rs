@@ -5,6 +5,7 @@
 //! whether an upgrade may start now. The crate is pure: callers pass the time and the time zones.
 
 mod allowance;
+mod backups;
 mod channel_file;
 mod decision;
 mod file;
@@ -20,6 +21,7 @@ mod status;
 mod values;
 
 pub use allowance::Allowance;
+pub use backups::{BackupMemory, RegularBackups};
 pub use channel_file::ChannelFile;
 pub use decision::{Decision, Permission, Situation, Work, decide};
 pub use file::{line_of, read_policy_file, write_policy_file};
@@ -29,7 +31,7 @@ pub use memory::{EarlyDownload, Memory, OpenRehearsal, Pass, Refusal, Switch};
 pub use policy::{Field, UpgradePolicy, WrongField};
 pub use proposal::{Approval, Proposal, enters_unknown_minor};
 pub use reboots::RebootAttempt;
-pub use spec::{FreezeSpec, NAME, PolicySpec, WindowSpec};
+pub use spec::{BackupsSpec, FreezeSpec, NAME, PolicySpec, WindowSpec};
 pub use state::{Outlook, State};
 pub use status::PolicyStatus;
 pub use values::read_duration;

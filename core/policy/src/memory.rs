@@ -7,7 +7,7 @@ use belay_facts::K3sVersion;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{Outlook, Proposal, RebootAttempt, State};
+use crate::{BackupMemory, Outlook, Proposal, RebootAttempt, State};
 
 /// Lines to farms and shops are often down for a while. Nobody wants a message each time.
 const SHORT_OUTAGE: SignedDuration = SignedDuration::from_hours(6);
@@ -37,6 +37,12 @@ pub struct Memory {
     pub open_rehearsal: Option<OpenRehearsal>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reboot: Option<RebootAttempt>,
+    /// `None` if the policy asks for no regular backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<BackupMemory>,
+    /// When the last clean-up was, and which run was the last one then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cleaned: Option<(Timestamp, String)>,
     pub last_pass: Option<Pass>,
     /// What people have heard last.
     pub told: Option<Outlook>,

@@ -1,13 +1,13 @@
 //! Checks what users wrote, in the same way for the file and for the object.
 
 use belay_checks::{Freeze, PASS_PERIOD, Schedule, Wanted, Window};
-use belay_facts::Span;
+use belay_facts::{Retention, Span};
 use belay_plan::AtOnce;
 use jiff::civil::{Date, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use crate::values::{read_date, read_time, read_weekday, whole_week};
-use crate::{FreezeSpec, PolicySpec, WindowSpec, read_duration};
+use crate::{FreezeSpec, PolicySpec, RegularBackups, WindowSpec, read_duration};
 
 const DAY: u64 = 24 * 60 * 60;
 const USUAL_AGE: Span = Span::seconds(7 * DAY);
@@ -19,7 +19,9 @@ const DRAIN_FORM: &str = "write how long a drain may take, such as 5m, or leave 
 /// A valid policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradePolicy {
-    pub wanted: Wanted,
+    /// `None` if it asks for backups alone.
+    pub wanted: Option<Wanted>,
+    pub backups: Option<RegularBackups>,
     pub schedule: Schedule,
     pub approval: bool,
     /// The nodes that keep their version, in lower case.
@@ -43,6 +45,8 @@ pub enum Field {
     Spec(&'static str),
     #[display("spec.window.{_0}")]
     Window(&'static str),
+    #[display("spec.backups.{_0}")]
+    Backups(&'static str),
     #[display("spec.freeze[{_0}]")]
     Freeze(usize),
     #[display("spec.accept[{_0}]")]
@@ -63,7 +67,9 @@ impl UpgradePolicy {
     pub fn of_spec(spec: &PolicySpec, zones: &TimeZoneDatabase) -> Result<Self, WrongField> {
         let duration =
             |key, text: Option<&str>| text.map(read_duration).transpose().map_err(|why| Field::Spec(key).wrong(why));
-        let wanted = read_wanted(spec)?;
+        let backups = spec.backups.as_ref().map(RegularBackups::of_spec).transpose()?;
+        let upgrades = backups.is_none() || spec.channel.is_some() || spec.version.is_some();
+        let wanted = upgrades.then(|| read_wanted(spec)).transpose()?;
         if spec.backup_to.as_ref().is_some_and(|path| !path.starts_with('/')) {
             return Err(Field::Spec("backupTo").wrong("write the whole path, such as /mnt/backup"));
         }
@@ -73,7 +79,7 @@ impl UpgradePolicy {
         }
         // A release in a channel file has had its time on another cluster.
         let usual_age =
-            if matches!(&wanted, Wanted::Channel(name) if name != FILE_CHANNEL) { USUAL_AGE } else { Span::ZERO };
+            if matches!(&wanted, Some(Wanted::Channel(name)) if name != FILE_CHANNEL) { USUAL_AGE } else { Span::ZERO };
         let freeze = |(index, freeze)| read_freeze(freeze).map_err(|why| Field::Freeze(index).wrong(why));
         let schedule = Schedule {
             minimum_age: duration("minimumAge", spec.minimum_age.as_deref())?.unwrap_or(usual_age),
@@ -89,6 +95,7 @@ impl UpgradePolicy {
         let drain = duration("drain", spec.drain.as_deref());
         Ok(Self {
             wanted,
+            backups,
             schedule,
             approval: spec.approval.unwrap_or(false),
             without: each_of(&spec.without).filter(|name| !name.is_empty()).map(str::to_lowercase).collect(),
@@ -105,10 +112,16 @@ impl UpgradePolicy {
         })
     }
 
+    /// Which backups a clean-up keeps.
+    #[must_use]
+    pub fn retention(&self) -> Retention {
+        self.backups.map_or(Retention::All, |backups| backups.retention)
+    }
+
     /// Whether it follows the channel file of another cluster.
     #[must_use]
     pub fn follows_file(&self) -> bool {
-        matches!(&self.wanted, Wanted::Channel(name) if name == FILE_CHANNEL)
+        matches!(&self.wanted, Some(Wanted::Channel(name)) if name == FILE_CHANNEL)
     }
 
     /// The entries of `accept` that still count. One whose last day is over must not make the whole policy wrong.

@@ -65,6 +65,27 @@ pub struct PolicySpec {
     /// A directory of the server that gets a second copy of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_to: Option<String>,
+    /// Regular backups, at any time of day. With this key, Belay also removes old ones. A policy may have it without a release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<BackupsSpec>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "keys such as {every: 1d}")]
+#[schemars(!deny_unknown_fields)]
+pub struct BackupsSpec {
+    /// How often, from 1h to 31d. Default: 1d.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every: Option<String>,
+    /// For how many days the last backup of each stays. Default: 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_daily: Option<i32>,
+    /// The same for weeks. Default: 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_weekly: Option<i32>,
+    /// The same for months. Default: 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_monthly: Option<i32>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

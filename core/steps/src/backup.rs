@@ -1,6 +1,6 @@
 //! `backup`
 
-use belay_facts::{Digest, Span};
+use belay_facts::{BackupReason, Digest, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
@@ -9,22 +9,24 @@ use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKin
 pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::Backup,
     precondition: "K3s is not rotating the keys of its secrets encryption",
-    effect: "copies datastore, token, `tls`, `cred`, configuration, unit and old binary while K3s runs",
+    effect: "copies datastore, token, `tls`, `cred`, configuration, unit and old binary while K3s runs; all backups with that binary share one file",
     proof: "path and size of the backup; its datastore holds the revision that the API had confirmed",
     undo: "none needed: it only adds a copy",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.datastore + sizes.binary),
-    request: |given| Some(Op::Backup(Backup { seen: given.seen })),
+    request: |given| Some(Op::Backup(Backup { seen: given.seen, reason: given.reason })),
     shows: &[Shown::bytes("bytes", "{}"), Shown::text("path", "in {}")],
 };
 
 /// Asks for a copy of the datastore and everything that belongs to it, while K3s runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     /// The highest revision that the API had confirmed before the backup. The copy must hold it.
     #[serde(default, skip_serializing_if = "crate::put_back::is_zero")]
     pub seen: u64,
+    #[serde(default, skip_serializing_if = "BackupReason::is_unknown")]
+    pub reason: BackupReason,
 }
 
 impl NodeStep for Backup {

@@ -1,6 +1,6 @@
 //! The input for the requests of all steps.
 
-use belay_facts::{CopyKind, Digest, Span};
+use belay_facts::{BackupReason, CopyKind, Digest, Span};
 
 use crate::{ArtifactSpec, Images, MakeClone, Together};
 
@@ -20,6 +20,8 @@ pub struct Given {
     pub lease: Option<Span>,
     /// The highest revision of the datastore that probes and gates have seen.
     pub seen: u64,
+    /// Why the run takes a backup.
+    pub reason: BackupReason,
     /// The kind of copy that is restored, and the run that left it.
     pub earlier: Option<(CopyKind, String)>,
     /// The servers that are restored at the same time, if there are several.

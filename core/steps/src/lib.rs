@@ -18,7 +18,7 @@ pub use declaration::{Declaration, Idempotence, NodeStep, markdown};
 pub use earlier::{Credentials, Earlier, EarlierNode};
 pub use given::Given;
 pub use kured::KURED_TIME;
-pub use restorable::Restorable;
+pub use restorable::{AboutBackup, Restorable};
 pub use shown::{Show, Shown};
 pub use sizes::Sizes;
 pub use storage::STORAGE_TIME;

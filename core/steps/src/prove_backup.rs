@@ -1,6 +1,6 @@
 //! `prove-backup`
 
-use belay_facts::{DatastoreKind, Digest, Span};
+use belay_facts::{BackupOrigin, DatastoreKind, Digest, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
@@ -57,4 +57,7 @@ pub struct BackupReceipt {
     pub files: Vec<(String, Digest)>,
     /// How much the proof covers: `readable`, `decrypts` or `boots`.
     pub level: String,
+    /// `None` in the backups of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<BackupOrigin>,
 }

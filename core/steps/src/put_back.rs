@@ -56,6 +56,9 @@ pub struct PutBackProof {
     pub carried: Vec<String>,
     /// False if the abandoned datastore could not be read to its end.
     pub lost_complete: bool,
+    /// The datastore that is left cannot be read, or is that of another cluster. So later writes are not known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub present_lost: bool,
     pub lost: Vec<LostObject>,
     /// The number of further lost objects, which only `lost.json` beside the node's journal lists.
     #[serde(default, skip_serializing_if = "is_zero")]

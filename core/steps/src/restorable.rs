@@ -1,4 +1,4 @@
-use belay_facts::{CopyKind, DatastoreKind, Digest, K3sVersion};
+use belay_facts::{BackupOrigin, CopyKind, DatastoreKind, Digest, K3sVersion, KnownBackup};
 use serde::{Deserialize, Serialize};
 
 use crate::NodeTarget;
@@ -25,9 +25,41 @@ pub struct Restorable {
     /// The K3s that this state belongs to, with the original places of its unit, binary and data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<Box<NodeTarget>>,
+    /// Empty for a stopped copy.
+    #[serde(flatten)]
+    pub about: AboutBackup,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AboutBackup {
+    #[serde(flatten)]
+    pub origin: BackupOrigin,
+    /// The number of keys in its datastore.
+    pub objects: u64,
+    /// Its size without the binary, which it shares with others.
+    pub bytes: u64,
+    /// Somebody has brought it to this node.
+    pub imported: bool,
 }
 
 impl Restorable {
+    /// The backups among the earlier states of a node, for [`belay_facts::choose_backups`].
+    #[must_use]
+    pub fn backups_among(all: &[Self]) -> Vec<KnownBackup> {
+        let backups = || all.iter().filter(|it| it.what == CopyKind::Backup);
+        let can_roll_back: Vec<&str> =
+            all.iter().filter(|it| it.what == CopyKind::Kept).map(|it| it.run.as_str()).collect();
+        let known = |it: &Self| KnownBackup {
+            run: it.run.clone(),
+            taken_at: it.taken_at(),
+            // The helper of an earlier version tells no order.
+            origin: BackupOrigin { order: it.about.origin.order.max(it.taken_at_unix), ..it.about.origin.clone() },
+            is_pinned: it.about.imported || can_roll_back.contains(&it.run.as_str()),
+        };
+        backups().map(known).collect()
+    }
+
     /// When it was copied.
     #[must_use]
     pub fn taken_at(&self) -> jiff::Timestamp {

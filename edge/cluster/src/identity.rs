@@ -21,7 +21,7 @@ impl Api {
         Ok(Identity { id, nodes })
     }
 
-    pub(crate) async fn cluster_id(&self) -> Result<String, ClusterError> {
+    pub async fn cluster_id(&self) -> Result<String, ClusterError> {
         let read = Read::KubeSystem;
         let namespaces = kube::Api::<Namespace>::all(self.client.clone());
         let namespace = self.ask(read.asking(), namespaces.get("kube-system")).await;

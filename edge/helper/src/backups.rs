@@ -3,8 +3,10 @@
 pub(crate) mod confirmed;
 pub(crate) mod known_runs;
 pub(crate) mod manifest;
+pub(crate) mod origin;
 pub(crate) mod receipt;
 pub(crate) mod restorable;
+mod shared_binary;
 pub(crate) mod stored_cluster;
 pub(crate) mod stored_files;
 pub(crate) mod stored_installation;

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use belay_facts::{DatastoreKind, Digest, WayClass};
 use belay_journal::durable;
+use belay_objects::{Field, Object};
 use belay_wire::{Fault, NodeTarget};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 
@@ -158,6 +159,13 @@ impl Datastore {
             Etcd(store) => store.values(keys, each)?,
         }
         Ok(())
+    }
+
+    /// The UID of the namespace kube-system; empty if there is none.
+    pub(crate) fn cluster_id(&self) -> Result<String, DatastoreError> {
+        let value = self.value("/registry/namespaces/kube-system")?.unwrap_or_default();
+        let uid = Object::decode(&value).ok().and_then(|it| it.body().at(&[Field(1, "metadata"), Field(5, "uid")]));
+        Ok(uid.map(|uid| uid.text().into_owned()).unwrap_or_default())
     }
 
     /// False when some of what was written cannot be told.

@@ -277,8 +277,8 @@ fn answer_request<W: Write>(
         Request::ConfigExport => config_export::config_export(places).map(Reply::ConfigExport),
         Request::Abandon { run, look: true } => Ok(Reply::Abandonment(abandon::preview(places, run)?)),
         Request::Abandon { run, look: false } => Ok(Reply::Abandonment(abandon::abandon(places, run)?)),
-        Request::Leftovers => Ok(Reply::Leftovers(prune::leftovers(places)?)),
-        Request::Prune { paths } => Ok(Reply::Leftovers(prune::prune(places, paths, link)?)),
+        Request::Leftovers { retention } => Ok(Reply::Leftovers(prune::leftovers(places, *retention)?)),
+        Request::Prune { paths, retention } => Ok(Reply::Leftovers(prune::prune(places, *retention, paths, link)?)),
         Request::Renew { run, generation } => {
             lease::renew(places, renewal, (run, *generation), link.by.as_ref())?;
             Ok(Reply::Noted)

@@ -1,4 +1,4 @@
-use belay_facts::Span;
+use belay_facts::{Retention, Span};
 use belay_wire::{Leftover, Reply, Request};
 
 use crate::{Link, LinkError};
@@ -13,9 +13,9 @@ impl Link {
     ///
     /// # Errors
     /// A fault while a run is open on the node, or any other error if the node does not answer.
-    pub async fn leftovers(&mut self) -> Result<Vec<Leftover>, LinkError> {
+    pub async fn leftovers(&mut self, retention: Option<Retention>) -> Result<Vec<Leftover>, LinkError> {
         let what = "list the leftovers of old runs";
-        match self.call(&Request::Leftovers, what, LIST, |_| {}).await? {
+        match self.call(&Request::Leftovers { retention }, what, LIST, |_| {}).await? {
             Reply::Leftovers(found) => Ok(found),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
@@ -25,9 +25,13 @@ impl Link {
     ///
     /// # Errors
     /// The same as for `leftovers`, and if one cannot be removed.
-    pub async fn prune(&mut self, paths: Vec<String>) -> Result<Vec<Leftover>, LinkError> {
+    pub async fn prune(
+        &mut self,
+        retention: Option<Retention>,
+        paths: Vec<String>,
+    ) -> Result<Vec<Leftover>, LinkError> {
         let what = "remove the leftovers of old runs";
-        match self.call(&Request::Prune { paths }, what, REMOVE, |_| {}).await? {
+        match self.call(&Request::Prune { paths, retention }, what, REMOVE, |_| {}).await? {
             Reply::Leftovers(removed) => Ok(removed),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }

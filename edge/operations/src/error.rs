@@ -1,8 +1,10 @@
 //! The one error type of all commands: what failed, what to type next, and the exit code.
 
 use belay_checks::Finding;
+use belay_facts::Author;
 use belay_node::{Difference, LinkError, Restorable};
 use belay_plan::{PlanError, Refusal};
+use belay_report::LostObject;
 use belay_runner::knowledge::BundleError;
 use belay_runner::vault::VaultError;
 use belay_runner::{ClusterError, KubeconfigError, RunError};
@@ -189,5 +191,21 @@ impl From<Refusal> for Error {
             Kind::Refused
         };
         Self::refused(&refusal).with_kind(kind).with_hints(refusal.hint())
+    }
+}
+
+impl LostWrites {
+    /// The objects as a report has them.
+    #[must_use]
+    pub fn objects(&self) -> Vec<LostObject> {
+        let convert = |belay_node::LostObject { resource, namespace, name, change, key, by }| LostObject {
+            by: by.or(Some(Author::by_name(&resource, &namespace, &name))),
+            resource,
+            namespace,
+            name,
+            change: serde_json::json!(change).as_str().unwrap_or_default().to_owned(),
+            key,
+        };
+        self.lost.objects.iter().cloned().map(convert).collect()
     }
 }

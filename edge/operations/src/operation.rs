@@ -73,6 +73,12 @@ pub(crate) fn prepare(
 }
 
 async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Result<Prepared, Error> {
+    let request = match request {
+        Request::Rollback { run: None, back } => {
+            &Request::Rollback { run: rollback::last_to_roll_back(context), back: back.clone() }
+        }
+        other => other,
+    };
     admit_request(context, request, mode).await?;
     let (keys, approval) = (keys_of_request(context, request)?, approval_of(request)?);
     let prepared = match request {
@@ -82,7 +88,9 @@ async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Res
             ..apply::prepare(context, file, mirror.as_ref(), vouchers).await?
         },
         Request::Reboot(asked) => reboot::prepare(context, asked).await?,
-        Request::Backup { boots, backup_to, .. } => backup::prepare(context, *boots, backup_to.as_deref()).await?,
+        Request::Backup { boots, reason, backup_to, .. } => {
+            backup::prepare(context, *boots, *reason, backup_to.as_deref()).await?
+        }
         Request::Resume { run } => rollback::prepare_open_run(context, run.as_deref(), false)?,
         Request::Rollback { run, back } => rollback::prepare(context, run.as_deref(), back, mode).await?,
         Request::Restore { run, from, backup_to, back } => {

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use belay_facts::Retention;
 use belay_journal::durable;
 use belay_runner::Holding;
 use serde::Serialize;
@@ -14,6 +15,10 @@ use crate::reaching::link::open_link;
 use crate::request::Mode;
 use crate::root::ensure_root;
 
+mod by_policy;
+
+pub(crate) use by_policy::clean_up;
+
 #[derive(Serialize)]
 pub struct Pruned {
     pub leftovers: Vec<Item>,
@@ -21,16 +26,22 @@ pub struct Pruned {
     pub removed: Vec<String>,
 }
 
-/// `show` gets the list before anybody is asked.
-pub async fn prune(context: &Context, mode: Mode, show: impl Fn(&[Item])) -> Result<Pruned, Error> {
+/// `show` gets the list before anybody is asked. `keep` is what the policy of this machine says, if it has one.
+pub async fn prune(
+    context: &Context,
+    keep: Option<Retention>,
+    mode: Mode,
+    show: impl Fn(&[Item]),
+) -> Result<Pruned, Error> {
     ensure_root(context.node())?;
     let mut link = open_link(context.node()).await?;
-    let here = [cached_files(context)?, kept_logs(context)?].concat();
+    let mut here = [cached_files(context)?, kept_logs(context)?].concat();
+    here.extend(keep.map(|keep| by_policy::spare_copies(context, keep)).transpose()?.into_iter().flatten());
     // The node would refuse as well, but only Belay can say whether the other process still runs.
     if let Some(holding) = find_open_run(context, &mut link).await {
         return Err(open_run_error(&holding));
     }
-    let on_node = link.leftovers().await?;
+    let on_node = link.leftovers(keep).await?;
     let paths = on_node.iter().map(|left| left.path.clone()).collect();
     let on_node =
         on_node.into_iter().map(|it| Item { what: it.what.name(), path: it.path, bytes: it.bytes, run: Some(it.run) });
@@ -42,11 +53,9 @@ pub async fn prune(context: &Context, mode: Mode, show: impl Fn(&[Item])) -> Res
         Mode::Ask => context.screen.ask("Remove all of this?")?,
         Mode::Yes => {}
     }
-    let mut removed: Vec<String> = link.prune(paths).await?.into_iter().map(|left| left.path).collect();
+    let mut removed: Vec<String> = link.prune(keep, paths).await?.into_iter().map(|left| left.path).collect();
     for item in here {
-        let path = Path::new(&item.path);
-        let gone = if path.is_dir() { durable::remove_tree(path) } else { durable::remove(path) };
-        gone.map_err(|error| Error::refused(format!("{} could not be removed: {error}", item.path)))?;
+        item.remove()?;
         removed.push(item.path);
     }
     Ok(Pruned { leftovers, removed })
@@ -63,10 +72,29 @@ pub struct Item {
     pub run: Option<String>,
 }
 
+impl Item {
+    fn new(what: &'static str, path: &Path, run: Option<String>) -> Self {
+        Self { what, bytes: size_of(path), path: path.to_string_lossy().into_owned(), run }
+    }
+
+    /// The file by which a copy or a run is found goes first, so that a kill leaves none that only looks whole.
+    fn remove(&self) -> Result<(), Error> {
+        let path = Path::new(&self.path);
+        let gone = match path.is_dir() {
+            true => ["receipt.json", "plan.yaml"]
+                .iter()
+                .try_for_each(|name| durable::remove(&path.join(name)))
+                .and_then(|()| durable::remove_tree(path)),
+            false => durable::remove(path),
+        };
+        gone.map_err(|error| Error::refused(format!("{} could not be removed: {error}", self.path)))
+    }
+}
+
 /// The downloaded releases on this machine, and a backup that an earlier version left on its way.
 /// Fails if a run is unfinished, since it may need one of them.
 fn cached_files(context: &Context) -> Result<Vec<Item>, Error> {
-    for run in context.state.runs()? {
+    for run in context.state.runs()?.iter().filter(|run| !run.is_over()) {
         let is_first_open = run.story().is_ok_and(|story| story.state.is_ok_and(|state| !state.is_over()));
         if is_first_open || run.states().is_ok_and(|states| states.values().any(|state| !state.is_over())) {
             return Err(open_run_error(&run.holding()));
@@ -75,12 +103,7 @@ fn cached_files(context: &Context) -> Result<Vec<Item>, Error> {
     let entries = std::fs::read_dir(context.state.releases()).into_iter().flatten().flatten();
     let mut releases: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect();
     releases.sort();
-    let item = |what, path: PathBuf| Item {
-        what,
-        bytes: size_of(&path),
-        path: path.to_string_lossy().into_owned(),
-        run: None,
-    };
+    let item = |what, path: PathBuf| Item::new(what, &path, None);
     let transit =
         Some(context.state.backup_in_transit()).filter(|path| path.exists()).map(|path| item("partial backup", path));
     Ok(releases.into_iter().map(|path| item("cached release", path)).chain(transit).collect())
@@ -90,12 +113,7 @@ fn cached_files(context: &Context) -> Result<Vec<Item>, Error> {
 fn kept_logs(context: &Context) -> Result<Vec<Item>, Error> {
     let mut logs = Vec::new();
     for run in context.state.runs()? {
-        let item = |path: PathBuf| Item {
-            what: "log of K3s",
-            bytes: size_of(&path),
-            path: path.to_string_lossy().into_owned(),
-            run: Some(run.id()),
-        };
+        let item = |path: PathBuf| Item::new("log of K3s", &path, Some(run.id()));
         logs.extend(run.log_files()?.into_iter().map(|(_, path)| item(path)));
     }
     Ok(logs)

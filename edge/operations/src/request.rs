@@ -28,6 +28,8 @@ pub enum Request {
     Reboot(Box<Reboot>),
     Backup {
         boots: bool,
+        /// `None` for a plain `belay backup`.
+        reason: Option<belay_facts::BackupReason>,
         backup_to: Option<PathBuf>,
         encrypt_to: Vec<String>,
     },

@@ -1,7 +1,8 @@
 //! Reads what is going on in the cluster. It waits for nothing, so that it answers also while K3s is down.
 
 use belay_engine::{ClusterEnd, EndState, LeftOpen, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
-use belay_facts::{CopyKind, Facts, KubeNode, NodeFacts, NodeRole, RehearsalOutcome};
+use belay_facts::{Facts, KubeNode, NodeFacts, NodeRole, RehearsalOutcome, Retention, choose_backups};
+use belay_node::Restorable;
 use belay_plan::{Goal, datastore_damage};
 use belay_policy::State;
 use belay_runner::{Clock, Holding, RunDir, gather, timer};
@@ -21,13 +22,20 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
     let own = facts.nodes.first().filter(|node| node.unit.is_some());
     let Some(own) = own else { return Err(running_version(facts).err().unwrap_or(belay_plan::Refusal::Facts.into())) };
     // Without an API, the last run on this node knows the others.
-    let mut runs = context.state.runs()?.into_iter().rev();
+    let all = context.state.runs()?;
+    let mut runs = all.iter().rev().filter(|run| !run.is_routine()).chain(all.last()).cloned();
     let last =
         runs.find_map(|run| Some((run.facts("facts.json").filter(|then| is_same_cluster(facts, own, then))?, run)));
     let cluster = facts.cluster.as_ref().or(last.as_ref().and_then(|(then, _)| then.cluster.as_ref()));
     let others = cluster.iter().flat_map(|it| &it.nodes).filter(|node| node.name != own.name);
     let others = others.map(|node| other_node(node, facts.cluster.is_some()));
-    let backup = copies.iter().rfind(|copy| copy.what == CopyKind::Backup);
+    let backups = Restorable::backups_among(&copies);
+    let choice = choose_backups(&backups, Retention::All);
+    let earlier = facts.cluster.as_ref().and_then(|present| choice.of_earlier_cluster(&present.id));
+    let backup = earlier.or(choice.good.first().copied());
+    let regular = Some(context.state.auto())
+        .filter(|auto| context.node().is_none() && auto.wants_passes())
+        .and_then(|auto| auto.memory().backups);
     let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
     let drill = rehearsals.into_iter().rfind(|past| past.drill);
     Ok(Status {
@@ -36,7 +44,9 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
         unit: own.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
         run: run_status(context, gathered.holding.as_ref(), last.as_ref().map(|(_, run)| run)),
         left_open: still_open(context, facts).unwrap_or_default(),
-        backup: backup.map(|backup| Proven { run: backup.run.clone(), at: backup.taken_at(), held: true }),
+        backup: backup.map(|backup| Proven { run: backup.run.clone(), at: backup.taken_at, held: true }),
+        another_cluster: earlier.is_some(),
+        backup_trouble: regular.and_then(|it| it.trouble(Clock::of_this_machine().wall())),
         drill: drill.map(|drill| Proven {
             run: drill.run,
             at: drill.at,

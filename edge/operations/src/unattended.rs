@@ -1,6 +1,7 @@
 //! Upgrades that nobody types (ADR 0033). `pass` has the order of what happens at each call of the timer.
 
 mod announce;
+mod backups;
 mod look;
 mod open_run;
 mod pass;
@@ -11,6 +12,7 @@ mod rung;
 mod source;
 
 pub use announce::remove_metrics;
+pub use backups::{forget_retention, retention_here};
 pub use pass::foresee_pass;
 pub(crate) use pass::make_pass;
 pub use publish::publish_after_way_back;

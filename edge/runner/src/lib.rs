@@ -46,7 +46,7 @@ pub use records::holding::Holding;
 pub use records::interrupt::Interrupt;
 pub use records::measured::measured_start;
 pub use records::node_account::{NodeAccount, disagreements};
-pub use records::run_dir::RunDir;
+pub use records::run_dir::{RunDir, folder_of_copies, name_of_copy};
 pub use records::run_journal::NodeRecord;
 pub use records::sink::{Progress, Sink};
 pub use records::state_dir::StateDir;

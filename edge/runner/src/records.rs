@@ -13,6 +13,7 @@ pub(crate) mod holding;
 pub(crate) mod interrupt;
 pub(crate) mod json_file;
 pub(crate) mod measured;
+mod memo;
 pub(crate) mod node_account;
 mod rehearsals;
 pub(crate) mod run_dir;

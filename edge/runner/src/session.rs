@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use belay_cluster::agent_run;
 use belay_engine::NodeProbe;
-use belay_facts::{DatastoreKind, Destination, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
+use belay_facts::{BackupReason, DatastoreKind, Destination, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
 use belay_node::{Link, LinkError};
 use belay_plan::{AddOns, Artifact, Plan, RestoreSource};
 use belay_vitals::LoadMeter;
@@ -69,6 +69,7 @@ pub struct Session {
     pub own_checks: Option<RepeatedChecks>,
     /// Where the coordinator keeps its copy of the backup, if the node is another machine.
     pub backup_copy: Option<PathBuf>,
+    pub backup_reason: BackupReason,
     pub rehearsing: clone::Rehearsing,
     /// Set while the gates should lift a cordon as soon as the API answers.
     pub must_lift_cordon: bool,
@@ -149,6 +150,7 @@ impl Session {
             restore: plan.restore.clone(),
             own_checks: None,
             backup_copy: None,
+            backup_reason: plan.backup_reason(),
             must_lift_cordon: false,
             rehearsing: clone::Rehearsing::of(plan),
         })

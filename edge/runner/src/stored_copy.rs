@@ -1,7 +1,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use belay_facts::Digest;
+use belay_facts::{BackupOrigin, Digest};
 use belay_node::{Link, LinkError, Restorable};
 use belay_wire::{Fault, FaultKind};
 use serde::Deserialize;
@@ -22,6 +22,10 @@ pub struct StoredCopy {
     pub run: String,
     pub path: PathBuf,
     pub taken_at_unix: u64,
+    /// `None` if the copy does not tell.
+    pub origin: Option<BackupOrigin>,
+    /// The number of keys in its datastore.
+    pub objects: Option<u64>,
     /// The digests that a journal has for the manifests of its run. The node refuses the copy if it has another one.
     pub journalled: Vec<Digest>,
     /// `None` for a copy in clear.
@@ -32,10 +36,12 @@ pub struct StoredCopy {
 const RECEIPT: &str = "receipt.json";
 const MANIFEST: &str = "manifest.json";
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct Receipt {
     #[serde(rename = "taken-at-unix")]
     taken_at_unix: u64,
+    origin: Option<BackupOrigin>,
+    keys: Option<u64>,
 }
 
 impl StoredCopy {
@@ -76,20 +82,37 @@ impl StoredCopy {
         let run = path.file_name()?.to_str()?.to_owned();
         let receipt: Receipt = serde_json::from_slice(&std::fs::read(path.join(RECEIPT)).ok()?).ok()?;
         let is_complete = path.join(MANIFEST).is_file() && !run.ends_with(".partial");
-        let taken_at_unix = receipt.taken_at_unix;
-        is_complete.then(|| Self { run, path: path.to_path_buf(), taken_at_unix, journalled: Vec::new(), keys: None })
+        let Receipt { taken_at_unix, origin, keys: objects } = receipt;
+        is_complete.then(|| Self {
+            run,
+            path: path.to_path_buf(),
+            taken_at_unix,
+            origin,
+            objects,
+            journalled: Vec::new(),
+            keys: None,
+        })
     }
 
     /// A copy that does not open is known by the name and the time of its file. If it is the newest, the user must hear of it,
     /// and not get an older one in silence.
     fn read_encrypted(path: &Path, keys: &Identities) -> Self {
+        let Receipt { origin, keys: objects, .. } = encrypted::read_receipt(path, keys).unwrap_or_default();
         let (run, taken_at_unix) = encrypted::read_head(path, keys).unwrap_or_else(|_| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let written = path.metadata().and_then(|meta| meta.modified()).ok();
             let written = written.and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok());
             (name.split('.').next().unwrap_or_default().to_owned(), written.map_or(0, |at| at.as_secs()))
         });
-        Self { run, path: path.to_path_buf(), taken_at_unix, journalled: Vec::new(), keys: Some(keys.clone()) }
+        Self {
+            run,
+            path: path.to_path_buf(),
+            taken_at_unix,
+            origin,
+            objects,
+            journalled: Vec::new(),
+            keys: Some(keys.clone()),
+        }
     }
 
     /// # Errors

@@ -236,6 +236,9 @@ pub struct Difference {
     /// False if some of the changes can no longer be found.
     pub complete: bool,
     pub objects: Vec<LostObject>,
+    /// The datastore that is left cannot be read, or is that of another cluster. So later writes are not known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub present_lost: bool,
     /// How many more objects there are than this answer lists.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub unlisted: u64,

@@ -1,6 +1,6 @@
 //! What a coordinator can ask of a helper.
 
-use belay_facts::{Coordinator, CopyKind, Digest, Span};
+use belay_facts::{Coordinator, CopyKind, Digest, Retention, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{HookCall, NodeTarget, Op};
@@ -116,10 +116,11 @@ pub enum Request {
     /// Gives up an open run for good. With `look`, only says what that would mean. Answer: `Reply::Abandonment`.
     Abandon { run: String, look: bool },
     /// Asks what earlier runs left on the node and may be removed. Answer: `Reply::Leftovers`.
-    Leftovers,
+    /// Without `retention`, the node keeps what it was last told to.
+    Leftovers { retention: Option<Retention> },
     /// Removes those of `paths` that are leftovers now. This takes the node's lock, and is refused while a run is open.
     /// Answer: `Reply::Leftovers` with what was removed.
-    Prune { paths: Vec<String> },
+    Prune { paths: Vec<String>, retention: Option<Retention> },
     /// Does or probes a step, or makes the node remember something. Answer: `Reply::Done`, `Reply::Noted`, or for
     /// `Way::Probe` `Reply::Probe`.
     Mutate(Mutation),

@@ -2,7 +2,7 @@
 
 use belay_facts::Author;
 use belay_operations::{Detail, Error, Exit, Kind, LostWrites};
-use belay_report::{LostObject, Mark, findings_text};
+use belay_report::{Mark, findings_text};
 use serde_json::json;
 
 use crate::output::{self, print, print_note};
@@ -23,7 +23,8 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
             let LostWrites { earlier, since, lost } = &**loss;
             model = json!({
                 "error": model.get("error"), "earlier": earlier, "discard-writes-since": since,
-                "lost": lost_objects(lost), "lost-complete": lost.complete, "uncounted": lost.uncounted,
+                "lost": loss.objects(), "present-lost": lost.present_lost,
+                "lost-complete": lost.complete, "uncounted": lost.uncounted,
             });
         }
         _ => {}
@@ -47,31 +48,17 @@ pub fn unread_text(notes: &[String]) -> String {
     notes.iter().map(|note| format!("{} {}\n", style.dim("not read:"), style.plain(note))).collect()
 }
 
-fn print_lost_objects(LostWrites { lost, .. }: &LostWrites) {
-    let (style, mut objects) = (output::style(), lost_objects(lost));
-    objects.retain(|object| object.author() == Author::User);
+fn print_lost_objects(loss: &LostWrites) {
+    let lost = &loss.lost;
+    let (style, mut objects) = (output::style(), loss.objects());
+    objects.retain(|object| object.author() == Author::User && object.change != "came-and-went");
+    // What is lost comes first.
+    objects.sort_by_key(|object| !object.can_be_applied());
     for object in objects.iter().take(MAX_SHOWN) {
-        print(&style.paragraph(Mark::Plain, &format!("{:13} {}", object.change.replace('-', " "), object.display())));
+        print(&style.paragraph(Mark::Plain, &format!("{}: {}", object.effect(), object.display())));
     }
     let more = objects.len().saturating_sub(MAX_SHOWN) as u64 + lost.unlisted;
     if more > 0 {
         print(&style.paragraph(Mark::Plain, &format!("and {more} more; --output json lists all")));
     }
-    if !lost.complete && !lost.objects.is_empty() {
-        print(
-            &style.paragraph(Mark::Unsure, "The datastore no longer has all changes, so this list may be incomplete."),
-        );
-    }
-}
-
-fn lost_objects(lost: &belay_node::Difference) -> Vec<LostObject> {
-    let convert = |belay_node::LostObject { resource, namespace, name, change, key, by }| LostObject {
-        by: by.or(Some(Author::by_name(&resource, &namespace, &name))),
-        resource,
-        namespace,
-        name,
-        change: json!(change).as_str().unwrap_or_default().to_owned(),
-        key,
-    };
-    lost.objects.iter().cloned().map(convert).collect()
 }

@@ -43,7 +43,7 @@ fn run(args: args::Args) -> Result<Exit, Error> {
     installed.map_err(|_| Error::internal("a TLS provider was installed before main"))?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(Error::internal)?;
-    let done = runtime.block_on(commands::run(args));
+    let done = runtime.block_on(Box::pin(commands::run(args)));
     belay_node::end_idle_logins();
     // Do not wait for background tasks: a helper finishes its current exchange without this process.
     runtime.shutdown_background();

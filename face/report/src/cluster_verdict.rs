@@ -4,7 +4,7 @@ use belay_engine::EndState;
 use belay_plan::Goal;
 
 use crate::model::{NodeReport, Report};
-use crate::verdict::{cause, next_for_sites, not_well_yet};
+use crate::verdict::{cause, next_for_node, next_for_sites, not_well_yet, on_same_nodes};
 use crate::{count, names, reboot_text};
 
 /// Says what happened to the worst node, and then how all nodes stand.
@@ -54,7 +54,7 @@ fn tally(report: &Report) -> String {
 pub(crate) fn next(report: &Report) -> Vec<String> {
     let Some(worst) = report.worst_node().map(|node| &node.report) else { return Vec::new() };
     if !report.is_halted() || report.goal == Goal::Reboot {
-        return crate::verdict::next(worst);
+        return on_same_nodes(report, next_for_node(worst));
     }
     let command = match &report.restore {
         Some(source) => format!("belay rollback {}", source.run),
@@ -64,6 +64,7 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
     let when =
         if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "when the cause is mended, " };
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
-    let go_on = format!("{when}the same command goes on with the rest: {command}");
+    let go_on =
+        format!("{when}the same command goes on with the rest: {}", on_same_nodes(report, vec![command]).concat());
     [next_for_sites(worst), hint, Some(go_on)].into_iter().flatten().collect()
 }

@@ -133,7 +133,7 @@ fn head(report: &Report) -> Markup {
                 }
                 @if let Some(lost) = &report.lost {
                     @if lost.given_up {
-                        (figure("Given up", &count(lost.by(Author::User).count(), "object of yours", "objects of yours"), "written since then"))
+                        (figure("Given up", &if lost.present_lost { "not known".to_owned() } else { count(lost.objects.iter().filter(|it| it.can_be_applied()).count(), "object of yours", "objects of yours") }, "written since then"))
                     } @else {
                         (figure("Set aside", &count(lost.by(Author::User).count(), "object of yours", "objects of yours"), "written after the swap"))
                     }

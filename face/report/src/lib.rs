@@ -60,7 +60,7 @@ pub use measured_run::measured_run;
 pub use model::{
     ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
     JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, Receipt, Report,
-    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, count_by_author,
+    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, restore_effects,
 };
 pub use objects_text::objects_text;
 pub use plan_text::plan_text;

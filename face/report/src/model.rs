@@ -3,7 +3,7 @@
 
 use belay_checks::{Acceptance, AdvisoryBalance, Finding};
 use belay_engine::{DnsProbe, EndState, Event, FollowUp, LeftOpen, Record, RunState, WatchedSite};
-use belay_facts::{Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
+use belay_facts::{Destination, Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
 use belay_plan::{Artifact, Expect, Goal, Plan, Preview, RestoreSource, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
 use serde::Serialize;
@@ -38,7 +38,7 @@ pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};
 pub use left_open::AddOnReport;
-pub use lost::{Lost, LostObject, SavedObjects, count_by_author};
+pub use lost::{Lost, LostObject, SavedObjects, restore_effects};
 pub use per_node::NodeReport;
 pub use posture::NodePosture;
 pub use receipt::Receipt;
@@ -58,6 +58,9 @@ pub struct Report {
     /// The UID of the namespace kube-system.
     pub cluster: String,
     pub nodes: Vec<String>,
+    /// How Belay reached the first of them.
+    #[serde(skip)]
+    pub ssh: Option<Destination>,
     pub goal: Goal,
     pub from: K3sVersion,
     pub to: K3sVersion,
@@ -185,6 +188,7 @@ impl Report {
             cluster: plan.cluster.id.clone(),
             nodes: plan.waves.iter().flat_map(|wave| wave.nodes.iter().cloned()).collect(),
             goal: plan.goal,
+            ssh: plan.ssh.clone(),
             from: plan.from.clone(),
             to: plan.to.clone(),
             plan: plan.digest,

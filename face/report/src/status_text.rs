@@ -42,6 +42,7 @@ pub fn status_text(status: &Status, style: Style) -> String {
         status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("open", &style.cut(&open.says, 240))),
     );
     text += &row("backup", &proven(&status.backup, "proven"));
+    text.extend(status.backup_trouble.iter().map(|trouble| row("", &style.cut(trouble, 400))));
     text += &row("drill", &proven(&status.drill, "held"));
     text +=
         &row("policy", &style.cut(status.policy.as_ref().map_or("off on this machine", |policy| &policy.says), 240));

@@ -127,6 +127,24 @@ fn interrupted(report: &Report) -> String {
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
+    on_same_nodes(report, next_for_node(report))
+}
+
+/// Adds the options without which a command would act on this machine, or on a node that was left out. A command that takes
+/// a run finds them in its plan.
+pub(crate) fn on_same_nodes(report: &Report, next: Vec<String>) -> Vec<String> {
+    let node = report.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
+    let without: String = report.without.iter().flat_map(|name| [" --without ", name]).collect();
+    let complete = |part: &str| match part.strip_prefix("belay ").map(|rest| rest.split_once(' ').unwrap_or((rest, "")))
+    {
+        Some(("backup" | "prune" | "restore", "")) => format!("{part}{node}"),
+        Some(("restore" | "plan" | "upgrade", _)) => format!("{part}{node}{without}"),
+        _ => part.to_owned(),
+    };
+    next.iter().map(|line| line.split('`').map(complete).collect::<Vec<_>>().join("`")).collect()
+}
+
+pub(crate) fn next_for_node(report: &Report) -> Vec<String> {
     let mut next = next_for_run(report);
     next.extend(next_for_external_datastore(report));
     if let Some(look) = next_for_sites(report) {
@@ -188,10 +206,13 @@ fn next_for_run(report: &Report) -> Vec<String> {
             vec!["nothing. `belay restore` lists this backup with the others; `belay prune` never removes the last good one.".to_owned()]
         }
         EndState::Committed if report.way_back.class == WayClass::Aside => {
+            // What K3s has begun after the loss of its data is no state to return to, and may not know all servers.
+            let is_lost = report.lost.as_ref().is_some_and(|lost| lost.present_lost);
             let back = report
                 .receipt
                 .as_ref()
-                .map(|_| format!(" `belay restore {}` returns to the state before.", report.run));
+                .filter(|_| !is_lost)
+                .map(|_| format!(" `belay restore {}` shows the way to the state before.", report.run));
             vec![format!("nothing.{}", back.unwrap_or_default())]
         }
         EndState::Committed => {

@@ -7,7 +7,12 @@ pub struct Allowed {
 
 const NEW: &[&str] = &["OpenOptions.create_new", "OpenOptions.write"];
 
-pub const ALLOWED: [Allowed; 30] = [
+pub const ALLOWED: [Allowed; 31] = [
+    Allowed {
+        file: "edge/helper/src/backups/shared_binary.rs",
+        calls: &["hard_link"],
+        why: "links a verified binary into an unfinished backup, from where a durable rename takes it to others",
+    },
     Allowed {
         file: "edge/runner/src/stored_copy/encrypted.rs",
         calls: NEW,

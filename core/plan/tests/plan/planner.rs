@@ -348,7 +348,7 @@ proptest! {
 
 fn backup(to: Option<&str>) -> BackupRequest {
     let date = "2026-11-23".parse().unwrap();
-    BackupRequest { ssh: None, backup_to: to.map(str::to_owned), boots: false, date }
+    BackupRequest { ssh: None, backup_to: to.map(str::to_owned), boots: false, reason: None, date }
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub fn upgrade(to: &str, day: u8) -> PastRun {
         failure: None,
         allowance: None,
         binaries: [("amd64".to_owned(), Digest::of(to.as_bytes()))].into(),
-        has_proven_backup: true,
+        is_regular: false,
         has_add_ons: None,
         aftermath: Aftermath { ended: Some(at(&format!("2027-01-{day:02}T00:00Z"))), ..Aftermath::default() },
     }

@@ -1,6 +1,7 @@
 //! Tests policies from their text to the decision. All tests are in one program, because linking CEL takes long.
 
 #[cfg(test)]
+mod backups;
 mod channel_file;
 #[cfg(test)]
 mod decision;

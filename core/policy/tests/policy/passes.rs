@@ -29,7 +29,7 @@ fn after_run(to: &str, target: &str, end: EndState) -> History {
         allowance: Some(allowance(target)),
         binaries: Default::default(),
         has_add_ons: Some(true),
-        has_proven_backup: true,
+        is_regular: false,
         aftermath: Default::default(),
     }])
 }

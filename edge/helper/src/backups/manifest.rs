@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{DatastoreKind, Digest};
+use belay_facts::{BackupOrigin, DatastoreKind, Digest};
 use serde::{Deserialize, Serialize};
 
 /// The list of a backup's files. It is written last; the node's journal has its digest.
@@ -19,6 +19,9 @@ pub(crate) struct Manifest {
     /// content is stored at this path.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub links: BTreeMap<String, String>,
+    /// `None` in the backups of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<BackupOrigin>,
 }
 
 /// Manifests from before Belay supported etcd do not name the kind.

@@ -75,6 +75,7 @@ pub(crate) fn prove(backup: &BackedUp, within: Duration) -> Result<BackupReceipt
         root,
         files: manifest.files.into_iter().collect(),
         level: level.into(),
+        origin: manifest.origin,
     })
 }
 

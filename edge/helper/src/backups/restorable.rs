@@ -5,12 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use belay_facts::{CopyKind, DatastoreKind};
+use belay_facts::{BackupOrigin, BackupReason, CopyKind, DatastoreKind};
 use belay_journal::durable;
+use belay_steps::AboutBackup;
 use belay_wire::{Difference, Fault, NodeTarget, Restorable};
 
 use crate::backups::confirmed::refuse_short_copy;
+use crate::backups::known_runs::IMPORTED_FILE;
 use crate::backups::known_runs::known_runs;
+use crate::backups::origin::{keep_origin, origin_of};
 use crate::backups::receipt::RECEIPT;
 use crate::datastore::home::{Home, SQLITE};
 use crate::datastore::live::{datastore_kind, live_home};
@@ -31,6 +34,19 @@ pub(crate) fn restorables(places: &Places) -> Vec<Restorable> {
         runs.iter().flat_map(|run| [restorable_backup(places, run), restorable_copy(run)]).flatten().collect();
     found.sort_unstable_by(|a, b| (a.taken_at_unix, a.what, &a.run).cmp(&(b.taken_at_unix, b.what, &b.run)));
     found
+}
+
+/// Makes the backup that this run has restored the last good one. Those between it and the restore may have the damage.
+pub(crate) fn note_restore(places: &Places, run: &NodeRun) {
+    let Some((_, source)) = &run.rebuilt_from else { return };
+    let all = Restorable::backups_among(&restorables(places));
+    let origin = |run: &str| all.iter().find(|it| it.run == run).map(|it| it.origin.clone());
+    let now = origin(&run.id)
+        .unwrap_or_else(|| BackupOrigin::after(&all, BackupReason::Restore, String::new(), run.last_wall / 1000));
+    if let Some(mut restored) = origin(source) {
+        restored.note_restore(now.order);
+        keep_origin(places, source, &restored);
+    }
 }
 
 /// The restorable state that `run` left, with what the run's journal says.
@@ -72,6 +88,7 @@ fn restorable_copy(run: &NodeRun) -> Option<Restorable> {
     }
     Some(Restorable {
         what: CopyKind::Kept,
+        about: AboutBackup::default(),
         run: run.id.clone(),
         version: target.old_version.clone(),
         datastore: target.datastore,
@@ -93,14 +110,22 @@ fn restorable_backup(places: &Places, run: &NodeRun) -> Option<Restorable> {
     if !path.join(RECEIPT).is_file() {
         return None;
     }
+    let binary_size = fs::metadata(&binary).ok()?.len();
+    let bytes = run.backed_up.as_ref().map_or(0, |it| it.bytes.saturating_sub(binary_size));
     Some(Restorable {
         what: CopyKind::Backup,
+        about: AboutBackup {
+            origin: origin_of(places, run, receipt),
+            objects: receipt.keys,
+            bytes,
+            imported: places.run_dir(&run.id).join(IMPORTED_FILE).exists(),
+        },
         run: run.id.clone(),
         version: target.old_version.clone(),
         datastore: receipt.kind,
         taken_at_unix: receipt.taken_at_unix,
         revision: receipt.revision,
-        binary_size: fs::metadata(&binary).ok()?.len(),
+        binary_size,
         binary: binary.to_string_lossy().into_owned(),
         path: path.to_string_lossy().into_owned(),
         binary_digest: target.old,
@@ -150,16 +175,16 @@ pub(crate) fn difference(places: &Places, what: CopyKind, run: &str, within: Dur
     let then = then.attempt(|| format!("the datastore in {} could not be read", earlier.path))?;
     let scratch = places.state.join("difference");
     let compared = match read_live_datastore(places, target, &scratch, within) {
-        Ok(now) => compare(&then, Since::forked(earlier.revision), &now)
+        Ok(now) => compare(&then, Since::copied(earlier.revision), &now)
             .map(|lost| (lost, None))
             .or_else(|error| Ok((Lost::default(), Some(error.to_string())))),
         Err(fault) => Ok((Lost::default(), Some(fault.message))),
     };
     tree::remove_tree(&scratch)?;
-    let (Lost { complete, mut objects, uncounted, .. }, unread) = compared?;
+    let (Lost { complete, mut objects, uncounted, is_of_another, .. }, unread) = compared?;
     let unlisted = objects.len().saturating_sub(LISTED) as u64;
     objects.truncate(LISTED);
-    Ok(Difference { complete, objects, unlisted, uncounted, unread })
+    Ok(Difference { complete, objects, unlisted, uncounted, present_lost: is_of_another || unread.is_some(), unread })
 }
 
 /// The live datastore. If K3s is stopped, this reads its files, whatever the reason for the stop is.

@@ -4,8 +4,6 @@ use belay_objects::{Field, Object};
 
 use crate::datastore::{Datastore, DatastoreError};
 
-const METADATA: Field = Field(1, "metadata");
-const UID: Field = Field(5, "uid");
 const STATUS: Field = Field(3, "status");
 const ADDRESSES: Field = Field(5, "addresses");
 const TYPE: Field = Field(1, "type");
@@ -32,12 +30,7 @@ pub(crate) struct StoredNode {
 
 impl StoredCluster {
     pub(crate) fn read(datastore: &Datastore) -> Result<Self, DatastoreError> {
-        let mut cluster = Self::default();
-        if let Some(value) = datastore.value("/registry/namespaces/kube-system")?
-            && let Ok(namespace) = Object::decode(&value)
-        {
-            cluster.id = namespace.body().at(&[METADATA, UID]).map(|uid| uid.text().into_owned()).unwrap_or_default();
-        }
+        let mut cluster = Self { id: datastore.cluster_id()?, nodes: Vec::new() };
         let nodes = datastore.below("/registry/minions/")?;
         cluster.nodes = nodes.iter().filter_map(|(_, value)| StoredNode::read(value)).collect();
         cluster.nodes.sort_unstable_by(|a, b| a.name.cmp(&b.name));

@@ -5,14 +5,17 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use belay_facts::Digest;
+use belay_facts::{BackupOrigin, BackupReason, Digest};
 use belay_journal::{crash_point, durable};
-use belay_steps::BackedUp;
+use belay_steps::{BackedUp, Backup, Restorable};
 use belay_wire::Fault;
 use sha2::{Digest as _, Sha256};
 
 use crate::backups::confirmed::require_confirmed;
 use crate::backups::manifest::{MANIFEST, Manifest};
+use crate::backups::origin::{cluster_in, reason_by_journal};
+use crate::backups::restorable::restorables;
+use crate::backups::shared_binary::add_binary;
 use crate::backups::stored_files::StoredFiles;
 use crate::datastore::home::names_in;
 use crate::datastore::{Datastore, save_online};
@@ -24,14 +27,14 @@ use crate::files::tree;
 use crate::files::tree::{partial_path, size_of};
 use crate::node::step::Step;
 
-/// Stores a complete backup at `path`, or nothing. Its datastore holds at least the revision `confirmed`.
-pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, confirmed: u64) -> Result<BackedUp, Fault> {
+/// Stores a complete backup at `path`, or nothing. Its datastore holds at least the revision that was `seen`.
+pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, asked: Backup) -> Result<BackedUp, Fault> {
     let partial = partial_path(path);
     tree::remove_tree(&partial)?;
     // Only an earlier attempt of this run can have left a backup here: its outcome was never journalled.
     tree::remove_tree(path)?;
     durable::create_dir(&partial, 0o700).attempt(|| format!("{} could not be created", partial.display()))?;
-    let taken = take_backup(step, &partial, confirmed).and_then(|()| {
+    let taken = take_backup(step, &partial, asked).and_then(|()| {
         durable::rename(&partial, path).attempt(|| format!("{} could not be completed", path.display()))
     });
     if taken.is_err() {
@@ -57,7 +60,7 @@ pub(crate) fn refuse_rotation(server: &Path) -> Result<(), Fault> {
     }
 }
 
-fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fault> {
+fn take_backup(step: &mut Step<'_>, to: &Path, Backup { seen: confirmed, reason }: Backup) -> Result<(), Fault> {
     let server = step.server();
     let secrets = [server.join("tls"), server.join("cred"), server.join("token")];
     let datastore = to.join(step.target().datastore.stored_name());
@@ -101,9 +104,10 @@ fn take_backup(step: &mut Step<'_>, to: &Path, confirmed: u64) -> Result<(), Fau
     if step.target().datastore.is_sql_server() {
         stored.leave_out_passwords(&server)?;
     }
+    add_binary(step, to, &mut stored)?;
     // The binary is stored at its real path. The unit may name a link to it.
     found.unit.program().into_iter().for_each(|program| stored.record_link(Path::new(program)));
-    write_manifest(step, to, stored.links)
+    write_manifest(step, to, stored.links, reason)
 }
 
 /// What K3s makes again, and what only grows.
@@ -123,10 +127,10 @@ fn files_of_server(server: &Path) -> Vec<OsString> {
     always.iter().map(OsString::from).chain(others).collect()
 }
 
-/// Everything outside `server` that this K3s depends on: its configuration, its unit files and its binary.
+/// Everything outside `server` that this K3s depends on: its configuration and its unit files.
 fn files_outside_server(step: &Step<'_>, found: &Installation) -> Vec<PathBuf> {
     let etc = &step.places.etc;
-    let mut paths: Vec<PathBuf> = vec![etc.join("rancher/k3s"), etc.join("rancher/node"), step.binary()];
+    let mut paths: Vec<PathBuf> = vec![etc.join("rancher/k3s"), etc.join("rancher/node")];
     paths.push(PathBuf::from(&found.unit.fragment));
     let own = step.places.interlock(&step.target().unit);
     paths.extend(found.unit.drop_ins.iter().map(PathBuf::from).filter(|path| *path != own));
@@ -156,13 +160,21 @@ fn fingerprint(paths: &[PathBuf]) -> Result<Digest, Fault> {
     Ok(Digest::from_bytes(hasher.finalize().into()))
 }
 
-fn write_manifest(step: &Step<'_>, to: &Path, links: BTreeMap<String, String>) -> Result<(), Fault> {
+fn write_manifest(
+    step: &Step<'_>,
+    to: &Path,
+    links: BTreeMap<String, String>,
+    reason: BackupReason,
+) -> Result<(), Fault> {
     let mut files = digests_below(to)?;
     let datastore = files
         .remove(step.target().datastore.stored_name())
         .ok_or_else(|| failed("the copy of the datastore is missing"))?;
     let kind = step.target().datastore;
-    let manifest = Manifest { taken_at_unix: step.now().wall / 1000, kind, datastore, files, links };
+    let reason = if reason.is_unknown() { reason_by_journal(step.run()) } else { reason };
+    let (taken_at_unix, earlier) = (step.now().wall / 1000, Restorable::backups_among(&restorables(step.places)));
+    let origin = Some(BackupOrigin::after(&earlier, reason, cluster_in(to, kind), taken_at_unix));
+    let manifest = Manifest { taken_at_unix, kind, datastore, files, links, origin };
     let what = || "the backup's manifest could not be written";
     let json = serde_json::to_vec(&manifest).attempt(what)?;
     durable::replace(&to.join(MANIFEST), &json, 0o600).attempt(what)

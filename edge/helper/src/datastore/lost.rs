@@ -18,6 +18,9 @@ pub(crate) struct Lost {
     pub complete: bool,
     pub objects: Vec<LostObject>,
     pub uncounted: BTreeMap<String, u64>,
+    /// The datastore that a restore leaves is that of another cluster, so it does not have the writes after the backup.
+    #[serde(default)]
+    pub is_of_another: bool,
     #[serde(skip)]
     pub values: LostValues,
 }
@@ -28,23 +31,30 @@ pub(crate) struct Since {
     revision: u64,
     /// Whether it began as the kept one, or, restored, as an older state of it.
     forked: bool,
+    /// Whether a user has asked for the kept one, and wants to know all that comes back with it.
+    is_asked: bool,
 }
 
 impl Since {
     /// The abandoned datastore began as the kept one, at this revision.
     pub(crate) const fn forked(revision: u64) -> Self {
-        Self { revision, forked: true }
+        Self { revision, forked: true, is_asked: false }
+    }
+
+    /// A restore or a rollback returns to a copy with this revision.
+    pub(crate) const fn copied(revision: u64) -> Self {
+        Self { revision, forked: true, is_asked: true }
     }
 
     /// It began as something older, made to go on above this revision: only what came later was written in it.
     pub(crate) const fn restored(revision: u64) -> Self {
-        Self { revision, forked: false }
+        Self { revision, forked: false, is_asked: false }
     }
 }
 
 /// What was written in the abandoned datastore, key by key against the kept one.
 pub(crate) fn compare(kept: &Datastore, since: Since, abandoned: &Datastore) -> Result<Lost, DatastoreError> {
-    let Since { revision: since, forked } = since;
+    let Since { revision: since, forked, is_asked } = since;
     let mut before = BTreeMap::new();
     kept.latest(|name, revision, live| {
         before.insert(name, (revision, live));
@@ -69,10 +79,12 @@ pub(crate) fn compare(kept: &Datastore, since: Since, abandoned: &Datastore) -> 
     })?;
     // Compaction removes the last trace of a deleted key; a datastore that began anew never had it.
     for (name, (_, live)) in before {
-        if live && forked && !anew {
+        if live && forked && (is_asked || !anew) {
             lost.add(&name, Change::Deleted);
         }
     }
+    lost.is_of_another = is_asked && kept.cluster_id()? != abandoned.cluster_id()?;
+    lost.complete &= !lost.is_of_another;
     lost.objects.sort_unstable();
     // The list is right without it, so a value that cannot be read fails nothing.
     let _ = content::add_content(&mut lost, kept, abandoned);
@@ -80,6 +92,11 @@ pub(crate) fn compare(kept: &Datastore, since: Since, abandoned: &Datastore) -> 
 }
 
 impl Lost {
+    /// Whether nothing tells what was written after the copy.
+    pub(crate) fn is_present_lost(&self) -> bool {
+        self.is_of_another || *self == Self::default()
+    }
+
     fn add(&mut self, key: &str, change: Change) {
         match kind(key) {
             Kind::Own => {}

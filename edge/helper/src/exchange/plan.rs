@@ -160,6 +160,7 @@ fn remove_marker(step: &mut Step<'_>, _: &ExchangePlan) -> Result<(), Fault> {
 /// The proof of an exchange, with the list of objects that it leaves behind.
 pub(crate) fn exchange_proof(step: &Step<'_>, plan: &ExchangePlan, lost: Lost) -> PutBackProof {
     let took = step.now().uptime.as_millis().saturating_sub(plan.begun_up);
+    let present_lost = lost.is_present_lost();
     let mut listed = lost.objects;
     let unlisted = listed.len().saturating_sub(LISTED);
     listed.truncate(LISTED);
@@ -173,6 +174,7 @@ pub(crate) fn exchange_proof(step: &Step<'_>, plan: &ExchangePlan, lost: Lost) -
         links: data_links(&step.program_dir()),
         carried: plan.carry.clone(),
         lost_complete: lost.complete,
+        present_lost,
         lost: listed,
         lost_unlisted: unlisted as u64,
         uncounted: lost.uncounted,

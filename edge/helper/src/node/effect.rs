@@ -70,7 +70,7 @@ pub(crate) fn carry_out<E: Effect>(effect: &E, step: &mut Step<'_>) -> Result<E:
 /// later step needs theirs.
 fn as_journalled(op: &Op) -> Op {
     match op {
-        Op::Backup(_) => Op::Backup(Backup { seen: 0 }),
+        Op::Backup(_) => Op::Backup(Backup::default()),
         Op::Keep(_) => Op::Keep(Keep { seen: 0 }),
         other => other.clone(),
     }

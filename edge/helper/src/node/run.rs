@@ -33,6 +33,8 @@ pub struct NodeRun {
     pub target: Option<NodeTarget>,
     /// The release that the last `stage` asked for.
     pub tag: Option<K3sVersion>,
+    /// That binary comes from a backup or a slot, as in a restore and a rollback.
+    pub stages_earlier: bool,
     pub fenced: Option<FenceProof>,
     pub staged: Option<StageProof>,
     pub backed_up: Option<BackedUp>,
@@ -219,7 +221,12 @@ impl NodeRun {
         self.target = Some(target.clone());
         match op {
             Op::Fence(fence) => self.plan = Some(fence.plan),
-            Op::Stage(Stage { artifact, .. }) => self.tag = Some(artifact.tag.clone()),
+            Op::Stage(Stage { artifact, have, .. }) => {
+                (self.tag, self.stages_earlier) = (
+                    Some(artifact.tag.clone()),
+                    have.as_ref().is_some_and(|path| path.contains("/backups/") || path.contains("/.k3s.belay-")),
+                )
+            }
             Op::ArmGuard(ArmGuard { lease }) => {
                 self.lease = Some(*lease);
                 // A human continues a run that needed one.

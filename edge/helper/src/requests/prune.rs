@@ -1,31 +1,42 @@
-//! `prune`: lists what earlier runs left on this node, and removes it. It never removes anything of an open run, the
-//! last good backup, or files that a process runs from.
+//! `prune`: lists what earlier runs left on this node, and removes it. It never removes anything of an open run, a backup
+//! that `choose_backups` keeps, or files that a container may need.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use belay_facts::{Mutant, mutated};
+use belay_facts::{DataLink, Mutant, Retention, choose_backups, mutated};
 use belay_journal::durable;
-use belay_wire::{Fault, Leftover, LeftoverKind};
+use belay_wire::{Fault, Leftover, LeftoverKind, Restorable};
 
+use crate::backups::known_runs::known_runs;
 use crate::backups::receipt::RECEIPT;
+use crate::backups::restorable::restorables;
 use crate::datastore::home::{Home, beside};
 use crate::facts::links::data_links;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 use crate::files::tree::{inode, partial_path, remove_tree, size_of};
 use crate::node::channel::Channel;
+use crate::node::holder::Holder;
 use crate::node::lock::node_lock;
 use crate::node::run::NodeRun;
-use crate::node::runs::all_runs;
+
+mod in_use;
 
 /// How long to wait for another helper that is still working.
 const LOCK_WAIT: Duration = Duration::from_secs(5);
+/// What the policy keeps. Its server may be another machine than that on which somebody types `belay prune`.
+const RETENTION: &str = "retention.json";
+/// So many journals stay although their backups are gone.
+const RECENT_RUNS: usize = 10;
 
-/// Everything that may be removed, oldest run first.
-pub(crate) fn leftovers(places: &Places) -> Result<Vec<Leftover>, Fault> {
-    let runs = all_runs(places);
+/// Everything that may be removed, oldest run first. Without `asked`, this keeps what the last policy did.
+pub(crate) fn leftovers(places: &Places, asked: Option<Retention>) -> Result<Vec<Leftover>, Fault> {
+    let (runs, retention) =
+        (known_runs(places), asked.or_else(|| retention_of_policy(places)).unwrap_or(Retention::Least));
     if let Some(open) = runs.iter().find(|run| run.is_open()) {
         if let Some(later) = &open.later {
             let hint = Some(later.hint(&open.id));
@@ -40,22 +51,33 @@ pub(crate) fn leftovers(places: &Places) -> Result<Vec<Leftover>, Fault> {
     }
     let mut found = Vec::new();
     let mut seen: Vec<PathBuf> = Vec::new();
-    let last_good = last_good_backup(places, &runs);
+    let backups = Restorable::backups_among(&restorables(places));
+    let choice = choose_backups(&backups, retention);
+    // A damaged journal, or one of a later version, may hide that its backup was proven.
+    let is_unproven = |run: &NodeRun| {
+        run.why_untouchable().is_none()
+            && !places.backup_dir(&run.id).join(RECEIPT).exists()
+            && (retention == Retention::Least || run.proven.is_none())
+    };
+    let may_go = |run: &NodeRun| choice.spare.iter().any(|it| it.run == run.id) || is_unproven(run);
     for run in &runs {
         let mut add = |path: PathBuf, what| {
-            if inode(&path).is_some() && !seen.contains(&path) {
+            // The next commit removes these, and until then a rollback needs them.
+            let stays = retention != Retention::Least
+                && matches!(what, LeftoverKind::Slot | LeftoverKind::Kept | LeftoverKind::Abandoned);
+            if !stays && inode(&path).is_some() && !seen.contains(&path) {
                 seen.push(path.clone());
-                let bytes = size_of(&path);
+                let bytes = if what == LeftoverKind::Backup { share_of(&path) } else { size_of(&path) };
                 let path = path.to_string_lossy().into_owned();
                 found.push(Leftover { path, what, run: run.id.clone(), bytes });
             }
         };
         let backup = places.backup_dir(&run.id);
-        if mutated(Mutant::DeleteLastBackup) || last_good.as_deref() != Some(run.id.as_str()) {
+        if mutated(Mutant::DeleteLastBackup) || may_go(run) {
             add(backup.clone(), LeftoverKind::Backup);
         }
         add(backup.with_file_name(format!("{}.partial", run.id)), LeftoverKind::Partial);
-        let Some(target) = &run.target else { continue };
+        let Some(target) = run.target.as_ref().filter(|_| run.records > 0) else { continue };
         let (binary, data_dir) = (Path::new(&target.binary), Path::new(&target.data_dir));
         add(binary.with_file_name(format!(".k3s.belay-{}", run.id)), LeftoverKind::Slot);
         let server = data_dir.join("server");
@@ -77,6 +99,7 @@ pub(crate) fn leftovers(places: &Places) -> Result<Vec<Leftover>, Fault> {
         if let Some(dir) = Home::live(&server, target.database.as_deref()).apart(places, target.datastore) {
             let kept = if run.put_back.is_some() { LeftoverKind::Abandoned } else { LeftoverKind::Kept };
             add(beside(&dir, &run.id, ""), kept);
+            add(beside(&dir, &run.id, ".partial"), LeftoverKind::Partial);
             add(beside(&dir, &run.id, ".restore"), LeftoverKind::Partial);
             add(dir.join(format!(".belay-reserve-{}", run.id)), LeftoverKind::Partial);
         }
@@ -84,8 +107,11 @@ pub(crate) fn leftovers(places: &Places) -> Result<Vec<Leftover>, Fault> {
         add(programs.join(format!(".belay-extract-{}", run.id)), LeftoverKind::Partial);
         add(data_dir.join(format!(".belay-reserve-{}", run.id)), LeftoverKind::Partial);
         add(data_dir.join(format!(".belay-start-reserve-{}", run.id)), LeftoverKind::Partial);
-        for path in unused_data(places, run, programs) {
-            add(path, LeftoverKind::Extracted);
+        for path in extracted_by(run, programs) {
+            add(partial_path(&path), LeftoverKind::Partial);
+            if path.is_dir() && !in_use::is_in_use(places, &path, data_dir) {
+                add(path, LeftoverKind::Extracted);
+            }
         }
     }
     // An import that has failed leaves no journal.
@@ -105,53 +131,85 @@ pub(crate) fn leftovers(places: &Places) -> Result<Vec<Leftover>, Fault> {
 }
 
 /// Removes the given paths, if they may still be removed, each durably. Returns what was removed.
-pub(crate) fn prune(places: &Places, paths: &[String], channel: &mut dyn Channel) -> Result<Vec<Leftover>, Fault> {
+pub(crate) fn prune(
+    places: &Places,
+    asked: Option<Retention>,
+    paths: &[String],
+    channel: &mut dyn Channel,
+) -> Result<Vec<Leftover>, Fault> {
     let _lock = node_lock(places, LOCK_WAIT)?;
     // Lists them again under the lock: a run may have begun since the user saw the list.
-    let mut chosen = leftovers(places)?;
+    let mut chosen = leftovers(places, asked)?;
     chosen.retain(|leftover| paths.contains(&leftover.path));
     let total = chosen.len() as u64;
     for (done, leftover) in (0..).zip(&chosen) {
         channel.progress(&format!("removing {}", leftover.path), done, total);
         let path = Path::new(&leftover.path);
-        if path.is_dir() {
+        if matches!(leftover.what, LeftoverKind::Backup | LeftoverKind::Kept | LeftoverKind::Extracted) {
+            remove_whole(path, leftover.what)?;
+        } else if path.is_dir() {
             remove_tree(path)?;
         } else {
             durable::remove(path).attempt(|| format!("{} could not be removed", path.display()))?;
         }
         durable::sync_parent(path).attempt(|| format!("the removal of {} may not last", path.display()))?;
     }
+    if let Some(asked) = asked.filter(|asked| *asked != retention_of_policy(places).unwrap_or(Retention::Least)) {
+        let json = serde_json::to_vec(&asked).unwrap_or_default();
+        durable::replace(&places.state.join(RETENTION), &json, 0o600)
+            .attempt(|| "the node could not note which backups to keep")?;
+    }
+    if matches!(asked, Some(Retention::Periods { .. })) {
+        forget_runs(places)?;
+    }
     Ok(chosen)
 }
 
-/// The newest run whose backup still has its receipt. This compares the times in the receipts, because the four digits
-/// at the end of a run's name have no order.
-fn last_good_backup(places: &Places, runs: &[NodeRun]) -> Option<String> {
-    let proven = runs.iter().filter_map(|run| Some((run.proven.as_ref()?.taken_at_unix, run.id.clone())));
-    proven.filter(|(_, id)| places.backup_dir(id).join(RECEIPT).is_file()).max().map(|(_, id)| id)
+/// After a kill in the middle, nothing may look whole that is not: K3s would start from half of its programs.
+fn remove_whole(path: &Path, what: LeftoverKind) -> Result<(), Fault> {
+    let (partial, doing) = (partial_path(path), || format!("{} could not be removed", path.display()));
+    remove_tree(&partial)?;
+    match durable::rename(path, &partial) {
+        // A full disk may have no room for the longer name. Without its receipt a backup is in no list.
+        Err(_) if what == LeftoverKind::Backup => durable::remove(&path.join(RECEIPT)).attempt(doing)?,
+        renamed => renamed.attempt(doing)?,
+    }
+    remove_tree(path).and_then(|()| remove_tree(&partial))
 }
 
-/// Extracted files of this run's versions that no link names and no process uses. A container's shim outlives the K3s
-/// that started it, and calls the `runc` beside itself. So a directory stays as long as any process runs from it.
-fn unused_data(places: &Places, run: &NodeRun, programs: &Path) -> Vec<PathBuf> {
-    let linked: Vec<PathBuf> = data_links(programs).into_iter().map(|link| programs.join(link.target)).collect();
-    let extracted_dir = |path: &Path| {
-        let below = path.strip_prefix(programs.join("data")).ok()?;
-        below.components().next().map(|first| programs.join("data").join(first))
+/// The bytes below a path. A file with several links counts with its share, so that all its links together give its size.
+fn share_of(path: &Path) -> u64 {
+    match fs::symlink_metadata(path) {
+        Ok(meta) if meta.is_dir() => {
+            fs::read_dir(path).into_iter().flatten().flatten().map(|it| share_of(&it.path())).sum()
+        }
+        meta => meta.map_or(0, |meta| meta.len() / meta.nlink().max(1)),
+    }
+}
+
+fn retention_of_policy(places: &Places) -> Option<Retention> {
+    let json = fs::read(places.state.join(RETENTION)).ok()?;
+    Some(serde_json::from_slice(&json).unwrap_or(Retention::All))
+}
+
+/// Removes the journals of backups and reboots of which nothing else is left. Approvals need those of all other runs.
+fn forget_runs(places: &Places) -> Result<(), Fault> {
+    let last = Holder::read(places)?.map(|holder| holder.run);
+    let is_spent = |run: &NodeRun| {
+        run.ended.is_some()
+            && run.tag.is_none()
+            && run.why_untouchable().is_none()
+            && !places.backup_dir(&run.id).exists()
     };
-    let staged = run.staged.iter().map(|staged| programs.join("data").join(&staged.data_hash));
-    let before = run.links_before.iter().filter_map(|link| extracted_dir(&programs.join(&link.target)));
-    let is_extracted = |path: &PathBuf| path.file_name().is_some_and(|name| name.len() == 64) && path.is_dir();
-    let is_used = |path: &PathBuf| linked.iter().any(|link| link.starts_with(path)) || runs_from(places, path);
-    let mut unused: Vec<PathBuf> = staged.chain(before).filter(is_extracted).filter(|path| !is_used(path)).collect();
-    unused.sort_unstable();
-    unused.dedup();
-    unused
+    let spent = known_runs(places).into_iter().filter(|run| is_spent(run) && Some(&run.id) != last.as_ref());
+    spent.rev().skip(RECENT_RUNS).try_for_each(|run| remove_tree(&places.run_dir(&run.id)))
 }
 
-/// Whether any process runs a file below `dir`. Yes if the processes cannot be listed.
-fn runs_from(places: &Places, dir: &Path) -> bool {
-    let Ok(entries) = fs::read_dir(&places.proc) else { return true };
-    let pids = entries.flatten().filter(|entry| entry.file_name().to_string_lossy().parse::<u32>().is_ok());
-    pids.filter_map(|entry| fs::read_link(entry.path().join("exe")).ok()).any(|exe| exe.starts_with(dir))
+/// Where the versions before and after this run were extracted, except those that a link of K3s names.
+fn extracted_by(run: &NodeRun, programs: &Path) -> BTreeSet<PathBuf> {
+    let hash_in = |link: &DataLink| link.target.split('/').rfind(|part| part.len() == 64).map(str::to_owned);
+    let hashes =
+        run.staged.iter().map(|staged| staged.data_hash.clone()).chain(run.links_before.iter().filter_map(hash_in));
+    let is_linked = |hash: &String| data_links(programs).iter().any(|link| link.target.contains(hash));
+    hashes.filter(|hash| hash.len() == 64 && !is_linked(hash)).map(|hash| programs.join("data").join(hash)).collect()
 }

@@ -31,7 +31,7 @@ impl Effect for Backup {
 
     fn act(&self, step: &mut Step<'_>) -> Result<BackedUp, Fault> {
         let path = step.places.backup_dir(&step.mutation.run);
-        back_up(step, &path, self.seen)
+        back_up(step, &path, *self)
     }
 
     fn remembered(run: &NodeRun, proof: &BackedUp) -> bool {

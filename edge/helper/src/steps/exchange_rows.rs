@@ -62,9 +62,6 @@ fn what_is_left(step: &Step<'_>, exchange: &Exchange, revision: u64) -> Result<L
     exchange.save_before(&scratch, step.mutation.deadline.duration().saturating_sub(step.begun.elapsed()) / 2)?;
     let (earlier, present) = (Datastore::unproven(&stored_rows(step)?, kind), Datastore::unproven(&scratch, kind));
     let present = present.attempt(what)?;
-    // A table that was dropped or made anew says nothing about what it had.
-    if present.revision().attempt(what)? < revision {
-        return Ok(Lost::default());
-    }
-    compare(&earlier.attempt(what)?, Since::forked(revision), &present).attempt(what)
+
+    compare(&earlier.attempt(what)?, Since::copied(revision), &present).attempt(what)
 }

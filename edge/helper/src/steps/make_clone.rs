@@ -82,6 +82,6 @@ fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, Ba
         ensure_disk(&step.server().join("db"), datastore)?;
     }
     refuse_rotation(&step.server())?;
-    let backup = back_up(step, &source.backup_dir(&step.mutation.run), 0)?;
+    let backup = back_up(step, &source.backup_dir(&step.mutation.run), belay_steps::Backup::default())?;
     Ok((original, prove(&backup, step.mutation.deadline.duration())?))
 }

@@ -130,6 +130,7 @@ fn probe_without_exchange(step: &Step<'_>) -> Result<Found<PutBackProof>, Fault>
         links: data_links(&step.program_dir()),
         carried: Vec::new(),
         lost_complete: true,
+        present_lost: false,
         lost: Vec::new(),
         lost_unlisted: 0,
         uncounted: std::collections::BTreeMap::new(),

@@ -6,6 +6,7 @@ use belay_journal::durable;
 use belay_steps::Release;
 use belay_wire::{Fault, ReleaseProof};
 
+use crate::backups::restorable::note_restore;
 use crate::datastore::home::beside;
 use crate::exchange::marker::drop_marker;
 use crate::exchange::rows::{drop_loaded_rows, scratch_of_rows};
@@ -78,6 +79,7 @@ impl Effect for Release {
         // After a reboot, the last upgrade can still be taken back.
         if new_in_place && step.run().vouched && !run_changes_nothing(step) {
             drop_older_ways_back(step)?;
+            note_restore(step.places, step.run());
         }
         if new_in_place && step.sets_aside() {
             keep_aside(step)?;

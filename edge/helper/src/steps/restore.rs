@@ -99,7 +99,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     step.channel.progress("comparing the two datastores", 0, 0);
     let earlier = Datastore::of_home(&copy, target.datastore).attempt(what)?;
     let present = Datastore::of_home(&Home::copied(&kept.path, kept.apart.as_ref()), target.datastore).attempt(what)?;
-    let lost = compare(&earlier, Since::forked(rebuilt.revision), &present).attempt(what)?;
+    let lost = compare(&earlier, Since::copied(rebuilt.revision), &present).attempt(what)?;
     drop((earlier, present));
     let json = serde_json::to_vec(&lost).attempt(|| "the list of what is left behind has no JSON form")?;
     durable::replace(&step.left_list(), &json, 0o600)
@@ -176,7 +176,7 @@ fn list_what_is_left(step: &mut Step<'_>, copy: &Home, revision: u64) {
     let read =
         Datastore::of_home(copy, kind).and_then(|earlier| Ok((earlier, Datastore::of_home(&step.home(), kind)?)));
     let lost =
-        read.and_then(|(earlier, present)| compare(&earlier, Since::forked(revision), &present)).unwrap_or_default();
+        read.and_then(|(earlier, present)| compare(&earlier, Since::copied(revision), &present)).unwrap_or_default();
     let json = serde_json::to_vec(&lost).unwrap_or_default();
     let _ = durable::replace(&step.left_list(), &json, 0o600);
     keep_values(step.places, &step.mutation.run, &lost);

@@ -136,9 +136,9 @@ fn a_backup_is_refused_in_the_middle_of_a_key_rotation() {
     node.forward(2);
     let state = node.path("k3s/server/cred/encryption-state.json");
     fs::write(&state, r#"{"stage":"reencrypt_active"}"#).unwrap();
-    assert!(node.fault(Op::Backup(Backup { seen: 0 }), FaultKind::Refused).contains("reencrypt_active"));
+    assert!(node.fault(Op::Backup(Backup::default()), FaultKind::Refused).contains("reencrypt_active"));
     fs::write(&state, r#"{"stage":"reencrypt_finished"}"#).unwrap();
-    node.act(Op::Backup(Backup { seen: 0 }));
+    node.act(Op::Backup(Backup::default()));
 }
 
 /// If K3s' own keys are in the datastore, the token in the backup must open them.

@@ -44,7 +44,7 @@ fn with_proven_backup() -> Node {
     fs::create_dir_all(node.path("proc/1/ns")).unwrap();
     symlink("net:[1]", node.path("proc/1/ns/net")).unwrap();
     node.act(node.fence());
-    node.act(Op::Backup(Backup { seen: 0 }));
+    node.act(Op::Backup(Backup::default()));
     node.act(Op::ProveBackup(ProveBackup));
     node
 }
@@ -139,7 +139,7 @@ fn a_backup_with_the_token_of_another_cluster_is_refused_by_name() {
     let node = Node::new();
     let row = "INSERT INTO kine(name, created, deleted, value) VALUES('/bootstrap/0123456789ab', 1, 0, x'00')";
     Connection::open(node.path("k3s/server/db/state.db")).unwrap().execute(row, ()).unwrap();
-    for op in [node.fence(), Op::Backup(Backup { seen: 0 }), Op::ProveBackup(ProveBackup)] {
+    for op in [node.fence(), Op::Backup(Backup::default()), Op::ProveBackup(ProveBackup)] {
         node.act(op);
     }
     let said = node.fault(Op::BootBackup(BootBackup), FaultKind::Failed);
@@ -171,7 +171,9 @@ fn no_step_of_a_rehearsal_acts_on_the_live_k3s() {
     };
     let mut clone = ChannelClone::take(&node.places).unwrap();
     clone.answer(&node.places, Request::Mutate(stop), &mut note_paths).unwrap();
-    assert!(clone.answer(&node.places, Request::Prune { paths: Vec::new() }, &mut note_paths).is_err());
+    assert!(
+        clone.answer(&node.places, Request::Prune { retention: None, paths: Vec::new() }, &mut note_paths).is_err()
+    );
     assert_eq!(paths.iter().filter(|path| path.starts_with(node.places.clone_dir())).count(), 7, "{paths:?}");
 }
 

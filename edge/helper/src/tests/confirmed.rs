@@ -20,10 +20,10 @@ const SHORT: &str = "it ends at revision 5, and the backup before it has 9";
 fn a_backup_that_lacks_a_confirmed_write_is_not_stored() {
     let node = Node::new();
     node.forward(2);
-    let why = node.fault(Op::Backup(Backup { seen: 6 }), FaultKind::Failed);
+    let why = node.fault(Op::Backup(Backup { seen: 6, ..Backup::default() }), FaultKind::Failed);
     assert!(why.contains("ends at revision 5, and K3s had confirmed 6"), "{why}");
     assert!(!node.places.backup_dir(RUN).exists());
-    node.act(Op::Backup(Backup { seen: 5 }));
+    node.act(Op::Backup(Backup { seen: 5, ..Backup::default() }));
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_datastore_that_has_lost_writes_does_not_prevent_the_restore_of_its_servers(
     let mut node = Node::new();
     node.target.way_back = WayClass::Aside;
     node.forward(2);
-    node.act(Op::Backup(Backup { seen: 3_000_924 }));
+    node.act(Op::Backup(Backup { seen: 3_000_924, ..Backup::default() }));
     assert!(node.places.backup_dir(RUN).exists());
 }
 
@@ -54,7 +54,7 @@ fn the_journal_has_backup_and_keep_in_their_released_form() {
     let node = Node::new();
     for op in node.steps().into_iter().take(6) {
         node.act(match op {
-            Op::Backup(_) => Op::Backup(Backup { seen: 5 }),
+            Op::Backup(_) => Op::Backup(Backup { seen: 5, ..Backup::default() }),
             Op::Keep(_) => Op::Keep(Keep { seen: 5 }),
             other => other,
         });

@@ -200,7 +200,9 @@ fn a_copy_from_a_share_makes_an_empty_machine_the_server_that_it_was() {
     node.act(Op::Release(Release { keep_way_back: true }));
     assert_eq!(node.folded().ended.as_deref(), Some("committed"));
     // A second transfer finds the backup in place.
-    assert_eq!(bring(&node, share.path()), one);
+    let again = bring(&node, share.path());
+    assert!(again.about.origin.order > one.about.origin.order, "the restore has made it the last good one");
+    assert_eq!(Restorable { about: one.about.clone(), ..again }, one);
 }
 
 /// Regression: the links were made below `/files`, so a unit that names a link to the binary could not start.

@@ -85,7 +85,7 @@ fn a_server_that_is_down_is_backed_up_from_its_files() {
     fs::remove_file(node.path("snapshot")).unwrap();
     node.forward(2);
     node.set_unit("active=failed\nsub=failed\nresult=exit-code\ninvocation=7\nrestarts=0\n");
-    node.act(Op::Backup(Backup { seen: 0 }));
+    node.act(Op::Backup(Backup::default()));
     let receipt = node.prove(ProveBackup);
     assert_eq!((receipt.revision, receipt.keys, receipt.integrity.as_str()), (6, 4, "ok"));
 }

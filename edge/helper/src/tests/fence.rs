@@ -33,12 +33,12 @@ fn a_fence_installs_interlock_boot_unit_helper_and_reserve() {
 #[test]
 fn an_older_generation_and_another_run_are_refused_by_name() {
     let mut node = Node::new();
-    node.fault(Op::Backup(Backup { seen: 0 }), FaultKind::Refused);
+    node.fault(Op::Backup(Backup::default()), FaultKind::Refused);
     node.generation = 3;
     node.act(node.fence());
     node.act(node.stage());
     node.generation = 2;
-    assert!(node.fault(Op::Backup(Backup { seen: 0 }), FaultKind::Fenced).contains("generation 3"));
+    assert!(node.fault(Op::Backup(Backup::default()), FaultKind::Fenced).contains("generation 3"));
     assert!(node.fault(node.fence(), FaultKind::Fenced).contains("generation 3"));
     node.run = "2026-11-24-aaaa".into();
     node.generation = 9;
@@ -48,7 +48,7 @@ fn an_older_generation_and_another_run_are_refused_by_name() {
     node.run = super::node::RUN.into();
     node.generation = 4;
     node.act(node.fence());
-    node.act(Op::Backup(Backup { seen: 0 }));
+    node.act(Op::Backup(Backup::default()));
     node.generation = 3;
     node.fault(Op::ProveBackup(ProveBackup), FaultKind::Fenced);
     // After the end of a run another one may take the node, and the first can do nothing more.
@@ -59,7 +59,7 @@ fn an_older_generation_and_another_run_are_refused_by_name() {
     node.act(node.fence());
     node.run = super::node::RUN.into();
     node.generation = 5;
-    node.fault(Op::Backup(Backup { seen: 0 }), FaultKind::Fenced);
+    node.fault(Op::Backup(Backup::default()), FaultKind::Fenced);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_run_that_never_took_the_node_can_be_released_after_another_run_has_ended() 
     // The coordinator of this run was killed before its fence reached the node. If the node refused this release
     // because an earlier run was there last, the new run could go neither on nor back.
     node.run = "2026-11-24-aaaa".into();
-    node.fault(Op::Backup(Backup { seen: 0 }), FaultKind::Fenced);
+    node.fault(Op::Backup(Backup::default()), FaultKind::Fenced);
     for _ in 0..2 {
         node.act(Op::Release(Release { keep_way_back: false }));
         assert_eq!(node.folded().ended.as_deref(), Some("unchanged"));
@@ -121,7 +121,7 @@ fn a_damaged_journal_stops_its_run_and_blocks_the_next() {
     let path = node.places.run_dir(&node.run).join("journal");
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replacen("fence", "fense", 1)).unwrap();
-    assert!(node.ask(Op::Backup(Backup { seen: 0 })).is_err());
+    assert!(node.ask(Op::Backup(Backup::default())).is_err());
     node.run = "2026-11-24-aaaa".into();
     assert!(node.fault(node.fence(), FaultKind::Refused).contains("damaged"));
 }
@@ -200,7 +200,7 @@ fn a_refused_run_learns_who_holds_the_node_and_whether_that_process_still_runs()
     assert!(loses(&node).contains("root for anna on laptop (process 9)"));
     assert!(loses(&node).contains("another machine"));
     node.generation = 1;
-    let late = from(&node, Op::Backup(Backup { seen: 0 }), &first).unwrap_err();
+    let late = from(&node, Op::Backup(Backup::default()), &first).unwrap_err();
     assert_eq!(late.kind, FaultKind::Fenced);
     assert!(late.message.contains("generation 2, for root for anna on laptop"), "{}", late.message);
     // A fence that an earlier version of Belay wrote names no coordinator.
@@ -221,7 +221,7 @@ fn a_generation_belongs_to_one_coordinator() {
     ask(&node, node.fence(), &first).unwrap();
     node.generation = 2;
     ask(&node, node.stage(), &first).unwrap();
-    for op in [node.stage(), Op::Backup(Backup { seen: 0 }), node.fence()] {
+    for op in [node.stage(), Op::Backup(Backup::default()), node.fence()] {
         let fault = ask(&node, op, &second).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Fenced);
         assert!(
@@ -233,7 +233,7 @@ fn a_generation_belongs_to_one_coordinator() {
         );
     }
     // The same process may use a new channel, and a newer generation may take over.
-    ask(&node, Op::Backup(Backup { seen: 0 }), &first).unwrap();
+    ask(&node, Op::Backup(Backup::default()), &first).unwrap();
     node.generation = 3;
     ask(&node, Op::ProveBackup(ProveBackup), &second).unwrap();
 }

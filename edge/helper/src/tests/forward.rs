@@ -69,7 +69,7 @@ fn every_step_checks_its_preconditions() {
     node.act(node.stage());
     assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("receipt"));
     node.fault(Op::ProveBackup(ProveBackup), FaultKind::Refused);
-    node.act(Op::Backup(Backup { seen: 0 }));
+    node.act(Op::Backup(Backup::default()));
     node.act(Op::ProveBackup(ProveBackup));
     node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Refused);
     node.fault(Op::Swap(Swap), FaultKind::Refused);
@@ -230,7 +230,7 @@ fn a_commit_removes_copies_of_earlier_runs_but_not_their_backups() {
     fs::remove_dir_all(node.path("k3s/data").join(hash_of(OLD))).unwrap();
     node.act(stage);
     for op in [
-        Op::Backup(Backup { seen: 0 }),
+        Op::Backup(Backup::default()),
         Op::ProveBackup(ProveBackup),
         Op::Stop(Stop),
         Op::Keep(Keep { seen: 0 }),

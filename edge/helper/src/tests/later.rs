@@ -88,7 +88,7 @@ fn a_run_with_an_unknown_step_is_refused_by_name_and_k3s_stays_as_it_is() {
         assert!(guard(&node.places).iter().any(|said| said.contains("0.9.0")));
         assert_eq!(guard(&node.places), [""; 0], "reported once a lease");
         // Another run is refused, and so is `prune`.
-        assert_names_later_version(&prune::leftovers(&node.places).unwrap_err());
+        assert_names_later_version(&prune::leftovers(&node.places, None).unwrap_err());
         node.run = OTHER.into();
         let refused = node.ask(node.fence()).unwrap_err();
         assert_eq!(refused.kind, FaultKind::Refused);
@@ -114,7 +114,7 @@ fn a_damaged_journal_of_an_old_run_blocked_the_node() {
     let damages = crate::node::runs::damage_sentences(&node.places);
     assert!(damages.len() == 1 && damages[0].contains(RUN) && damages[0].contains("is damaged"), "{damages:?}");
     node.act(Op::Release(Release { keep_way_back: false }));
-    let left = prune::leftovers(&node.places).unwrap();
+    let left = prune::leftovers(&node.places, None).unwrap();
     assert!(left.iter().all(|left| !left.path.ends_with(&format!("backups/{RUN}"))), "{left:?}");
 }
 

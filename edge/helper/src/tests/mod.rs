@@ -24,6 +24,7 @@ mod guard;
 mod guard_cut;
 mod images;
 mod inventory;
+mod kept_backups;
 mod later;
 mod lease;
 mod member;

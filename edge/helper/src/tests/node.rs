@@ -338,7 +338,7 @@ impl Node {
 
     pub fn steps(&self) -> Vec<Op> {
         let steps = [
-            Op::Backup(Backup { seen: 0 }),
+            Op::Backup(Backup::default()),
             Op::ProveBackup(ProveBackup),
             Op::Stop(Stop),
             Op::Keep(Keep { seen: 0 }),

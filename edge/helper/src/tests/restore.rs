@@ -59,7 +59,7 @@ pub fn prepare_restore(node: &Node, earlier: &Restorable) {
         ArtifactSpec { tag: earlier.version.clone(), digest: earlier.binary_digest, size: earlier.binary_size };
     node.act(Op::Stage(Stage { artifact, have: Some(earlier.binary.clone()) }));
     for op in [
-        Op::Backup(Backup { seen: 0 }),
+        Op::Backup(Backup::default()),
         Op::ProveBackup(ProveBackup),
         Op::Rebuild(Rebuild { what: earlier.what, run: earlier.run.clone(), together: None }),
         Op::Stop(Stop),
@@ -249,7 +249,7 @@ fn a_backup_of_the_running_version_is_restored_and_put_back() {
     node.target.new = node.target.old;
     for op in [
         node.fence(),
-        Op::Backup(Backup { seen: 0 }),
+        Op::Backup(Backup::default()),
         Op::ProveBackup(ProveBackup),
         Op::Release(Release { keep_way_back: true }),
     ] {

@@ -157,7 +157,7 @@ fn schedule(dice: &mut Dice, node: &Node, class: WayClass) -> Vec<Act> {
     let forward = [
         node.fence(),
         node.stage(),
-        Op::Backup(Backup { seen: 0 }),
+        Op::Backup(Backup::default()),
         Op::ProveBackup(ProveBackup),
         Op::ArmGuard(ArmGuard { lease: LEASE }),
         Op::Stop(Stop),

@@ -12,7 +12,7 @@ fn prepare(node: &mut Node, binary: belay_facts::Digest) {
     (node.target.old, node.target.new) = (binary, binary);
     node.act(node.fence());
     node.fault(Op::Reboot(Reboot), FaultKind::Refused);
-    node.act(Op::Backup(Backup { seen: 0 }));
+    node.act(Op::Backup(Backup::default()));
     node.act(Op::ProveBackup(ProveBackup));
 }
 

@@ -9,7 +9,7 @@ use crate::error::Error;
 
 /// Fails if this machine's records have an unfinished run of the cluster.
 pub fn ensure_no_open_run_here(context: &Context, wanted: &Plan) -> Result<(), Error> {
-    for run in context.state.runs()? {
+    for run in context.state.runs()?.iter().filter(|run| !run.is_over()) {
         // Skip a run that cannot be read: its node knows whether it has ended, and refuses a second run.
         let Ok(story) = run.story() else { continue };
         if story.plan.cluster.id == wanted.cluster.id && !story.is_over() {

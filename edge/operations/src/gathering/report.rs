@@ -77,7 +77,11 @@ fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, Error> {
         states.insert(node.node().to_owned(), RunState::replay(node, &records).unwrap_or_default());
         nodes.push(NodeReport::from_journal(node, &records, log_of(node.node())));
     }
-    Ok(report.with_nodes(nodes, cluster_end(&states), plan.without))
+    Ok(Report { ssh: plan.server.and_then(|server| server.ssh), ..report }.with_nodes(
+        nodes,
+        cluster_end(&states),
+        plan.without,
+    ))
 }
 
 /// The report of a run does without a file that is missing or damaged. It steers nothing.

@@ -1,7 +1,9 @@
 //! Finds what earlier runs have left to go back with.
 
-use belay_facts::{CopyKind, Digest};
+use belay_engine::{ClusterEnd, EndState};
+use belay_facts::{BackupOrigin, BackupReason, CopyKind, Digest, KnownBackup, Retention, choose_backups};
 use belay_plan::{GoingBack, StepKind};
+use belay_report::date_and_time;
 use belay_runner::{Identities, StoredCopy};
 
 use crate::context::Context;
@@ -10,7 +12,7 @@ use crate::given_file::read_given;
 use crate::reaching::link::open_link;
 use crate::request::Copies;
 
-/// Finds a copy that `--backup-to` made: that of this run, or else the newest.
+/// Finds a copy that `--backup-to` made: that of this run, or else the last good one.
 pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<StoredCopy, Error> {
     // The name of a directory is that of its run, also if the user typed `.`.
     let (dir, shown) = (std::fs::canonicalize(&from.path).unwrap_or_else(|_| from.path.clone()), from.path.display());
@@ -21,7 +23,7 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
     })?;
     let chosen = match run {
         Some(run) => copies.iter().find(|copy| copy.run == run),
-        None => copies.last(),
+        None => last_good(context, &copies, from)?,
     };
     let Some(copy) = chosen else {
         let there: Vec<&str> = copies.iter().map(|copy| copy.run.as_str()).collect();
@@ -50,6 +52,63 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
         );
     }
     Ok(copy)
+}
+
+/// Refuses to choose among several clusters: the newest may be what K3s has begun on an empty disk.
+fn last_good<'a>(context: &Context, copies: &'a [StoredCopy], from: &Copies) -> Result<Option<&'a StoredCopy>, Error> {
+    // If the newest does not open, the user must hear of that.
+    if copies.len() < 2 || copies.last().is_some_and(|newest| newest.ensure_opens().is_err()) {
+        return Ok(copies.last());
+    }
+    let mut known: Vec<KnownBackup> = copies.iter().map(|copy| as_known(context, copy)).collect();
+    // A copy does not know that the cluster went back to it.
+    for run in context.state.runs().unwrap_or_default() {
+        let Some(source) = run.plan().ok().and_then(|plan| plan.restore) else { continue };
+        let (Ok(Some(ClusterEnd::Whole(EndState::Committed))), Ok((_, Some(at)))) = (run.end(), run.replayed()) else {
+            continue;
+        };
+        known
+            .iter_mut()
+            .filter(|it| it.run == source.run)
+            .for_each(|it| it.origin.note_restore(at.as_second().unsigned_abs().saturating_sub(1)));
+    }
+    let copy_of = |it: &KnownBackup| copies.iter().rfind(|copy| copy.run == it.run);
+    let good = choose_backups(&known, Retention::All).good;
+    let (why, choices) = match good.as_slice() {
+        [] => ("has only backups of states that a restore or a rollback has left", known.iter().collect()),
+        [first, rest @ ..]
+            if first.origin.cluster.is_empty()
+                || rest
+                    .iter()
+                    .all(|it| it.origin.cluster.is_empty() || it.origin.unconfirmed && !first.origin.unconfirmed) =>
+        {
+            return Ok(copy_of(first));
+        }
+        _ => ("has backups of several clusters", good),
+    };
+    let hint = |it: &KnownBackup| {
+        let copy = copy_of(it)?;
+        let objects = copy.objects.map(|n| format!(" with {n} objects")).unwrap_or_default();
+        Some(format!("for that of {}{objects}: --backup {}", date_and_time(it.taken_at), copy.path.display()))
+    };
+    Err(Error::refused(format!("{} {why}", from.path.display())).with_hints(choices.into_iter().filter_map(hint)))
+}
+
+/// The copy of an earlier version has its cluster in its path, and its reason in the plan of its run.
+fn as_known(context: &Context, copy: &StoredCopy) -> KnownBackup {
+    let origin = copy.origin.clone().unwrap_or_else(|| {
+        let plan = context.state.run(&copy.run).plan().ok();
+        let is_uid = |name: &&str| name.len() == 36 && name.matches('-').count() == 4;
+        let folder = copy.path.iter().rev().take(3).filter_map(|name| name.to_str()).find(is_uid).unwrap_or_default();
+        BackupOrigin {
+            reason: plan.as_ref().map_or(BackupReason::Unknown, belay_plan::Plan::backup_reason),
+            cluster: plan.map_or_else(|| folder.to_owned(), |plan| plan.cluster.id),
+            order: copy.taken_at_unix,
+            unconfirmed: false,
+        }
+    });
+    let taken_at = jiff::Timestamp::from_second(copy.taken_at_unix.cast_signed()).unwrap_or_default();
+    KnownBackup { run: copy.run.clone(), taken_at, origin, is_pinned: false }
 }
 
 fn read_identities(file: &std::path::Path) -> Result<Identities, Error> {

@@ -23,12 +23,45 @@ pub fn backup_directory(to: Option<&Path>) -> Result<Option<String>, Error> {
 /// Warns if both copies would lie on the same disk and be lost together. That happens if the disk for the second is not
 /// mounted: its mount point then looks like an empty directory.
 fn warn_if_on_same_disk(to: &Path) {
-    let device = |path: &Path| path.ancestors().find_map(|path| std::fs::metadata(path).ok()).map(|meta| meta.dev());
     let own = device(Path::new("/var/lib/belay"));
     if own.is_some() && device(to) == own {
         log::warn!(
             "{} is on the same file system as Belay's own directory on this machine; is its disk mounted?",
             to.display()
         );
+    }
+}
+
+/// The same as a failure, for copies that nobody watches.
+pub fn ensure_mounted(to: &Path) -> Result<(), Error> {
+    let table = std::fs::read_to_string("/etc/fstab").unwrap_or_default();
+    let is_empty_mount_point = |path: &Path| path.parent().is_some_and(|above| device(above) == device(path));
+    let is_away = mount_points(&table).any(|point| to.starts_with(&point) && is_empty_mount_point(Path::new(&point)));
+    if !is_away && ["/", "/run", "/var/lib/belay"].iter().all(|own| device(Path::new(own)) != device(to)) {
+        return Ok(());
+    }
+    Err(Error::refused(format!("{} is not mounted: it would lie on this server's own disk", to.display()))
+        .with_hint("mount it, or correct `backupTo` in the policy"))
+}
+
+/// The `.` makes a share mount itself that does so on demand.
+fn device(path: &Path) -> Option<u64> {
+    path.ancestors().find_map(|path| std::fs::metadata(path.join(".")).ok()).map(|meta| meta.dev())
+}
+
+fn mount_points(fstab: &str) -> impl Iterator<Item = String> {
+    let entries = fstab.lines().filter(|line| !line.trim_start().starts_with('#') && !line.contains("bind"));
+    entries.filter_map(|line| Some(line.split_whitespace().nth(1)?.replace(r"\040", " ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_on_the_own_disk_is_no_share() {
+        assert!(ensure_mounted(Path::new("/no/such/share")).unwrap_err().message.contains("is not mounted"));
+        let table = " # nas:/a /old nfs\r\nnas:/b\t/home/my\\040nas nfs\r\n\n/srv/a /srv/b none bind\n";
+        assert_eq!(mount_points(table).collect::<Vec<_>>(), ["/home/my nas"]);
     }
 }

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use belay_facts::{CopyKind, Destination};
-use belay_node::{Link, LostObject, Restorable};
+use belay_node::{Link, Restorable};
 use belay_plan::{EarlierState, GoingBack, Refusal};
-use belay_report::{count_by_author, size};
+use belay_report::{restore_effects, size};
 
 use super::several_servers::plan_servers;
 use crate::context::{Context, today};
@@ -101,7 +101,7 @@ pub async fn ensure_loss_is_confirmed(
         return Ok(());
     }
     let since = jiff::Timestamp::from_second(since.as_second()).unwrap_or(since);
-    let lost = link.difference(copy.what, &copy.run).await?;
+    let loss = LostWrites { earlier: copy.clone(), since, lost: link.difference(copy.what, &copy.run).await? };
     let (verb, moment, state) = match copy.what {
         CopyKind::Kept => ("rollback", "commit", format!("as it was before run {}", copy.run)),
         CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
@@ -109,16 +109,19 @@ pub async fn ensure_loss_is_confirmed(
     let wrong_time =
         typed.map(|_| format!("the time that you typed is not that of the {moment}; ")).unwrap_or_default();
 
-    let what = match &lost.unread {
-        Some(unread) => format!("everything written since then, which Belay cannot list: {unread}"),
-        None => count_by_author(lost.objects.iter().map(LostObject::author), lost.unlisted),
+    let what = match &loss.lost.unread {
+        Some(unread) => format!("all later writes go away, and they are not known: {unread}"),
+        None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
     };
+    let server =
+        back.facts.nodes.first().and_then(|node| back.ssh.get(&node.name)).filter(|_| copy.what == CopyKind::Backup);
+    let node = server.map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
-    let command = format!("belay {verb} {} --discard-writes-since {since}{without}", copy.run);
-    Err(Error::refused(format!("{wrong_time}going back to {} {state} loses {what}", copy.version))
-        .with_hint(format!("to go back and lose them, type the time of the {moment}: {command}"))
+    let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
+    Err(Error::refused(format!("{wrong_time}if you go back to {} {state}, {what}", copy.version))
+        .with_hint(format!("to go back, type the time of the {moment}: {command}"))
         .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
-        .with_detail(Detail::LostWrites(Box::new(LostWrites { earlier: copy.clone(), since, lost }))))
+        .with_detail(Detail::LostWrites(Box::new(loss))))
 }
 
 /// The error if the node no longer has the copy. It names what else leads back.
@@ -153,6 +156,7 @@ mod tests {
     #[test]
     fn the_hint_names_the_newest_other_run_with_a_way_back() {
         let copy = |what, run: &str| Restorable {
+            about: Default::default(),
             what,
             run: run.to_owned(),
             version: "v1.35.4+k3s1".parse().unwrap(),

@@ -3,7 +3,7 @@
 
 use belay_engine::{EndState, RunState};
 use belay_facts::CopyKind;
-use belay_plan::{ClusterPlan, GoingBack, Plan, StepKind, nodes_to_roll_back};
+use belay_plan::{ClusterPlan, Goal, GoingBack, Plan, StepKind, nodes_to_roll_back};
 use belay_runner::{RunDir, RunError};
 
 use super::restore::{ensure_loss_is_confirmed, hint_for_other_rollback, read_cluster, read_earlier};
@@ -17,6 +17,29 @@ use crate::reaching::options::NodeOptions;
 use crate::request::{GoBack, Mode};
 use crate::running::run::find_run;
 use crate::running::since::commit_time;
+
+/// The run that `belay rollback` alone means: one that has not ended, or else the last one that has changed K3s. A machine
+/// that works on several clusters stays with that of its last run.
+pub fn last_to_roll_back(context: &Context) -> Option<String> {
+    let last = context.state.find(None).ok()?;
+    let (cluster, runs) = (last.plan().ok()?.cluster, context.state.runs().ok()?);
+    let is_passed_over = |run: &RunDir| {
+        let has_ended = run
+            .states()
+            .is_ok_and(|states| states.values().all(|it| it.end().is_some_and(|end| end != EndState::NeedsHuman)));
+        // With several nodes a rollback may ask nothing, and `upgrade || rollback` must not take back last month's upgrade.
+        let is_plain = run.cluster_plan().is_ok_and(|plan| {
+            plan.server.is_none() || plan.nodes.iter().all(|it| matches!(it.goal, Goal::Backup | Goal::Reboot))
+        });
+        has_ended && is_plain && matches!(commit_time(run), Ok(None))
+    };
+    let mut of_cluster = runs.iter().rev().filter(|run| run.plan().is_ok_and(|plan| plan.cluster.id == cluster.id));
+    let run = of_cluster.find(|run| !is_passed_over(run))?.id();
+    if run != last.id() {
+        log::info!("Run {run} is meant, because the later ones have left K3s as it was.");
+    }
+    Some(run)
+}
 
 pub async fn prepare(context: &Context, run: Option<&str>, asked: &GoBack, mode: Mode) -> Result<Prepared, Error> {
     let (dir, _, node) = find_run(context, run)?;

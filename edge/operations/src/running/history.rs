@@ -25,12 +25,13 @@ pub struct Accepted {
 pub fn read_history(context: &Context) -> Result<History, Error> {
     let read = |dir: &RunDir| {
         let plan = dir.cluster_plan().ok().filter(|plan| context.server_of(plan).is_none())?;
+        let (states, ended) = dir.replayed().ok()?;
         let aftermath = Aftermath {
-            ended: dir.records_of_all().ok()?.last().map(|last| last.record.at),
+            ended,
             follow_ups: dir.follow_ups().map_or_else(|error| damaged(&error), Option::unwrap_or_default),
             accepted: dir.read(ACCEPTED).ok().flatten().map(|accepted: Accepted| accepted.worse).unwrap_or_default(),
         };
-        PastRun::new(&plan, &dir.states().ok()?, dir.allowance().ok().flatten(), aftermath)
+        PastRun::new(&plan, &states, dir.allowance().ok().flatten(), aftermath)
     };
     Ok(History(context.state.runs()?.iter().filter_map(read).collect()))
 }

@@ -66,7 +66,8 @@ pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) ->
     if let Some(Err(error)) = prepared.advisories.as_ref().map(|counted| dir.keep("advisories.json", counted)) {
         log::warn!("the report will lack the advisories: {error}");
     }
-    let recipients = reachable_recipients().0;
+    // The pass tells of a regular backup, and only when that is news.
+    let recipients = if dir.is_regular_backup() { Vec::new() } else { reachable_recipients().0 };
     tell_of_begin(&recipients, &plan.id);
     run_to_end(context, &dir, runner, &recipients).await
 }

@@ -18,7 +18,7 @@ pub fn last_committed(context: &Context) -> Result<Option<RunDir>, Error> {
         .runs()?
         .into_iter()
         .rev()
-        .find(|run| has_committed(run) && run.plan().is_ok_and(|plan| changes_k3s(plan.goal))))
+        .find(|run| run.plan().is_ok_and(|plan| changes_k3s(plan.goal)) && has_committed(run)))
 }
 
 /// When a run that has ended committed on its first node, or else on another: the first one of the plan need not go first. `None` if no

@@ -5,7 +5,7 @@ use std::path::Path;
 use belay_engine::ClusterEnd;
 use belay_facts::K3sVersion;
 use belay_journal::metrics_file;
-use belay_policy::{History, Memory, Outlook, PolicyStatus, State};
+use belay_policy::{BackupMemory, History, Memory, Outlook, PolicyStatus, State};
 use belay_runner::messages::{Message, Mood, Recipient, Topic, deliver_about};
 use belay_runner::{Clock, StateDir, open_api};
 
@@ -53,9 +53,15 @@ pub fn with_fault_of_notify_file(mut outlook: Outlook) -> Outlook {
 }
 
 /// Writes the last pass for Prometheus. Nothing depends on that, so errors are ignored.
-pub fn write_metrics(context: &Context, memory: &Memory, running: Option<&K3sVersion>) {
+pub fn write_metrics(
+    context: &Context,
+    memory: &Memory,
+    running: Option<&K3sVersion>,
+    backed_up: Option<jiff::Timestamp>,
+) {
     if let (Some(pass), Some(directory)) = (&memory.last_pass, metrics_file::directory(Path::new("/"))) {
-        let of_cluster = cluster_metrics(&pass.outlook, running, &read_history(context).unwrap_or_default());
+        let of_cluster = cluster_metrics(&pass.outlook, running, &read_history(context).unwrap_or_default())
+            + &backup_metrics(backed_up, memory.backups.as_ref());
         let _ = metrics_file::publish(&directory, METRICS, &(metrics_text(&pass.outlook, pass.at) + &of_cluster));
     }
 }
@@ -82,13 +88,14 @@ fn metrics_text(outlook: &Outlook, at: jiff::Timestamp) -> String {
 
 /// The row of this cluster in the table of a fleet. `running` is the release of its oldest node.
 fn cluster_metrics(outlook: &Outlook, running: Option<&K3sVersion>, history: &History) -> String {
-    let gauge =
-        |name: &str, help: &str, rest: String| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name}{rest}\n");
-    let (last, version) = (history.0.last(), running.map(ToString::to_string).unwrap_or_default());
+    let (last, version) = (
+        history.0.iter().rfind(|run| !run.is_regular).or(history.0.last()),
+        running.map(ToString::to_string).unwrap_or_default(),
+    );
     let (run, result) = last.map_or(("", ""), |run| (&run.id, run.end.map_or("open", ClusterEnd::name)));
     let labels =
         format!("{{version=\"{version}\",policy=\"{}\",run=\"{run}\",result=\"{result}\"}} 1", state_name(outlook));
-    let backed_up = history.0.iter().rfind(|run| run.has_proven_backup).and_then(|run| run.aftermath.ended);
+
     let number = running.map(|it| format!(" {}", u64::from(it.minor) * 1000 + u64::from(it.patch)));
     let gauges = [
         Some(gauge(
@@ -97,12 +104,33 @@ fn cluster_metrics(outlook: &Outlook, running: Option<&K3sVersion>, history: &Hi
             labels,
         )),
         number.map(|it| gauge("belay_cluster_release", "That release as 1000 * minor + patch.", it)),
-        backed_up.map(|at| {
-            let help = "When the last run with a proven backup has ended.";
-            gauge("belay_cluster_last_backup_timestamp_seconds", help, format!(" {}", at.as_second()))
-        }),
     ];
     gauges.into_iter().flatten().collect()
+}
+
+fn backup_metrics(last_good: Option<jiff::Timestamp>, regular: Option<&BackupMemory>) -> String {
+    let gauges = [
+        (
+            "belay_cluster_last_backup_timestamp_seconds",
+            "When the last good backup was taken.",
+            last_good.map(jiff::Timestamp::as_second),
+        ),
+        (
+            "belay_backup_failed",
+            "Whether the last regular backup has failed.",
+            regular.map(|it| it.failure.is_some().into()),
+        ),
+        (
+            "belay_backup_overdue_timestamp_seconds",
+            "From when on the next regular backup is overdue.",
+            regular.map(|it| it.overdue_at().as_second()),
+        ),
+    ];
+    gauges.into_iter().filter_map(|(name, help, value)| Some(gauge(name, help, format!(" {}", value?)))).collect()
+}
+
+fn gauge(name: &str, help: &str, rest: String) -> String {
+    format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name}{rest}\n")
 }
 
 /// Writes the last pass into the status, if the policy is an object. If that fails, the next pass tries again.

@@ -1,12 +1,13 @@
-//! Finds out what the policy wants of the cluster now. This changes nothing, and costs two requests.
+//! Finds out what the policy wants of the cluster now. This changes nothing, and costs a few requests.
 
 use belay_checks::Wanted;
-use belay_facts::K3sVersion;
+use belay_facts::{K3sVersion, KnownBackup};
 use belay_node::SignedApproval;
 use belay_policy::{Approval, ChannelFile, Decision, Memory, Outlook, Situation, State, decide};
 use belay_runner::vault::{CHANNELS, ChannelFileError, read_channel_file, resolve_channel};
 use belay_runner::{Clock, open_api};
 
+use super::backups::{last_good_backup, outlook_of_another_cluster};
 use super::open_run::outlook_of_unfinished;
 use super::source::Source;
 use crate::context::{Context, today};
@@ -21,6 +22,8 @@ pub struct Seen {
     pub generation: Option<i64>,
     /// `None` if a run is in the way, or something does not answer.
     pub situation: Option<Situation>,
+    /// When the last good backup on this server was taken.
+    pub backed_up: Option<jiff::Timestamp>,
 }
 
 impl Seen {
@@ -33,11 +36,13 @@ impl Seen {
 pub async fn look(context: &Context, memory: &mut Memory) -> Seen {
     let source = Source::read().await;
     let generation = source.as_ref().ok().and_then(Source::generation);
-    let (decision, situation) = find(context, source, memory).await.unwrap_or_else(|error| {
+    let good = Box::pin(last_good_backup()).await;
+    let earlier = good.as_ref().and_then(|(backup, is_another)| is_another.then_some(backup));
+    let (decision, situation) = find(context, source, earlier, memory).await.unwrap_or_else(|error| {
         let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
         (Decision::Rest(outlook_of_error(state, error)), None)
     });
-    Seen { decision, generation, situation }
+    Seen { decision, generation, situation, backed_up: good.map(|(backup, _)| backup.taken_at) }
 }
 
 pub fn outlook_of_error(state: State, error: Error) -> Outlook {
@@ -47,11 +52,16 @@ pub fn outlook_of_error(state: State, error: Error) -> Outlook {
 async fn find(
     context: &Context,
     source: Result<Source, Error>,
+    earlier: Option<&KnownBackup>,
     memory: &mut Memory,
 ) -> Result<(Decision, Option<Situation>), Error> {
     let history = read_history(context)?;
     if let Some(run) = history.unfinished() {
         return Ok((Decision::Rest(outlook_of_unfinished(context, run)), None));
+    }
+    // A policy that is an object is lost with its cluster, so this comes first.
+    if let Some(earlier) = earlier {
+        return Ok((Decision::Rest(outlook_of_another_cluster(earlier)), None));
     }
     let mut policy = source?.valid_policy(context)?;
     let has_approvers = std::path::Path::new(belay_node::APPROVERS).exists();
@@ -77,7 +87,10 @@ async fn find(
     let release = match channel.as_ref().zip(running.first()) {
         // A file without releases asks for nothing.
         Some((channel, oldest)) => channel.release_for(oldest).unwrap_or(oldest).clone(),
-        None => wanted_release(context, &policy.wanted).await?,
+        None => match &policy.wanted {
+            Some(wanted) => wanted_release(context, wanted).await?,
+            None => running.first().cloned().ok_or_else(|| Error::refused("no node reports a version of K3s"))?,
+        },
     };
     let situation = Situation {
         release,

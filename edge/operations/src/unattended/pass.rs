@@ -1,4 +1,4 @@
-//! One pass of the policy: it finishes an open run, then upgrades or reboots, or says why not.
+//! One pass of the policy: it finishes an open run, backs up, then upgrades or reboots or says why not, and cleans up.
 
 use std::ops::ControlFlow;
 
@@ -11,6 +11,7 @@ use belay_policy::{
 use belay_runner::{AutoDir, Clock, StateDir};
 
 use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
+use super::backups::{back_up_if_due, clean_up_if_due, tell_of_backups};
 use super::look::{Seen, look, outlook_of_error};
 use super::open_run::finish_open_run;
 use super::publish::publish;
@@ -34,6 +35,7 @@ struct Pass<'a> {
     /// The generation of the object at the last look.
     generation: Option<i64>,
     situation: Option<Situation>,
+    backed_up: Option<jiff::Timestamp>,
     /// The exit code of the run that this pass has worked on.
     exit: Option<Exit>,
 }
@@ -50,9 +52,10 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit),
         memory: auto.memory(),
         generation: None,
         situation: None,
+        backed_up: None,
         exit: None,
     };
-    let (outlook, exit) = match pass.work().await {
+    let (outlook, exit) = match Box::pin(pass.work()).await {
         Ok(outlook) => {
             pass.note_what_its_run_told(&outlook);
             let exit = pass.exit.unwrap_or_else(|| exit_of(&outlook));
@@ -69,7 +72,7 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit),
     let Err(error) = pass.announce(&outlook, &auto).await else {
         // So that people hear of the next failure of the disk too.
         let _ = belay_journal::durable::remove_tree(WITHOUT_DISK.as_ref());
-        return Ok((outlook, exit));
+        return Ok((with_trouble_of_backups(outlook, &pass.memory), exit));
     };
     // The disk is full or read-only. People must hear of that, and only once.
     let (outlook, in_memory) = (outlook_of_error(State::NeedsHuman, error), StateDir::new(WITHOUT_DISK).auto());
@@ -82,7 +85,7 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit),
 pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit) {
     let context = &context.for_pass();
     let mut memory = context.state.auto().memory();
-    let seen = look(context, &mut memory).await;
+    let seen = Box::pin(look(context, &mut memory)).await;
     let outlook = match &seen.decision {
         Decision::Work(work) if with_plan => match prepare_next_rung(context, work).await {
             ControlFlow::Break(outlook) => outlook,
@@ -90,7 +93,7 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit)
                 context.screen.show_plan(&prepared);
                 memory.refusal = None;
                 memory.proposal.take_if(|proposal| !proposal.covers(&prepared.plan));
-                look(context, &mut memory).await.outlook(&memory)
+                Box::pin(look(context, &mut memory)).await.outlook(&memory)
             }
         },
         _ => {
@@ -104,20 +107,31 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit)
         }
     };
     let exit = exit_of(&outlook);
-    (with_fault_of_notify_file(outlook), exit)
+    (with_fault_of_notify_file(with_trouble_of_backups(outlook, &memory)), exit)
 }
 
 impl Pass<'_> {
+    /// The parts are boxed, because each caller would hold a copy of them on its stack.
     async fn work(&mut self) -> Result<Outlook, Error> {
         self.exit = finish_open_run(self.context).await?;
+        let policy = Box::pin(back_up_if_due(self.context, &mut self.memory)).await?;
+        tell_of_backups(self.context, &mut self.memory).await;
+        let outlook = Box::pin(self.upgrade_or_reboot()).await?;
+        if let Some(policy) = policy {
+            Box::pin(clean_up_if_due(self.context, &policy, &mut self.memory)).await;
+        }
+        Ok(outlook)
+    }
+
+    async fn upgrade_or_reboot(&mut self) -> Result<Outlook, Error> {
         let mut seen = self.look().await;
         if let Decision::Later(_, work) = &seen.decision
-            && self.download_early(work).await
+            && Box::pin(self.download_early(work)).await
         {
             seen = self.look().await;
         }
         if let Decision::Later(_, work) = &seen.decision
-            && self.rehearse_early(work).await
+            && Box::pin(self.rehearse_early(work)).await
         {
             seen = self.look().await;
         }
@@ -127,7 +141,7 @@ impl Pass<'_> {
             && (work.permission.is_some() || !is_just_refused)
         {
             self.memory.refusal = None;
-            if let ControlFlow::Break(outlook) = self.upgrade_or_propose(work).await? {
+            if let ControlFlow::Break(outlook) = Box::pin(self.upgrade_or_propose(work)).await? {
                 let (at, options) = (Clock::of_this_machine().wall(), work.options.clone());
                 self.memory.refusal = Some(Refusal { at, options, outlook: outlook.clone() });
                 // A release that is blocked for months must not hold the system's updates up.
@@ -138,7 +152,7 @@ impl Pass<'_> {
             seen = self.look().await;
         }
         if let Some(situation) = seen.situation.as_ref().filter(|it| self.memory.is_reboot_due(it)) {
-            let failure = match self.reboot(situation).await {
+            let failure = match Box::pin(self.reboot(situation)).await {
                 Err(error) if error.leaves_run_open() => return Err(error),
                 Err(error) if error.kind != Kind::NothingToDo => Some(outlook_of_failed_reboot(error)),
                 _ => None,
@@ -265,8 +279,8 @@ impl Pass<'_> {
     }
 
     async fn look(&mut self) -> Seen {
-        let seen = look(self.context, &mut self.memory).await;
-        (self.generation, self.situation) = (seen.generation, seen.situation.clone());
+        let seen = Box::pin(look(self.context, &mut self.memory)).await;
+        (self.generation, self.situation, self.backed_up) = (seen.generation, seen.situation.clone(), seen.backed_up);
         seen
     }
 
@@ -284,7 +298,12 @@ impl Pass<'_> {
         self.memory.note_pass(outlook.clone(), Clock::of_this_machine().wall());
         dir.keep_memory(&self.memory)?;
         write_status(&self.memory, self.generation).await;
-        write_metrics(self.context, &self.memory, self.situation.as_ref().and_then(|it| it.running.first()));
+        write_metrics(
+            self.context,
+            &self.memory,
+            self.situation.as_ref().and_then(|it| it.running.first()),
+            self.backed_up,
+        );
         if tell_of_pass(&self.context.state, &self.memory).await {
             self.memory.told = Some(outlook.clone());
             dir.keep_memory(&self.memory)?;
@@ -295,4 +314,10 @@ impl Pass<'_> {
 
 fn exit_of(outlook: &Outlook) -> Exit {
     if outlook.state == State::Invalid { Exit::Usage } else { Exit::Done }
+}
+
+/// For the screen. People have had a message of its own.
+fn with_trouble_of_backups(mut outlook: Outlook, memory: &Memory) -> Outlook {
+    outlook.next.extend(memory.backups.as_ref().and_then(|it| it.trouble(Clock::of_this_machine().wall())));
+    outlook
 }

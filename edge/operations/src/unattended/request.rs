@@ -10,9 +10,11 @@ use belay_runner::vault::{CHANNELS, GITHUB};
 
 use crate::context::today;
 use crate::error::Error;
+use crate::planning::backup_place::ensure_mounted;
 use crate::request::{Checks, FOLLOW_UPS, Nodes, SOAK, Source, Upgrade, Vouchers};
 
 pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgrade, Error> {
+    policy.backup_to.iter().filter(|_| policy.backups.is_some()).try_for_each(|to| ensure_mounted(to.as_ref()))?;
     let usual = upgrade_by_settings(to, &|name| std::env::var(name).ok())?;
     Ok(Upgrade {
         soak: policy.soak.unwrap_or(usual.soak),
@@ -49,7 +51,7 @@ pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<Str
         drain: None,
         checks: Checks { file: setting("BELAY_CHECKS").map(Into::into), skip: Vec::new() },
         backup_to: None,
-        encrypt_to: setting("BELAY_ENCRYPT_TO").iter().flat_map(|keys| keys.split(',')).map(str::to_owned).collect(),
+        encrypt_to: keys_by_settings(setting),
         approval: None,
         source: Source {
             mirror: read("BELAY_MIRROR", &text("BELAY_MIRROR", GITHUB))?,
@@ -64,6 +66,10 @@ pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<Str
         accept: Vec::new(),
         follow_ups: if is_on("BELAY_NO_FOLLOW_UP")? { Vec::new() } else { follow_ups? },
     })
+}
+
+pub fn keys_by_settings(setting: &dyn Fn(&str) -> Option<String>) -> Vec<String> {
+    setting("BELAY_ENCRYPT_TO").iter().flat_map(|keys| keys.split(',')).map(str::to_owned).collect()
 }
 
 fn read<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Error> {

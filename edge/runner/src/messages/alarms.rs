@@ -16,6 +16,8 @@ pub enum Topic {
     /// An upgrade, a rollback or a restore. Its good end shows that backup and way back work too, so it ends all alarms.
     Run,
     Backup,
+    /// A backup by hand does not show that the share of the policy is back.
+    RegularBackup,
     Drill,
     FollowUp,
     Policy,

@@ -23,6 +23,7 @@ pub(super) async fn send_mail(url: &Url, message: &Message, within: Duration) ->
         let roots = system_roots().into_iter().filter_map(|root| Certificate::from_der(root.to_vec()).ok());
         let parameters = roots.fold(parameters, |parameters, root| parameters.add_root_certificate(root));
         let parameters = parameters.dangerous_accept_invalid_certs(takes_any_certificate(url));
+        let parameters = parameters.dangerous_accept_invalid_hostnames(takes_any_certificate(url));
         parameters.build().map_err(|error| error_with_causes(&error))
     };
     let (port, tls) = match (url.scheme(), &password) {
@@ -125,5 +126,30 @@ mod tests {
         assert!(lines("smtp://mail.home?to=a@home").contains("From: belay@mail.home\r\n"));
         assert!(lines("smtp://mail.home?to=a@home&from=k3s@home").contains("From: k3s@home\r\n"));
         assert_eq!(decoded("a+b%26%C3%BC"), "a+b&ü");
+    }
+
+    #[tokio::test]
+    async fn a_local_server_whose_certificate_names_its_host_is_greeted() {
+        use std::io::{BufRead as _, BufReader, Write as _};
+        let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
+        let key = made.signing_key.serialize_der().try_into().unwrap();
+        let config = rustls::ServerConfig::builder()
+            .with_no_client_auth()
+            .with_single_cert(vec![made.cert.der().clone()], key)
+            .unwrap();
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("smtps://{}?from=a@shop.example&to=b@shop.example", listener.local_addr().unwrap());
+        let server = std::thread::spawn(move || {
+            let mut tls = rustls::StreamOwned::new(
+                rustls::ServerConnection::new(config.into()).unwrap(),
+                listener.accept().unwrap().0,
+            );
+            tls.write_all(b"220 ready\r\n").unwrap();
+            BufReader::new(tls).lines().next().unwrap().unwrap()
+        });
+        let (run, state, text, next) = Default::default();
+        let message = Message { event: "backup", run, state, text, next, mood: crate::messages::Mood::Bad };
+        let _ = send_mail(&url.parse().unwrap(), &message, Duration::from_secs(60)).await;
+        assert!(server.join().unwrap().starts_with("EHLO "));
     }
 }

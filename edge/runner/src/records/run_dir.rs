@@ -14,6 +14,7 @@ use jiff::Timestamp;
 
 use crate::records::error::RunError;
 use crate::records::json_file;
+use crate::records::memo::Memo;
 use crate::records::run_journal::NodeRecord;
 
 /// How many bytes are reserved for the journal, which usually has some 100 KiB.
@@ -182,11 +183,12 @@ impl RunDir {
     /// # Errors
     /// If it is missing, was edited, has another format, or has something that this version does not know.
     pub fn cluster_plan(&self) -> Result<ClusterPlan, RunError> {
+        static PLANS: Memo<ClusterPlan> = Memo::new();
         let text = self.plan_text()?;
-        if ClusterPlan::is_for_several(&text) {
-            return ClusterPlan::from_yaml(&text).map_err(|error| self.plan_error(&error));
-        }
-        self.plan().map(ClusterPlan::of_one)
+        PLANS.get_or_parse(&self.0, text.as_bytes(), || match ClusterPlan::is_for_several(&text) {
+            true => ClusterPlan::from_yaml(&text).map_err(|error| self.plan_error(&error)),
+            false => self.plan_of_one(&text).map(ClusterPlan::of_one),
+        })
     }
 
     /// The plan for the first node of the run.
@@ -194,11 +196,12 @@ impl RunDir {
     /// # Errors
     /// If it is missing, was edited, has another format, or has something that this version does not know.
     pub fn plan(&self) -> Result<Plan, RunError> {
-        let text = self.plan_text()?;
-        if ClusterPlan::is_for_several(&text) {
-            return self.first_of_several(&text);
-        }
-        Plan::from_run_yaml(&text).map_err(|error| match error {
+        let first = self.cluster_plan()?.nodes.into_iter().next();
+        first.ok_or_else(|| RunError::Plan { run: self.id(), why: "it has no nodes".to_owned() })
+    }
+
+    fn plan_of_one(&self, text: &str) -> Result<Plan, RunError> {
+        Plan::from_run_yaml(text).map_err(|error| match error {
             PlanError::LaterVersion(_) | PlanError::Lint(_) => {
                 self.ensure_known().err().unwrap_or_else(|| self.plan_error(&error))
             }
@@ -210,15 +213,9 @@ impl RunDir {
     pub(crate) fn outline(&self) -> Result<Outline, RunError> {
         let text = self.plan_text()?;
         if ClusterPlan::is_for_several(&text) {
-            return self.first_of_several(&text).map(|plan| Outline { plan: Some(plan), unknown: Vec::new() });
+            return self.plan().map(|plan| Outline { plan: Some(plan), unknown: Vec::new() });
         }
         Plan::outline(&text).map_err(|error| self.plan_error(&error))
-    }
-
-    fn first_of_several(&self, text: &str) -> Result<Plan, RunError> {
-        let plan = ClusterPlan::from_yaml(text).map_err(|error| self.plan_error(&error))?;
-        let first = plan.nodes.into_iter().next();
-        first.ok_or_else(|| RunError::Plan { run: self.id(), why: "it has no nodes".to_owned() })
     }
 
     fn plan_text(&self) -> Result<String, RunError> {
@@ -269,6 +266,23 @@ impl RunDir {
             by_name.entry(record.node_in(plan).to_owned()).or_default().push(record.record);
         }
         Ok(plan.nodes.iter().map(|node| by_name.remove(node.node()).unwrap_or_default()).collect())
+    }
+
+    #[must_use]
+    pub fn is_regular_backup(&self) -> bool {
+        self.plan().is_ok_and(|plan| plan.reason == Some(belay_facts::BackupReason::Regular))
+    }
+
+    /// Whether it is a regular backup that has ended. Nobody means that by "the last run".
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        self.is_regular_backup() && self.is_over()
+    }
+
+    /// Whether it can be read, and has an end on every node.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        self.states().is_ok_and(|states| states.values().all(belay_engine::RunState::is_over))
     }
 
     /// The time of the first record. A copy changes the times of files, so they count only for a run without records.

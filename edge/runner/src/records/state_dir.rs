@@ -70,12 +70,15 @@ impl StateDir {
         Ok(runs)
     }
 
-    /// The run with this ID, or the last run if `id` is `None`.
+    /// The run with this ID, or the last run if `id` is `None`. Regular backups count only if there is no other.
     ///
     /// # Errors
     /// If there is no such run.
     pub fn find(&self, id: Option<&str>) -> Result<RunDir, RunError> {
-        let Some(id) = id else { return self.runs()?.pop().ok_or(RunError::NoRuns) };
+        let Some(id) = id else {
+            let runs = self.runs()?;
+            return runs.iter().rfind(|run| !run.is_routine()).or(runs.last()).cloned().ok_or(RunError::NoRuns);
+        };
         // Any other character may lead out of the directory of runs.
         let named = id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-').then(|| self.run(id));
         match named.filter(|run| run.plan_path().is_file()) {

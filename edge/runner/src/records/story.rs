@@ -3,6 +3,7 @@ use belay_plan::{ClusterPlan, Outline, Plan};
 use belay_wire::LaterVersion;
 
 use crate::records::error::RunError;
+use crate::records::memo::Memo;
 use crate::records::run_dir::RunDir;
 
 /// A run, as read from its directory. If a later version of Belay wrote it, this has the parts that are known here (ADR
@@ -24,6 +25,8 @@ impl Story {
         self.state.as_ref().is_ok_and(RunState::is_over)
     }
 }
+
+type Replayed = (NodeStates, Option<jiff::Timestamp>);
 
 impl RunDir {
     /// Reads plan and journal, and computes the state of the run. This is for showing a run. Call
@@ -61,14 +64,31 @@ impl RunDir {
     /// # Errors
     /// If plan or journal cannot be read, or the records of a node cannot follow each other.
     pub fn states(&self) -> Result<NodeStates, RunError> {
-        let mut states = NodeStates::new();
+        self.replayed().map(|(states, _)| states)
+    }
+
+    /// The same, and the time of the last record.
+    ///
+    /// # Errors
+    /// Like [`RunDir::states`].
+    pub fn replayed(&self) -> Result<Replayed, RunError> {
+        static RUNS: Memo<Replayed> = Memo::new();
+        match [self.plan_path(), self.journal_path()].map(std::fs::read) {
+            [Ok(plan), Ok(journal)] => RUNS.get_or_parse(self.path(), &[plan, journal].concat(), || self.replay()),
+            _ => self.replay(),
+        }
+    }
+
+    fn replay(&self) -> Result<Replayed, RunError> {
+        let (mut states, mut last) = (NodeStates::new(), None);
         let plan = self.cluster_plan()?;
         for (node, records) in plan.nodes.iter().zip(self.records_by_node(&plan)?) {
             let state =
                 RunState::replay(node, &records).map_err(|source| RunError::Story { run: self.id(), source })?;
             states.insert(node.node().to_owned(), state);
+            last = last.max(records.last().map(|record| record.at));
         }
-        Ok(states)
+        Ok((states, last))
     }
 
     /// The parts of the plan that this version knows, for showing the journal.

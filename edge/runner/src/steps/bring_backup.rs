@@ -174,6 +174,7 @@ mod tests {
             root: Digest::of(b"root"),
             files: vec![("files/token".into(), Digest::of(b"token"))],
             level: "readable".into(),
+            origin: None,
         }
     }
 

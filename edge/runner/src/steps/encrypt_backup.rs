@@ -58,7 +58,9 @@ async fn stream_from_node(
     book: &Book,
 ) -> Result<io::Result<(Digest, u64)>, LinkError> {
     let run = session.run.clone();
-    let listing = session.helper.link.backup(&run).await?;
+    let mut listing = session.helper.link.backup(&run).await?;
+    // Whoever chooses among many copies then decrypts only the beginning of each.
+    listing.files.sort_by_key(|(name, _)| name != "receipt.json");
     let (mut stream, of_thread) =
         stream_to_thread().map_err(|source| LinkError::Write { path: to.display().to_string(), source })?;
     let files = listing.files.clone();

@@ -200,6 +200,7 @@ fn node_request(session: &Session, step: &Step, seen: u64) -> Option<Op> {
         artifact_on_node: restore.map(|restore| restore.binary.clone()),
         images: wanted_images(session),
         lease: step.lease,
+        reason: session.backup_reason,
         clone: session.rehearsing.request.clone(),
         seen,
         earlier: restore.map(|restore| (restore.what, restore.run.clone())),

@@ -174,6 +174,15 @@ pub(super) fn read_head(path: &Path, keys: &Identities) -> Result<(String, u64),
     Ok((run, first.header().mtime()?))
 }
 
+/// The receipt, if it is the first file. Earlier versions wrote it last.
+pub(super) fn read_receipt(path: &Path, keys: &Identities) -> Option<super::Receipt> {
+    const MAX_RECEIPT: u64 = 16 * 1024 * 1024;
+    let mut archive = open(path, keys).ok()?;
+    let first = archive.entries().ok()?.map_while(Result::ok).find(|entry| entry.header().entry_type().is_file())?;
+    first.path().ok().filter(|name| name.ends_with(super::RECEIPT))?;
+    serde_json::from_reader(first.take(MAX_RECEIPT)).ok()
+}
+
 /// Hands over each regular file of the run with its name and size. age proves that the file is whole only at its end.
 pub(super) fn read_files(
     path: &Path,

@@ -275,6 +275,7 @@ fn answer_step(mutation: &Mutation) -> Reply {
             abandoned_revision: None,
             links: Vec::new(),
             carried: Vec::new(),
+            present_lost: false,
             lost_complete: true,
             lost: Vec::new(),
             lost_unlisted: 0,

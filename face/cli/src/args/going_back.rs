@@ -45,7 +45,7 @@ fn parse_discard_time(text: &str) -> Result<jiff::Timestamp, String> {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RollbackArgs {
-    /// The run, such as 2026-11-23-3fa9 [default: the last one]
+    /// The run, such as 2026-11-23-3fa9 [default: the last one that can be rolled back]
     run: Option<String>,
     #[command(flatten)]
     pub back: GoBackArgs,
@@ -61,7 +61,7 @@ impl RollbackArgs {
 pub struct RestoreArgs {
     /// The run whose backup to restore, such as 2026-11-23-3fa9
     pub run: Option<String>,
-    /// Restore a copy that `--backup-to` made: the newest one in this directory, or that of RUN. The machine does not
+    /// Restore a copy that `--backup-to` made: the last good one in this directory, or that of RUN. The machine does not
     /// need K3s. Belay first copies the backup to the node, also with --dry-run
     #[arg(long, alias = "from", value_name = "DIR|FILE")]
     pub backup: Option<PathBuf>,
@@ -90,6 +90,9 @@ pub struct BackupArgs {
     /// backup boots, and needs as much free memory as K3s uses
     #[arg(long)]
     pub boot: bool,
+    /// Confirm that K3s was installed anew on purpose. The last backup of the earlier cluster stays
+    #[arg(long)]
+    new_cluster: bool,
     #[command(flatten)]
     to: BackupTo,
     #[command(flatten)]
@@ -101,7 +104,12 @@ pub struct BackupArgs {
 impl BackupArgs {
     pub fn request(self) -> (Request, Mode) {
         (
-            Request::Backup { boots: self.boot, backup_to: self.to.backup_to, encrypt_to: self.encrypt.encrypt_to },
+            Request::Backup {
+                boots: self.boot,
+                reason: self.new_cluster.then_some(belay_facts::BackupReason::NewCluster),
+                backup_to: self.to.backup_to,
+                encrypt_to: self.encrypt.encrypt_to,
+            },
             self.consent.mode(),
         )
     }

@@ -32,7 +32,7 @@ const EXAMPLES: [(&str, &[(&str, &str)]); 10] = [
     ),
     ("backup", &[("backup --backup-to /mnt/nas", "with a copy on another disk")]),
     ("rollback", &[("rollback", "the last run"), ("rollback --dry-run", "only show the plan")]),
-    ("restore", &[("restore", "list the backups"), ("restore --backup /mnt/nas", "the newest copy there")]),
+    ("restore", &[("restore", "list the backups"), ("restore --backup /mnt/nas", "the last good copy there")]),
     ("report", &[("report --list", "all runs"), ("report --out report.html", "a page to send to somebody")]),
 ];
 

@@ -56,7 +56,7 @@ pub struct DrillArgs {
 /// Options of every run on a clone.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct CloneArgs {
-    /// Make the clone from the newest copy that `--backup-to` made in this directory. The machine needs no K3s
+    /// Make the clone from the last good copy that `--backup-to` made in this directory. The machine needs no K3s
     #[arg(long, value_name = "DIR|FILE")]
     pub backup: Option<PathBuf>,
     #[command(flatten)]

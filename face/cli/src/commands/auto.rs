@@ -29,12 +29,12 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<Exit, Error> {
     }
     match verb {
         AutoCommand::Enable => enable(context, &Switch { enabled: true, ..was }, args.dry_run).await,
-        AutoCommand::Disable => set_switch(context, &Switch { enabled: false, ..was }, args.dry_run),
+        AutoCommand::Disable => set_switch(context, &Switch { enabled: false, ..was }, args.dry_run).await,
         AutoCommand::Pause { time } => {
-            set_switch(context, &Switch { paused_until: Some(from_now(*time)?), ..was }, args.dry_run)
+            set_switch(context, &Switch { paused_until: Some(from_now(*time)?), ..was }, args.dry_run).await
         }
         AutoCommand::Approve(plan) => approve(context, plan, args.dry_run).await,
-        AutoCommand::Unpause => set_switch(context, &Switch { paused_until: None, ..was }, args.dry_run),
+        AutoCommand::Unpause => set_switch(context, &Switch { paused_until: None, ..was }, args.dry_run).await,
         AutoCommand::Status => {
             if was.enabled && !timer::is_on() {
                 output::print_note(
@@ -67,7 +67,8 @@ async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exi
 
 fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(), Error> {
     const THREE_WEEKS: Span = Span::seconds(21 * 24 * 60 * 60);
-    match &policy.wanted {
+    let Some(wanted) = &policy.wanted else { return Ok(()) };
+    match wanted {
         Wanted::Channel(_) if policy.schedule.minimum_age > THREE_WEEKS => {
             output::print_note(
                 "warning: a channel moves on about every month, so no release may get as old as minimumAge",
@@ -95,12 +96,16 @@ fn warn_of_variables_of_this_shell(defaults: &str) {
     }
 }
 
-fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exit, Error> {
+async fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exit, Error> {
     if !dry_run {
+        let had_cleaned = context.state.auto().memory().cleaned.is_some();
         context.state.auto().keep_switch(switch)?;
         rest_if_done(context);
         if !switch.enabled {
             remove_metrics();
+            if had_cleaned {
+                belay_operations::unattended::forget_retention().await;
+            }
         }
     }
     if let Some(run) = open_run(context)?.filter(|run| run.is_held()) {

@@ -1,5 +1,6 @@
 //! `belay prune`: lists what old runs left, with its size, and removes it.
 
+use belay_facts::Retention;
 use belay_operations::prune::{Item, Pruned};
 use belay_operations::{Context, Error, Exit, Mode};
 use belay_report::{count, size};
@@ -7,14 +8,20 @@ use belay_report::{count, size};
 use crate::output;
 
 pub async fn prune(context: &Context, mode: Mode) -> Result<Exit, Error> {
-    let pruned = belay_operations::prune::prune(context, mode, print_items).await?;
+    let keep = belay_operations::unattended::retention_here(context).await;
+    let pruned = belay_operations::prune::prune(context, keep, mode, print_items).await?;
     let Pruned { leftovers, removed } = &pruned;
     let counted = leftovers.iter().filter(|item| removed.is_empty() || removed.contains(&item.path));
     let bytes = size(counted.map(|item| item.bytes).sum());
+    let stays = match keep {
+        Some(Retention::All) => "All backups stay until the policy has the key `backups`.",
+        Some(Retention::Periods { .. }) => "What the policy keeps stays.",
+        Some(Retention::Least) | None => "The last good backup always stays.",
+    };
     output::show(&pruned, || match removed.len() {
-        _ if leftovers.is_empty() => "Nothing to remove. The last good backup always stays.\n".to_owned(),
-        0 => format!("{bytes} in total. Nothing was removed (--dry-run). The last good backup always stays.\n"),
-        items => format!("Removed {}, about {bytes}. The last good backup stays.\n", count(items, "item", "items")),
+        _ if leftovers.is_empty() => format!("Nothing to remove. {stays}\n"),
+        0 => format!("{bytes} in total. Nothing was removed (--dry-run). {stays}\n"),
+        items => format!("Removed {}, about {bytes}. {stays}\n", count(items, "item", "items")),
     })
 }
 

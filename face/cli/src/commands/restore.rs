@@ -1,9 +1,9 @@
 //! `belay restore` without a backup: lists the backups.
 
-use belay_facts::CopyKind;
+use belay_facts::{CopyKind, Retention, choose_backups};
 use belay_node::Restorable;
 use belay_operations::{Context, Error, Exit, ensure_root, open_link};
-use belay_report::date_and_time;
+use belay_report::{date_and_time, size};
 
 use crate::output;
 
@@ -12,13 +12,31 @@ pub async fn list_backups(context: &Context) -> Result<Exit, Error> {
     let mut found = open_link(context.node()).await?.restorables().await?;
     found.retain(|one| one.what == CopyKind::Backup);
     let style = output::style();
+    let known = Restorable::backups_among(&found);
+    let choice = choose_backups(&known, Retention::All);
+    let good = choice.good.first().copied();
     let line = |one: &Restorable| {
-        let line =
-            format!("{}  {}  {}  revision {}", one.run, date_and_time(one.taken_at()), one.version, one.revision);
-        format!("{}  {}\n", style.plain(&line), style.dim(&one.path))
+        let (about, remark) = (
+            &one.about,
+            match good {
+                Some(good) if good.run == one.run => ", the last good one",
+                _ if choice.of_earlier_cluster(&one.about.origin.cluster).is_some() => ", of another cluster",
+                _ => "",
+            },
+        );
+        let line = format!(
+            "{}  {}  {}  {:>5} objects  {:>9}  {}{remark}",
+            one.run,
+            date_and_time(one.taken_at()),
+            one.version,
+            about.objects,
+            size(about.bytes),
+            about.origin.reason
+        );
+        style.plain(&line) + &if style.brief { "\n".to_owned() } else { format!("  {}\n", style.dim(&one.path)) }
     };
     output::show(&found, || match found.as_slice() {
         [] => "The node has no backup that can be restored. To make one: belay backup\n".to_owned(),
-        _ => found.iter().map(line).collect::<String>() + "To see what a restore would lose: belay restore RUN\n",
+        _ => found.iter().map(line).collect::<String>() + "To see what a restore would do: belay restore RUN\n",
     })
 }

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 #[test]
 fn the_report_reads_every_field_of_a_receipt() {
     let receipt = BackupReceipt {
+        origin: None,
         path: "/backup".into(),
         kind: DatastoreKind::Sqlite,
         taken_at_unix: 1_795_000_000,
@@ -42,6 +43,7 @@ fn the_report_reads_every_field_about_lost_writes() {
         key: "/registry/configmaps/default/a".into(),
     };
     let proof = PutBackProof {
+        present_lost: false,
         server_inode: 1,
         abandoned: "/server.belay".into(),
         digest: Digest::of(b"old"),

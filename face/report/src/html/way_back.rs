@@ -11,13 +11,15 @@ use crate::{count, date_and_time, size};
 pub(super) fn lost(report: &Report) -> Markup {
     let content = report.lost.as_ref().map(|lost| {
         html! {
-            @if !lost.complete {
+            @if lost.given_up {
+                p { (lost.given_up_sentence().unwrap_or_default()) }
+            } @else if !lost.complete {
                 p.alarm { "The abandoned datastore could not be read completely, so this list is incomplete." }
             }
             @if lost.objects.is_empty() {
-                p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the swap." } }
+                @if lost.complete { p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the swap." } } }
             } @else {
-                p { (lost.counted()) "." }
+                @if !lost.given_up { p { (lost.counted()) "." } }
                 (objects(lost, Author::User))
                 @if lost.by(Author::System).next().is_some() {
                     details.more { summary { "Those of K3s, its controllers and Belay" } (objects(lost, Author::System)) }
@@ -29,11 +31,10 @@ pub(super) fn lost(report: &Report) -> Markup {
             (lost_details(lost))
         }
     });
-    let lead = if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
-        "These objects were written after the state that was restored. They are kept on the node, and in the backup of this run."
-    } else {
-        "The abandoned version wrote these objects after the swap. They are set aside on the node, not deleted."
-    };
+    if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
+        return section("lost", "What the earlier state changed", "", content);
+    }
+    let lead = "The abandoned version wrote these objects after the swap. They are set aside on the node, not deleted.";
     section("lost", "Objects that are no longer in the cluster", lead, content)
 }
 
@@ -43,7 +44,7 @@ fn objects(lost: &Lost, author: Author) -> Markup {
             div.scroll { table {
                 thead { tr { th { "change" } th { "resource" } th { "namespace" } th { "name" } } }
                 tbody { @for object in lost.by(author) { tr {
-                    td { span.change.(object.change) { (object.change.replace('-', " ")) } }
+                    td { span.change.(object.change) { (lost.word_for(object).trim_end_matches(':')) } }
                     td { (object.resource) }
                     td { @if object.namespace.is_empty() { span.none { "cluster" } } @else { (object.namespace) } }
                     td { (object.name) @if !object.key.is_empty() { br; code.quiet { (object.key) } } }

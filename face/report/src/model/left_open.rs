@@ -91,6 +91,7 @@ impl Report {
             Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
             _ => "look at the nodes that were left out: belay status".to_owned(),
         };
+        let next = self.ssh.iter().fold(next, |next, ssh| format!("{next} --node {ssh}"));
         let left_out =
             self.without.iter().filter(|_| self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot);
         open.extend(left_out.map(|name| LeftOpen {

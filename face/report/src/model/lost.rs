@@ -22,6 +22,9 @@ pub struct Lost {
     /// `false` if the abandoned datastore could not be read completely.
     #[serde(rename(deserialize = "lost-complete"))]
     pub complete: bool,
+    /// The datastore that is left cannot be read, or is that of another cluster. So later writes are not known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub present_lost: bool,
     #[serde(rename(deserialize = "lost"))]
     pub objects: Vec<LostObject>,
     /// The number of further objects, which only `lost.json` on the node names.
@@ -68,6 +71,13 @@ pub struct SavedObjects {
     pub left_out: Vec<String>,
 }
 
+/// For each change since the earlier state, what the return to it does to one such object and to several.
+const EFFECTS: [(&str, &str, &str); 3] = [
+    ("deleted", "comes back", "come back"),
+    ("changed", "gets its earlier content", "get their earlier content"),
+    ("created", "goes away", "go away"),
+];
+
 impl LostObject {
     #[must_use]
     pub fn author(&self) -> Author {
@@ -78,6 +88,12 @@ impl LostObject {
     #[must_use]
     pub fn can_be_applied(&self) -> bool {
         self.author() == Author::User && matches!(self.change.as_str(), "created" | "changed")
+    }
+
+    /// What the earlier state does to it.
+    #[must_use]
+    pub fn effect(&self) -> &'static str {
+        EFFECTS.iter().find(|(change, ..)| *change == self.change).map_or("stays away", |(_, of_one, _)| of_one)
     }
 
     /// Such as `configmaps default/settings`; the key in the datastore if the object has no name.
@@ -92,13 +108,15 @@ impl LostObject {
 }
 
 impl Lost {
-    /// Says where the objects are that a restore gave up.
+    /// Says what a restore has done to the objects, and where the state before it is.
     pub(crate) fn given_up_sentence(&self) -> Option<String> {
-        let n = self.objects.len().saturating_add(usize::try_from(self.unlisted).unwrap_or(usize::MAX));
-        let (objects, place) = (self.counted(), &self.abandoned);
-        self.given_up.then(|| match n {
-            0 => format!("If the server had data before the restore, they are kept in {place}."),
-            _ => format!("Written since then, and set aside in {place}: {objects}."),
+        let effects = restore_effects(
+            &self.objects,
+            self.unlisted,
+            self.present_lost || !self.complete && self.objects.is_empty(),
+        );
+        self.given_up.then(|| {
+            format!("With the earlier state, {effects}. What the server had before is kept in {}.", self.abandoned)
         })
     }
 
@@ -106,9 +124,13 @@ impl Lost {
     #[must_use]
     pub fn first(&self, max: usize) -> (Vec<String>, usize) {
         let mut of_users = self.by(Author::User);
-        let named =
-            of_users.by_ref().take(max).map(|o| format!("{} {}", o.change.replace('-', " "), o.display())).collect();
+        let named = of_users.by_ref().take(max).map(|o| format!("{} {}", self.word_for(o), o.display())).collect();
         (named, of_users.count())
+    }
+
+    /// What a restore does to the object, or what the abandoned version had done.
+    pub(crate) fn word_for(&self, object: &LostObject) -> String {
+        if self.given_up { format!("{}:", object.effect()) } else { object.change.replace('-', " ") }
     }
 
     pub(crate) fn by(&self, author: Author) -> impl Iterator<Item = &LostObject> {
@@ -121,8 +143,7 @@ impl Lost {
 }
 
 /// Such as `1 object of yours, and 49 of K3s and Belay`.
-#[must_use]
-pub fn count_by_author(authors: impl Iterator<Item = Author>, unlisted: u64) -> String {
+fn count_by_author(authors: impl Iterator<Item = Author>, unlisted: u64) -> String {
     let (yours, others): (Vec<_>, Vec<_>) = authors.partition(|author| *author == Author::User);
     let parts = [
         Some(format!("{} of yours", count(yours.len(), "object", "objects"))),
@@ -130,6 +151,30 @@ pub fn count_by_author(authors: impl Iterator<Item = Author>, unlisted: u64) -> 
         (unlisted > 0).then(|| format!("{unlisted} more that may be anybody's")),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", and ")
+}
+
+/// What a restore or a rollback does, as a clause: `6 objects of yours come back, 1 goes away, and 40 of K3s and Belay change`.
+#[must_use]
+pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool) -> String {
+    let (yours, others): (Vec<_>, Vec<_>) =
+        objects.iter().filter(|it| it.change != "came-and-went").partition(|it| it.author() == Author::User);
+    let mut parts: Vec<String> = Vec::new();
+    for (change, of_one, of_several) in EFFECTS {
+        let n = yours.iter().filter(|it| it.change == change).count();
+        let subject = if parts.is_empty() { count(n, "object of yours", "objects of yours") } else { n.to_string() };
+        parts.extend((n > 0).then(|| format!("{subject} {}", if n == 1 { of_one } else { of_several })));
+    }
+    parts.extend((yours.is_empty() && unlisted == 0 && !present_lost).then(|| "no object of yours changes".to_owned()));
+    parts.extend(
+        (!others.is_empty())
+            .then(|| count(others.len(), "object of K3s and Belay changes", "objects of K3s and Belay change")),
+    );
+    parts.extend((unlisted > 0).then(|| format!("{unlisted} more are not listed")));
+    parts.extend(present_lost.then(|| {
+        "later writes are not known, because the present data of that cluster are lost or could not be read".to_owned()
+    }));
+    let last = parts.pop().unwrap_or_default();
+    if parts.is_empty() { last } else { format!("{}, and {last}", parts.join(", ")) }
 }
 
 impl Report {
@@ -179,6 +224,7 @@ fn incomplete_list(proof: &serde_json::Value) -> Lost {
         abandoned: abandoned.unwrap_or("an unknown place").to_owned(),
         given_up: false,
         complete: false,
+        present_lost: false,
         objects: Vec::new(),
         unlisted: 0,
         uncounted: BTreeMap::new(),
@@ -222,5 +268,23 @@ mod tests {
             (vec!["changed clusterroles auditors".to_owned(), "changed secrets shop/admin".to_owned()], 1)
         );
         assert_eq!(lost.counted(), "3 objects of yours, and 24 of K3s and Belay");
+    }
+
+    #[test]
+    fn a_restore_does_not_lose_the_objects_that_it_brings_back() {
+        let objects = ["deleted", "deleted", "changed", "created", "came-and-went"].map(|change| LostObject {
+            resource: "secrets".into(),
+            namespace: "shop".into(),
+            name: "a".into(),
+            change: change.into(),
+            key: String::new(),
+            by: None,
+        });
+        assert_eq!(
+            restore_effects(&objects, 0, false),
+            "2 objects of yours come back, 1 gets its earlier content, and 1 goes away"
+        );
+        assert_eq!(restore_effects(&[], 0, false), "no object of yours changes");
+        assert!(restore_effects(&[], 0, true).starts_with("later writes are not known"));
     }
 }

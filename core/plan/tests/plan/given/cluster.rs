@@ -87,6 +87,7 @@ pub fn copy(what: CopyKind) -> Restorable {
         "old": digest, "old-version": old, "new": digest, "new-version": old, "timeout-stop": Span::seconds(90),
     });
     Restorable {
+        about: Default::default(),
         what,
         run: "r1".into(),
         version: old,

@@ -1,0 +1,126 @@
+//! Chooses the good backup, and those that stay. It needs no clock, so no wrong one can make all backups look old (ADR 0044).
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use serde::{Deserialize, Serialize};
+
+use crate::{BackupOrigin, BackupReason};
+
+/// A proven backup on a node, or a copy of one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KnownBackup {
+    pub run: String,
+    pub taken_at: Timestamp,
+    pub origin: BackupOrigin,
+    /// A rollback may need it, or somebody has brought it here.
+    pub is_pinned: bool,
+}
+
+/// Which backups stay beside the last good one of each cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Retention {
+    /// Somebody has typed `belay prune` without a policy.
+    Least,
+    /// The policy says nothing of backups.
+    All,
+    /// The last one of so many days, weeks and months that have any, and those taken by hand.
+    Periods { daily: u16, weekly: u16, monthly: u16 },
+}
+
+#[derive(Debug, Default)]
+pub struct BackupChoice<'a> {
+    /// The last good backup of each cluster. That of the cluster which should run comes first.
+    pub good: Vec<&'a KnownBackup>,
+    /// Those that may go.
+    pub spare: Vec<&'a KnownBackup>,
+}
+
+/// The one rule for `prune`, `status`, `restore`, drills and metrics.
+#[must_use]
+pub fn choose_backups(backups: &[KnownBackup], retention: Retention) -> BackupChoice<'_> {
+    let mut clusters: BTreeMap<&str, Vec<&KnownBackup>> = BTreeMap::new();
+    backups.iter().for_each(|backup| clusters.entry(&backup.origin.cluster).or_default().push(backup));
+    let mut choice = BackupChoice::default();
+    for (cluster, mut all) in clusters {
+        all.sort_by_key(|it| Reverse((it.origin.order, &it.run)));
+        let wanted = all.iter().copied().filter(|it| it.origin.reason != BackupReason::Restore);
+        // One whose reason is unknown may be of a damage.
+        let Some(good) = wanted.min_by_key(|it| it.origin.reason.is_unknown()) else { continue };
+        choice.good.push(good);
+        if !cluster.is_empty() {
+            choice.spare.extend(spare_among(&all, good, retention));
+        }
+    }
+    choice.good.sort_by_key(|it| (it.origin.unconfirmed, Reverse(it.origin.order)));
+    choice
+}
+
+/// `all` are the backups of one cluster, the last one first.
+fn spare_among<'a>(all: &[&'a KnownBackup], good: &KnownBackup, retention: Retention) -> Vec<&'a KnownBackup> {
+    let (daily, weekly, monthly) = match retention {
+        Retention::All => return Vec::new(),
+        Retention::Least => (0, 0, 0),
+        Retention::Periods { daily, weekly, monthly } => (daily, weekly, monthly),
+    };
+    let last_of_each = |count: u16, period: fn(Date) -> (i16, i16)| {
+        let mut seen = BTreeSet::new();
+        let routine = all.iter().copied().filter(|it| it.origin.reason.is_routine());
+        routine.filter(move |it| seen.insert(period(it.taken_at.to_zoned(TimeZone::UTC).date()))).take(count.into())
+    };
+    let days: Vec<&KnownBackup> = last_of_each(daily, |day| (day.year(), day.day_of_year())).collect();
+    let weeks = last_of_each(weekly, |day| (day.iso_week_date().year(), day.iso_week_date().week().into()));
+    let months = last_of_each(monthly, |day| (day.year(), day.month().into()));
+    let kept: BTreeSet<&str> = days.iter().copied().chain(weeks).chain(months).map(|it| it.run.as_str()).collect();
+    let may_go = |it: &&KnownBackup| match it.origin.reason {
+        _ if it.run == good.run || it.origin.order > good.origin.order => false,
+        // The good one was restored. This one may have the damage, but also the only copy of later writes.
+        _ if it.taken_at > good.taken_at => false,
+        BackupReason::Unknown => false,
+        _ if retention == Retention::Least => {
+            it.origin.reason != BackupReason::Restore || it.origin.order < good.origin.order
+        }
+        BackupReason::ByHand | BackupReason::NewCluster => false,
+        _ if it.is_pinned => false,
+        // With several a day, one of the damage must not replace the last one before it.
+        _ if daily > 0 && good.taken_at.duration_since(it.taken_at).as_hours() < 23 => false,
+        // It alone has the writes that the restore gave up, so it lasts as long as a daily one.
+        BackupReason::Restore => {
+            days.len() == usize::from(daily)
+                && days.iter().copied().chain([good]).all(|day| it.origin.order < day.origin.order)
+        }
+        BackupReason::Regular | BackupReason::Upgrade | BackupReason::Reboot => !kept.contains(it.run.as_str()),
+    };
+    all.iter().copied().filter(may_go).collect()
+}
+
+impl<'a> BackupChoice<'a> {
+    /// The last good backup of the cluster that should run, if the `present` one is another.
+    #[must_use]
+    pub fn of_earlier_cluster(&self, present: &str) -> Option<&'a KnownBackup> {
+        let expected = self.good.iter().copied().find(|it| !it.origin.cluster.is_empty())?;
+        (!present.is_empty() && expected.origin.cluster != present).then_some(expected)
+    }
+}
+
+impl BackupOrigin {
+    /// The origin of a backup that is taken now, beside the `earlier` ones.
+    #[must_use]
+    pub fn after(earlier: &[KnownBackup], reason: BackupReason, cluster: String, now_unix: u64) -> Self {
+        let is_another = choose_backups(earlier, Retention::All).of_earlier_cluster(&cluster).is_some();
+        let order = earlier.iter().map(|it| it.origin.order.saturating_add(1)).fold(now_unix, u64::max);
+        Self { reason, cluster, order, unconfirmed: is_another && reason != BackupReason::NewCluster }
+    }
+
+    /// The cluster went back to this backup, so it counts more than all before that `order`, which may have the damage.
+    pub fn note_restore(&mut self, order: u64) {
+        (self.order, self.unconfirmed) = (self.order.max(order), false);
+    }
+}
+
+#[cfg(test)]
+mod tests;

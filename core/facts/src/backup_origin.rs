@@ -1,0 +1,51 @@
+use serde::{Deserialize, Serialize};
+
+/// Why a backup was taken, and of which cluster. It stands in the backup itself, so a copy has it too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct BackupOrigin {
+    pub reason: BackupReason,
+    /// The UID of the namespace kube-system in it; empty if that is not known.
+    pub cluster: String,
+    /// Its time in seconds since 1970, or more if an earlier backup had more. So a clock that jumps does not change which is the last.
+    pub order: u64,
+    /// The last good backup before it was of another cluster, and nobody had said that this is meant.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unconfirmed: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupReason {
+    #[display("by hand")]
+    ByHand,
+    /// By hand, to confirm that the cluster was installed anew.
+    #[display("new cluster")]
+    NewCluster,
+    #[display("regular")]
+    Regular,
+    #[display("before an upgrade")]
+    Upgrade,
+    #[display("before a reboot")]
+    Reboot,
+    /// A restore or a rollback took it of the state that it left.
+    #[display("before a restore")]
+    Restore,
+    #[default]
+    #[serde(other)]
+    #[display("reason unknown")]
+    Unknown,
+}
+
+impl BackupReason {
+    #[must_use]
+    pub fn is_unknown(&self) -> bool {
+        *self == Self::Unknown
+    }
+
+    /// Whether Belay took it by itself, of a state that somebody wanted.
+    #[must_use]
+    pub const fn is_routine(self) -> bool {
+        matches!(self, Self::Regular | Self::Upgrade | Self::Reboot)
+    }
+}

@@ -1,0 +1,51 @@
+//! Stores K3s' binary once. All backups that have it are hard links to one file, so each stays whole when another is removed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use belay_journal::{crash_point, durable};
+use belay_wire::Fault;
+
+use crate::backups::known_runs::known_runs;
+use crate::backups::receipt::RECEIPT;
+use crate::backups::restorable::path_in_backup;
+use crate::backups::stored_files::StoredFiles;
+use crate::files::digests::digest_file;
+use crate::files::fault::Attempt as _;
+use crate::files::tree::inode;
+use crate::node::step::Step;
+
+/// Gives the unfinished `backup` the binary of the running K3s. Earlier backups whose file is damaged, gone or their own get
+/// the same one.
+pub(super) fn add_binary(step: &Step<'_>, backup: &Path, stored: &mut StoredFiles<'_>) -> Result<(), Fault> {
+    let (own, others) = (path_in_backup(backup, &step.binary()), places_in_other_backups(step));
+    let is_whole = |path: &Path| digest_file(path).is_ok_and(|(digest, _)| digest == step.target().old);
+    let what = || format!("{} could not be backed up", step.binary().display());
+    durable::create_dir(own.parent().unwrap_or(backup), 0o700).attempt(what)?;
+    // Some file systems have no links.
+    let is_linked = others.last().is_some_and(|last| is_whole(last) && fs::hard_link(last, &own).is_ok());
+    if !is_linked {
+        stored.add(&step.binary())?;
+    }
+    durable::sync_parent(&own).attempt(what)?;
+    let apart: Vec<&PathBuf> = others.iter().filter(|other| inode(other) != inode(&own)).collect();
+    if apart.is_empty() || !(is_linked || is_whole(&own)) {
+        return Ok(());
+    }
+    let link = backup.join("link");
+    for other in apart {
+        // The rename replaces that file at once or not at all. A failure leaves its backup as it was.
+        let _ = fs::hard_link(&own, &link).and_then(|()| durable::rename_over(&link, other));
+        crash_point(format_args!("shared the binary with {}", other.display()));
+        durable::remove(&link).attempt(what)?;
+    }
+    Ok(())
+}
+
+fn places_in_other_backups(step: &Step<'_>) -> Vec<PathBuf> {
+    let place = |run: crate::node::run::NodeRun| {
+        let (target, backup) = (run.target.filter(|it| it.old == step.target().old)?, step.places.backup_dir(&run.id));
+        backup.join(RECEIPT).is_file().then(|| path_in_backup(&backup, Path::new(&target.binary)))
+    };
+    known_runs(step.places).into_iter().filter_map(place).collect()
+}

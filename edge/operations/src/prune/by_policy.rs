@@ -1,0 +1,188 @@
+//! What a policy removes by itself: on each node, among the copies that this machine has written, and among its own files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use belay_engine::{EndState, RunState};
+use belay_facts::{BackupOrigin, BackupReason, Destination, K3sVersion, KnownBackup, Retention, choose_backups};
+use belay_plan::{Goal, Plan, StepKind};
+use belay_runner::{RunDir, folder_of_copies, name_of_copy};
+use serde::Deserialize as _;
+
+use super::{Item, cached_files};
+use crate::context::Context;
+use crate::error::Error;
+use crate::planning::backup_place::ensure_mounted;
+use crate::reaching::link::open_link;
+
+/// So many runs of regular backups and reboots stay although their backups are gone.
+const RECENT_RUNS: usize = 3;
+/// So many upgrades keep K3s' logs and their pages. `belay report` makes a page again.
+const RECENT_UPGRADES: usize = 3;
+/// A download that nobody has used by then is of a release that went back, or that is no longer wanted.
+const UNUSED_DAYS: u64 = 45;
+
+/// A run of this machine's own cluster on one of its nodes.
+struct NodeRun {
+    dir: RunDir,
+    plan: Plan,
+    state: RunState,
+}
+
+/// Returns how many things it has removed. A node that does not answer has its turn next time.
+pub async fn clean_up(context: &Context, keep: Retention) -> Result<usize, Error> {
+    let (mut here, runs) = (cached_files(context)?, own_runs(context)?);
+    let last = runs.iter().rfind(|run| run.has_changed_k3s()).map(|run| &run.plan.to);
+    here = here.into_iter().flat_map(|item| unused_part(item, last)).chain(spare_among_copies(&runs, keep)).collect();
+    let mut removed = remove_each(&here);
+
+    // A node that the last run did not see in the cluster has left it.
+    let is_member = |run: &&NodeRun| {
+        runs.last().is_some_and(|last| last.plan.material.nodes.iter().any(|it| it == run.plan.node()))
+    };
+    let others: BTreeMap<&str, &Destination> =
+        runs.iter().filter(is_member).filter_map(|run| Some((run.plan.node(), run.plan.ssh.as_ref()?))).collect();
+    let (count, on_this_node) = clean_node(None, keep).await?;
+    removed += count;
+    for (name, destination) in others {
+        match clean_node(Some(destination), keep).await {
+            Ok((count, _)) => removed += count,
+            Err(error) => log::warn!("Belay could not clean up {name}: {}", error.message),
+        }
+    }
+    if matches!(keep, Retention::Periods { .. }) {
+        removed += remove_each(&old_records(&runs, &on_this_node));
+    }
+    Ok(removed)
+}
+
+fn remove_each(items: &[Item]) -> usize {
+    items.iter().filter(|item| item.remove().inspect_err(|error| log::warn!("{}", error.message)).is_ok()).count()
+}
+
+/// Returns how many things it has removed, and the runs whose backups are left.
+async fn clean_node(node: Option<&Destination>, keep: Retention) -> Result<(usize, BTreeSet<String>), Error> {
+    let mut link = open_link(node).await?;
+    let paths = link.leftovers(Some(keep)).await?.into_iter().map(|left| left.path).collect();
+    let removed = link.prune(Some(keep), paths).await?.len();
+    Ok((removed, link.restorables().await?.into_iter().map(|copy| copy.run).collect()))
+}
+
+/// The oldest first. A run that cannot be read is left out, so all of it stays.
+fn own_runs(context: &Context) -> Result<Vec<NodeRun>, Error> {
+    let of_run = |dir: RunDir| {
+        let (plan, mut states) =
+            (dir.cluster_plan().ok().filter(|it| context.server_of(it).is_none())?, dir.states().ok()?);
+        Some(plan.nodes.into_iter().filter_map(move |plan| {
+            Some(NodeRun { dir: dir.clone(), state: states.remove(plan.node()).filter(RunState::is_over)?, plan })
+        }))
+    };
+    Ok(context.state.runs()?.into_iter().filter_map(of_run).flatten().collect())
+}
+
+/// What may go of a downloaded release. That which runs keeps its small files, which tell its components.
+fn unused_part(release: Item, running: Option<&K3sVersion>) -> Vec<Item> {
+    let path = Path::new(&release.path);
+    let tag = path.file_name().and_then(|name| name.to_str()?.parse::<K3sVersion>().ok());
+    let age = path.metadata().ok().and_then(|meta| meta.modified().ok()?.elapsed().ok()).unwrap_or_default();
+    match tag.as_ref().zip(running) {
+        Some((tag, running)) if tag == running => {
+            let files = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+            let large = files.filter(|file| file.extension().is_none_or(|it| it != "json" && it != "txt"));
+            large.map(|file| Item::new(release.what, &file, None)).collect()
+        }
+        Some((tag, running)) if tag < running => vec![release],
+        _ => Vec::from_iter((age.as_secs() > UNUSED_DAYS * 24 * 60 * 60).then_some(release)),
+    }
+}
+
+pub(super) fn spare_copies(context: &Context, keep: Retention) -> Result<Vec<Item>, Error> {
+    Ok(spare_among_copies(&own_runs(context)?, keep))
+}
+
+/// Belay removes only what a journal of this machine says it has written. Each place keeps its own good backups.
+fn spare_among_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
+    let (mut places, mut spare): (BTreeMap<_, (Vec<_>, BTreeMap<_, _>)>, _) = (BTreeMap::new(), Vec::new());
+    let changes = || runs.iter().rev().filter(|run| run.has_changed_k3s());
+    let last_upgrade = changes().find(|run| run.plan.goal == Goal::Upgrade).map(|run| &run.plan.id);
+    let restored = changes().next().and_then(|run| Some(&run.plan.restore.as_ref()?.run));
+    for run in runs.iter().filter(|_| matches!(keep, Retention::Periods { .. })) {
+        let is_pinned = [last_upgrade, restored].contains(&Some(&run.plan.id));
+        for (place, path) in run.copies() {
+            let is_whole = path.is_file() || path.join("receipt.json").is_file();
+            let partial = PathBuf::from(format!("{}.partial", path.display()));
+            // Only a removal that was killed leaves a copy without its receipt.
+            let is_half_removed = run.plan.backup_reason().is_routine()
+                && path.is_dir()
+                && matches!(path.join("receipt.json").try_exists(), Ok(false));
+            let rests =
+                [(partial.exists(), &partial), (is_half_removed, &path)].into_iter().filter(|(is_left, _)| *is_left);
+            spare.extend(rests.map(|(_, path)| Item::new("incomplete", path, Some(run.plan.id.clone()))));
+            if let Some(backup) = run.backup(is_pinned).filter(|_| is_whole) {
+                let (backups, paths) = places.entry((place, run.plan.node())).or_default();
+                paths.insert(backup.run.clone(), path);
+                backups.push(backup);
+            }
+        }
+    }
+    for (backups, paths) in places.values() {
+        let chosen = choose_backups(backups, keep).spare.into_iter();
+        spare.extend(chosen.filter_map(|it| Some(Item::new("older copy", paths.get(&it.run)?, Some(it.run.clone())))));
+    }
+    spare
+}
+
+/// The runs of regular backups and reboots of which no backup is left, and the large files of old upgrades. A journal vouches
+/// for its copies, so it stays while their share is away.
+fn old_records(runs: &[NodeRun], on_this_node: &BTreeSet<String>) -> Vec<Item> {
+    let is_gone = |(place, path): (Option<&str>, PathBuf)| {
+        matches!(path.try_exists(), Ok(false)) && place.is_none_or(|to| ensure_mounted(to.as_ref()).is_ok())
+    };
+    let is_spent = |run: &NodeRun| {
+        matches!(run.plan.backup_reason(), BackupReason::Regular | BackupReason::Reboot)
+            && !on_this_node.contains(&run.plan.id)
+            && run.copies().all(is_gone)
+    };
+    let by_run = || runs.chunk_by(|one, other| one.plan.id == other.plan.id).rev();
+    let spent = by_run().filter(|nodes| nodes.iter().all(is_spent)).filter_map(<[_]>::first).skip(RECENT_RUNS);
+    let upgrades = by_run().filter_map(<[_]>::first).filter(|run| run.plan.goal == Goal::Upgrade).skip(RECENT_UPGRADES);
+    let large = upgrades.flat_map(|NodeRun { dir, .. }| {
+        let logs = dir.log_files().unwrap_or_default().into_iter().map(|(_, path)| path);
+        logs.chain(["html", "json"].map(|form| dir.report_path(form))).filter(|path| path.exists())
+    });
+    spent.map(|run| run.dir.path().to_owned()).chain(large).map(|path| Item::new("old record", &path, None)).collect()
+}
+
+impl NodeRun {
+    fn has_changed_k3s(&self) -> bool {
+        matches!(self.plan.goal, Goal::Upgrade | Goal::Restore) && self.state.end() == Some(EndState::Committed)
+    }
+
+    /// Where it may have copied its backup to: each with the directory of `backupTo`, or `None` for that of this machine.
+    fn copies(&self) -> impl Iterator<Item = (Option<&str>, PathBuf)> {
+        let plan = &self.plan;
+        let on_share = plan
+            .backup_to
+            .as_deref()
+            .map(|to| (Some(to), Path::new(to).join(folder_of_copies(plan)).join(name_of_copy(plan))));
+        on_share.into_iter().chain(self.dir.backup_copy(plan).filter(|_| plan.ssh.is_some()).map(|path| (None, path)))
+    }
+
+    fn backup(&self, is_pinned: bool) -> Option<KnownBackup> {
+        let receipt = self.state.proof(&format!("{}.{}", self.plan.node(), StepKind::ProveBackup))?;
+        let order = receipt.get("taken-at-unix")?.as_u64()?;
+        let by_plan = || BackupOrigin {
+            reason: self.plan.backup_reason(),
+            cluster: self.plan.cluster.id.clone(),
+            order,
+            unconfirmed: false,
+        };
+        let origin = receipt.get("origin").and_then(|it| BackupOrigin::deserialize(it).ok()).unwrap_or_else(by_plan);
+        Some(KnownBackup {
+            run: self.plan.id.clone(),
+            taken_at: jiff::Timestamp::from_second(order.cast_signed()).ok()?,
+            origin,
+            is_pinned,
+        })
+    }
+}

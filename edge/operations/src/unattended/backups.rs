@@ -1,0 +1,189 @@
+//! The part of a pass that looks after backups. It stops nothing, so it knows neither window nor freeze nor pause.
+
+use std::path::Path;
+
+use belay_facts::{BackupReason, KnownBackup, Retention, choose_backups};
+use belay_node::Restorable;
+use belay_policy::{BackupMemory, Memory, Outlook, State, UpgradePolicy};
+use belay_report::{count, date_and_time};
+use belay_runner::messages::{Message, Mood, Topic, deliver_about};
+use belay_runner::{Clock, RunDir, open_api, publish_worse};
+use jiff::SignedDuration;
+
+use super::request::keys_by_settings;
+use super::source::Source;
+use crate::context::Context;
+use crate::defaults::read_defaults;
+use crate::error::Error;
+use crate::exit::Exit;
+use crate::operation::{carry_out, prepare};
+use crate::planning::backup_place::ensure_mounted;
+use crate::prune::clean_up;
+use crate::request::{Mode, Request};
+use crate::running::history::read_history;
+use crate::running::since::{has_committed, nodes_of};
+use crate::running::telling::{reachable_recipients, show_failures};
+
+/// Makes the regular backup if it is due. Returns the policy, if that can be read.
+pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Option<UpgradePolicy>, Error> {
+    let Ok(policy) = Source::read().await.and_then(|source| source.valid_policy(context)) else { return Ok(None) };
+    let (clock, before) = (Clock::of_this_machine(), memory.backups.take());
+    let Some(wanted) = policy.backups else { return Ok(Some(policy)) };
+    let now = clock.wall();
+    let mut state = BackupMemory {
+        every: wanted.every,
+        ..before.unwrap_or(BackupMemory { since: now, ..BackupMemory::default() })
+    };
+    if let Some(plan) = state.attempt.and_then(|began| resumed_backup(context, began)) {
+        state.last = state.attempt.take();
+        state.failure.take_if(|_| plan.backup_to == policy.backup_to);
+    }
+    // A look at the share may wake its disk, so it comes last.
+    let may_begin =
+        state.is_due(now, true) && !clock.awaits_time_server() && !context.state.runs()?.iter().any(RunDir::is_held);
+    let share = policy
+        .backup_to
+        .as_deref()
+        .filter(|_| may_begin)
+        .map(|to| ensure_mounted(Path::new(to)).map(|()| to))
+        .transpose();
+    if may_begin && state.is_due(now, share.is_ok()) {
+        // A backup that takes the machine down must not be repeated after every boot.
+        state.attempt = Some(now);
+        memory.backups = Some(state.clone());
+        let _ = context.state.auto().keep_memory(memory);
+        let taken = back_up(context, share.as_ref().ok().copied().flatten()).await;
+        if taken.is_ok() {
+            (state.last, state.attempt) = (Some(now), None);
+        }
+        state.failure = match taken.and(share) {
+            Err(error) if error.exit() == Exit::Left => return Err(error),
+            result => {
+                result.err().map(|error| error.hints.iter().fold(error.message, |all, hint| format!("{all}; {hint}")))
+            }
+        };
+    }
+    memory.backups = Some(state);
+    Ok(Some(policy))
+}
+
+/// The plan of the attempt that `began` then, if a later pass has brought it to a good end.
+fn resumed_backup(context: &Context, began: jiff::Timestamp) -> Option<belay_plan::Plan> {
+    let run = context.state.runs().ok()?.into_iter().rfind(RunDir::is_regular_backup)?;
+    run.plan().ok().filter(|_| has_committed(&run) && run.replayed().is_ok_and(|(_, ended)| ended >= Some(began)))
+}
+
+async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
+    // With a wrong file, the copy might not be encrypted.
+    read_defaults()?;
+    let encrypt_to = keys_by_settings(&|name| std::env::var(name).ok());
+    let request = Request::Backup {
+        boots: false,
+        reason: Some(BackupReason::Regular),
+        backup_to: to.map(Into::into),
+        encrypt_to,
+    };
+    let ended = carry_out(context, prepare(context, &request, Mode::Yes).await?).await?;
+    // The node's metrics are those of its last run, and this one must not end the alert of an upgrade.
+    if let Ok(plan) = context.state.find(None).and_then(|run| run.cluster_plan()) {
+        let own: Vec<_> = nodes_of(context, &plan).into_iter().filter(|node| node.destination.is_none()).collect();
+        publish_worse(&plan.id, &own, None).await;
+    }
+    if ended.exit == Exit::Done {
+        return Ok(());
+    }
+    let why = ended
+        .report
+        .map(|report| format!("run {}: {}", report.run, report.turn.map_or(report.verdict, |turn| turn.why)));
+    Err(Error::refused(why.unwrap_or_else(|| "its run has left no report".to_owned())))
+}
+
+/// Tells people once that regular backups fail or are overdue, and once that they work again.
+pub async fn tell_of_backups(context: &Context, memory: &mut Memory) {
+    let trouble = memory.backups.as_ref().and_then(|it| it.trouble(Clock::of_this_machine().wall()));
+    // On a full disk every pass would tell it again. The pass itself tells of that disk.
+    let is_news = memory.backups.as_ref().is_some_and(|it| it.is_told != trouble.is_some())
+        && context.state.auto().keep_memory(memory).is_ok();
+    let Some(state) = memory.backups.as_mut().filter(|_| is_news) else { return };
+    let message = Message {
+        event: "backup",
+        run: String::new(),
+        state: if trouble.is_some() { "failing" } else { "working" }.to_owned(),
+        text: format!(
+            "Backups of {}: {}",
+            belay_journal::this_process().host,
+            trouble.as_deref().unwrap_or("the regular backup works again")
+        ),
+        next: trouble.iter().map(|_| "belay status".to_owned()).collect(),
+        mood: if trouble.is_some() { Mood::Bad } else { Mood::Good },
+    };
+    let deliveries = deliver_about(&context.state, Topic::RegularBackup, &reachable_recipients().0, &message).await;
+    show_failures(&deliveries);
+    state.is_told = trouble.is_some() && deliveries.iter().any(|delivery| delivery.error.is_none());
+}
+
+/// Cleans up after each run, and once a day for the programs that containers no longer need. A failure holds nothing up.
+pub async fn clean_up_if_due(context: &Context, policy: &UpgradePolicy, memory: &mut Memory) {
+    let (now, last) = (Clock::of_this_machine().wall(), context.state.runs().unwrap_or_default().pop());
+    let Some(last) = last.filter(|run| matches!(run.end(), Ok(Some(_)))).map(|run| run.id()) else { return };
+    if memory
+        .cleaned
+        .as_ref()
+        .is_some_and(|(at, run)| *run == last && now.duration_since(*at).abs() < SignedDuration::from_hours(25))
+    {
+        return;
+    }
+    if !read_history(context).is_ok_and(|history| history.unfinished().is_none()) {
+        return;
+    }
+    memory.cleaned = Some((now, last));
+    match clean_up(context, policy.retention()).await {
+        Ok(0) => {}
+        Ok(removed) => log::info!("removed {} that old runs had left", count(removed, "item", "items")),
+        Err(error) => log::warn!("Belay could not clean up: {}", error.message),
+    }
+}
+
+/// What `belay prune` keeps. `None` if only the node can know, because another machine may have the policy.
+pub async fn retention_here(context: &Context) -> Option<Retention> {
+    if context.node().is_some() || !context.state.auto().wants_passes() {
+        return None;
+    }
+    Some(
+        Source::read()
+            .await
+            .and_then(|source| source.valid_policy(context))
+            .map_or(Retention::All, |policy| policy.retention()),
+    )
+}
+
+/// After `belay auto disable`, this node no longer keeps what the policy kept. If it cannot be told, it only keeps more.
+pub async fn forget_retention() {
+    if let Ok(mut link) = crate::reaching::link::open_link(None).await {
+        let _ = link.prune(Some(Retention::Least), Vec::new()).await;
+    }
+}
+
+/// The last good backup on this server, and whether the cluster that runs is another one. `None` also if the node does not tell.
+pub async fn last_good_backup() -> Option<(KnownBackup, bool)> {
+    let (mut link, present) = match open_api("this node", None).await {
+        Ok((link, api)) => (link, api.cluster_id().await.unwrap_or_default()),
+        Err(_) => (crate::reaching::link::open_link(None).await.ok()?, String::new()),
+    };
+    let backups = Restorable::backups_among(&link.restorables().await.ok()?);
+    let choice = choose_backups(&backups, Retention::All);
+    let earlier = choice.of_earlier_cluster(&present);
+    Some((earlier.or(choice.good.first().copied())?.clone(), earlier.is_some()))
+}
+
+pub fn outlook_of_another_cluster(earlier: &KnownBackup) -> Outlook {
+    let (run, at) = (&earlier.run, date_and_time(earlier.taken_at));
+    let says = format!(
+        "K3s runs another cluster than before, so its data may be lost. The last backup of the earlier one is {run}, of {at}"
+    );
+    let next = vec![
+        format!("bring it back: belay restore {run}"),
+        "if you have installed K3s anew on purpose: belay backup --new-cluster".to_owned(),
+    ];
+    Outlook { run: Some(run.clone()), next, ..Outlook::new(State::Blocked, says) }
+}

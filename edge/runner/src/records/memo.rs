@@ -1,0 +1,53 @@
+//! Keeps what was parsed from a file, because a pass asks for each run many times.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use belay_facts::Digest;
+
+/// The files whose results one memo keeps have at most so many bytes together.
+const MAX_BYTES: usize = 8 * 1024 * 1024;
+
+/// Compares contents and not times, so it never answers for a file that has changed.
+pub(super) struct Memo<T>(Mutex<(usize, BTreeMap<PathBuf, (Digest, T)>)>);
+
+impl<T: Clone> Memo<T> {
+    pub(super) const fn new() -> Self {
+        Self(Mutex::new((0, BTreeMap::new())))
+    }
+
+    pub(super) fn get_or_parse<E>(
+        &self,
+        path: &Path,
+        content: &[u8],
+        parse: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (digest, lock) = (Digest::of(content), || self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some((_, value)) = lock().1.get(path).filter(|(known, _)| *known == digest) {
+            return Ok(value.clone());
+        }
+        let value = parse()?;
+        let (bytes, values) = &mut *lock();
+        if *bytes + content.len() <= MAX_BYTES {
+            *bytes += content.len();
+            values.insert(path.to_owned(), (digest, value.clone()));
+        }
+        Ok(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_parsed_again_only_if_it_has_changed_or_was_wrong() {
+        let memo = Memo::new();
+        let asked = [(b"a", Ok(1)), (b"a", Ok(2)), (b"b", Err(())), (b"b", Ok(4))];
+        assert_eq!(
+            asked.map(|(content, parsed)| memo.get_or_parse(Path::new("f"), content, || parsed)),
+            [Ok(1), Ok(1), Err(()), Ok(4)]
+        );
+    }
+}
