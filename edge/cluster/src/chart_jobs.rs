@@ -25,11 +25,15 @@ impl Api {
         if jobs.is_empty() {
             return Ok(Vec::new());
         }
-        let pods = kube::Api::<Pod>::all(self.client.clone());
-        let pods = self.pages(Read::Pods, &pods, &ListParams::default().match_any().labels(CHART)).await?;
+        let pods = self.pods_of_chart_jobs().await?;
         let mut found: Vec<ChartJob> = jobs.iter().map(|job| chart_job(job, &pods)).collect();
         found.sort();
         Ok(found)
+    }
+
+    pub(crate) async fn pods_of_chart_jobs(&self) -> Result<Vec<Pod>, ClusterError> {
+        let pods = kube::Api::<Pod>::all(self.client.clone());
+        self.pages(Read::Pods, &pods, &ListParams::default().match_any().labels(CHART)).await
     }
 
     /// All jobs that install a chart, or have installed it.
@@ -72,8 +76,10 @@ pub(crate) fn has_condition(job: &Job, condition: &str) -> bool {
 fn chart_job(job: &Job, pods: &[Pod]) -> ChartJob {
     let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
     let of_job = |pod: &&Pod| pod.namespace().as_ref() == Some(&namespace) && pod.labels().get(JOB) == Some(&name);
+    // The job that this one has replaced had the same name. Its pod lives on for 30 s, and ends with an error if it is killed.
+    let is_own = |pod: &&Pod| pod.owner_references().iter().all(|owner| Some(&owner.uid) == job.metadata.uid.as_ref());
     let containers = || {
-        let statuses = pods.iter().filter(of_job).filter_map(|pod| pod.status.as_ref());
+        let statuses = pods.iter().filter(of_job).filter(is_own).filter_map(|pod| pod.status.as_ref());
         statuses.filter_map(|status| status.container_statuses.as_ref()).flatten()
     };
     // The job counts the pods that have failed for good. The last of them may still exist, and its containers are then
@@ -160,5 +166,17 @@ mod tests {
             "Error: UPGRADE FAILED: no ports"
         );
         assert_eq!(error_in("one\ntwo\n\n").unwrap(), "two");
+    }
+
+    #[test]
+    fn the_killed_pod_of_a_replaced_job_is_no_failure_of_the_new_one() {
+        let mut job = job(&json!([]));
+        job.metadata.uid = Some("new".into());
+        let pods = ["old", "new"].map(|uid| {
+            let mut pod = pod(0, &json!({ "terminated": { "exitCode": 137 } }), &json!({}));
+            pod.metadata.owner_references = serde_json::from_value(json!([{ "uid": uid }])).unwrap();
+            pod
+        });
+        assert_eq!(chart_job(&job, &pods).failures, 1);
     }
 }

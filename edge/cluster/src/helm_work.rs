@@ -4,11 +4,9 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
-use kube::api::ListParams;
 
-use crate::chart_jobs::CHART;
 use crate::helm_records::Revision;
-use crate::{Api, ClusterError, Read};
+use crate::{Api, ClusterError};
 
 /// Helm gives up after five minutes by default. What is older is left from a dead node or a killed Helm, and would never end.
 const WORKS_FOR: SignedDuration = SignedDuration::from_mins(6);
@@ -18,10 +16,13 @@ const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 impl Api {
     /// What Helm works on, as a clause. A job that pauses between two attempts does not work.
     pub async fn helm_work(&self, now: Timestamp) -> Result<Option<String>, ClusterError> {
-        let (pods, of_jobs) =
-            (kube::Api::<Pod>::all(self.client.clone()), ListParams::default().match_any().labels(CHART));
         let revisions = self.helm_revisions().await?;
-        Ok(work(&self.pages(Read::Pods, &pods, &of_jobs).await?, &revisions, now))
+        Ok(work(&self.pods_of_chart_jobs().await?, &revisions, now))
+    }
+
+    /// Whether Helm works in one of K3s' jobs, whatever its records say.
+    pub async fn has_working_helm_pod(&self, now: Timestamp) -> Result<bool, ClusterError> {
+        Ok(work(&self.pods_of_chart_jobs().await?, &[], now).is_some())
     }
 }
 

@@ -52,7 +52,7 @@ async fn ask_cluster(session: &mut Session, expected: &Expectation) -> Result<An
             }
             Standing::Skipped(chart) => {
                 // The job before it may still be at work, and would make the next one end in the same way.
-                if api.helm_work(session.clock.wall()).await?.is_none() {
+                if !api.has_working_helm_pod(session.clock.wall()).await? {
                     session.cluster.since_start.to_repeat.get_or_insert_with(|| chart.clone());
                 }
                 waits.get_or_insert(Answer::Working {
@@ -99,7 +99,10 @@ async fn read(session: &mut Session, api: &Api, expected: &Expectation) -> Resul
     let is_all = of_k3s.is_empty() || expected.is_earlier || servers::all_have_version(session, expected).await?;
     if !is_all {
         jobs.retain(|job| !of_k3s.contains(&job.name));
-        charts.iter_mut().filter(|chart| chart.is_on_servers).for_each(|chart| chart.unapplied = None);
+        for chart in charts.iter_mut().filter(|chart| chart.is_on_servers) {
+            chart.unapplied = None;
+            chart.bad_record.take_if(|status| status == standing::INTERRUPTED);
+        }
     }
     Ok((Seen { charts, jobs, before, of_k3s }, is_all))
 }

@@ -19,6 +19,9 @@ const GONE_WITHIN: Duration = Duration::from_secs(15);
 const FAILURES: u32 = 2;
 /// How often Belay has K3s run the job of one chart again.
 const REPEATS: usize = 2;
+/// The record that Helm leaves when K3s replaces its job in the middle. The next job upgrades again, and uninstalls nothing
+/// (`entry` in k3s-io/klipper-helm).
+pub(super) const INTERRUPTED: &str = "pending-upgrade";
 
 /// What the gate has read.
 #[derive(Default)]
@@ -124,12 +127,18 @@ impl SinceStart {
                 chart.name
             );
             let since = *self.bad_records.entry(chart.job.clone()).or_insert(now);
-            // Belay never repeats this job. It would uninstall a failed release, and with definitions go all their objects.
-            return Some(if now - since < RECORD_PATIENCE { Standing::Works(says) } else { Standing::Wrong(says) });
-        }
-        self.bad_records.remove(&chart.job);
-        if !chart.has_old_job && chart.unapplied.is_none() {
-            return None;
+            if now - since < RECORD_PATIENCE {
+                return Some(Standing::Works(says));
+            }
+            // A new job would uninstall a failed release, and with definitions go all their objects. On a user's chart, a person may be at work.
+            if status != INTERRUPTED || !chart.is_on_servers {
+                return Some(Standing::Wrong(says));
+            }
+        } else {
+            self.bad_records.remove(&chart.job);
+            if !chart.has_old_job && chart.unapplied.is_none() {
+                return None;
+            }
         }
         let deleted = self.repeated.get(&chart.job).map(Vec::as_slice).unwrap_or_default();
         let has_ended = chart.ended_job.as_ref().is_some_and(|uid| !deleted.contains(uid) || waited >= GONE_WITHIN);
@@ -157,7 +166,8 @@ impl SinceStart {
 }
 
 pub(super) fn describe_skipped(chart: &ChartState) -> String {
-    format!("the job {} has ended, but {}", chart.job, chart.unapplied.as_deref().unwrap_or_default())
+    let record = chart.bad_record.as_ref().map(|status| format!("Helm records the release as {status}"));
+    format!("the job {} has ended, but {}", chart.job, record.or_else(|| chart.unapplied.clone()).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -105,3 +105,13 @@ fn a_bad_record_has_a_minute_and_its_job_never_runs_again() {
     gate.now += RECORD_PATIENCE;
     assert_eq!(gate.sees(&[], &failed), "traefik Wrong");
 }
+
+#[test]
+fn an_upgrade_that_k3s_has_interrupted_runs_again_unless_the_chart_is_a_users() {
+    let pending = |name| ChartState { bad_record: Some(INTERRUPTED.into()), unapplied: None, ..skipped(name, "1") };
+    let (mut gate, charts) =
+        (Gate::after(&[]), [ChartState { is_on_servers: false, ..pending("shop") }, pending("traefik")]);
+    assert_eq!(gate.sees(&[], &charts), "shop Works, traefik Works");
+    gate.now += RECORD_PATIENCE;
+    assert_eq!(gate.sees(&[], &charts), "shop Wrong, traefik Skipped");
+}
