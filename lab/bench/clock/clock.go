@@ -42,3 +42,6 @@ func (c *Clock) Set(off time.Duration) error {
 	}
 	return os.Rename(staging, c.file())
 }
+
+// In is the clock that New has made in this directory, or in one of which this is a copy.
+func In(dir string) *Clock { return &Clock{dir} }

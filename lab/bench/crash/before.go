@@ -154,9 +154,9 @@ func inodeOf(path string) (uint64, error) {
 
 // discard removes a world, with its disks where it has some.
 func discard(dir string) error {
-	for unix.Unmount(filepath.Join(dir, layout.Disk), unix.MNT_DETACH) == nil {
-	}
-	for unix.Unmount(dir, unix.MNT_DETACH) == nil {
+	for _, disk := range []string{layout.Disk, BelayDir, Share, "/"} {
+		for unix.Unmount(filepath.Join(dir, disk), unix.MNT_DETACH) == nil {
+		}
 	}
 	return os.RemoveAll(dir)
 }

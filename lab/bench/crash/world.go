@@ -167,13 +167,19 @@ func (w *World) run(program string, args []string, more ...string) systemd.Done 
 	return w.Do(systemd.Order{Do: "run", Argv: append([]string{program}, args...), Env: env, Within: patience})
 }
 
-// NewWorld copies the template and starts process 1 in it; K3s is not started.
-func NewWorld(dir, template string, p Programs) (*World, error) {
+// NewWorld copies the template and starts process 1 in it; K3s is not started. Each of the disks is a directory that gets a
+// file system of its own.
+func NewWorld(dir, template string, p Programs, disks ...string) (*World, error) {
 	if err := keepInodes(template, dir); err != nil {
 		return nil, err
 	}
 	if err := otherDisk(template, dir); err != nil {
 		return nil, err
+	}
+	for _, disk := range disks {
+		if err := ownDisk(filepath.Join(dir, disk)); err != nil {
+			return nil, err
+		}
 	}
 	if err := clone(template, dir); err != nil {
 		return nil, err

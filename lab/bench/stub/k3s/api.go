@@ -81,7 +81,7 @@ func (a *api) create(w http.ResponseWriter, r *http.Request, p place) {
 		return
 	}
 	meta["namespace"] = p.namespace
-	meta["creationTimestamp"] = time.Now().UTC().Format(time.RFC3339)
+	meta["creationTimestamp"] = now().UTC().Format(time.RFC3339)
 	if p.kind == "pods" {
 		// A kubelet that is done at once.
 		condition := func(kind string) any { return map[string]any{"type": kind, "status": "True"} }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // Kind is what is wrong with a release.
@@ -29,6 +30,8 @@ const trailer = "\nBELAY-STUB "
 type Release struct {
 	Tag  string
 	Kind Kind
+	// Padding is how many bytes its binary has beside the script.
+	Padding int
 }
 
 // Hash names its directory in data/.
@@ -57,7 +60,7 @@ if [ ! -d "$d" ]; then
 fi
 if [ "$1" = kubectl ]; then exit 0; fi
 exec "$d/bin/k3s" "$@"
-`, r.Tag, r.Hash())
+`, r.Tag, r.Hash()) + strings.Repeat("#", r.Padding)
 }
 
 // Payload writes what the wrapper extracts.

@@ -129,7 +129,7 @@ func nodeObject(store *Store, tag string) map[string]any {
 func heartbeat(store *Store) error {
 	lease := newObject("Lease", "kube-node-lease", node)
 	lease["spec"] = map[string]any{"holderIdentity": node, "leaseDurationSeconds": 40,
-		"renewTime": time.Now().UTC().Format("2006-01-02T15:04:05.000000Z")}
+		"renewTime": now().UTC().Format("2006-01-02T15:04:05.000000Z")}
 	_, err := store.Put("/registry/leases/kube-node-lease/"+node, lease)
 	return err
 }

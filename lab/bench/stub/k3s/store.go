@@ -115,6 +115,12 @@ func (k *kine) add(key string, deleted bool, last int64, value []byte) (int64, e
 	if err != nil {
 		return 0, err
 	}
+	if _, isSet := clockOffset(); isSet && strings.HasPrefix(key, "/registry/leases/") {
+		// Over years, heartbeats must not fill the datastore. kine compacts them too.
+		if _, err := k.db.Exec(`PRAGMA wal_autocheckpoint = 16; DELETE FROM kine WHERE id = ?`, last); err != nil {
+			return 0, err
+		}
+	}
 	return res.LastInsertId()
 }
 

@@ -36,6 +36,9 @@ type Done struct {
 	Err   string
 	State string // ActiveState of K3s
 	Hung  bool   // it was not done in time
+	// CPU and PeakKiB are those of a program and of the children that it has waited for.
+	CPU     time.Duration
+	PeakKiB int64
 }
 
 const socket = "/run/systemd/private"
@@ -265,6 +268,8 @@ func (m *manager) systemctl(args []string) reply {
 				// The guard's service is of type oneshot, so its start waits for its end.
 				return reply{Code: 1, Err: string(said) + err.Error() + "\n"}
 			}
+		case "enable": // Belay adds --now
+			u.start()
 		case "stop":
 			u.stop()
 		case "reset-failed":
@@ -343,6 +348,9 @@ func (m *manager) run(o Order, within time.Duration) Done {
 	}
 	err := c.Run()
 	d := Done{Out: out.String(), Err: errs.String(), Hung: ctx.Err() != nil}
+	if s := c.ProcessState; s != nil {
+		d.CPU, d.PeakKiB = s.UserTime()+s.SystemTime(), s.SysUsage().(*syscall.Rusage).Maxrss
+	}
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit):

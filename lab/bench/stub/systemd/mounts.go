@@ -16,7 +16,7 @@ func mountAll() error {
 		return err
 	}
 	for _, line := range strings.Split(string(mounts), "\n") {
-		if fields := strings.Fields(line); len(fields) > 4 && strings.HasPrefix(fields[4], "/var/lib/") {
+		if fields := strings.Fields(line); len(fields) > 4 && strings.HasPrefix(fields[4], "/var/lib/rancher/") {
 			if err := unix.Unmount(fields[4], unix.MNT_DETACH); err != nil {
 				return fmt.Errorf("unmount %s: %w", fields[4], err)
 			}
