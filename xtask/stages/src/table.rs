@@ -53,6 +53,7 @@ fn builds() -> Vec<Stage> {
         Stage::build("programs-with-bugs", Cargo, &programs("mutants", WITH_BUGS)),
         Stage::build("released-programs", Cargo, "xtask/scripts/build-released 6c6a90c released"),
         Stage::build("released-for-clusters", Cargo, "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
+        Stage::build("released-encrypting", Cargo, "xtask/scripts/build-released eb1d5733 released/encrypting"),
         Stage::build("simulator", Cargo, "cargo build --locked --release -p belay-sim --features mutants"),
         Stage::build("optimised-programs", Cargo, "./dev build"),
         Stage::build("packages", Cargo, "./dev dist"),
@@ -132,6 +133,10 @@ fn long() -> Vec<Stage> {
         cargo_test("--lib -- --ignored like_ansible")
     );
     let unit_bugs = cargo_test(&format!("{WITH_BUGS} --lib --test mutants -- mutants:: a_short_lease"));
+    let backups_of = |name, folder, build| {
+        Stage::new(All, name, Go, Schedules, &kills(&format!("-backups-of {folder}"))).after(stub).after(&[build])
+    };
+    let in_backups = kills("-backups ${BELAY_LAB_SAMPLE:+-limit 30}");
     vec![
         Stage::new(All, "properties", Cargo, Tests, &properties),
         Stage::new(All, "licences", Cargo, Check, "cargo deny check bans licenses sources").after(&["cargo-deny"]),
@@ -158,6 +163,10 @@ fn long() -> Vec<Stage> {
             &kills(r#"-released "$([ -n "${BELAY_LAB_SAMPLE:-}" ] && echo some || echo each)""#),
         )
         .after(&["programs", "stub", "released-programs"]),
+        Stage::new(All, "faults-in-backups", Go, Schedules, &in_backups).after(stub),
+        backups_of("backups-of-6c6a90c", "released", "released-programs"),
+        backups_of("backups-of-6013cfd3", "released/for-clusters", "released-for-clusters"),
+        backups_of("backups-of-eb1d5733", "released/encrypting", "released-encrypting"),
     ]
 }
 

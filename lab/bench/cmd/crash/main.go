@@ -43,6 +43,8 @@ func run() (bool, error) {
 	released := flag.String("released", "", "kill what the programs in programs/released begin, and go on with this build: each step, or some")
 	flag.StringVar(&crash.Samples, "samples", "", "with -released: copy what it wrote of each run into this directory")
 	traps := flag.Bool("traps", false, "drive each way into \"needs a human\", and out by the commands that the report names")
+	backups := flag.Bool("backups", false, "a kill and a full disk at each point of a regular backup and its clean-up")
+	backupsOf := flag.String("backups-of", "", "restore the backups of the released programs in this folder below programs")
 	limit := flag.Int("limit", 0, "at most so many singles, drawn by the seed")
 	flag.Parse()
 	place, err := layout.Parse(*where)
@@ -69,6 +71,12 @@ func run() (bool, error) {
 	}
 	if *traps {
 		return s.Trap()
+	}
+	if *backups {
+		return s.FaultsInBackups(*seed, *limit, *again)
+	}
+	if *backupsOf != "" {
+		return true, s.RestoreReleased(*backupsOf)
 	}
 	if *again != "" {
 		one, err := crash.Parse(*again)
