@@ -7,8 +7,16 @@ use crate::{Field, Object, Value};
 
 const CHARTS_OF_K3S: [&[u8]; 3] = [b"traefik", b"traefik-crd", b"gateway-api-crd"];
 /// How the names begin under which K3s and its components write.
-const MANAGERS_OF_K3S: [&[u8]; 6] =
-    [b"k3s", b"kube-", b"kubelet", b"api-priority-and-fairness", b"deploy@", b"helm-controller@"];
+const MANAGERS_OF_K3S: [&[u8]; 8] = [
+    b"k3s",
+    b"kube-",
+    b"kubelet",
+    b"api-priority-and-fairness",
+    b"deploy@",
+    b"helm-controller@",
+    b"clusterrole-aggregation-controller",
+    b"service-cidr-controller",
+];
 /// K3s sets it on all that it makes from its manifests and in its controllers, and makes those objects again.
 const APPLIED_BY_K3S: &str = "objectset.rio.cattle.io/hash";
 
@@ -71,6 +79,8 @@ mod tests {
         assert_eq!(author("Helm", json!({ "labels": { "owner": "helm", "name": "cilium" } })), Author::User);
         for (manager, metadata) in [
             ("deploy@n1", json!({})),
+            ("clusterrole-aggregation-controller", json!({})),
+            ("service-cidr-controller", json!({})),
             ("unknown", json!({ "name": "belay-probe" })),
             ("Helm", json!({ "labels": { "owner": "helm", "name": "traefik" } })),
             ("helm", json!({ "annotations": { "meta.helm.sh/release-name": "traefik-crd" } })),

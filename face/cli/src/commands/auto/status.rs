@@ -42,8 +42,10 @@ pub fn show_switch(switch: &Switch) -> Result<Exit, Error> {
     let pause = switch.paused_until.filter(|until| *until > Clock::of_this_machine().wall());
     match (output::format(), switch.enabled, pause) {
         (OutputFormat::Json, ..) => output::json(switch)?,
-        (_, false, _) => output::print("Automatic upgrades are off. To switch them on: belay auto enable\n"),
-        (_, true, None) => output::print("Automatic upgrades are on.\n"),
+        (_, false, _) => output::print(
+            "Automatic upgrades are off, and so are regular backups. To switch them on: belay auto enable\n",
+        ),
+        (_, true, None) => output::print("The policy is on.\n"),
         (_, true, Some(until)) => output::print(&format!(
             "Automatic upgrades are paused until {}. To end the pause: belay auto unpause\n",
             date_and_time(until)
