@@ -10,7 +10,9 @@ use belay_facts::Digest;
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 
 /// Compares contents and not times, so it never answers for a file that has changed.
-pub(super) struct Memo<T>(Mutex<(usize, BTreeMap<PathBuf, (Digest, T)>)>);
+pub(super) struct Memo<T>(Mutex<(usize, Parsed<T>)>);
+
+type Parsed<T> = BTreeMap<PathBuf, (Digest, T)>;
 
 impl<T: Clone> Memo<T> {
     pub(super) const fn new() -> Self {
