@@ -16,6 +16,8 @@ const MAX_KINDS: usize = 2000;
 
 /// How long a pull counts as progress. A kubelet does not tell how far it is, and its runtime ends a pull that stalls.
 const LONGEST_PULL: Span = Span::seconds(30 * 60);
+/// A containerd that has used more processor time for its start goes in circles.
+const LONGEST_LOAD: Span = Span::seconds(300);
 /// What K3s logs once a second while one of its parts does not start. It does not mark these lines as errors.
 const WAITING_FOR_PART: [&str; 2] = ["Waiting for containerd startup", "Waiting for CRI startup"];
 
@@ -101,6 +103,17 @@ impl Patience {
             if since.is_some_and(|since| passed(since, now) < LONGEST_PULL) {
                 self.last_progress = now;
             }
+        }
+    }
+
+    /// Reports the processor time of containerd, which loads all containers before it answers. That is progress only while K3s
+    /// waits for it, and not for ever.
+    pub fn report_runtime_work(&mut self, now: Span, used: Span) {
+        let waits = |it: &Complaint| {
+            passed(it.last, now) <= COMPLAINT_ENDS_AFTER && WAITING_FOR_PART.iter().any(|text| it.says.contains(text))
+        };
+        if self.complaints.values().any(waits) {
+            self.report_progress(now, "containerd", used.min(LONGEST_LOAD).as_seconds());
         }
     }
 
@@ -305,5 +318,19 @@ mod tests {
             patience.report_log(at(second), &old);
             assert_eq!(patience.lasting_complaint(at(second)), None, "{second}");
         }
+    }
+
+    #[test]
+    fn a_containerd_that_works_gets_time_and_one_that_hangs_or_spins_does_not() {
+        let gives_up_at = |percent: u64| {
+            let mut patience = Patience::new(Span::seconds(120), Span::ZERO);
+            (0..1000).find(|second| {
+                let now = Span::seconds(*second);
+                patience.report_log(now, &[format!("{second} Waiting for CRI startup")]);
+                patience.report_runtime_work(now, Span::millis(second * percent * 10));
+                patience.lasting_complaint(now).is_some()
+            })
+        };
+        assert_eq!([0, 10, 100].map(gives_up_at), [Some(26), None, Some(325)]);
     }
 }

@@ -24,6 +24,9 @@ pub struct StartupWork {
     /// Whether the machine is shutting down. Then a process that ends now ends because of that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shuts_down: bool,
+    /// The processor time that containerd has used since its start.
+    #[serde(default)]
+    pub containerd_time: Span,
 }
 
 /// One piece of work and its progress in bytes. Each piece is done only once, so a new maximum means progress.

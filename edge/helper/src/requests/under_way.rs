@@ -41,6 +41,12 @@ pub fn under_way(places: &Places, unit: &str, data_dir: &Path) -> Result<Startup
         containerd: containerd(places, data_dir),
         frozen,
         shuts_down: is_shutting_down(places),
+        containerd_time: all
+            .iter()
+            .filter(|(_, role)| *role == K3sRole::Containerd)
+            .map(|(process, _)| processor_time(places, process.pid))
+            .max()
+            .unwrap_or_default(),
     })
 }
 
@@ -67,6 +73,13 @@ fn is_frozen(places: &Places, pid: u32) -> bool {
     let stat = fs::read_to_string(places.proc.join(pid.to_string()).join("stat")).unwrap_or_default();
     // The command's name is in parentheses, and can contain parentheses itself.
     stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
+}
+
+/// Fields 14 and 15 of `stat`, which Linux counts in hundredths of a second.
+fn processor_time(places: &Places, pid: u32) -> Span {
+    let stat = fs::read_to_string(places.proc.join(pid.to_string()).join("stat")).unwrap_or_default();
+    let fields = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ');
+    Span::millis(fields.skip(11).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>() * 10)
 }
 
 /// The names of all files below `agent/images`, by their real paths.

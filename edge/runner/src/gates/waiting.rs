@@ -85,6 +85,7 @@ impl Waiting {
             self.patience.report_progress(now, &work.doing, work.done.saturating_add(1));
         }
         self.patience.report_progress(now, "containerd answers", u64::from(seen.containerd == Some(true)));
+        self.patience.report_runtime_work(now, seen.containerd_time);
         for process in &seen.frozen {
             self.patience.report_blocker(now, &format!("{process} is stopped by a signal and does nothing"));
         }
