@@ -45,8 +45,8 @@ fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
          TemporaryFileSystem=/run /var/log\nBindReadOnlyPaths=/run/systemd/notify\n{named}{mounts}{hidden}\
          NoNewPrivileges=yes\n\
          CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_BIND_SERVICE CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER\n\
-         # It gives way to the live K3s, and ends even if nobody ends it.\n\
-         MemoryMax={memory}\nOOMScoreAdjust=1000\nNice=19\nCPUWeight=1\nIOWeight=1\nLimitNOFILE=1048576\n\
+         # It gives way to the live K3s but does not starve beside it, and ends even if nobody ends it.\n\
+         MemoryMax={memory}\nOOMScoreAdjust=1000\nNice=5\nCPUWeight=25\nIOWeight=25\nLimitNOFILE=1048576\n\
          TimeoutStartSec={seconds}\nRuntimeMaxSec={seconds}\nTimeoutStopSec={stop}\n",
         run = step.mutation.run,
         stop = super::STOP_TIMEOUT.as_secs(),
