@@ -19,6 +19,7 @@ mod exchange;
 mod facts;
 mod files;
 mod node;
+mod relay;
 mod requests;
 mod steps;
 
@@ -45,6 +46,7 @@ pub use node::journal::{CRASH_AFTER_RECORD, NodeJournal};
 pub use node::lease::SignOfLife;
 pub use node::record::{NodeEvent, NodeRecord};
 pub use node::run::NodeRun;
+pub use relay::relay;
 pub use requests::inspect::inspect;
 pub use requests::inventory::inventory;
 pub use requests::observe::observe;

@@ -4,7 +4,7 @@
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::process::ExitCode;
 
-use belay_helper::{Link, Places, become_clone, begin_tending, guard, recover, serve, serve_planner};
+use belay_helper::{Link, Places, become_clone, begin_tending, guard, recover, relay, serve, serve_planner};
 
 const USAGE: &str = "\
 belay-helper: acts on the K3s of this node for Belay. `belay` and its systemd units start it.
@@ -14,6 +14,7 @@ belay-helper: acts on the K3s of this node for Belay. `belay` and its systemd un
   belay-helper recover     finish a way back that a power cut interrupted, then let K3s start
   belay-helper guard       go back when the coordinator is silent past its lease; started by belay-guard.timer
   belay-helper clone       become the K3s of an isolated clone; started by belay-clone.service
+  belay-helper relay       carry connections to the API and to sites, if SSH forbids port forwards
   belay-helper --version   print the version
 ";
 
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         // Always exits with 0: a failed unit of Belay must not look like a reason to keep K3s down.
         "recover" => print_and_tell(recover(&Places::host())),
         "guard" => print_and_tell(guard(&Places::host())),
+        "relay" => exit_code(relay()),
         "clone" => {
             write_text(&mut io::stderr(), &format!("belay-helper: {}\n", become_clone(&Places::host()).message));
             ExitCode::FAILURE

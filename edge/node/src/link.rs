@@ -136,7 +136,7 @@ impl Link {
         &self.identity
     }
 
-    /// How to reach the API server that listens at `server` on the node. Over SSH this opens a port forward, which
+    /// How to reach the API server that listens at `server` on the node. Over SSH this opens a local port, which
     /// lasts as long as the link.
     ///
     /// # Errors
@@ -145,7 +145,7 @@ impl Link {
         match &self.peer {
             Peer::Local { .. } => Ok(Way { server: server.to_owned(), forward: None }),
             Peer::Remote { ssh, .. } => {
-                Ok(Way { server: server.to_owned(), forward: Some(ssh.forward(server).await?) })
+                Ok(Way { server: server.to_owned(), forward: Some(ssh.port_to(server).await?) })
             }
         }
     }

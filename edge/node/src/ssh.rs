@@ -6,6 +6,7 @@
 
 mod error;
 mod idle;
+mod relay;
 mod settings;
 mod upload;
 
@@ -18,10 +19,12 @@ use belay_facts::Destination;
 use belay_wire::{HELPER_PATH, PLANNER_GREETING};
 use openssh::{Child, ControlPersist, ForwardType, KnownHosts, Session, SessionBuilder, Socket, Stdio};
 use tokio::io::AsyncWriteExt as _;
+use tokio::sync::OnceCell;
 
 pub use error::SshError;
 use error::{printable, with_causes};
 pub use idle::end_idle_logins;
+use relay::RelayedPorts;
 pub use settings::{SshSettings, ssh_settings};
 
 /// How long the TCP connection and the key exchange may take.
@@ -42,6 +45,10 @@ const PORTS: usize = 5;
 pub(crate) struct Ssh {
     session: Arc<Session>,
     to: Destination,
+    /// Where the helper lies on the node.
+    helper: String,
+    /// Set when the first port is needed: `None` if the server allows forwards.
+    relay: Arc<OnceCell<Option<Arc<RelayedPorts>>>>,
     /// When the helper's digest was checked. `None` before the first time.
     helper_checked: Option<Instant>,
     /// The login is not root, so commands need `sudo -n`.
@@ -98,6 +105,8 @@ impl Ssh {
         let mut ssh = Self {
             session: Arc::new(session),
             to: to.clone(),
+            helper: HELPER_PATH.to_owned(),
+            relay: Arc::default(),
             helper_checked: None,
             sudo: false,
             machine: String::new(),
@@ -127,24 +136,44 @@ impl Ssh {
             None => Self::connect(to).await?,
         };
         if !ssh.only_plans && ssh.helper_checked.is_none_or(|at| at.elapsed() >= CHECK_HOLDS) {
-            ssh.install_helper().await?;
+            ssh.helper = ssh.install_helper().await?;
             ssh.helper_checked = Some(Instant::now());
         }
         Ok(ssh)
     }
 
     pub(crate) async fn start_helper(&self) -> Result<Child<Arc<Session>>, SshError> {
-        let program = if self.sudo { "sudo" } else { HELPER_PATH };
+        self.run_helper("serve", Stdio::piped(), Stdio::piped()).await
+    }
+
+    async fn run_helper(&self, task: &str, stdin: Stdio, stdout: Stdio) -> Result<Child<Arc<Session>>, SshError> {
+        let program = if self.sudo { "sudo" } else { &self.helper };
         let mut command = Session::to_command(Arc::clone(&self.session), program);
         if self.sudo {
-            command.args(["-n", "--", HELPER_PATH]);
+            command.args(["-n", "--", &self.helper]);
         }
-        command.arg("serve").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.arg(task).stdin(stdin).stdout(stdout).stderr(Stdio::null());
         command.spawn().await.map_err(|error| self.no_answer(with_causes(&error)))
     }
 
-    /// Forwards a local port to `server`, an address on the node such as `127.0.0.1:6443`. Returns the port.
-    pub(crate) async fn forward(&self, server: &str) -> Result<u16, SshError> {
+    /// Opens a local port that leads to `server`, an address on the node such as `127.0.0.1:6443`.
+    pub(crate) async fn port_to(&self, server: &str) -> Result<u16, SshError> {
+        match self.relay.get_or_init(|| async { Box::pin(self.relay_if_forbidden()).await.map(Arc::new) }).await {
+            None => self.forward(server).await,
+            Some(relay) => relay.open(server).map_err(|error| SshError::Forward {
+                to: self.to.clone(),
+                server: server.to_owned(),
+                says: error.to_string(),
+            }),
+        }
+    }
+
+    /// Without its relay a login reaches no API, and that must not look like an API that is down.
+    fn has_lost_relay(&self) -> bool {
+        self.relay.get().and_then(Option::as_ref).is_some_and(|relay| relay.has_ended())
+    }
+
+    async fn forward(&self, server: &str) -> Result<u16, SshError> {
         let fail = |says: String| SshError::Forward { to: self.to.clone(), server: server.to_owned(), says };
         let (host, port) = server
             .rsplit_once(':')
@@ -166,7 +195,7 @@ impl Ssh {
 
     /// Whether the connection still works. It takes some seconds to notice one that was cut without a message.
     pub(crate) async fn is_connected(&self) -> bool {
-        matches!(tokio::time::timeout(ASK, self.session.check()).await, Ok(Ok(())))
+        matches!(tokio::time::timeout(ASK, self.session.check()).await, Ok(Ok(()))) && !self.has_lost_relay()
     }
 
     /// Runs a shell script as root, with `arguments` as `$1` and so on, and `input` as its standard input.

@@ -14,6 +14,7 @@ mod later;
 mod leftover;
 mod load;
 mod port;
+mod relay;
 mod reply;
 mod request;
 mod under_way;
@@ -28,6 +29,7 @@ pub use later::LaterVersion;
 pub use leftover::{Leftover, LeftoverKind};
 pub use load::LoadLook;
 pub use port::{PortClosed, PortHistory};
+pub use relay::Relay;
 pub use reply::{
     BackupListing, Difference, Fault, FaultKind, Held, Inspection, LostValues, Observation, PemFile, Progress, Reply,
     StepProbe,
@@ -37,7 +39,9 @@ pub use under_way::{StartupWork, Work};
 
 /// The directory on the node with everything that Belay must remember across a power cut.
 pub const NODE_STATE: &str = "/var/lib/belay/node";
-/// The installed helper, which the boot unit and the guard start.
+/// The helper goes below the first of these that root can write to. K3s' installer chooses between the first two in that way.
+pub const PREFIXES: [&str; 3] = ["/usr/local", "/opt", "/var/lib/belay"];
+/// The helper that a package brings.
 pub const HELPER_PATH: &str = "/usr/local/lib/belay/belay-helper";
 /// What the helper behind a planner's key prints if its input is empty. The coordinator knows such a key by that.
 pub const PLANNER_GREETING: &str = "This key can only run belay check, belay plan and belay status.";

@@ -1,3 +1,6 @@
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
+
 use std::path::{Path, PathBuf};
 
 /// The paths on a node. All absolute paths come from here, so that a test can use a directory of its own.
@@ -9,8 +12,8 @@ pub struct Places {
     pub root: PathBuf,
     /// What Belay remembers on the node: `/var/lib/belay/node`.
     pub state: PathBuf,
-    /// The copy of the helper that Belay's units start: `/usr/local/sbin/belay-helper`. With SELinux, a service may act
-    /// only if its program is in a directory for programs.
+    /// The copy of the helper that Belay's units start: `sbin/belay-helper` below one of `PREFIXES`. With SELinux, a
+    /// service may act only if its program is in a directory for programs.
     pub helper: PathBuf,
     /// The executable of this process, which `fence` installs.
     pub own_exe: PathBuf,
@@ -50,6 +53,9 @@ impl Places {
     pub fn host() -> Self {
         let mut places = Self::under(Path::new("/"));
         places.own_exe = "/proc/self/exe".into();
+        places.helper = place_of_helper(&std::fs::read_to_string(places.boot_unit()).unwrap_or_default(), is_read_only);
+        // NixOS has its programs only there.
+        places.programs.push("/run/current-system/sw/bin".into());
         places.systemctl = "systemctl".into();
         places.journalctl = "journalctl".into();
         places.timedatectl = "timedatectl".into();
@@ -90,6 +96,11 @@ impl Places {
     #[must_use]
     pub const fn is_clone(&self) -> bool {
         self.machine.is_some()
+    }
+
+    #[must_use]
+    pub fn are_units_read_only(&self) -> bool {
+        is_read_only(&self.units)
     }
 
     #[must_use]
@@ -150,4 +161,33 @@ impl Places {
 /// Decodes a path from mountinfo, where the kernel escapes these four characters.
 pub(crate) fn mount_point(text: &str) -> PathBuf {
     text.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\").into()
+}
+
+/// An open run keeps the place that its boot unit names, also if an earlier one can be written to by now.
+fn place_of_helper(boot_unit: &str, is_read_only: impl Fn(&Path) -> bool) -> PathBuf {
+    let all = belay_wire::PREFIXES.map(|prefix| Path::new(prefix).join("sbin/belay-helper"));
+    let named = all.iter().find(|path| boot_unit.contains(&format!("ExecStart={} ", path.display())));
+    let [usual, ..] = &all;
+    named.or_else(|| all.iter().find(|path| !path.parent().is_some_and(&is_read_only))).unwrap_or(usual).clone()
+}
+
+/// Whether not even root can create a file in this directory, which need not exist yet. `PERM` means an immutable one.
+fn is_read_only(dir: &Path) -> bool {
+    dir.ancestors()
+        .find(|dir| dir.exists())
+        .is_some_and(|dir| matches!(access(dir, Access::WRITE_OK), Err(Errno::ROFS | Errno::PERM)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_helper_goes_to_the_first_place_that_takes_it_and_stays_there_for_its_run() {
+        let place = |unit, closed: &[&str]| place_of_helper(unit, |dir| closed.iter().any(|it| dir.starts_with(it)));
+        assert_eq!(place("", &[]), Path::new("/usr/local/sbin/belay-helper"));
+        assert_eq!(place("", &["/usr"]), Path::new("/opt/sbin/belay-helper"));
+        assert_eq!(place("", &["/usr", "/opt"]), Path::new("/var/lib/belay/sbin/belay-helper"));
+        assert_eq!(place("ExecStart=/opt/sbin/belay-helper recover\n", &[]), Path::new("/opt/sbin/belay-helper"));
+    }
 }

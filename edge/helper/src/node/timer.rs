@@ -15,6 +15,7 @@ use crate::files::places::Places;
 use crate::node::interlock::{is_text, mounts_of_data, quoted, starts_delivered_helper};
 use crate::node::lease::Lease;
 use crate::node::step::Step;
+use crate::node::units::has_no_units;
 
 /// The guard's service and timer, each with the text that its file must have.
 fn units(step: &Step<'_>) -> [(PathBuf, String); 2] {
@@ -74,6 +75,9 @@ pub(crate) fn remove(places: &Places) -> Result<(), Fault> {
     // A clone has no guard. The timer would be that of a live run on the same machine.
     if places.is_clone() {
         return Ok(());
+    }
+    if has_no_units(places) {
+        return Lease::remove(places);
     }
     // This fails if the timer is not loaded, and then there is nothing to stop. A timer that keeps running is
     // harmless: it only looks at a run that has ended.

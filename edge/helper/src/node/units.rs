@@ -14,6 +14,9 @@ pub(crate) fn remove_units(places: &Places, unit: &str) -> Result<(), Fault> {
     if !mutated(Mutant::CommitLeavesGuard) {
         timer::remove(places)?;
     }
+    if has_no_units(places) {
+        return Ok(());
+    }
     let interlock = places.interlock(unit);
     for path in [places.boot_unit_wanted(), places.boot_unit(), interlock.clone()] {
         durable::remove(&path).attempt(|| format!("{} could not be removed", path.display()))?;
@@ -23,4 +26,9 @@ pub(crate) fn remove_units(places: &Places, unit: &str) -> Result<(), Fault> {
         durable::remove_if_empty(dir).attempt(|| "the directory of units could not be made durable")?;
     }
     daemon_reload(places)
+}
+
+/// Whether this system takes no units, so that a run has none. Linux would refuse to remove even a file that is not there.
+pub(crate) fn has_no_units(places: &Places) -> bool {
+    places.are_units_read_only() && !places.boot_unit().exists()
 }

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use belay_facts::{DatastoreKind, NodeRole};
+use belay_facts::{DatastoreKind, NodeRole, WayClass};
 use belay_journal::durable;
 use belay_steps::Fence;
 use belay_wire::{Fault, FenceProof};
@@ -22,6 +22,7 @@ use crate::node::interlock::{
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
 use crate::node::step::{Step, has_own_data, needs_others, start_reserve};
+use crate::node::units::has_no_units;
 
 /// Bytes for the journal's records, the list of lost objects and the row that a put-back writes. This space is freed
 /// when the run turns back.
@@ -33,9 +34,10 @@ impl Effect for Fence {
         let held = Holder::read(step.places)?
             .is_some_and(|holder| holder.run == step.mutation.run && holder.generation == step.mutation.generation);
         let interlock = step.places.interlock(&step.target().unit);
-        let there = is_text(&interlock, &interlock_text(step))
+        let has_units = is_text(&interlock, &interlock_text(step))
             && is_text(&step.places.boot_unit(), &boot_unit_text(step))
-            && step.places.boot_unit_wanted().is_symlink()
+            && step.places.boot_unit_wanted().is_symlink();
+        let there = (has_units || does_without_units(step))
             && has_same_content(&step.places.own_exe, &step.places.helper)
             && (!needs_reserve(step) || reserve == 0 || step.reserve().exists());
         match (&step.run().fenced, held && there) {
@@ -85,7 +87,9 @@ impl Effect for Fence {
             durable::create_dir(&dir, 0o755).attempt(|| format!("{} could not be created", dir.display()))?;
         }
         install_helper(places)?;
-        install_interlock(step)?;
+        if !does_without_units(step) {
+            install_interlock(step)?;
+        }
         let reserved = if needs_reserve(step) { reserve_space(&step.reserve(), reserve)? } else { 0 };
         if step.run().seen_at_turn.is_none() {
             reserve_space(&step.second_reserve(), SECOND_RESERVE)?;
@@ -102,6 +106,11 @@ impl Effect for Fence {
     fn remembered(run: &NodeRun, proof: &FenceProof) -> bool {
         run.fenced.as_ref() == Some(proof)
     }
+}
+
+/// A backup exchanges nothing, so it also works on a system that takes no units.
+fn does_without_units(step: &Step<'_>) -> bool {
+    step.target().way_back == WayClass::Untouched && has_no_units(step.places)
 }
 
 /// Bytes that K3s needs to start with etcd. On a full disk no version starts without them, not even the old one. K3s

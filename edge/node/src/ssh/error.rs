@@ -22,7 +22,7 @@ pub enum SshError {
     #[error("the helper {path} is built for {ours}, but {to} is {theirs}")]
     Arch { to: Destination, path: String, ours: &'static str, theirs: String },
     #[error("the helper could not be installed at {path} on {to}: {says}")]
-    Upload { to: Destination, path: &'static str, says: String },
+    Upload { to: Destination, path: String, says: String },
     #[error("no local port could be forwarded to the API server {server} of {to}: {says}")]
     Forward { to: Destination, server: String, says: String },
     #[error("{to} did not answer over SSH: {says}")]
@@ -71,7 +71,7 @@ impl SshError {
                 login_arguments(to),
                 login_command(to)
             ),
-            Self::Unreachable { to, .. } | Self::Silent { to, .. } => {
+            Self::Unreachable { to, .. } | Self::Silent { to, .. } | Self::Forward { to, .. } => {
                 format!("try it by hand: {} true", login_command(to))
             }
             Self::NoSsh { .. } => {
@@ -87,9 +87,7 @@ impl SshError {
             Self::Arch { theirs, .. } => {
                 format!("name a helper for {theirs} with BELAY_HELPER=/path, or run belay on the node")
             }
-            Self::Forward { .. } => {
-                "sshd on the node must allow it: AllowTcpForwarding yes or local in its sshd_config".to_owned()
-            }
+
             Self::HostKeyRevoked { .. } | Self::Upload { .. } => return None,
         })
     }

@@ -32,7 +32,7 @@ impl Ssh {
     pub(super) async fn take_kept(to: &Destination) -> Option<Self> {
         let (_, ssh) = {
             let mut kept = kept();
-            let place = kept.iter().rposition(|(_, ssh)| ssh.to == *to)?;
+            let place = kept.iter().rposition(|(_, ssh)| ssh.to == *to && !ssh.has_lost_relay())?;
             kept.remove(place)
         };
         ssh.run("true", &[], None, ANSWER).await.is_ok_and(|output| output.code == 0).then_some(ssh)

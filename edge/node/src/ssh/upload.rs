@@ -2,7 +2,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use belay_facts::{Architecture, Digest};
-use belay_wire::HELPER_PATH;
+use belay_wire::{HELPER_PATH, PREFIXES};
 
 use super::error::printable;
 use super::{ASK, Ssh, SshError};
@@ -12,18 +12,18 @@ use crate::own_helper::find_helper;
 /// Enough to send the helper, which has 7 MB, at 50 kB/s.
 const UPLOAD: Duration = Duration::from_secs(180);
 
-/// Prints the owner, mode and digest of the installed helper. Root will run this file, so no other user may be able to
-/// change it.
-const INSPECT: &str = r#"if [ -f "$1" ]; then stat -Lc '%u %a' -- "$1"; sha256sum <"$1"; fi"#;
+/// Chooses a prefix: the first that has this helper or takes it. `$1` is the digest. Prints the path, and `ok` if the helper is
+/// there. Root will run this file, so no other user may be able to change it.
+const INSPECT: &str = r#"umask 022; h=$1; shift; for p; do d=$p/lib/belay; f=$d/belay-helper; if [ -f "$f" ] && [ "$(stat -Lc '%u %a' -- "$f") $(sha256sum <"$f")" = "0 755 $h  -" ]; then echo "$f ok"; exit; fi; if { [ "${p##*/}" != belay ] || mkdir -p -m 700 -- "$p"; } && mkdir -p -- "$d" && touch -c -- "$d"; then echo "$f"; exit; fi; done; exit 1"#;
 
 /// Writes the helper to a temporary file, verifies its digest, and renames it. So the path never has an incomplete or
 /// unverified helper. A bare `sync` would also wait for all other disks, and for ever for a dead share.
 const INSTALL: &str = r#"set -eu; umask 022; d=${1%/*}; mkdir -p -- "$d"; find "$d" -maxdepth 1 -name '.belay-helper.*' -mmin +60 -delete || true; t=$(mktemp "$d/.belay-helper.XXXXXX"); trap 'rm -f -- "$t"' EXIT; cat >"$t"; h=$(sha256sum <"$t"); [ "${h%% *}" = "$2" ] || { echo "it arrived as ${h%% *} instead of $2" >&2; exit 65; }; chown 0:0 "$t"; chmod 0755 "$t"; sync "$t"; mv -f -- "$t" "$1"; sync "$d""#;
 
 impl Ssh {
-    /// Installs this coordinator's helper on the node, unless exactly the same file is there already.
-    pub(super) async fn install_helper(&self) -> Result<(), SshError> {
-        let fail = |says: String| SshError::Upload { to: self.to.clone(), path: HELPER_PATH, says };
+    /// Installs this coordinator's helper on the node, unless exactly the same file is there already. Returns its path.
+    pub(super) async fn install_helper(&self) -> Result<String, SshError> {
+        let fail = |says: String| SshError::Upload { to: self.to.clone(), path: HELPER_PATH.to_owned(), says };
         let machine = Architecture::of_kernel(&self.machine);
         let path = find_helper(machine).map_err(|error: LinkError| fail(error.to_string()))?;
         let read = tokio::fs::read(&path).await;
@@ -31,16 +31,18 @@ impl Ssh {
         self.ensure_fits(&path, &helper)?;
         let digest = Digest::of(&helper).to_string();
         let digest = digest.strip_prefix("sha256:").unwrap_or(&digest);
-        let installed = self.run_as_root(INSPECT, &[HELPER_PATH], None, ASK).await?;
-        if installed.code != 0 {
-            return Err(fail(format!("the present one could not be read: {}", printable(&installed.stderr))));
+        let found = self.run_as_root(INSPECT, &[&[digest][..], &PREFIXES].concat(), None, ASK).await?;
+        let path = match found.stdout.split_whitespace().collect::<Vec<_>>()[..] {
+            [path, "ok"] => return Ok(path.to_owned()),
+            [path] => path.to_owned(),
+            _ => return Err(fail(format!("none of {} takes it: {}", PREFIXES.join(", "), printable(&found.stderr)))),
+        };
+        let result = self.run_as_root(INSTALL, &[&path, digest], Some(&helper), UPLOAD).await?;
+        if result.code == 0 {
+            Ok(path)
+        } else {
+            Err(SshError::Upload { to: self.to.clone(), path, says: printable(&result.stderr) })
         }
-        let words: Vec<&str> = installed.stdout.split_whitespace().take(3).collect();
-        if words == ["0", "755", digest] {
-            return Ok(());
-        }
-        let result = self.run_as_root(INSTALL, &[HELPER_PATH, digest], Some(&helper), UPLOAD).await?;
-        if result.code == 0 { Ok(()) } else { Err(fail(printable(&result.stderr))) }
     }
 
     /// Refuses a helper for another architecture. The node would only report `Exec format error`, which does not

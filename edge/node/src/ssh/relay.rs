@@ -1,0 +1,89 @@
+//! Reaches the ports of a node whose SSH server forbids forwards, through one more command of the same login.
+
+use std::io::{self, Read as _};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+
+use belay_wire::Relay;
+use openssh::{Child, Session, Stdio};
+
+use super::{ASK, Ssh};
+
+pub(super) struct RelayedPorts {
+    relay: Arc<Relay>,
+    input: UnixStream,
+    ports: Mutex<Vec<u16>>,
+    _child: Child<Arc<Session>>,
+}
+
+impl Ssh {
+    /// `None` unless a forward was tried and failed. OpenSSH accepts any, and its server refuses only when somebody connects.
+    pub(super) async fn relay_if_forbidden(&self) -> Option<RelayedPorts> {
+        if self.only_plans {
+            return None;
+        }
+        let ((input, stdin), (mut output, stdout)) = (UnixStream::pair().ok()?, UnixStream::pair().ok()?);
+        let [stdin, stdout] = [stdin, stdout].map(|end| Stdio::from(OwnedFd::from(end)));
+        let child = tokio::time::timeout(ASK, self.run_helper("relay", stdin, stdout)).await.ok()?.ok()?;
+        let (output, trial) = in_a_thread(move || {
+            let mut port = [0; 2];
+            output.set_read_timeout(Some(ASK))?;
+            output.read_exact(&mut port)?;
+            output.set_read_timeout(None)?;
+            Ok((output, u16::from_be_bytes(port)))
+        })
+        .await?;
+        let here = self.forward(&format!("127.0.0.1:{trial}")).await.ok()?;
+        let answer = in_a_thread(move || {
+            let mut trial = TcpStream::connect((Ipv4Addr::LOCALHOST, here))?;
+            trial.set_read_timeout(Some(ASK))?;
+            trial.read_exact(&mut [0])
+        });
+        if answer.await.is_some() {
+            return None;
+        }
+        log::debug!("{} forbids port forwards, so its helper carries the connections", self.to);
+        let relay = Relay::new(input.try_clone().ok()?);
+        let receiver = Arc::clone(&relay);
+        // The node must not reach anything through this machine.
+        thread::spawn(move || receiver.receive(output, |_| None));
+        Some(RelayedPorts { relay, input, ports: Mutex::default(), _child: child })
+    }
+}
+
+async fn in_a_thread<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Option<T> {
+    tokio::task::spawn_blocking(work).await.ok()?.ok()
+}
+
+impl RelayedPorts {
+    /// Opens a local port that leads to `address`, as the node sees that.
+    pub(super) fn open(self: &Arc<Self>, address: &str) -> io::Result<u16> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let port = listener.local_addr()?.port();
+        self.ports.lock().unwrap_or_else(PoisonError::into_inner).push(port);
+        let (owner, relay, address) = (Arc::downgrade(self), Arc::clone(&self.relay), address.to_owned());
+        thread::spawn(move || {
+            for client in listener.incoming().take_while(|_| owner.strong_count() > 0).flatten() {
+                relay.carry(client, &address);
+            }
+        });
+        Ok(port)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.relay.has_ended()
+    }
+}
+
+impl Drop for RelayedPorts {
+    fn drop(&mut self) {
+        let _ = self.input.shutdown(Shutdown::Both);
+        // A connection wakes the thread of each port, which then ends.
+        for port in self.ports.get_mut().unwrap_or_else(PoisonError::into_inner) {
+            let _ = TcpStream::connect((Ipv4Addr::LOCALHOST, *port));
+        }
+    }
+}
