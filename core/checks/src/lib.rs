@@ -29,7 +29,7 @@ pub use config::fix::{ConfigEdit, ConfigFix, DropIn, NeedsYou, Reason, config_fi
 pub use config::patch::{PatchError, config_patch};
 pub use findings::accepted::{Acceptance, Policy};
 pub use findings::error::KnowledgeError;
-pub use findings::finding::{Finding, Severity, Verdict, blocks, reaches_limit, worst};
+pub use findings::finding::{Finding, Severity, Verdict, blocks, only_lack_facts, reaches_limit, worst};
 pub use knowledge::age::{Age, Aged};
 pub use knowledge::bundle::Bundle;
 pub use knowledge::clash::Clash;

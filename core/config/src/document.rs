@@ -41,17 +41,26 @@ pub(crate) enum Unreadable {
 /// # Errors
 /// If K3s would not start with this file.
 pub(crate) fn entries(text: &str) -> Result<Vec<Entry>, Unreadable> {
+    read(text, false)
+}
+
+/// The same for a file that K3s reads into types of Go. There `<<` works, and a list is no document.
+pub(crate) fn merged_entries(text: &str) -> Result<Vec<Entry>, Unreadable> {
+    read(text, true)
+}
+
+fn read(text: &str, is_typed: bool) -> Result<Vec<Entry>, Unreadable> {
     let mut options = Options::default();
     options.emit_comments = false;
     let events = Parser::new_from_str_with_options(text, options);
-    let mut reader = Reader { events, anchors: BTreeMap::new(), values: 0 };
+    let mut reader = Reader { events, anchors: BTreeMap::new(), values: 0, is_typed };
     loop {
         match reader.next()? {
             (Event::StreamStart | Event::DocumentStart(..), _) => {}
             (Event::StreamEnd | Event::DocumentEnd, _) => return Ok(Vec::new()),
             (Event::MappingStart(..), _) => return reader.entries(0),
             // If the document is a list, K3s reads each element as a key without a name.
-            (Event::SequenceStart(..), line) => {
+            (Event::SequenceStart(..), line) if !is_typed => {
                 return reader.list(line, 0)?.into_iter().map(|element| entry_without_name(&element, line)).collect();
             }
             (Event::Scalar(text, ScalarStyle::Plain, _, None), _)
@@ -79,6 +88,7 @@ struct Reader<'a> {
     events: Parser<'a, StrInput<'a>>,
     anchors: BTreeMap<usize, Value>,
     values: usize,
+    is_typed: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -107,6 +117,12 @@ impl<'a> Reader<'a> {
             // K3s' library checks that `<<` refers to a map, but then drops the merged keys.
             } else if !is_map(&value) {
                 return Err(Unreadable::Merge(line));
+            } else if self.is_typed {
+                let maps = if let Value::List(maps) = value { maps } else { vec![value] };
+                for map in maps {
+                    let Value::Map(merged) = map else { continue };
+                    entries.extend(merged.into_iter().map(|(key, value)| Entry { key, value, line: number(line) }));
+                }
             }
         }
     }

@@ -12,6 +12,7 @@ mod export;
 mod files;
 mod flags;
 mod node_annotations;
+mod registries;
 mod secrets;
 mod value;
 
@@ -22,4 +23,5 @@ pub use export::Export;
 pub use files::{ConfigFile, Merged};
 pub use flags::{Flag, Kind, flag};
 pub use node_annotations::{prefer_reported_values, told};
+pub use registries::refusal_of_registries;
 pub use secrets::{MASKED, masked, masked_argv};

@@ -77,6 +77,12 @@ pub struct ExternalFacts {
     /// `KINE_SCHEMA_MIGRATION` in the environment of K3s; `None` if it asks for no migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema_migration: Option<u64>,
+    /// A new connection got a session that was there before, as it does from PgBouncer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub behind_pooler: bool,
+    /// The settings of the database server that kine does not support, as `NAME=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsupported: Vec<String>,
 }
 
 impl DatastoreFacts {

@@ -360,4 +360,10 @@ pub struct HelperFacts {
     /// Why the system asks for a reboot, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asks_for_reboot: Option<String>,
+    /// Nobody can write to `/etc/systemd/system`, as on NixOS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub units_read_only: bool,
+    /// Why facts of this node are missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<crate::Unread>,
 }

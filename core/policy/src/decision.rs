@@ -174,6 +174,16 @@ impl Work {
         let says = format!("the upgrade to {} cannot begin: {why}", self.situation.release);
         Outlook { next, ..Outlook::new(State::Blocked, says).about(&self.situation.release) }
     }
+
+    /// Nothing is known to be wrong, so people hear of it only if it lasts.
+    #[must_use]
+    pub fn waits_for_facts(&self, next: Vec<String>) -> Outlook {
+        let says = format!(
+            "the upgrade to {} waits: some facts could not be read, and the next pass tries again",
+            self.situation.release
+        );
+        Outlook { next, ..Outlook::new(State::NoAnswer, says).about(&self.situation.release) }
+    }
 }
 
 impl Decision {

@@ -59,10 +59,10 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A plan logs in to every node, so passes outside the window try one only every hour.
+    /// A plan logs in to every node, so passes outside the window try one only every hour. A missing fact is asked for at once.
     #[must_use]
     pub fn is_fresh(&self, now: Timestamp) -> bool {
-        now.duration_since(self.at).abs() < SignedDuration::from_hours(1)
+        self.outlook.state != State::NoAnswer && now.duration_since(self.at).abs() < SignedDuration::from_hours(1)
     }
 }
 

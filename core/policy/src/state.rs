@@ -19,7 +19,7 @@ pub enum State {
     NeedsHuman,
     /// The policy is wrong or missing.
     Invalid,
-    /// The API, the channel server or the time server does not answer.
+    /// The API, the channel server or the time server does not answer, or a fact could not be read.
     NoAnswer,
 }
 

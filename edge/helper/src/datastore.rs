@@ -4,6 +4,7 @@
 pub(crate) mod bootstrap;
 pub(crate) mod etcd;
 pub(crate) mod external;
+pub(crate) mod facts;
 pub(crate) mod growth;
 pub(crate) mod home;
 pub(crate) mod live;

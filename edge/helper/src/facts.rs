@@ -33,5 +33,6 @@ pub(crate) mod start_inputs;
 pub(crate) mod surroundings;
 pub(crate) mod token;
 pub(crate) mod unit;
+pub(crate) mod unit_edits;
 pub(crate) mod userland;
 pub(crate) mod version;

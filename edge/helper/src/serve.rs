@@ -273,6 +273,7 @@ fn answer_request<W: Write>(
         Request::AdoptBackup { run, within, manifests } => {
             Ok(Reply::Restorables(vec![imported::adopt(places, run, manifests, within.duration())?]))
         }
+        Request::Integrity => crate::datastore::facts::integrity(places).map(|said| Reply::Integrity { said }),
         Request::Userland => Ok(Reply::Userland(crate::facts::userland::userland(places)?)),
         Request::ConfigExport => config_export::config_export(places).map(Reply::ConfigExport),
         Request::Abandon { run, look: true } => Ok(Reply::Abandonment(abandon::preview(places, run)?)),

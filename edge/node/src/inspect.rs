@@ -1,4 +1,6 @@
-use belay_facts::{NodeFacts, Span, Unread};
+use std::time::{Duration, Instant};
+
+use belay_facts::{DatastoreKind, NodeFacts, Span, Unread};
 use belay_wire::{Credentials, Inspection, Reply, Request};
 
 use crate::without_root::{is_denied, without_root};
@@ -7,6 +9,10 @@ use crate::{Link, LinkError, certificates};
 /// How long the helper may take to read all facts of a node. The integrity check of a large database takes longest.
 const INSPECT: Span = Span::seconds(120);
 const ASK: Span = Span::seconds(15);
+/// A busy datastore may miss one question. Belay asks so often, with this pause, while the last try began within this time.
+const TRIES: u32 = 3;
+const PAUSE: Duration = Duration::from_millis(500);
+const ASK_AGAIN_WITHIN: Duration = Duration::from_secs(15);
 
 /// The facts of a node, and what the helper could not read.
 #[derive(Clone, Debug)]
@@ -27,6 +33,31 @@ impl Link {
     /// # Errors
     /// If the node does not answer. A fact that cannot be read gives a note, not an error.
     pub async fn inspect(&mut self, now: jiff::Timestamp) -> Result<Inspected, LinkError> {
+        let begun = Instant::now();
+        for _ in 1..TRIES {
+            let inspected = self.inspect_once(now).await?;
+            if !may_be_busy(&inspected.node) || begun.elapsed() > ASK_AGAIN_WITHIN {
+                return Ok(inspected);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        self.inspect_once(now).await
+    }
+
+    /// Gives the check of SQLite more time, if the facts had too little. Without an answer it stays unfinished.
+    pub async fn finish_integrity_check(&mut self, node: &mut NodeFacts) {
+        if let Some(datastore) = node
+            .datastore
+            .as_mut()
+            .filter(|it| it.kind == DatastoreKind::Sqlite && it.keys.is_some() && it.integrity.is_none())
+            && let Ok(Reply::Integrity { said }) =
+                self.call(&Request::Integrity, "check its datastore", INSPECT, |_| {}).await
+        {
+            datastore.integrity = said;
+        }
+    }
+
+    async fn inspect_once(&mut self, now: jiff::Timestamp) -> Result<Inspected, LinkError> {
         let what = "report its facts";
         let Reply::Inspection(inspection) = self.call(&Request::Inspect, what, INSPECT, |_| {}).await? else {
             return Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() });
@@ -63,4 +94,14 @@ impl Link {
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
     }
+}
+
+/// Whether a running K3s has left a question open that it may answer in a moment.
+fn may_be_busy(node: &NodeFacts) -> bool {
+    let is_silent = node.datastore.as_ref().is_some_and(|it| {
+        it.etcd.as_ref().is_some_and(|etcd| etcd.healthy == Some(false))
+            || it.external.as_ref().is_some_and(|it| it.problem.is_some())
+    });
+    node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
+        && (is_silent || !node.helper.unread.is_empty())
 }

@@ -59,7 +59,17 @@ pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<
     if std::env::var("BELAY_REFUSE").is_ok_and(|release| release == plan.to.tag()) {
         return Err(Error::refused(format!("a test refuses {}", plan.to)));
     }
-    let (Begin::New(_), Some(first)) = (&prepared.begin, plan.nodes.first()) else { return Ok(()) };
+    let (Begin::New(facts), Some(first)) = (&prepared.begin, plan.nodes.first()) else { return Ok(()) };
+    let is_planned = |name: &str| prepared.is_on_clone() || plan.nodes.iter().any(|node| node.node() == name);
+    if first.goal != Goal::Backup
+        && let Some(node) = facts.nodes.iter().find(|node| node.helper.units_read_only && is_planned(&node.name))
+    {
+        return Err(Error::refused(format!(
+            "/etc/systemd/system is read-only on {}, so Belay cannot install the units that guard a run",
+            node.name
+        ))
+        .with_hint("let the system's own tools change K3s there. Before that, type: belay check && belay backup"));
+    }
     if prepared.is_on_clone() || only_looks(first.goal) {
         return Ok(());
     }

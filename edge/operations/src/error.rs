@@ -103,6 +103,11 @@ impl Error {
         self
     }
 
+    /// Whether findings block only because facts are missing.
+    pub(crate) fn only_lacks_facts(&self) -> bool {
+        matches!(self.detail.as_deref(), Some(Detail::Blocked { findings, .. }) if belay_checks::only_lack_facts(findings))
+    }
+
     /// Puts the file's name before the message.
     #[must_use]
     pub fn with_file(mut self, file: &std::path::Path) -> Self {

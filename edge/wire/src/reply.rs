@@ -100,6 +100,10 @@ pub enum Reply {
     Abandonment(Abandonment),
     Objects(Box<Inventory>),
     Userland(UserlandFacts),
+    /// `ok`, or SQLite's complaints; `None` if the time was not enough.
+    Integrity {
+        said: Option<String>,
+    },
     ConfigExport(String),
     /// In bytes.
     Usage {

@@ -137,7 +137,7 @@ fn full_finding(finding: &Finding, style: Style) -> String {
     let mut out = style.paragraph(mark(finding), &format!("{}  {}", finding.severity, statement(finding)));
     let mut line = |label: &str, text: &str| labelled_line(&mut out, label, text, style);
     if !style.brief {
-        line("means", &finding.means);
+        line(if finding.verdict == Verdict::Unknown { "if so" } else { "means" }, &finding.means);
     }
     for (index, seen) in finding.evidence.iter().take(MAX_EVIDENCE).enumerate() {
         line(if index == 0 { "seen" } else { "" }, seen);
@@ -145,10 +145,7 @@ fn full_finding(finding: &Finding, style: Style) -> String {
     if finding.evidence.len() > MAX_EVIDENCE {
         line("", &format!("and {} more", finding.evidence.len() - MAX_EVIDENCE));
     }
-    // Without its meaning, the fix of what may not be so could do harm.
-    if !(style.brief && finding.verdict == Verdict::Unknown) {
-        line("fix", &finding.fix);
-    }
+    line("fix", &finding.fix);
     out
 }
 

@@ -128,8 +128,11 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.datastore.kind", "`datastore-endpoint` of the configuration, and what is in `DATA/server/db`"),
     ("node.datastore.path", "the same"),
     ("node.datastore.size", "the files of it"),
-    ("node.datastore.integrity", "SQLite's `quick_check`; of etcd every page of `member/snap/db`"),
-    ("node.datastore.revision", "kine's table, or etcd's keys, read without either"),
+    (
+        "node.datastore.integrity",
+        "SQLite's `quick_check`; of an etcd that cannot be asked, every page of `member/snap/db`",
+    ),
+    ("node.datastore.revision", "kine's table; etcd's `/v3/kv/txn` by `curl`, or else its file"),
     ("node.datastore.keys", "the same"),
     ("node.datastore.endpoint_file", "`datastore-endpoint` of the configuration"),
     ("node.datastore.apart", "links, and the mounts in `/proc/self/mountinfo`, on the way to it"),

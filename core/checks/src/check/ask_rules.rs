@@ -66,8 +66,10 @@ fn evaluate_rules(facts: &Facts, edge: &Edge, knowledge: &Knowledge, policy: &Po
     // Without facts of any node, a rule about nodes must be unknown: silence would mean that all nodes are fine.
     let (of_nodes, others): (Vec<&Rule>, Vec<&Rule>) =
         rules.into_iter().partition(|rule| rule.scope == Scope::Node && !facts.nodes.is_empty());
+    let all_unread: Vec<Unread> =
+        facts.unread.iter().chain(facts.nodes.iter().flat_map(|node| &node.helper.unread)).cloned().collect();
     let mut findings: Vec<Finding> =
-        others.iter().filter_map(|rule| evaluate(rule, None, &once, &facts.unread)).collect();
+        others.iter().filter_map(|rule| evaluate(rule, None, &once, &all_unread)).collect();
     for node in &facts.nodes {
         let situation = once.with(json!({ "node": variables::node_variable(node, &facts.unread) }));
         let unread = unread_on(node, facts);
@@ -85,7 +87,12 @@ fn evaluate_rules(facts: &Facts, edge: &Edge, knowledge: &Knowledge, policy: &Po
 /// besides being a finding of its own.
 fn unread_on(node: &NodeFacts, facts: &Facts) -> Vec<Unread> {
     let unread_file = |why: &String| Unread::new("node.config", why, Some("Correct the file.".to_owned()));
-    node.config.unreadable.iter().map(unread_file).chain(facts.unread.iter().cloned()).collect()
+    node.config
+        .unreadable
+        .iter()
+        .map(unread_file)
+        .chain(node.helper.unread.iter().chain(&facts.unread).cloned())
+        .collect()
 }
 
 /// Returns `None` if the rule found nothing.
@@ -95,9 +102,11 @@ fn evaluate_rule(rule: &Rule, node: Option<&String>, situation: &Situation<'_>, 
         Answer::Yes => (Verdict::Yes, None),
         Answer::Unknown(why) => (Verdict::Unknown, Some(why)),
     };
-    let fix = match verdict {
-        Verdict::Unknown => rule.unknown.as_ref().unwrap_or(&rule.fix),
-        Verdict::Yes => &rule.fix,
+    // The cure of a fault that nobody has seen can do harm.
+    let fix = match (&reason, &rule.unknown) {
+        (None, _) => rule.fix.fill(situation),
+        (Some(_), Some(unknown)) => unknown.fill(situation),
+        (Some(why), None) => unread::how_to_find_out(why).to_owned(),
     };
     // Evidence states what is wrong, and with a missing fact nobody knows that.
     let evidence = rule.evidence.as_ref().filter(|_| verdict == Verdict::Yes);
@@ -110,7 +119,7 @@ fn evaluate_rule(rule: &Rule, node: Option<&String>, situation: &Situation<'_>, 
         verdict,
         node: node.cloned(),
         means: rule.means.fill(situation),
-        fix: fix.fill(situation),
+        fix,
         evidence: reason.into_iter().chain(seen.iter().flat_map(value_in_words)).collect(),
         cases: rule.cases.clone(),
         sources: rule.sources.clone(),

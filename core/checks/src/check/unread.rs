@@ -62,6 +62,15 @@ fn remove_member(variable: &mut Json, path: &str) {
     }
 }
 
+/// What to do about a missing fact for which nobody has recorded a fix. `why` names the fact.
+pub(crate) fn how_to_find_out(why: &str) -> &'static str {
+    if why.starts_with("not known: edge.") {
+        "Belay has not seen this fault. Its tables lack the release: `belay knowledge` shows their age."
+    } else {
+        "Belay has not seen this fault. Check again; `belay check --details` says what could not be read."
+    }
+}
+
 /// Adds to an unknown finding why its facts could not be read, and what to type so that Belay can read them.
 pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Situation<'_>, unread: &[Unread]) {
     if finding.verdict != Verdict::Unknown || unread.is_empty() {

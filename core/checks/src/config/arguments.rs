@@ -87,7 +87,17 @@ pub(crate) fn kubelet_arguments(config: &ConfigFacts) -> Vec<String> {
     let is_cgroup_setting =
         |setting: &&ComponentSetting| setting.component == "kubelet" && setting.name == "failCgroupV1";
     let in_file = config.components.iter().filter(is_cgroup_setting);
-    in_file.map(|setting| format!("fail-cgroupv1={}", setting.value)).chain(arguments).collect()
+    in_file.map(|setting| format!("fail-cgroupv1={}", setting.value)).chain(arguments).map(with_plain_false).collect()
+}
+
+/// Go and YAML have several spellings of `false`.
+fn with_plain_false(argument: String) -> String {
+    let is_off = |value: &str| ["false", "f", "0", "no", "off"].contains(&value.to_lowercase().as_str());
+    if argument.trim_start_matches('-').strip_prefix("fail-cgroupv1=").is_some_and(is_off) {
+        "fail-cgroupv1=false".to_owned()
+    } else {
+        argument
+    }
 }
 
 fn parse_argument(component: &'static str, text: &str, place: String) -> Argument {

@@ -83,6 +83,12 @@ pub fn blocks(findings: &[Finding]) -> bool {
     worst(findings) == Some(Severity::Block)
 }
 
+/// Whether findings block only because facts are missing.
+#[must_use]
+pub fn only_lack_facts(findings: &[Finding]) -> bool {
+    blocks(findings) && findings.iter().all(|it| it.verdict == Verdict::Unknown || !blocks(std::slice::from_ref(it)))
+}
+
 /// Returns the worst severity among the findings that nobody accepted.
 #[must_use]
 pub fn worst(findings: &[Finding]) -> Option<Severity> {

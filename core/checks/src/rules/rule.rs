@@ -50,7 +50,7 @@ pub struct Rule {
     pub(crate) evidence: Option<Evidence>,
     pub(crate) means: Template,
     pub(crate) fix: Template,
-    /// What to do if the answer is unknown. `None` if `fix` is right in that case too.
+    /// What to do if the answer is unknown. `fix` is never shown then.
     pub(crate) unknown: Option<Template>,
 }
 
@@ -262,7 +262,7 @@ impl Rule {
         self.fix.in_words()
     }
 
-    /// Says what to do if the answer is unknown. `None` if that is the same as the fix.
+    /// Says what to do if the answer is unknown. `None` if the rule has no advice of its own.
     #[must_use]
     pub fn unknown(&self) -> Option<String> {
         self.unknown.as_ref().map(Template::in_words)

@@ -97,7 +97,7 @@ fn an_unreadable_configuration_makes_every_key_unknown() {
         Fixture::patched(json!({"node": {"cgroup": "v1", "config": {"unreadable": ["config.yaml: line 3"]}}}));
     let finding = fixture.finding("belay-cgroup-v1-kubelet").unwrap();
     assert_eq!(finding.verdict, Verdict::Unknown);
-    assert_eq!(finding.evidence, ["not known: node.kubelet_args", "config.yaml: line 3"]);
+    assert_eq!(finding.evidence, ["not known: node.config, node.kubelet_args", "config.yaml: line 3"]);
 }
 
 #[test]

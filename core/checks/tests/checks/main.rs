@@ -25,6 +25,8 @@ mod fixture;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
+mod healthy;
+#[cfg(test)]
 mod knowledge;
 #[cfg(test)]
 mod newer;

@@ -115,7 +115,9 @@ fn names(rule: &Rule) -> BTreeSet<String> {
 
 /// Facts whose absence is an answer: no run is open (`check.rs` tests that only root can know this), the user did not ask for a
 /// deep check, and the datastore has no problem, or is not an external one.
-const ABSENCE_IS_AN_ANSWER: [&str; 11] = [
+const ABSENCE_IS_AN_ANSWER: [&str; 12] = [
+    // `belay-sqlite-unchecked` tells of it.
+    "/nodes/0/datastore/integrity",
     // Facts that 6c6a90c saved lack it.
     "/nodes/0/around/kernel_log",
     "/nodes/0/helper/open_run",

@@ -75,3 +75,14 @@ fn canaries_and_waves_are_among_the_options_that_an_approval_covers() {
     );
     assert_eq!(options("atOnce: 3"), ["--at-once=3"]);
 }
+
+#[test]
+fn after_a_missing_fact_the_next_pass_plans_again_and_after_a_fault_it_does_not() {
+    let night = Situation { now: at("2027-01-09T03:00Z"), ..situation("") };
+    let Decision::Work(work) = decide(night, &Knowledge::embedded().unwrap().releases, &mut Memory::default()) else {
+        panic!("no work")
+    };
+    let holds =
+        |outlook| Refusal { at: work.situation.now, options: Vec::new(), outlook }.is_fresh(at("2027-01-09T03:15Z"));
+    assert_eq!([work.waits_for_facts(Vec::new()), work.blocked("a fault", Vec::new())].map(holds), [false, true]);
+}

@@ -1,10 +1,11 @@
 //! K3s' embedded etcd, read from its files: bbolt pages, the store on them, the log, and who is a member.
 //!
-//! Owns reading (nothing here needs etcd to run, its certificates or TLS) and two writes: the revision of a stopped copy,
+//! Owns reading (only `client` and `health` need etcd to run) and two writes: the revision of a stopped copy,
 //! and the files of one member that goes on from a snapshot.
 
 mod backwards;
 mod bolt;
+mod client;
 mod commit;
 mod health;
 mod members;
@@ -27,6 +28,7 @@ mod tests;
 #[cfg(feature = "fuzzing")]
 pub(crate) use bolt::seal;
 pub use bolt::{Bolt, BoltError, Bucket};
+pub(crate) use client::ask_content;
 #[cfg(feature = "fuzzing")]
 pub(crate) use health::told;
 #[cfg(feature = "fuzzing")]

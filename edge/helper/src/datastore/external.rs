@@ -7,8 +7,10 @@ mod etcdctl;
 mod exchange;
 mod mysql;
 mod postgres;
+mod refusal;
 mod rows;
 mod sql;
+mod system_cas;
 
 use std::path::Path;
 use std::time::Duration;
@@ -25,6 +27,7 @@ use crate::files::places::Places;
 
 pub(crate) use endpoint::{LEFT_OUT, kind_of, without_passwords};
 pub(crate) use exchange::Exchange;
+pub(crate) use refusal::refusal;
 pub(crate) use sql::Sql;
 
 /// How long the facts may take.
@@ -37,6 +40,8 @@ pub(crate) struct Told {
     lacks: Vec<String>,
     api_servers: Vec<String>,
     ids_left: Option<u64>,
+    behind_pooler: bool,
+    unsupported: Vec<String>,
     pub revision: Option<u64>,
     pub size: u64,
     /// The rows with the cluster's keys; `None` if they were not read.
@@ -64,6 +69,8 @@ pub(crate) fn look(places: &Places, found: &Installation, kind: DatastoreKind) -
         lacks: std::mem::take(&mut told.lacks),
         api_servers: std::mem::take(&mut told.api_servers),
         ids_left: told.ids_left,
+        behind_pooler: told.behind_pooler,
+        unsupported: std::mem::take(&mut told.unsupported),
         schema_migration: migration.and_then(|(_, value)| value.parse().ok()).filter(|level| *level > 0),
     };
     (facts, told)

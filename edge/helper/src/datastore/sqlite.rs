@@ -164,6 +164,9 @@ impl Database {
         match lines {
             Ok(lines) => Ok(Some(lines.join("; "))),
             Err(error) if error.sqlite_error_code() == Some(rusqlite::ErrorCode::OperationInterrupted) => Ok(None),
+            Err(error) if error.sqlite_error_code() == Some(rusqlite::ErrorCode::DatabaseCorrupt) => {
+                Ok(Some(error.to_string()))
+            }
             Err(error) => Err(failed(error)),
         }
     }

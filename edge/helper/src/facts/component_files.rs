@@ -44,6 +44,19 @@ pub(crate) fn component_settings(config: &ConfigFacts, refused: &mut Vec<String>
     settings
 }
 
+/// The settings in the folder that K3s gives its kubelet without being told.
+pub(crate) fn settings_in_drop_ins(data_dir: &Path) -> Vec<ComponentSetting> {
+    let settings = |path: PathBuf| shown_settings("kubelet", &path, &fs::read(&path).unwrap_or_default());
+    // K3s writes these anew at each start, from its defaults and from `kubelet-arg`.
+    let is_of_k3s =
+        |path: &PathBuf| ["00-k3s-defaults.conf", "10-cli-config.conf"].iter().any(|name| path.ends_with(name));
+    files(&data_dir.join("agent/etc/kubelet.conf.d"))
+        .into_iter()
+        .filter(|path| !is_of_k3s(path))
+        .flat_map(settings)
+        .collect()
+}
+
 /// The file itself, or the files that the kubelet reads in a directory, in its order.
 fn files(named: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(named) else { return vec![named.to_owned()] };

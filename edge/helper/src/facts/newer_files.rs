@@ -6,6 +6,7 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::facts::discovery::Installation;
+use crate::facts::unit_edits::is_written_by_a_program;
 use crate::files::clock::Now;
 use crate::files::places::Places;
 
@@ -45,7 +46,7 @@ impl NewerFiles {
         // Skip files that a package brought: their time is that of the package's build.
         drop_ins.retain(|path| {
             let own = Path::new(path).starts_with(&places.etc) || Path::new(path).starts_with(&places.run);
-            own && !path.ends_with(belay_wire::INTERLOCK) && is_newer(path, after)
+            own && !is_written_by_a_program(path) && is_newer(path, after)
         });
         let mut own = std::iter::once(&found.unit.fragment).chain(&found.unit.environment_files);
         let unit = own.any(|path| is_newer(path, after));
@@ -55,9 +56,14 @@ impl NewerFiles {
 
 /// The time of the last start, plus the margin. After a suspend this is later than the real start.
 fn last_start(places: &Places, found: &Installation) -> Option<Duration> {
+    by_wall_clock(places, found.unit.began?).map(|at| at + MARGIN)
+}
+
+/// A time of the monotonic clock as time since 1970.
+pub(crate) fn by_wall_clock(places: &Places, monotonic: Duration) -> Option<Duration> {
     let elapsed = clock_gettime(ClockId::Monotonic);
     let elapsed = Duration::new(u64::try_from(elapsed.tv_sec).ok()?, u32::try_from(elapsed.tv_nsec).ok()?);
-    start_by_wall_clock(&Now::read(places), elapsed, found.unit.began?).map(|at| at + MARGIN)
+    start_by_wall_clock(&Now::read(places), elapsed, monotonic)
 }
 
 /// Compares whole seconds, because some file systems store nothing finer.

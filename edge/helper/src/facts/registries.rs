@@ -2,7 +2,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use belay_config::decoded;
+use belay_config::{decoded, refusal_of_registries};
 use belay_facts::RegistryMirror;
 
 use crate::facts::discovery::Installation;
@@ -21,7 +21,7 @@ pub(crate) fn refusal(places: &Places, found: &Installation) -> Option<String> {
     let path = registries_file(places, Some(found));
     let why = match fs::read(&path) {
         Ok(bytes) => match decoded(&bytes) {
-            Some(text) => leaves(&text).is_none().then(|| "it is no YAML".to_owned()),
+            Some(text) => refusal_of_registries(&text),
             None => Some("it is neither UTF-8 nor UTF-16 with a byte order mark".to_owned()),
         },
         // Usually only root may read the file, and K3s runs as root.

@@ -8,8 +8,10 @@ use std::path::Path;
 
 use belay_facts::NodeRole;
 
+use crate::datastore::external;
 use crate::facts::discovery::Installation;
 use crate::facts::launch::{is_k3s, script};
+use crate::facts::registries;
 use crate::facts::servers::why_no_server_answers;
 use crate::facts::unit::Unit;
 use crate::files::places::Places;
@@ -49,6 +51,12 @@ pub(crate) fn missing_inputs(places: &Places, found: &Installation) -> Vec<Strin
     missing
 }
 
+/// Why the next start would refuse `registries.yaml` or the settings of the database.
+pub(crate) fn refusals(places: &Places, found: &Installation) -> Vec<String> {
+    let of_database = (found.role == NodeRole::Server).then(|| external::refusal(places, found)).flatten();
+    registries::refusal(places, found).into_iter().chain(of_database).collect()
+}
+
 fn setting<'a>(found: &'a Installation, key: &str) -> Option<&'a str> {
     found.config.last(key).filter(|value| !value.trim().is_empty())
 }
@@ -82,7 +90,7 @@ fn files_to_read(found: &Installation) -> Vec<(&'static str, &str)> {
 
 /// Whether neither this process nor the running K3s, which may have mounts of its own, finds the file. A relative path
 /// depends on where K3s works at that moment, so it is not judged.
-fn is_gone(places: &Places, found: &Installation, path: &str) -> bool {
+pub(crate) fn is_gone(places: &Places, found: &Installation, path: &str) -> bool {
     let Some(below_root) = path.strip_prefix('/') else { return false };
     let of_k3s = places.proc.join(found.unit.main_pid.to_string()).join("root").join(below_root);
     fs::metadata(path).is_err_and(|error| error.kind() != ErrorKind::PermissionDenied) && !of_k3s.exists()

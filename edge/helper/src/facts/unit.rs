@@ -54,7 +54,7 @@ pub struct Unit {
     pub assert_failed: bool,
     /// When the last start began, by the monotonic clock. `None` if the unit is neither active nor starting.
     pub began: Option<Duration>,
-    /// Whether the unit's files have changed since systemd read them.
+    /// `NeedDaemonReload`, which may be about another unit (`unit_edits.rs`).
     pub needs_reload: bool,
 }
 
@@ -134,6 +134,19 @@ impl Unit {
 #[must_use]
 pub(crate) fn is_shutting_down(places: &Places) -> bool {
     Unit::show(places, "shutdown.target").is_ok_and(|target| !target.is_down() || target.job != 0)
+}
+
+/// When systemd last began to read the units, at the boot or in a reload, by the monotonic clock.
+pub(crate) fn units_loaded_at(places: &Places) -> Option<Duration> {
+    let times = "UnitsLoadTimestampMonotonic,UnitsLoadStartTimestampMonotonic";
+    let shown = run_well(systemctl(places).args(["show", "--value", "-p", times]), SYSTEMCTL).ok()?;
+    shown
+        .stdout
+        .lines()
+        .filter_map(|line| line.parse().ok())
+        .filter(|micros| *micros > 0)
+        .max()
+        .map(Duration::from_micros)
 }
 
 /// Queues a job and does not wait for it. A K3s unit has no start timeout, so waiting could last for ever.

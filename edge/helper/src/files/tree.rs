@@ -94,7 +94,11 @@ impl<'a> TreeCopy<'a> {
                 continue;
             }
             let what = || format!("{} could not be copied", from.display());
-            let meta = fs::symlink_metadata(&from).attempt(what)?;
+            let meta = match fs::symlink_metadata(&from) {
+                // A tool that writes manifests has renamed its temporary file since the listing.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                meta => meta.attempt(what)?,
+            };
             let kind = meta.file_type();
             if kind.is_dir() {
                 self.write_directory(&from, &to, &name)?;

@@ -4,7 +4,7 @@ use belay_facts::Surroundings;
 use belay_wire::Fault;
 
 use crate::facts::discovery::Installation;
-use crate::facts::start_inputs::missing_inputs;
+use crate::facts::start_inputs::{missing_inputs, refusals};
 use crate::facts::surroundings::node_password;
 use crate::files::fault::refused;
 use crate::node::step::Step;
@@ -18,7 +18,9 @@ pub(crate) fn refuse_if_unable_to_start(step: &Step<'_>) -> Result<(), Fault> {
         node_password: node_password(step.places),
         ..Surroundings::default()
     };
-    let mut lacks = around.lacks_for_start(found.role, &found.config.facts());
+    let mut config = found.config.facts();
+    config.refused.extend(refusals(step.places, &found));
+    let mut lacks = around.lacks_for_start(found.role, &config);
     lacks.retain(|lack| !step.target().lacked.contains(lack));
     if lacks.is_empty() {
         return Ok(());

@@ -11,35 +11,29 @@ use std::time::Duration;
 
 use belay_config::masked_argv;
 use belay_facts::{
-    Architecture, BinaryFacts, BootstrapFacts, Cgroup, ConfigFacts, DatastoreFacts, DatastoreKind, Digest, DiskFacts,
-    HelperFacts, NodeFacts, NodeRole, TokenFit, UnitFacts,
+    Architecture, BinaryFacts, Cgroup, ConfigFacts, Digest, DiskFacts, HelperFacts, NodeFacts, NodeRole, UnitFacts,
+    Unread,
 };
 use belay_wire::{Fault, Inspection, PemFile};
 
-use crate::datastore::growth::growth;
-use crate::datastore::home::SQLITE;
-use crate::datastore::live::{datastore_kind, live_home, open_instead, other_file};
-use crate::datastore::sqlite::Database;
-use crate::datastore::{bootstrap, etcd, external};
+use crate::datastore::facts::datastore_facts;
+use crate::facts::component_files::settings_in_drop_ins;
 use crate::facts::discovery::{Installation, host_name};
 use crate::facts::disk::disk_facts;
 use crate::facts::encryption::encryption;
 use crate::facts::flush::mean_flush;
 use crate::facts::newer_files::NewerFiles;
 use crate::facts::process::process_facts;
-use crate::facts::registries::refusal;
+use crate::facts::start_inputs::refusals;
 use crate::facts::unit::Unit;
+use crate::facts::unit_edits::has_unread_edit;
 use crate::facts::version::stated_version;
 use crate::facts::{containerd_config, links, surroundings};
 use crate::files::clock::Now;
 use crate::files::command::run_well;
 use crate::files::digests::digest_file;
 use crate::files::places::Places;
-use crate::files::tree::size_of;
 use crate::node::runs;
-
-/// Time limit for the integrity check of the datastore. `prove-backup` takes the time that it needs.
-const INTEGRITY_CHECK_LIMIT: Duration = Duration::from_secs(20);
 
 /// Reads all facts of the node.
 ///
@@ -56,7 +50,8 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
         notes.push(format!("other units run K3s as well: {}", found.others.join(", ")));
     }
     let data_dir = found.as_ref().map_or_else(|| places.default_data_dir.clone(), |found| found.data_dir.clone());
-    let binary = found.as_ref().and_then(|found| binary_facts(&found.unit, &mut notes));
+    let mut unread = Vec::new();
+    let binary = found.as_ref().and_then(|found| binary_facts(&found.unit, &mut unread));
     let newer = found.as_ref().map(|found| NewerFiles::find(places, found)).unwrap_or_default();
     let program_dir = found.as_ref().and_then(|found| found.program_dir(places));
     let programs = program_dir.as_ref().unwrap_or(&data_dir);
@@ -65,13 +60,12 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
         process.newer_files = newer.config;
         Some(process)
     });
-    let datastore = found.as_ref().filter(|found| found.role == NodeRole::Server).and_then(|found| {
-        let mut facts = datastore_facts(places, found, &mut notes)?;
-        facts.growth = growth(places, found, facts.kind);
-        Some(facts)
-    });
+    let server = found.as_ref().filter(|found| found.role == NodeRole::Server);
+    let datastore = server.and_then(|found| datastore_facts(places, found, &mut unread));
+    notes.extend(unread.iter().map(|it| it.why.clone()));
     let mut config = found.as_ref().map_or_else(ConfigFacts::default, |found| found.config.facts());
-    config.refused.extend(found.as_ref().and_then(|found| refusal(places, found)));
+    config.components.extend(settings_in_drop_ins(&data_dir));
+    config.refused.extend(found.iter().flat_map(|found| refusals(places, found)));
     let name = found.as_ref().map_or_else(|| host_name(places), |found| found.node_name(places));
     let apart = datastore.as_ref().and_then(|datastore| datastore.apart.as_ref());
     let disks = disks(places, (&data_dir, apart.map(PathBuf::from)), binary.as_ref(), uid == 0, &mut notes);
@@ -88,7 +82,7 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
         memory: crate::facts::memory::memory(places),
         data_dir: data_dir.to_string_lossy().into_owned(),
         program_dir: program_dir.as_ref().map(|dir| dir.to_string_lossy().into_owned()),
-        unit: found.as_ref().map(|found| unit_facts(&found.unit, newer.drop_ins, newer.unit)),
+        unit: found.as_ref().map(|found| unit_facts(places, &found.unit, newer.drop_ins, newer.unit)),
         binary,
         process,
         data_links: links::data_links(programs),
@@ -104,6 +98,9 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
             needs_approval: places.needs_approval(),
             hooks: crate::facts::hooks::hooks(places),
             asks_for_reboot: crate::facts::reboot::asks_for_reboot(places),
+            units_read_only: places.are_units_read_only(),
+            // Without root the coordinator names the one cause of all gaps.
+            unread: if uid == 0 { unread } else { Vec::new() },
         },
         userland: None,
         sandbox_image: containerd_config::sandbox_image(&data_dir),
@@ -156,7 +153,12 @@ fn cgroup(places: &Places) -> Option<Cgroup> {
     }
 }
 
-fn unit_facts(unit: &Unit, newer_drop_ins: Option<Vec<String>>, written_since: Option<bool>) -> UnitFacts {
+fn unit_facts(
+    places: &Places,
+    unit: &Unit,
+    newer_drop_ins: Option<Vec<String>>,
+    written_since: Option<bool>,
+) -> UnitFacts {
     // Belay's own drop-in comes and goes with a run; it must not make a plan stale.
     let drop_ins: Vec<String> =
         unit.drop_ins.iter().filter(|path| !path.ends_with(belay_wire::INTERLOCK)).cloned().collect();
@@ -185,26 +187,29 @@ fn unit_facts(unit: &Unit, newer_drop_ins: Option<Vec<String>>, written_since: O
         restarts: unit.restarts,
         exec: masked_argv(&unit.exec),
         last_start: unit.last_start,
-        needs_reload: Some(unit.needs_reload),
+        needs_reload: Some(has_unread_edit(places, unit)),
         newer_drop_ins,
         written_since,
         up_after: None,
     }
 }
 
-fn binary_facts(unit: &Unit, notes: &mut Vec<String>) -> Option<BinaryFacts> {
+fn binary_facts(unit: &Unit, unread: &mut Vec<Unread>) -> Option<BinaryFacts> {
     let path = unit.program()?.to_owned();
+    let mut note = |why: String| {
+        unread.push(Unread::new("node.binary", why, Some(format!("Try it on the node: `{path} --version`."))))
+    };
     let resolved = match fs::canonicalize(&path) {
         Ok(resolved) => resolved,
         Err(error) => {
-            notes.push(format!("the binary {path} could not be resolved: {error}"));
+            note(format!("the binary {path} could not be resolved: {error}"));
             return None;
         }
     };
     let (digest, size) = match digest_file(&resolved) {
         Ok(read) => read,
         Err(error) => {
-            notes.push(format!("the binary {path} could not be read: {error}"));
+            note(format!("the binary {path} could not be read: {error}"));
             return None;
         }
     };
@@ -213,103 +218,11 @@ fn binary_facts(unit: &Unit, notes: &mut Vec<String>) -> Option<BinaryFacts> {
     let version = match run_well(Command::new(&resolved).arg("--version"), Duration::from_secs(30)) {
         Ok(output) => stated_version(&output.stdout),
         Err(error) => {
-            notes.push(format!("the version of {path} could not be asked for: {error}"));
+            note(format!("the version of {path} could not be asked for: {error}"));
             None
         }
     };
     Some(BinaryFacts { path, resolved: resolved.to_string_lossy().into_owned(), digest, size, version })
-}
-
-fn datastore_facts(places: &Places, found: &Installation, notes: &mut Vec<String>) -> Option<DatastoreFacts> {
-    let kind = datastore_kind(found);
-    let home = live_home(found);
-    let mut facts = DatastoreFacts {
-        kind: if kind.is_embedded() { kind } else { DatastoreKind::External },
-        external: None,
-        path: None,
-        size: 0,
-        integrity: None,
-        revision: None,
-        keys: None,
-        etcd: None,
-        bootstrap: None,
-        growth: None,
-        endpoint_file: other_file(found),
-        apart: home.apart(places, kind).map(|dir| dir.to_string_lossy().into_owned()),
-        no_way_back: home.no_way_back(places, kind),
-        open_instead: open_instead(places, found, &home, kind),
-    };
-    let db = found.data_dir.join("server/db");
-    match kind {
-        DatastoreKind::External => {}
-        DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
-            let (external, told) = external::look(places, found, kind);
-            if external.missing_client.is_none() && external.problem.is_none() && external.version.is_none() {
-                notes.push(format!("needs root: the database {} was not asked", external.address));
-            }
-            (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
-            facts.bootstrap = told.bootstrap.and_then(|rows| bootstrap_facts(found, kind, &rows, notes));
-        }
-        DatastoreKind::Etcd => {
-            facts.size = fs::canonicalize(db.join("etcd")).map_or(0, |dir| size_of(&dir));
-            facts.path = Some(db.join("etcd").to_string_lossy().into_owned());
-            let server = found.data_dir.join("server");
-            match etcd::facts(&server) {
-                Ok(etcd_facts) => facts.etcd = Some(etcd_facts),
-                Err(error) => notes.push(error.to_string()),
-            }
-            match etcd::content(&server) {
-                Ok(None) => {
-                    notes.push(
-                        "whether the token fits the datastore is not known: it is too large to be read here".into(),
-                    );
-                    facts.bootstrap = Some(BootstrapFacts { token: TokenFit::Unread, differing: None });
-                }
-                Ok(Some(content)) => {
-                    facts.revision = Some(content.revision);
-                    facts.keys = Some(content.keys);
-                    facts.integrity = Some(content.integrity);
-                    facts.bootstrap = bootstrap_facts(found, kind, &content.bootstrap, notes);
-                }
-                Err(error) => notes.push(error.to_string()),
-            }
-        }
-        DatastoreKind::Sqlite => {
-            let path = home.at(SQLITE);
-            if !path.is_file() {
-                notes.push(format!("there is no datastore at {}", path.display()));
-                return None;
-            }
-            facts.size = ["", "-wal"].iter().map(|part| file_size(&home.at(format!("{SQLITE}{part}")))).sum();
-            facts.path = Some(path.to_string_lossy().into_owned());
-            let read = Database::read_only(&path).and_then(|database| {
-                facts.revision = Some(database.revision()?);
-                facts.keys = Some(database.keys()?);
-                facts.bootstrap = bootstrap_facts(found, kind, &database.below(bootstrap::PREFIX)?, notes);
-                facts.integrity = database.quick_check(INTEGRITY_CHECK_LIMIT)?;
-                Ok(())
-            });
-            if let Err(error) = read {
-                notes.push(error.to_string());
-            }
-        }
-    }
-    Some(facts)
-}
-
-fn bootstrap_facts(
-    found: &Installation,
-    kind: DatastoreKind,
-    rows: &[bootstrap::Row],
-    notes: &mut Vec<String>,
-) -> Option<BootstrapFacts> {
-    let facts = bootstrap::facts(&found.config, &found.data_dir.join("server"), kind, rows);
-    facts.map_err(|why| notes.push(format!("whether the token fits the datastore is not known: {why}"))).ok()
-}
-
-/// The size of a file in bytes, also behind a link.
-fn file_size(path: &Path) -> u64 {
-    fs::metadata(path).map_or(0, |meta| meta.len())
 }
 
 fn disks(

@@ -11,6 +11,7 @@ pub(crate) fn ensure_planner_may_ask(request: &Request) -> Result<(), Fault> {
         Request::Hello { .. }
         | Request::Held
         | Request::Inspect
+        | Request::Integrity
         | Request::Userland
         | Request::ConfigExport
         | Request::Restorables

@@ -13,7 +13,8 @@ use super::node::{Node, RUN, listing};
 use super::protocol::{answer, send};
 use crate::{Link, serve_planner};
 
-const ALLOWED: [&str; 7] = ["hello", "held", "inspect", "userland", "config-export", "restorables", "cluster-facts"];
+const ALLOWED: [&str; 8] =
+    ["hello", "held", "inspect", "integrity", "userland", "config-export", "restorables", "cluster-facts"];
 
 /// serde lists the names of all requests when it meets an unknown one. So a new request cannot be forgotten here.
 fn names_of_all_requests() -> BTreeSet<String> {

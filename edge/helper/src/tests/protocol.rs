@@ -186,7 +186,8 @@ fn a_registries_file_that_k3s_cannot_read_is_reported_by_an_inspection() {
         crate::requests::inspect::inspect(&node.places).unwrap().node.config.refused
     };
     assert_eq!(refused(b"mirrors:\n  docker.io:\n"), Vec::<String>::new());
-    for (content, why) in [(&b"mirrors: [\n"[..], "no YAML"), (b"mirrors: {k\xfcche: }\n", "neither UTF-8 nor UTF-16")]
+    for (content, why) in
+        [(&b"mirrors: [\n"[..], "not valid YAML"), (b"mirrors: {k\xfcche: }\n", "neither UTF-8 nor UTF-16")]
     {
         let [told] = refused(content).try_into().unwrap();
         assert!(told.contains("registries.yaml: ") && told.contains(why), "{told}");

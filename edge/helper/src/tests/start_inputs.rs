@@ -137,3 +137,56 @@ fn with_node_id_adds_the_id_to_the_name() {
         assert_eq!(name(), expected);
     }
 }
+
+#[test]
+fn a_database_that_only_its_own_client_would_reach_is_refused() {
+    let node = Node::new();
+    fs::write(node.path("ca.der"), [0x30, 0x82]).unwrap();
+    fs::write(node.path("ca.pem"), "-----BEGIN CERTIFICATE-----").unwrap();
+    for (endpoint, more, why) in [
+        ("postgres://k:s3^cret@db/k", "", "%XX"),
+        ("postgres://k:s3 crät@db/k", "", "%XX"),
+        ("postgres://k@db/k?password=s3;cret", "", "%XX"),
+        ("postgres://db/k?connect_timeout=5s", "", "without a unit"),
+        ("postgres://db/k?ssl=true", "", "no parameter `ssl`"),
+        (
+            "postgres://db/k?sslmode=require",
+            "datastore-cafile: ROOT/gone.pem",
+            "gone.pem, the CA for the database, is missing",
+        ),
+        ("postgres://db/k?sslmode=disable&sslrootcert=ROOT/ca.der", "", "is not in PEM"),
+        ("postgres://db/k", "datastore-certfile: ROOT/ca.pem", "needs both"),
+        ("mysql://k:s3cret@tcp(db)/k?tls=skip-verify", "datastore-cafile: ROOT/gone.pem", "is missing"),
+        ("mysql://k:s3cret@tcp(db)/k?tls=required", "", "`tls` must be"),
+        ("mysql://k:s3cret@tcp(db)/k?timeout=5", "", "`timeout` must be"),
+        ("postgres://k:s3%5Ec@r=t!@db/k?connect_timeout=5", "datastore-cafile: ROOT/ca.pem", ""),
+        ("postgres:///k?host=/run/postgresql", "datastore-cafile: ROOT/gone.pem", ""),
+        ("mysql://k:s3^c?tls=x/t@tcp(db)/k?parseTime=True&timeout=5s", "", ""),
+    ] {
+        configure(&node, &format!("datastore-endpoint: '{endpoint}'\n{more}\n"));
+        let said =
+            inspect(&node.places).unwrap().node.config.refused.concat().replace(node.root.path().to_str().unwrap(), "");
+        assert!(said.contains(why) && said.is_empty() == why.is_empty() && !said.contains("s3"), "{endpoint}: {said}");
+    }
+}
+
+#[test]
+fn registries_that_were_spoiled_after_the_check_keep_k3s_running() {
+    let node = staged_agent();
+    fs::write(node.path("etc/rancher/k3s/registries.yaml"), "mirrors: {quay.io: {endpoint: box}}").unwrap();
+    assert_not_stopped(&node, "`mirrors.quay.io.endpoint` must be a list");
+}
+
+#[test]
+fn a_drop_in_of_the_kubelet_counts_as_its_configuration() {
+    let node = Node::new();
+    let dir = node.path("k3s/agent/etc/kubelet.conf.d");
+    fs::create_dir_all(&dir).unwrap();
+    fs::write(dir.join("00-k3s-defaults.conf"), "featureGates: {OfThisRelease: true}\n").unwrap();
+    fs::write(dir.join("50-own.conf"), "failCgroupV1: false\n").unwrap();
+    let settings = inspect(&node.places).unwrap().node.config.components;
+    assert_eq!(
+        settings.iter().map(|it| format!("{}={}", it.name, it.value)).collect::<Vec<_>>(),
+        ["failCgroupV1=false"]
+    );
+}

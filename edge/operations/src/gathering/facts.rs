@@ -22,7 +22,7 @@ pub async fn gather_facts(over: Option<&Destination>) -> Result<Gathered, Error>
 }
 
 /// Like [`gather_facts`], with two slower reads: `objects` reads the cluster's objects, and `deep` compares every file
-/// that K3s has unpacked with K3s' own list, which every plan needs.
+/// that K3s has unpacked with K3s' own list and gives SQLite's check more time, which every plan needs.
 pub async fn gather_facts_with(
     over: Option<&Destination>,
     objects: Option<Objects>,
@@ -49,6 +49,9 @@ pub async fn gather_facts_as(
     let mut gathered = gather_when_up(&mut link, &Clock::of_this_machine(), kubeconfig, show_wait).await?;
     if deep {
         gather_userland(&mut link, &mut gathered).await;
+        for node in &mut gathered.facts.nodes {
+            link.finish_integrity_check(node).await;
+        }
     }
     if let Some(which) = objects {
         gather_objects(&mut link, which == Objects::Now, &mut gathered).await;

@@ -67,7 +67,11 @@ pub async fn read_cluster(
     asked: &GoBack,
     backup_to: Option<String>,
 ) -> Result<GoingBack, Error> {
-    let facts = gather_facts(server).await?.facts;
+    let mut facts = gather_facts(server).await?.facts;
+    // A damaged present is set aside. A whole one is backed up, which would fail on damage that nobody has found.
+    for node in &mut facts.nodes {
+        open_link(server).await?.finish_integrity_check(node).await;
+    }
     let ssh = facts.nodes.first().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
     let (binaries, warnings) = Default::default();
     Ok(GoingBack { facts, ssh, binaries, backup_to, soak: asked.soak, date: today(), warnings })

@@ -39,5 +39,6 @@ pub fn ensure_reboot_went_well(context: &Context, id: &str) -> Result<(), Error>
 
 pub fn outlook_of_failed_reboot(error: Error) -> Outlook {
     let says = format!("the reboot of the nodes waits for the next attempt: {}", error.message);
-    Outlook { next: error.hints_with_evidence(), ..Outlook::new(State::Blocked, says) }
+    let state = if error.only_lacks_facts() { State::NoAnswer } else { State::Blocked };
+    Outlook { next: error.hints_with_evidence(), ..Outlook::new(state, says) }
 }

@@ -102,6 +102,9 @@ pub fn outlook_of_refusal(work: &Work, error: Error) -> Outlook {
     if error.kind == Kind::NothingToDo {
         return Outlook::new(State::UpToDate, error.message).about(&work.situation.release);
     }
+    if error.only_lacks_facts() {
+        return work.waits_for_facts(error.hints_with_evidence());
+    }
     let in_policy = match error.detail.as_deref() {
         Some(Detail::Blocked { can_accept: true, .. }) => Some("in the policy, that is: accept: ['RULE=REASON@DATE']"),
         Some(Detail::UnknownNode) => Some("--without stands for the key `without` of the policy"),

@@ -1,10 +1,10 @@
 //! Gathers facts during the first minutes after a boot: waits for K3s, so that the user gets an answer and not the
 //! message that the API is away.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use belay_engine::Patience;
-use belay_facts::{Facts, Span, UnitFacts};
+use belay_facts::{Facts, NodeFacts, NodeRole, Span, UnitFacts};
 use belay_node::Link;
 use belay_wire::{Reply, Request, StartupWork};
 
@@ -25,6 +25,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const GATHER_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the helper or the API may take to answer.
 const TIMEOUT: Span = Span::seconds(30);
+/// How often Belay asks the API of a running K3s before a fact counts as missing, and within what time.
+const TRIES: u32 = 3;
+const ASK_AGAIN_WITHIN: Duration = Duration::from_secs(40);
 
 impl Gathered {
     /// Refuses facts without those of the API if K3s was only still starting. Call this if the facts of the API are
@@ -55,9 +58,23 @@ pub async fn gather_when_up(
     mut report: impl FnMut(&str),
 ) -> Result<Gathered, RunError> {
     let mut patience = Patience::new(PROGRESS_LIMIT, clock.since_boot());
+    let (begun, mut tries) = (Instant::now(), 0);
     loop {
         let mut gathered = crate::facts::gather::gather(link, clock, kubeconfig).await?;
-        if gathered.is_waiting_useless || is_up(&gathered.facts) {
+        tries += 1;
+        if gathered.is_waiting_useless {
+            return Ok(gathered);
+        }
+        if tries < TRIES
+            && begun.elapsed() < ASK_AGAIN_WITHIN
+            && kubeconfig.is_none()
+            && api_may_be_busy(&gathered.facts)
+        {
+            report("the API has left a question open; asking again");
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        }
+        if is_up(&gathered.facts) {
             return Ok(gathered);
         }
         let mut waited = false;
@@ -89,6 +106,17 @@ pub async fn gather_when_up(
             }
         }
     }
+}
+
+/// An API under load refuses a request now and then, or fails one probe of its datastore.
+fn api_may_be_busy(facts: &Facts) -> bool {
+    let runs = |node: &NodeFacts| {
+        node.role == NodeRole::Server
+            && node.helper.uid == 0
+            && node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
+    };
+    let is_unready = facts.cluster.as_ref().and_then(|cluster| cluster.readiness.as_ref()).is_some_and(|it| !it.ok);
+    facts.nodes.iter().any(runs) && (is_unready || facts.unread.iter().any(|it| it.fact.starts_with("cluster")))
 }
 
 /// Whether K3s is up: systemd and the API call it ready, and the API calls this node ready. A server without a kubelet

@@ -10,8 +10,10 @@ use super::store::{DATABASE, LOG, Store, StoreError};
 use super::{message, wal};
 use crate::datastore::bootstrap;
 
-/// A live database is read between two of its transactions; etcd commits ten times a second under load.
-const TRIES: usize = 20;
+/// Members and alarms are a few pages, which fit between two transactions of a busy etcd.
+const TRIES: usize = 50;
+/// All pages do not, so more tries would only add to the load.
+const TRIES_OF_ALL: usize = 3;
 /// Larger ones are not read to their end for facts; `prove-backup` reads the snapshot.
 const READ_FOR_FACTS: u64 = 256 * 1024 * 1024;
 
@@ -21,7 +23,7 @@ const READ_FOR_FACTS: u64 = 256 * 1024 * 1024;
 /// When the database cannot be read.
 pub(crate) fn observed(server: &Path) -> Result<EtcdFacts, StoreError> {
     let path = server.join(DATABASE);
-    let mut facts = between_writes(&path, stored)?;
+    let mut facts = between_writes(&path, TRIES, stored)?;
     facts.cluster = identity(&server.join(LOG)).map(|(cluster, _)| format!("{cluster:x}"));
     facts.healthy = healthy();
     Ok(facts)
@@ -52,21 +54,22 @@ pub(crate) fn facts(server: &Path) -> Result<EtcdFacts, StoreError> {
 pub(crate) struct Content {
     pub revision: u64,
     pub keys: u64,
-    pub integrity: String,
+    /// `None` unless all pages were read.
+    pub integrity: Option<String>,
     /// Rows of K3s' own CAs and keys, with their names.
     pub bootstrap: Vec<bootstrap::Row>,
 }
 
-/// Reads a live database to its end; `None` when it is too large for that.
+/// Reads the file of an etcd that cannot be asked; `None` when it is too large or too busy for that.
 ///
 /// # Errors
-/// When it cannot be read, or was written again and again while it was.
+/// When it cannot be read.
 pub(crate) fn content(server: &Path) -> Result<Option<Content>, StoreError> {
     let path = server.join(DATABASE);
     if fs::metadata(&path).is_ok_and(|meta| meta.len() > READ_FOR_FACTS) {
         return Ok(None);
     }
-    let content = between_writes(&path, |store| {
+    let content = between_writes(&path, TRIES_OF_ALL, |store| {
         let integrity = match store.check() {
             Ok(said) => said,
             // Of a page that was written over meanwhile as well; then the whole is asked again.
@@ -74,19 +77,27 @@ pub(crate) fn content(server: &Path) -> Result<Option<Content>, StoreError> {
             Err(error) => return Err(error),
         };
         let (keys, bootstrap) = store.keys_and_below(bootstrap::PREFIX)?;
-        Ok(Content { revision: store.revision()?, keys, integrity, bootstrap })
-    })?;
-    Ok(Some(content))
+        Ok(Content { revision: store.revision()?, keys, integrity: Some(integrity), bootstrap })
+    });
+    match content {
+        Err(StoreError::Bolt(BoltError::Written { .. })) => Ok(None),
+        content => content.map(Some),
+    }
 }
 
 /// Calls `read` until it has seen one transaction from begin to end.
-pub(super) fn between_writes<T>(path: &Path, read: impl Fn(&Store) -> Result<T, StoreError>) -> Result<T, StoreError> {
+pub(super) fn between_writes<T>(
+    path: &Path,
+    tries: usize,
+    read: impl Fn(&Store) -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
     let mut last = None;
-    for _ in 0..TRIES {
+    for _ in 0..tries {
         let seen = Store::open(path).and_then(|store| {
-            let seen = read(&store)?;
+            let seen = read(&store);
+            // A page that etcd has used again looks like damage.
             store.bolt().unchanged()?;
-            Ok(seen)
+            seen
         });
         match seen {
             Ok(seen) => return Ok(seen),

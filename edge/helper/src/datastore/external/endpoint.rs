@@ -100,7 +100,7 @@ fn of_mysql(rest: &str) -> Option<Settings> {
         None => (place, ""),
     };
     let mut settings = parameters(query)?;
-    settings.retain(|name, _| name == "tls");
+    settings.retain(|name, _| name == "tls" || name == "innodb_snapshot_isolation");
     settings.extend(named([("user", user.into()), ("password", password.into()), ("dbname", unescaped(name)?)]));
     let or = |text: &str, default: &str| if text.is_empty() { default } else { text }.to_owned();
     match network {
@@ -112,6 +112,10 @@ fn of_mysql(rest: &str) -> Option<Settings> {
         _ => return None,
     }
     Some(settings)
+}
+
+pub(super) fn parameters_of_mysql(endpoint: &str) -> Settings {
+    endpoint.rsplit('/').next().and_then(|name| parameters(name.split_once('?')?.1)).unwrap_or_default()
 }
 
 /// `HOST`, `HOST:PORT` or `[IPV6]:PORT`.

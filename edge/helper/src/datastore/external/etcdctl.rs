@@ -12,9 +12,11 @@ use serde_json::Value;
 
 use super::client::{self, Limit, converse};
 use super::endpoint::etcd_urls;
+use super::system_cas;
 use super::{LOOK_TIME, Told};
 use crate::datastore::live::endpoint;
 use crate::facts::discovery::Installation;
+use crate::facts::launch::variables;
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::places::Places;
 
@@ -58,6 +60,11 @@ fn command(places: &Places, found: &Installation, url: &str) -> Result<Command, 
     let etcdctl = client::find(places, DatastoreKind::ExternalEtcd)?;
     let mut command = Command::new(etcdctl);
     command.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints={url}"));
+    command.envs(
+        variables(&found.unit, &mut Vec::new())
+            .into_iter()
+            .filter(|(name, _)| system_cas::VARIABLES.contains(&name.as_str())),
+    );
     for (flag, option) in [("datastore-cafile", "cacert"), ("datastore-certfile", "cert"), ("datastore-keyfile", "key")]
     {
         if let Some(file) = found.config.last(flag).filter(|file| !file.is_empty()) {

@@ -7,7 +7,8 @@ use std::process::Command;
 use belay_wire::Fault;
 
 use super::endpoint::Settings;
-use super::sql::{Dialect, KINE, system_cas};
+use super::sql::{Dialect, KINE, SYSTEM_CAS, Sql};
+use super::{LOOK_TIME, Told};
 use crate::files::fault::Attempt as _;
 use crate::files::memory_file::MemoryFile;
 
@@ -33,6 +34,21 @@ impl Mysql {
         self.text(&hex::encode(self.database()))
     }
 
+    /// A parameter of the endpoint sets the variable of that name for kine's sessions.
+    fn unsupported(&self, variables: &[String]) -> Vec<String> {
+        let unsupported = |line: &String| {
+            let (name, value) = line.split_once('\t')?;
+            let value = self.0.get(name).map_or(value, String::as_str);
+            let is_bad = if name == "auto_increment_increment" {
+                value != "1"
+            } else {
+                value == "1" || value.eq_ignore_ascii_case("on")
+            };
+            is_bad.then(|| format!("{name}={value}"))
+        };
+        variables.iter().filter_map(unsupported).collect()
+    }
+
     /// The two clients have other options for TLS. Each skips those of the other, because they begin with `loose-`.
     fn options(&self) -> String {
         let get = |name: &str| self.0.get(name).cloned();
@@ -46,7 +62,7 @@ impl Mysql {
             "skip-verify" => ("REQUIRED", "loose-ssl\nloose-skip-ssl-verify-server-cert"),
             _ => ("VERIFY_IDENTITY", "loose-ssl\nloose-ssl-verify-server-cert"),
         };
-        let cas = get("sslrootcert").or_else(|| system_cas().filter(|_| mode == "VERIFY_IDENTITY"));
+        let cas = get("sslrootcert").or_else(|| get(SYSTEM_CAS).filter(|_| mode == "VERIFY_IDENTITY"));
         let protocol = if self.0.contains_key("socket") { "socket" } else { "tcp" };
         let login = ["user", "password", "host", "port", "socket"].map(|name| (name, get(name)));
         let files = [("ssl-ca", cas), ("ssl-cert", get("sslcert")), ("ssl-key", get("sslkey"))];
@@ -126,6 +142,13 @@ impl Dialect for Mysql {
         )
     }
 
+    fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault> {
+        let query =
+            "SHOW VARIABLES WHERE Variable_name IN ('auto_increment_increment',  'innodb_snapshot_isolation');\n";
+        told.unsupported = self.unsupported(&sql.ask("be read", query, LOOK_TIME)?);
+        Ok(())
+    }
+
     fn ask_short_ids(&self) -> String {
         format!(
             "SELECT 1 FROM information_schema.columns WHERE table_schema = {} AND table_name = '{KINE}' \
@@ -201,5 +224,17 @@ mod tests {
         assert_eq!(lacks("GRANT SELECT, INSERT, DELETE, CREATE, INDEX ON `k3s%`.* TO `k`@`%`"), "ALTER DROP");
         assert_eq!(lacks("GRANT ALL PRIVILEGES ON `k3s`.* TO `k`@`%`"), RIGHTS.join(" "));
         assert_eq!(lacks("GRANT ALL PRIVILEGES ON `k3s_prod`.`kine` TO `k`@`%`"), RIGHTS.join(" "));
+    }
+
+    #[test]
+    fn galera_and_snapshot_isolation_are_found_unless_the_endpoint_sets_them_off() {
+        let found = |query: &str, shown: &[&str]| {
+            Mysql(settings(&format!("mysql://k:p@tcp(db)/k3s{query}")).unwrap())
+                .unsupported(&shown.iter().map(|it| it.replace('=', "\t")).collect::<Vec<_>>())
+        };
+        let bad = ["auto_increment_increment=3", "innodb_snapshot_isolation=ON"];
+        assert_eq!(found("", &bad), bad);
+        assert_eq!(found("?innodb_snapshot_isolation=OFF", &bad), bad[..1]);
+        assert!(found("", &["auto_increment_increment=1", "innodb_snapshot_isolation=OFF"]).is_empty());
     }
 }

@@ -8,14 +8,15 @@ use belay_wire::Fault;
 
 use super::endpoint::Settings;
 use super::rows::COLUMNS;
-use super::sql::{Dialect, system_cas};
+use super::sql::{Dialect, SYSTEM_CAS, Sql};
+use super::{LOOK_TIME, Told};
 use crate::facts::discovery::Installation;
 use crate::facts::launch::variables;
 use crate::files::fault::Attempt as _;
 use crate::files::memory_file::MemoryFile;
 
 /// The parameters that decide where and as whom kine logs in, with libpq's variable for each.
-const VARIABLES: [(&str, &str); 17] = [
+const VARIABLES: [(&str, &str); 16] = [
     ("host", "PGHOST"),
     ("port", "PGPORT"),
     ("dbname", "PGDATABASE"),
@@ -25,7 +26,6 @@ const VARIABLES: [(&str, &str); 17] = [
     ("service", "PGSERVICE"),
     ("servicefile", "PGSERVICEFILE"),
     ("options", "PGOPTIONS"),
-    ("application_name", "PGAPPNAME"),
     ("sslmode", "PGSSLMODE"),
     ("sslrootcert", "PGSSLROOTCERT"),
     ("sslcert", "PGSSLCERT"),
@@ -45,13 +45,15 @@ const INDEXES: [(&str, &str, &str); 6] = [
     ("", "kine_list_query_index", "name, id DESC, deleted"),
 ];
 
+/// A pooler may give kine's sessions a name of its own, so every session of this user counts but Belay's.
+const KINES: &str = "pg_stat_activity WHERE datname = current_database() AND usename = session_user \
+    AND backend_type = 'client backend' AND application_name NOT LIKE 'belay %' AND pid <> pg_backend_pid()";
+
 pub(super) struct Postgres {
     /// libpq's variables, and the two that the client reads from files instead.
     variables: BTreeMap<&'static str, String>,
     password: Option<String>,
     key: Option<std::path::PathBuf>,
-    /// The application name of kine's sessions, mostly empty.
-    kine: String,
 }
 
 impl Postgres {
@@ -68,24 +70,19 @@ impl Postgres {
                 variables.entry("PGOPTIONS").or_default().push_str(&format!(" -c {name}={value}"));
             }
         }
+        if variables.get("PGSSLROOTCERT").is_some_and(|file| file == "system") {
+            variables.insert("PGSSLMODE", "verify-full".to_owned());
+        }
         let verifies = variables.get("PGSSLMODE").is_some_and(|mode| mode.starts_with("verify"));
         let has_cas = variables.get("PGSSLROOTCERT").is_some_and(|file| file != "system");
         if verifies && !has_cas && !Path::new("/root/.postgresql/root.crt").exists() {
-            variables.extend(system_cas().map(|file| ("PGSSLROOTCERT", file)));
+            variables.extend(settings.remove(SYSTEM_CAS).map(|file| ("PGSSLROOTCERT", file)));
         }
         variables.insert("PGCONNECT_TIMEOUT", "5".to_owned());
-        let kine = variables.insert("PGAPPNAME", format!("belay {session}")).unwrap_or_default();
+        variables.insert("PGAPPNAME", format!("belay {session}"));
         let (password, key) =
             (variables.remove("PGPASSWORD"), variables.remove("PGSSLKEY").map(|key| server.join(key)));
-        Self { variables, password, key, kine }
-    }
-
-    fn kines(&self) -> String {
-        format!(
-            "pg_stat_activity WHERE datname = current_database() AND usename = session_user \
-             AND backend_type = 'client backend' AND application_name = {}",
-            self.text(&hex::encode(&self.kine))
-        )
+        Self { variables, password, key }
     }
 }
 
@@ -158,6 +155,19 @@ impl Dialect for Postgres {
             .to_owned()
     }
 
+    /// Without a pooler, each connection begins a session. Another port or address would also fit a plain proxy.
+    fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault> {
+        let time = |column: &str| {
+            let query = format!(
+                "SELECT (extract(epoch FROM {column}) * 1000000)::bigint FROM pg_stat_activity WHERE pid = pg_backend_pid();\n"
+            );
+            sql.number(&query, LOOK_TIME)
+        };
+        let before_connecting = time("now()")?;
+        told.behind_pooler = time("backend_start")? < before_connecting;
+        Ok(())
+    }
+
     fn ask_short_ids(&self) -> String {
         "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass('kine') AND attname = 'id' AND attlen = 4;\n"
             .to_owned()
@@ -168,7 +178,7 @@ impl Dialect for Postgres {
     }
 
     fn ask_kines(&self) -> String {
-        format!("SELECT pid, COALESCE(host(client_addr), 'localhost') FROM {};\n", self.kines())
+        format!("SELECT pid, COALESCE(host(client_addr), 'localhost') FROM {KINES};\n")
     }
 
     fn end_session(&self, number: &str) -> String {
@@ -189,7 +199,7 @@ impl Dialect for Postgres {
     fn exchange(&self, new: &str, before: &str, revision: u64) -> String {
         let index =
             |(unique, name, columns)| format!("CREATE {unique} INDEX IF NOT EXISTS {name} ON kine ({columns});\n");
-        let (kine, kines, indexes) = (columns("bigserial PRIMARY KEY"), self.kines(), INDEXES.map(index).concat());
+        let (kine, indexes) = (columns("bigserial PRIMARY KEY"), INDEXES.map(index).concat());
         let next = revision.saturating_add(1);
         format!(
             "BEGIN;\nSET LOCAL statement_timeout = 0;\nSET LOCAL lock_timeout = '30s';\nSET LOCAL synchronous_commit = on;\n\
@@ -202,7 +212,7 @@ impl Dialect for Postgres {
              DROP TABLE {new};\n\
              DO $$ BEGIN\n\
              EXECUTE format('ALTER SEQUENCE %s RESTART WITH {next}', pg_get_serial_sequence('kine', 'id'));\n\
-             IF EXISTS (SELECT FROM {kines}) THEN RAISE 'a kine has connected meanwhile'; END IF;\n\
+             IF EXISTS (SELECT FROM {KINES}) THEN RAISE 'a kine has connected meanwhile'; END IF;\n\
              END $$;\n\
              ANALYZE kine;\n\
              COMMIT;\n"

@@ -11,15 +11,19 @@ use super::client::{self, Limit, Talk, converse};
 use super::endpoint::{self, Settings};
 use super::mysql::Mysql;
 use super::postgres::Postgres;
+use super::system_cas::system_cas;
 use super::{LOOK_TIME, Told};
 use crate::datastore::bootstrap::PREFIX;
 use crate::datastore::live;
 use crate::facts::discovery::Installation;
-use crate::files::fault::{failed, refused};
+use crate::facts::launch::variables;
+use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::memory_file::MemoryFile;
 use crate::files::places::Places;
 
 pub(super) const KINE: &str = "kine";
+/// The setting with the path of a file that has the CAs of the system.
+pub(super) const SYSTEM_CAS: &str = "system-cas";
 /// Each API server that runs renews a key here.
 const API_LEASES: &str = "/registry/masterleases/";
 
@@ -39,6 +43,8 @@ pub(super) trait Dialect {
     fn ask_rights(&self) -> String;
     fn lacks(&self, lines: &[String]) -> Vec<String>;
     fn ask_size(&self) -> String;
+    /// Looks for what is known to trouble kine.
+    fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault>;
     /// Answers with one line if kine's ids have 32 bits.
     fn ask_short_ids(&self) -> String;
     /// Answers with one line if the table exists.
@@ -61,30 +67,30 @@ pub(crate) struct Sql {
     /// K3s works there, so relative paths in the endpoint begin there.
     server: PathBuf,
     address: String,
+    _system_cas: MemoryFile,
 }
 
 impl Sql {
     /// The database in K3s' configuration. It shows `session` to its administrators.
     pub(crate) fn of(places: &Places, found: &Installation, session: &str) -> Result<Self, Fault> {
         let named = live::endpoint(found).unwrap_or_default();
-        let mut settings: Settings =
-            endpoint::settings(&named).map_err(|why| refused(format!("`datastore-endpoint` is wrong: {why}")))?;
-        let kind = endpoint::kind_of(&named);
-        let flags =
-            [("datastore-cafile", "sslrootcert"), ("datastore-certfile", "sslcert"), ("datastore-keyfile", "sslkey")];
-        for (flag, name) in flags {
-            if let Some(file) = found.config.last(flag).filter(|file| !file.is_empty() && !settings.contains_key(name))
-            {
-                settings.insert(name.to_owned(), file.to_owned());
-                settings.entry("sslmode".to_owned()).or_insert_with(|| "verify-full".to_owned());
-            }
-        }
+        let (kind, mut settings) = (endpoint::kind_of(&named), login(found)?);
+        let cas = system_cas(&variables(&found.unit, &mut Vec::new()).into_iter().collect());
+        let cas = MemoryFile::with(cas.as_bytes())
+            .attempt(|| "the system's CAs could not be handed to the database's client")?;
+        settings.insert(SYSTEM_CAS.to_owned(), cas.path().to_string_lossy().into_owned());
         let server = Some(found.data_dir.join("server")).filter(|dir| dir.is_dir()).unwrap_or_else(|| "/".into());
         let dialect: Box<dyn Dialect> = match kind {
             DatastoreKind::Postgres => Box::new(Postgres::new(settings, found, &server, session)),
             _ => Box::new(Mysql(settings)),
         };
-        Ok(Self { dialect, program: client::find(places, kind)?, server, address: endpoint::address(&named) })
+        Ok(Self {
+            dialect,
+            program: client::find(places, kind)?,
+            server,
+            address: endpoint::address(&named),
+            _system_cas: cas,
+        })
     }
 
     /// Runs the client. `doing` completes "the database … could not".
@@ -156,12 +162,24 @@ impl Sql {
             rows.iter().filter_map(|(name, _)| Some(name.strip_prefix(API_LEASES)?.to_owned())).collect();
         rows.retain(|(name, _)| name.starts_with(PREFIX));
         told.bootstrap = Some(rows);
+        // These are only warnings, so a server that hides its settings is no reason to refuse.
+        let _ = self.dialect.find_troubles(self, told);
         Ok(())
     }
 }
 
-/// The CAs of this system. Go takes them by itself, and the clients must be told.
-pub(super) fn system_cas() -> Option<String> {
-    let bundles = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
-    bundles.into_iter().find(|path| std::path::Path::new(path).is_file()).map(str::to_owned)
+/// The endpoint, with the files that K3s' flags add to it.
+pub(super) fn login(found: &Installation) -> Result<Settings, Fault> {
+    let named = live::endpoint(found).unwrap_or_default();
+    let mut settings =
+        endpoint::settings(&named).map_err(|why| refused(format!("`datastore-endpoint` is wrong: {why}")))?;
+    let flags =
+        [("datastore-cafile", "sslrootcert"), ("datastore-certfile", "sslcert"), ("datastore-keyfile", "sslkey")];
+    for (flag, name) in flags {
+        if let Some(file) = found.config.last(flag).filter(|file| !file.is_empty() && !settings.contains_key(name)) {
+            settings.insert(name.to_owned(), file.to_owned());
+            settings.entry("sslmode".to_owned()).or_insert_with(|| "verify-full".to_owned());
+        }
+    }
+    Ok(settings)
 }

@@ -1,0 +1,148 @@
+//! The facts of the datastore that a server uses. K3s may write to it meanwhile, at any rate (ADR 0045).
+
+use std::fs;
+use std::time::Duration;
+
+use belay_facts::{BootstrapFacts, DatastoreFacts, DatastoreKind, TokenFit, Unread};
+use belay_wire::Fault;
+
+use crate::datastore::bootstrap::{self, Row};
+use crate::datastore::growth::growth;
+use crate::datastore::home::{Home, SQLITE};
+use crate::datastore::live::{datastore_kind, live_home, open_instead, other_file};
+use crate::datastore::sqlite::{Database, DatabaseError};
+use crate::datastore::{etcd, external};
+use crate::facts::discovery::Installation;
+use crate::files::fault::{Attempt as _, refused};
+use crate::files::places::Places;
+use crate::files::tree::size_of;
+
+/// Limits for SQLite's own check. Its log grows for as long as somebody reads, so a running K3s gets the short one.
+/// `prove-backup` takes the time that it needs, on the copy.
+const SHORT_CHECK: Duration = Duration::from_secs(1);
+const LONG_CHECK: Duration = Duration::from_secs(20);
+
+const DATASTORE: &str = "node.datastore";
+const BOOTSTRAP: &str = "node.datastore.bootstrap";
+
+pub(crate) fn datastore_facts(
+    places: &Places,
+    found: &Installation,
+    unread: &mut Vec<Unread>,
+) -> Option<DatastoreFacts> {
+    let (kind, home) = (datastore_kind(found), live_home(found));
+    let mut facts = DatastoreFacts {
+        kind: if kind.is_embedded() { kind } else { DatastoreKind::External },
+        external: None,
+        path: None,
+        size: 0,
+        integrity: None,
+        revision: None,
+        keys: None,
+        etcd: None,
+        bootstrap: None,
+        growth: growth(places, found, kind),
+        endpoint_file: other_file(found),
+        apart: home.apart(places, kind).map(|dir| dir.to_string_lossy().into_owned()),
+        no_way_back: home.no_way_back(places, kind),
+        open_instead: open_instead(places, found, &home, kind),
+    };
+    let rows = match kind {
+        DatastoreKind::External => None,
+        DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
+            let (external, told) = external::look(places, found, kind);
+            if external.missing_client.is_none() && external.problem.is_none() && external.version.is_none() {
+                unread.push(Unread::new(
+                    DATASTORE,
+                    format!("needs root: the database {} was not asked", external.address),
+                    None,
+                ));
+            }
+            (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
+            told.bootstrap
+        }
+        DatastoreKind::Etcd => read_etcd(places, found, &mut facts, unread),
+        DatastoreKind::Sqlite if !home.at(SQLITE).is_file() => {
+            unread.push(Unread::new(
+                DATASTORE,
+                format!("there is no datastore at {}", home.at(SQLITE).display()),
+                see_log(found),
+            ));
+            return None;
+        }
+        DatastoreKind::Sqlite => {
+            let read = read_sqlite(found, &home, &mut facts);
+            read.map_err(|error| unread.push(Unread::new(DATASTORE, error.to_string(), see_log(found)))).ok()
+        }
+    };
+    match rows.map(|rows| bootstrap::facts(&found.config, &found.data_dir.join("server"), kind, &rows)) {
+        Some(Ok(bootstrap)) => facts.bootstrap = Some(bootstrap),
+        Some(Err(why)) => unread.push(unknown_token(why, "Make the file with the token readable again.")),
+        None => {}
+    }
+    Some(facts)
+}
+
+fn see_log(found: &Installation) -> Option<String> {
+    Some(format!("See whether K3s can read it: `journalctl -u {} -n 50`. Then check again.", found.unit.name))
+}
+
+fn unknown_token(why: &str, fix: &str) -> Unread {
+    Unread::new(BOOTSTRAP, format!("whether the token fits the datastore is not known: {why}"), Some(fix.to_owned()))
+}
+
+/// Returns the rows with the cluster's keys.
+fn read_etcd(
+    places: &Places,
+    found: &Installation,
+    facts: &mut DatastoreFacts,
+    unread: &mut Vec<Unread>,
+) -> Option<Vec<Row>> {
+    let server = found.data_dir.join("server");
+    let dir = server.join("db/etcd");
+    facts.size = fs::canonicalize(&dir).map_or(0, |dir| size_of(&dir));
+    facts.path = Some(dir.to_string_lossy().into_owned());
+    match etcd::facts(&server) {
+        Ok(etcd) => facts.etcd = Some(etcd),
+        Err(error) => unread.push(Unread::new("node.datastore.etcd", error.to_string(), see_log(found))),
+    }
+    if facts.etcd.as_ref().is_some_and(|etcd| etcd.healthy.is_none()) {
+        let fix =
+            "Check again when K3s runs. If `etcd-arg` sets `listen-metrics-urls`, add http://127.0.0.1:2381 to it.";
+        let why = "etcd gave no answer at http://127.0.0.1:2381/health";
+        unread.push(Unread::new("node.datastore.etcd.healthy", why, Some(fix.to_owned())));
+    }
+    let asked = if found.unit.is_down() { Err("K3s is down".to_owned()) } else { etcd::ask_content(places, &server) };
+    let content = asked.or_else(|silent| match etcd::content(&server) {
+        Ok(Some(content)) => Ok(content),
+        Ok(None) => {
+            facts.bootstrap = Some(BootstrapFacts { token: TokenFit::Unread, differing: None });
+            let why = format!("etcd could not be asked ({silent}), and its file is too large or too busy to be read");
+            Err(unknown_token(&why, "Check again when K3s runs and curl is installed."))
+        }
+        Err(error) => Err(Unread::new(BOOTSTRAP, error.to_string(), see_log(found))),
+    });
+    let content = content.map_err(|why| unread.push(why)).ok()?;
+    (facts.revision, facts.keys, facts.integrity) = (Some(content.revision), Some(content.keys), content.integrity);
+    Some(content.bootstrap)
+}
+
+/// Returns the rows with the cluster's keys. SQLite shows each statement one moment, whatever K3s writes.
+fn read_sqlite(found: &Installation, home: &Home, facts: &mut DatastoreFacts) -> Result<Vec<Row>, DatabaseError> {
+    let size = |part| fs::metadata(home.at(format!("{SQLITE}{part}"))).map_or(0, |meta| meta.len());
+    facts.size = size("") + size("-wal");
+    facts.path = Some(home.at(SQLITE).to_string_lossy().into_owned());
+    let database = Database::read_only(&home.at(SQLITE))?;
+    facts.revision = Some(database.revision()?);
+    facts.integrity =
+        database.quick_check(if found.unit.active_state == "active" { SHORT_CHECK } else { LONG_CHECK })?;
+    facts.keys = Some(database.keys()?);
+    database.below(bootstrap::PREFIX)
+}
+
+/// The long check of SQLite, for which the facts have no time.
+pub(crate) fn integrity(places: &Places) -> Result<Option<String>, Fault> {
+    let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+    let database = Database::read_only(&live_home(&found).at(SQLITE));
+    database.and_then(|database| database.quick_check(LONG_CHECK)).attempt(|| "the datastore could not be checked")
+}
