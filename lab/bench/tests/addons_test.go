@@ -20,7 +20,9 @@ func TestServersWithChangedCharts(t *testing.T) {
 	tags := []string{labtest.From, labtest.To, labtest.Next, labtest.Unknown}
 	opt := lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 1}
 	x := newAddOnBox(t, k3s.AddOns{DNS: true, Chart: true}, opt, overSSH, tags...)
+	x.lives()
 	x.checkSavesAllNodes()
+	x.lostNoWrite() // each upgrade has a client that writes to all servers
 	for i, tag := range tags[1:] {
 		if !t.Run(fmt.Sprintf("upgrade %d", i+1), func(t *testing.T) {
 			y := &addOnBox{x.on(t), x.has, x.mirror}

@@ -176,7 +176,7 @@ func (x *box) save(name string) {
 
 func (x *box) kubectl(args ...string) string {
 	x.t.Helper()
-	return labtest.Must(x.t, x.n, append([]string{k3s.Binary, "kubectl"}, args...)...)
+	return labtest.Must(x.t, x.n, append([]string{"k3s", "kubectl"}, args...)...)
 }
 
 // witness begins to look from outside. The inventory is taken once per life of
@@ -187,6 +187,16 @@ func (x *box) witness() {
 	if x.before == nil {
 		x.before = take(x.t, x.c)
 	}
+	x.startWriter()
+	var err error
+	if x.follower, err = oracle.Follow(x.t.Context(), x.c); err != nil {
+		x.t.Fatal(err)
+	}
+	attemptsGrow(x.t, x.log, oracle.Acknowledged)
+}
+
+func (x *box) startWriter() {
+	x.t.Helper()
 	x.logs++
 	x.log = filepath.Join(x.dir, fmt.Sprintf("writes-%d-%d", time.Now().UnixNano(), x.logs))
 	var err error
@@ -197,10 +207,6 @@ func (x *box) witness() {
 	if x.writer, err = oracle.StartWriterAfter(x.t.Context(), x.c, x.log, uint64(x.logs), after); err != nil {
 		x.t.Fatal(err)
 	}
-	if x.follower, err = oracle.Follow(x.t.Context(), x.c); err != nil {
-		x.t.Fatal(err)
-	}
-	attemptsGrow(x.t, x.log, oracle.Acknowledged)
 }
 
 // hush ends the present writer and adds what it was told to the story.

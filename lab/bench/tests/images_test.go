@@ -19,7 +19,9 @@ func TestSlowLine(t *testing.T) {
 	t.Parallel()
 	x := newAddOnBox(t, k3s.AddOns{DNS: true, Chart: true}, lab.Options{}, local, labtest.To, labtest.Unknown)
 	x.pullsFrom(k3s.Registry{Takes: 15 * time.Second, Slow: "coredns"})
+	x.lives()
 	x.commitsUnnoticed(labtest.Unknown)
+	x.lostNoWrite()
 	// The lab's DNS follows the API without a delay, so it loses no question even without the exchange.
 	if made := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Created", "-o", "name"); strings.Count(made, "/coredns-") < 3 {
 		t.Errorf("CoreDNS should have had three pods: the old one, its twin, and the new one:\n%s", made)

@@ -59,7 +59,7 @@ func TestLabCrash(t *testing.T) {
 // TestPowerCutInAPutBack is the row that matters most: the power fails while the data is exchanged.
 func TestPowerCutInAPutBack(t *testing.T) {
 	t.Parallel()
-	lane := &crashLane{t: t, seed: 1, totals: &crashTotals{ended: map[string]int{}}}
+	lane := &crashLane{t: t, seed: 1, plansBusy: true, totals: &crashTotals{ended: map[string]int{}}}
 	lane.take(crashRow{k3s.SQLite, aPutBack, "back.put-back", inside, powerCut})
 	if lane.totals.good != 1 {
 		t.Error("the row did not end as it has to")
@@ -126,6 +126,8 @@ type crashLane struct {
 	t      *testing.T
 	seed   uint64
 	totals *crashTotals
+	// plansBusy has a writer run also while a new node makes its first plan.
+	plansBusy bool
 
 	x *box
 	// serves is the version that the cluster is at; upgraded is the journal of
@@ -165,7 +167,13 @@ func (c *crashLane) ready(row crashRow) {
 		c.x = newBoxOver(c.t, lab.Options{DiskMB: 3000, Datastore: row.datastore}, local)
 		c.x.needCrash()
 		c.x.before = take(c.t, c.x.c)
+		if c.plansBusy {
+			c.x.lives()
+		}
 		c.up, c.back = c.x.scripts()
+		if c.plansBusy {
+			c.x.hush()
+		}
 		for _, record := range c.up {
 			step, intent := strings.CutPrefix(record, "intent n1.")
 			if intent && !slices.Contains(upgradeSteps, step) {

@@ -18,6 +18,7 @@ import (
 func TestPolicyFile(t *testing.T) {
 	t.Parallel()
 	u := newUnattended(t, labtest.From, lab.Options{})
+	u.lives()
 	life := u.life()
 	expectWords(t, u.types(readmeCommands(t, "**As a file**")...), "The policy is on", "the policy wants 7", "Next: S")
 	u.types("belay --state /root/other tend", "systemctl is-active belay.timer")
@@ -86,6 +87,7 @@ func TestPolicyFile(t *testing.T) {
 	u.hasTold("waiting", "needs-approval", "needs-approval", "waiting", "unchanged", "waiting",
 		"unchanged", "blocked", "needs-approval", "committed", "needs-human")
 	u.types("umount "+belay.State, "belay auto disable", "test ! -e /etc/systemd/system/belay.timer")
+	u.lostNoWrite()
 }
 
 // TestPolicyWithApprovers: the file of approvers makes a policy wait for a signature, and root's file encrypts its copy.
