@@ -60,6 +60,12 @@ func Hierarchies() ([]string, error) {
 	return dirs, sc.Err()
 }
 
+// IsUnified says whether the host has only cgroup v2. On any other, the controllers belong to v1.
+func IsUnified() bool {
+	_, err := os.Stat("/sys/fs/cgroup/cgroup.controllers")
+	return err == nil
+}
+
 // Dirs are the group's directories, one per hierarchy.
 func (g Group) Dirs() ([]string, error) {
 	hs, err := Hierarchies()

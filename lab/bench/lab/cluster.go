@@ -40,7 +40,7 @@ func (l *Lab) StartCluster(ctx context.Context, first *node.Node, releases relea
 	servers = []*node.Node{first}
 	// A node joins when the server before it serves, because etcd takes one learner at a time. None waits for a kubelet.
 	join := func(name string, with peer, setup k3s.Options) (*node.Node, error) {
-		n, err := l.up(ctx, name, with, Options{DiskMB: opt.DiskMB, K3s: setup})
+		n, err := l.up(ctx, name, with, Options{DiskMB: opt.DiskMB, K3s: setup, Debian13: opt.Debian13})
 		if err != nil {
 			return nil, err
 		}

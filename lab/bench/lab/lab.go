@@ -81,6 +81,8 @@ type Options struct {
 	ControlPlanes int
 	// Agents is how many agents the cluster of this server gets.
 	Agents int
+	// Debian13 gives all nodes Debian 13 instead of 12, and with it cgroup v2.
+	Debian13 bool
 }
 
 // secondMB is the size of the second disk: enough for a datastore and its copies.
@@ -118,8 +120,13 @@ func (l *Lab) up(ctx context.Context, name string, with peer, opt Options) (*nod
 
 func (l *Lab) create(ctx context.Context, name string, with peer, opt Options) (*node.Node, error) {
 	ensure := root.Ensure
-	if opt.Install().Datastore.IsExternal() {
+	switch external := opt.Install().Datastore.IsExternal(); {
+	case external && opt.Debian13:
+		return nil, errors.New("only nodes with Debian 12 have the programs for an external datastore")
+	case external:
 		ensure = root.EnsureWithDatabases
+	case opt.Debian13:
+		ensure = root.EnsureDebian13
 	}
 	base, err := ensure(ctx, l.Progress)
 	if err != nil {
@@ -149,6 +156,7 @@ func (l *Lab) create(ctx context.Context, name string, with peer, opt Options) (
 	return node.Create(ctx, filepath.Join(l.dir, name), node.Spec{
 		Lab: l.Name, Name: name, Index: idx, Address: l.net.forNode(idx), Gateway: l.net.gateway(),
 		Bridge: l.net.bridge(), DiskMB: opt.DiskMB, SecondMB: second, Server: with.server, Joined: with.joined, Root: base,
+		Unified: opt.Debian13,
 	})
 }
 

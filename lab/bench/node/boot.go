@@ -73,7 +73,7 @@ func (n *Node) start() error {
 	}
 	defer log.Close()
 	args := append([]string{"--mount", "--propagation", "slave", "sh", "-c", bootScript, "belay-boot",
-		n.group.Name, n.dir, n.Root, n.group.Name, n.Name, image, second}, dirs...)
+		n.group.Name, n.dir, n.Root, n.group.Name, n.Name, image, second, strconv.FormatBool(n.Unified)}, dirs...)
 	cmd := exec.Command("unshare", args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	// A session of its own: the node outlives the command that booted it.

@@ -1,9 +1,9 @@
-# Started as: unshare --mount sh boot.sh GROUP DIR ROOT NETNS MACHINE IMAGE SECOND CGROUP-DIR...
+# Started as: unshare --mount sh boot.sh GROUP DIR ROOT NETNS MACHINE IMAGE SECOND UNIFIED CGROUP-DIR...
 # Becomes the node's container. First into the groups: from then on `down`
 # finds this process, whoever dies.
 set -eu
-group=$1 dir=$2 lower=$3 netns=$4 machine=$5 image=$6 second=$7
-shift 7
+group=$1 dir=$2 lower=$3 netns=$4 machine=$5 image=$6 second=$7 unified=$8
+shift 8
 for c in "$@"; do
 	echo $$ >"$c/cgroup.procs"
 done
@@ -13,6 +13,10 @@ mount -t overlay "$group" -o "lowerdir=$lower,upperdir=$dir/disk/upper,workdir=$
 # the host has written all that was staged into the image.
 if [ -n "$image" ]; then
 	mount -o loop,nobarrier "$image" "$dir/disk/data"
+fi
+# nspawn gives the node the version of control groups that it finds here.
+if [ "$unified" = true ] && [ ! -e /sys/fs/cgroup/cgroup.controllers ]; then
+	mount --bind /sys/fs/cgroup/unified /sys/fs/cgroup
 fi
 set -- # what is there only sometimes
 if [ -n "$second" ]; then

@@ -83,6 +83,9 @@ func (n *Node) makeDisk(ctx context.Context) error {
 	if err := n.identity(); err != nil {
 		return err
 	}
+	if err := n.nameControllers(); err != nil {
+		return err
+	}
 	if n.SecondMB > 0 {
 		if out, err := mortal(ctx, "mkfs.ext4", "-q", "-m", "0", n.second(), strconv.Itoa(n.SecondMB)+"M"); err != nil {
 			return fmt.Errorf("mkfs.ext4: %w\n%s", err, out)

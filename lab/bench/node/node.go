@@ -43,6 +43,8 @@ type Spec struct {
 	// Root is the shared lower layer; recorded, because a new key must not
 	// change the ground under a node that exists.
 	Root string `json:"root"`
+	// Unified shows the node only cgroup v2, also on a host that has both versions.
+	Unified bool `json:"unified,omitempty"`
 }
 
 // Node is a handle; the truth is on disk and in the kernel, so any process may

@@ -19,7 +19,7 @@ import (
 	"belay.dev/lab/bench/cache"
 )
 
-// suite is what issue and README promise: Debian 12.
+// suite is Debian 12, which a node has unless it asks for another.
 const suite = "bookworm"
 
 // packages is what a plain server install has and K3s expects. iptables and
@@ -52,7 +52,7 @@ func Ensure(ctx context.Context, progress func(string)) (string, error) {
 	dir := Path()
 	return dir, once(dir, func(lock *os.File) error {
 		progress("making the Debian root of the nodes (once, about a minute)")
-		return build(ctx, dir, lock)
+		return build(ctx, dir, lock, suite, nil)
 	})
 }
 
@@ -81,8 +81,8 @@ func once(dir string, create func(lock *os.File) error) error {
 // build hands the lock to what it starts: if we are killed, the next build
 // waits until the orphans have ended. debootstrap mounts /proc and /sys in the
 // new root, and leaves them there when it is interrupted; in namespaces of its own, they
-// go with it, and so does all that it has started.
-func build(ctx context.Context, dir string, lock *os.File) error {
+// go with it, and so does all that it has started. finish, if there is one, gets the root before it has its name.
+func build(ctx context.Context, dir string, lock *os.File, suite string, finish func(root string) error) error {
 	if _, err := exec.LookPath("debootstrap"); err != nil {
 		return errors.New("debootstrap is missing: apt-get install debootstrap")
 	}
@@ -108,6 +108,11 @@ func build(ctx context.Context, dir string, lock *os.File) error {
 	cmd.Stdin = strings.NewReader(setupScript)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("set up the root: %w\n%s", err, out)
+	}
+	if finish != nil {
+		if err := finish(tmp); err != nil {
+			return err
+		}
 	}
 	return os.Rename(tmp, dir)
 }

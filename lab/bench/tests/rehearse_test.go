@@ -100,10 +100,11 @@ func (x *box) rehearsalHolds(args ...string) *belay.Report {
 }
 
 // TestRehearsal: the live cluster notices nothing of a rehearsal, not even of a
-// release that reaches out for it. The next upgrade knows the result.
+// release that reaches out for it. The next upgrade knows the result. The server has
+// Debian 13, where an enabled timer must not be taken for an edited unit of K3s.
 func TestRehearsal(t *testing.T) {
 	t.Parallel()
-	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk}, local)
+	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk, Debian13: canHaveDebian13()}, local)
 	x.applies(webhooks)
 	places, arrived := x.baits()
 	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.ReachesOut, Tag: labtest.To, Key: strings.Join(places, ",")}))
@@ -114,6 +115,8 @@ func TestRehearsal(t *testing.T) {
 		`{name: live only, command: [touch, /root/asked]}`)
 	life := x.life()
 	x.witness()
+	x.enablesATimer()
+	x.run(0, "check", "--to", labtest.To)
 	r := x.rehearsalHolds("rehearse", "--to", labtest.To, "--soak", "1s", "--checks", checks)
 	x.judgeReport(r, oracle.Truth{})
 	x.judge(oracle.Cut{}, nil, false)
@@ -151,9 +154,14 @@ func TestRehearsal(t *testing.T) {
 	}
 	x.kubectl("delete", "validatingwebhookconfiguration", "policy") // the live one is still there
 
+	x.lives()
+	x.enablesATimer()
 	if up := x.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes"); up.Report.RehearsedStart == "" {
 		t.Errorf("the report of the upgrade lacks the rehearsed start: %s", clip(up.Stdout, 500))
 	}
+	x.enablesATimer()
+	x.editedUnitBlocks()
+	x.lostNoWrite()
 }
 
 // baits returns places of the live server and of the lab for a release that

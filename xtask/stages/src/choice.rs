@@ -75,7 +75,7 @@ mod tests {
     fn the_default_builds_one_kubernetes_and_no_optimised_program() {
         let chosen = by_default(&table(), false);
         let builds: Vec<Stage> = chosen.into_iter().filter(|stage| stage.when == When::Needed).collect();
-        assert_eq!(names(&builds), ["programs", "tools", "root", "releases", "lab-tests", "stub"]);
+        assert_eq!(names(&builds), ["programs", "tools", "root", "root-of-debian-13", "releases", "lab-tests", "stub"]);
     }
 
     #[test]

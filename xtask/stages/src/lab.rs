@@ -29,7 +29,8 @@ const ALONE: [&str; 6] = [
 ];
 
 /// The builds that only some tests need.
-const ALSO_NEEDED: [(&str, &[&str]); 6] = [
+const ALSO_NEEDED: [(&str, &[&str]); 7] = [
+    ("root-of-debian-13", &["TestRehearsal"]),
     ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
     ("ansible", &["TestAnsible", "TestAnsibleWithAnAgent"]),
     ("monitoring", &["TestAlertRules", "TestPrometheus"]),
@@ -61,9 +62,7 @@ pub fn scenarios() -> Vec<Stage> {
 
 /// A test, or one of its subtests, across a minor version.
 pub fn whole_test(test: &str) -> Stage {
-    let function = test.split('/').next().unwrap_or(test);
-    let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&function)).map(|(need, _)| *need);
-    stage(When::All, test, test).after(&["releases-of-two-minors"]).after(&more.collect::<Vec<_>>())
+    stage(When::All, test, test).after(&["releases-of-two-minors"])
 }
 
 fn stage(when: When, name: &str, test: &str) -> Stage {
@@ -73,12 +72,11 @@ fn stage(when: When, name: &str, test: &str) -> Stage {
         r#"cd lab/bench/tests; exec "$BIN/lab-tests" -test.v -test.parallel 1 -test.timeout 3h -test.run '{}'"#,
         pattern.join("/")
     );
-    Stage::new(when, name, lane, Proof::Named(test.to_owned()), &command).after(&[
-        "programs",
-        "root",
-        "releases",
-        "lab-tests",
-    ])
+    let function = test.split('/').next().unwrap_or(test);
+    let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&function)).map(|(need, _)| *need);
+    Stage::new(when, name, lane, Proof::Named(test.to_owned()), &command)
+        .after(&["programs", "root", "releases", "lab-tests"])
+        .after(&more.collect::<Vec<_>>())
 }
 
 /// Reads the names of all tests from their source, so that a new one is a stage at once.

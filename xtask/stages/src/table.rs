@@ -36,6 +36,7 @@ fn builds() -> Vec<Stage> {
         Stage::build("programs", Cargo, &programs("under-test", "")),
         Stage::build("tools", Cargo, &install("under-test", "", ["belay-sim", "xtask"])),
         Stage::build("root", Fetch, "go run -C lab/bench ./cmd/root"),
+        Stage::build("root-of-debian-13", Fetch, "go run -C lab/bench ./cmd/root -debian-13").after(&["root"]),
         Stage::build("releases", Go, &releases(ONE_MINOR)),
         Stage::build("lab", Go, r#"go build -C lab/bench -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
         Stage::build("real-releases", Fetch, r#""$BIN/demo" --real --fetch"#).after(&["lab"]),
@@ -44,7 +45,7 @@ fn builds() -> Vec<Stage> {
         Stage::build(
             "lab-tools",
             Go,
-            r#"cd lab/bench; go build -o "$BIN/" ./cmd/{check,cluster,gap,oracle,rehearse}
+            r#"cd lab/bench; go build -o "$BIN/" ./cmd/{busy,check,cluster,gap,oracle,rehearse}
             CGO_ENABLED=0 go build -ldflags "-s -w" -o "$BIN/" ./cmd/answer"#,
         ),
         Stage::build("stub", Go, "xtask/scripts/build-stub"),

@@ -15,7 +15,7 @@ const usage = `usage: ./dev lab COMMAND
   up [--lab L] [--name n1] [--tag TAG] [--disk MB] [--bare]
      [--datastore sqlite|etcd|postgres|mariadb|external-etcd]
      [--layout plain|linked|mounted|endpoint] [--log FILE] [--images N]
-     [--servers N] [--agents N] [--add-ons]
+     [--servers N] [--agents N] [--add-ons] [--debian-13]
                                make and boot a node; with K3s of TAG unless --bare.
                                All layouts but plain have the datastore on a second disk;
                                each image archive takes 10 s to import, at every start.

@@ -44,6 +44,7 @@ func up(ctx context.Context, args []string) error {
 	images := f.Int("images", 0, "")
 	addOns := f.Bool("add-ons", false, "")
 	bare := f.Bool("bare", false, "")
+	newer := f.Bool("debian-13", false, "")
 	servers := f.Int("servers", 1, "")
 	agents := f.Int("agents", 0, "")
 	if err := parse(f, args[1:]); err != nil {
@@ -75,7 +76,7 @@ func up(ctx context.Context, args []string) error {
 	l.Progress = say
 	begin := time.Now()
 	setup.AddOns = k3s.AddOns{DNS: *addOns, Chart: *addOns}
-	opt := lab.Options{DiskMB: *diskMB, K3s: setup, Servers: *servers, Agents: *agents}
+	opt := lab.Options{DiskMB: *diskMB, K3s: setup, Servers: *servers, Agents: *agents, Debian13: *newer}
 	n, err := l.Up(ctx, *name, opt)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 
@@ -10,7 +11,13 @@ import (
 )
 
 func main() {
-	if _, err := root.Ensure(context.Background(), func(line string) { fmt.Println(line) }); err != nil {
+	newer := flag.Bool("debian-13", false, "also make the root with Debian 13")
+	flag.Parse()
+	ensure := root.Ensure
+	if *newer {
+		ensure = root.EnsureDebian13
+	}
+	if _, err := ensure(context.Background(), func(line string) { fmt.Println(line) }); err != nil {
 		fmt.Fprintln(os.Stderr, "root:", err)
 		os.Exit(1)
 	}
