@@ -36,6 +36,8 @@ type Belay struct {
 	// Mirror is what --mirror and BELAY_MIRROR say: a directory of the node,
 	// or an address.
 	Mirror string
+	// Dir has the programs on a node where a test has moved them.
+	Dir string
 	// Env is what the program finds in its environment besides.
 	Env []string
 	// Coordinator is the host, when Belay runs there and reaches the node over
@@ -134,6 +136,9 @@ func (b *Belay) start(ctx context.Context, args, env []string) (*Process, error)
 	args = append(args, "--output", "json")
 	if b.Coordinator != nil {
 		return p, b.startHere(ctx, p, args, env)
+	}
+	if b.Dir != "" && filepath.IsAbs(args[0]) {
+		args[0] = filepath.Join(b.Dir, filepath.Base(args[0]))
 	}
 	argv := append(append([]string{"env"}, env...), args...)
 	process, err := b.Node.StartTo(ctx, &p.out, &p.err, argv...)

@@ -115,7 +115,7 @@ func Kubectl(ctx context.Context, n *node.Node, args ...string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	return n.Must(ctx, append([]string{Binary, "kubectl"}, args...)...)
+	return n.Must(ctx, append([]string{"k3s", "kubectl"}, args...)...)
 }
 
 // Ready is the Node's Ready condition, which a kubelet that never came leaves

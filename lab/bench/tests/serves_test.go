@@ -50,8 +50,8 @@ func (x *box) servesFrom(releases release.Dir, tag string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := labtest.Must(t, x.n, "sha256sum", k3s.Binary); !strings.HasPrefix(got, sum) {
-		t.Errorf("%s is %s, not the %s of %s", k3s.Binary, got, sum, tag)
+	if got := labtest.Must(t, x.n, "sh", "-c", `sha256sum "$(command -v k3s)"`); !strings.HasPrefix(got, sum) {
+		t.Errorf("the binary is %s, not the %s of %s", got, sum, tag)
 	}
 	// What runs lies in data/<hash>, and it is the one that data/current names.
 	exe := labtest.Must(t, x.n, "sh", "-ec", `readlink /proc/$(systemctl show -p MainPID --value k3s)/exe
