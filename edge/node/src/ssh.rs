@@ -48,7 +48,7 @@ pub(crate) struct Ssh {
     /// Where the helper lies on the node.
     helper: String,
     /// Set when the first port is needed: `None` if the server allows forwards.
-    relay: Arc<OnceCell<Option<Arc<RelayedPorts>>>>,
+    relay: Arc<OnceCell<Option<RelayedPorts>>>,
     /// When the helper's digest was checked. `None` before the first time.
     helper_checked: Option<Instant>,
     /// The login is not root, so commands need `sudo -n`.
@@ -158,7 +158,7 @@ impl Ssh {
 
     /// Opens a local port that leads to `server`, an address on the node such as `127.0.0.1:6443`.
     pub(crate) async fn port_to(&self, server: &str) -> Result<u16, SshError> {
-        match self.relay.get_or_init(|| async { Box::pin(self.relay_if_forbidden()).await.map(Arc::new) }).await {
+        match self.relay.get_or_init(|| Box::pin(self.relay_if_forbidden())).await {
             None => self.forward(server).await,
             Some(relay) => relay.open(server).map_err(|error| SshError::Forward {
                 to: self.to.clone(),
@@ -170,7 +170,7 @@ impl Ssh {
 
     /// Without its relay a login reaches no API, and that must not look like an API that is down.
     fn has_lost_relay(&self) -> bool {
-        self.relay.get().and_then(Option::as_ref).is_some_and(|relay| relay.has_ended())
+        self.relay.get().and_then(Option::as_ref).is_some_and(RelayedPorts::has_ended)
     }
 
     async fn forward(&self, server: &str) -> Result<u16, SshError> {

@@ -15,7 +15,7 @@ use super::{ASK, Ssh};
 pub(super) struct RelayedPorts {
     relay: Arc<Relay>,
     input: UnixStream,
-    ports: Mutex<Vec<u16>>,
+    ports: Arc<Mutex<Vec<u16>>>,
     _child: Child<Arc<Session>>,
 }
 
@@ -47,10 +47,17 @@ impl Ssh {
         }
         log::debug!("{} forbids port forwards, so its helper carries the connections", self.to);
         let relay = Relay::new(input.try_clone().ok()?);
-        let receiver = Arc::clone(&relay);
-        // The node must not reach anything through this machine.
-        thread::spawn(move || receiver.receive(output, |_| None));
-        Some(RelayedPorts { relay, input, ports: Mutex::default(), _child: child })
+        let ports = Arc::<Mutex<Vec<u16>>>::default();
+        let (receiver, opened) = (Arc::clone(&relay), Arc::clone(&ports));
+        thread::spawn(move || {
+            // The node must not reach anything through this machine.
+            receiver.receive(output, |_| None);
+            // A connection wakes the thread of each port, which closes it. Only a refusal tells the probes that the link is lost.
+            for port in opened.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+                let _ = TcpStream::connect((Ipv4Addr::LOCALHOST, *port));
+            }
+        });
+        Some(RelayedPorts { relay, input, ports, _child: child })
     }
 }
 
@@ -60,13 +67,13 @@ async fn in_a_thread<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + S
 
 impl RelayedPorts {
     /// Opens a local port that leads to `address`, as the node sees that.
-    pub(super) fn open(self: &Arc<Self>, address: &str) -> io::Result<u16> {
+    pub(super) fn open(&self, address: &str) -> io::Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let port = listener.local_addr()?.port();
         self.ports.lock().unwrap_or_else(PoisonError::into_inner).push(port);
-        let (owner, relay, address) = (Arc::downgrade(self), Arc::clone(&self.relay), address.to_owned());
+        let (relay, address) = (Arc::clone(&self.relay), address.to_owned());
         thread::spawn(move || {
-            for client in listener.incoming().take_while(|_| owner.strong_count() > 0).flatten() {
+            for client in listener.incoming().take_while(|_| !relay.has_ended()).flatten() {
                 relay.carry(client, &address);
             }
         });
@@ -81,9 +88,5 @@ impl RelayedPorts {
 impl Drop for RelayedPorts {
     fn drop(&mut self) {
         let _ = self.input.shutdown(Shutdown::Both);
-        // A connection wakes the thread of each port, which then ends.
-        for port in self.ports.get_mut().unwrap_or_else(PoisonError::into_inner) {
-            let _ = TcpStream::connect((Ipv4Addr::LOCALHOST, *port));
-        }
     }
 }
