@@ -1,6 +1,6 @@
 use std::time::{Duration, Instant};
 
-use belay_facts::{DatastoreKind, NodeFacts, Span, Unread};
+use belay_facts::{NodeFacts, Span, Unread};
 use belay_wire::{Credentials, Inspection, Reply, Request};
 
 use crate::without_root::{is_denied, without_root};
@@ -44,12 +44,9 @@ impl Link {
         self.inspect_once(now).await
     }
 
-    /// Gives the check of SQLite more time, if the facts had too little. Without an answer it stays unfinished.
+    /// Gives the check of the datastore more time, if the facts had too little. Without an answer it stays unfinished.
     pub async fn finish_integrity_check(&mut self, node: &mut NodeFacts) {
-        if let Some(datastore) = node
-            .datastore
-            .as_mut()
-            .filter(|it| it.kind == DatastoreKind::Sqlite && it.keys.is_some() && it.integrity.is_none())
+        if let Some(datastore) = node.datastore.as_mut().filter(|it| it.keys.is_some() && it.integrity.is_none())
             && let Ok(Reply::Integrity { said }) =
                 self.call(&Request::Integrity, "check its datastore", INSPECT, |_| {}).await
         {
@@ -98,10 +95,8 @@ impl Link {
 
 /// Whether a running K3s has left a question open that it may answer in a moment.
 fn may_be_busy(node: &NodeFacts) -> bool {
-    let is_silent = node.datastore.as_ref().is_some_and(|it| {
-        it.etcd.as_ref().is_some_and(|etcd| etcd.healthy == Some(false))
-            || it.external.as_ref().is_some_and(|it| it.problem.is_some())
-    });
+    let is_silent =
+        node.datastore.as_ref().is_some_and(|it| it.etcd.as_ref().is_some_and(|etcd| etcd.healthy == Some(false)));
     node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
         && (is_silent || !node.helper.unread.is_empty())
 }

@@ -109,7 +109,7 @@ pub enum Request {
     /// Asks for the objects of the cluster, read from its datastore. The helper reads the latest copy of the last day.
     /// It reads the datastore in use if there is no such copy, or if `fresh` is set. Answer: `Reply::Objects`.
     Objects { fresh: bool, within: Span },
-    /// Gives the check of SQLite more time than `Inspect` does. Answer: `Reply::Integrity`.
+    /// Gives the check of the datastore more time than `Inspect` does. Answer: `Reply::Integrity`.
     Integrity,
     /// Asks whether the programs that K3s runs from are still those that it extracted. Answer: `Reply::Userland`.
     Userland,

@@ -86,7 +86,11 @@ pub fn blocks(findings: &[Finding]) -> bool {
 /// Whether findings block only because facts are missing.
 #[must_use]
 pub fn only_lack_facts(findings: &[Finding]) -> bool {
-    blocks(findings) && findings.iter().all(|it| it.verdict == Verdict::Unknown || !blocks(std::slice::from_ref(it)))
+    // What the tables lack does not come with another try.
+    let may_be_read = |it: &Finding| {
+        it.verdict == Verdict::Unknown && it.evidence.first().is_none_or(|why| !why.starts_with("not known: edge."))
+    };
+    blocks(findings) && findings.iter().all(|it| may_be_read(it) || !blocks(std::slice::from_ref(it)))
 }
 
 /// Returns the worst severity among the findings that nobody accepted.

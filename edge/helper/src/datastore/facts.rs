@@ -17,7 +17,7 @@ use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 use crate::files::tree::size_of;
 
-/// Limits for SQLite's own check. Its log grows for as long as somebody reads, so a running K3s gets the short one.
+/// Limits for SQLite's own check. Its log grows for as long as somebody reads, so the facts of a running K3s get the short one.
 /// `prove-backup` takes the time that it needs, on the copy.
 const SHORT_CHECK: Duration = Duration::from_secs(1);
 const LONG_CHECK: Duration = Duration::from_secs(20);
@@ -58,6 +58,12 @@ pub(crate) fn datastore_facts(
                     None,
                 ));
             }
+            unread.extend(
+                external
+                    .problem
+                    .iter()
+                    .map(|why| Unread::new(BOOTSTRAP, why, Some("Check again when the database answers.".to_owned()))),
+            );
             (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
             told.bootstrap
         }
@@ -72,6 +78,9 @@ pub(crate) fn datastore_facts(
         }
         DatastoreKind::Sqlite => {
             let read = read_sqlite(found, &home, &mut facts);
+            if let Some(damage) = read.as_ref().err().filter(|error| error.is_damage()) {
+                facts.integrity = Some(damage.to_string());
+            }
             read.map_err(|error| unread.push(Unread::new(DATASTORE, error.to_string(), see_log(found)))).ok()
         }
     };
@@ -140,9 +149,15 @@ fn read_sqlite(found: &Installation, home: &Home, facts: &mut DatastoreFacts) ->
     database.below(bootstrap::PREFIX)
 }
 
-/// The long check of SQLite, for which the facts have no time.
+/// The long check, for which the facts have no time. Of etcd it ends only if the file is small and quiet.
 pub(crate) fn integrity(places: &Places) -> Result<Option<String>, Fault> {
     let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+    if datastore_kind(&found) == DatastoreKind::Etcd {
+        return match etcd::content(&found.data_dir.join("server")) {
+            Err(etcd::StoreError::Bolt(damage @ etcd::BoltError::Damaged { .. })) => Ok(Some(damage.to_string())),
+            read => Ok(read.attempt(|| "the datastore could not be checked")?.and_then(|content| content.integrity)),
+        };
+    }
     let database = Database::read_only(&live_home(&found).at(SQLITE));
     database.and_then(|database| database.quick_check(LONG_CHECK)).attempt(|| "the datastore could not be checked")
 }

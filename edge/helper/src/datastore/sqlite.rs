@@ -35,6 +35,14 @@ pub enum DatabaseError {
     Busy { path: PathBuf, waited: Duration },
 }
 
+impl DatabaseError {
+    /// Whether SQLite has read the file, and found it damaged.
+    pub(crate) fn is_damage(&self) -> bool {
+        use rusqlite::ErrorCode::{DatabaseCorrupt, NotADatabase};
+        matches!(self, Self::Open { source, .. } | Self::Query { source, .. } if matches!(source.sqlite_error_code(), Some(DatabaseCorrupt | NotADatabase)))
+    }
+}
+
 /// Kine's SQLite database, as one connection.
 #[derive(Debug)]
 pub struct Database {

@@ -101,7 +101,7 @@ pub fn blocked_error(findings: Vec<Finding>, notes: Vec<String>, facts: &Facts, 
 /// What to do about blocking findings, and whether the user can accept any of them.
 fn hint_for_blocked(blocking: &[Finding], knowledge: &Knowledge) -> (&'static str, bool) {
     if belay_checks::only_lack_facts(blocking) {
-        return ("Belay has seen no fault; make the missing facts readable, and try again", false);
+        return ("make the missing facts readable, and try again", false);
     }
     let acceptable = blocking.iter().filter(|it| knowledge.rule(&it.rule).is_some_and(|rule| rule.acceptable)).count();
     let hint = match acceptable {
