@@ -14,9 +14,30 @@ const USUAL_SERVERS: [&str; 3] = [
     "https://github.com/rancher/k3s/releases",
 ];
 
-/// The keys of a Plan that the policy has too, that get a note of their own, or that only say how its Job runs.
-const KNOWN_KEYS: &str = "version channel window concurrency drain cordon nodeSelector upgrade prepare serviceAccountName \
-                          tolerations imagePullSecrets jobActiveDeadlineSecs priorityClassName exclusive";
+/// The fields of a Plan that the policy has too, or that get a note of their own.
+const CARRIED: &str = "version channel concurrency cordon nodeSelector upgrade.image drain.timeout \
+    window.days window.startTime window.endTime window.timeZone";
+/// Those that only say how its Job runs.
+const OF_THE_JOB: &str = "serviceAccountName tolerations imagePullSecrets jobActiveDeadlineSecs priorityClassName exclusive \
+    upgrade.securityContext";
+/// What the policy does in the place of a field that it lacks.
+const INSTEAD: [(&str, &str); 9] = [
+    ("postCompleteDelay", "To watch each node that long before the next, set `soak`."),
+    ("postCompleteLabels", "Belay sets no labels; a hook can."),
+    (
+        "secrets prepare upgrade.command upgrade.args upgrade.envs upgrade.envFrom upgrade.volumes",
+        "If it runs a script of your own, do that in another way.",
+    ),
+    ("drain.podSelector", "Its drain also moves the pods that this spared."),
+    ("drain.deleteEmptydirData drain.deleteLocalData", "Its drain moves pods with an emptyDir, and they lose it."),
+    ("drain.force", "Its drain leaves pods without a controller."),
+    ("drain.ignoreDaemonSets", "Its drain leaves the pods of DaemonSets."),
+    ("drain.disableEviction", "Its drain always asks the budgets."),
+    (
+        "drain.gracePeriod drain.skipWaitForDeleteTimeout",
+        "Its drain gives each pod its own time to end, and waits for that.",
+    ),
+];
 
 /// A Plan as the API has it, but without secrets in the address of its channel.
 #[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
@@ -74,18 +95,26 @@ impl SucPlan {
         texts.filter_map(|text| text.get(text.find('$').or_else(|| text.find("{{"))?..)).next()
     }
 
-    /// What the Plan does besides upgrading K3s, each as the key that says so.
+    /// Each field that is set and that the policy lacks, such as `drain.force`.
     fn dropped_keys(&self) -> Vec<String> {
-        let keys = self.body.get("spec").and_then(Value::as_object).into_iter().flat_map(|spec| spec.keys());
-        let mut dropped: Vec<String> =
-            keys.filter(|key| !KNOWN_KEYS.split(' ').any(|known| known == *key)).cloned().collect();
-        dropped.extend(["command", "args", "envs", "envFrom", "volumes"].map(|key| format!("upgrade.{key}")));
+        let keys_of = |prefix: &str| {
+            let fields = self
+                .body
+                .pointer(format!("/spec/{prefix}").trim_end_matches(['.', '/']))
+                .and_then(Value::as_object)
+                .into_iter()
+                .flatten();
+            let set =
+                fields.filter(|(_, value)| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty()));
+            set.map(|(key, _)| format!("{prefix}{key}")).collect::<Vec<_>>()
+        };
+        let mut dropped = ["", "upgrade.", "drain.", "window."].map(keys_of).concat();
         // The usual one waits for the Plan of the servers, and Belay upgrades them first too.
-        let first_argument = self.text("/spec/prepare/args/0");
-        if first_argument != Some("prepare") || self.has("/spec/prepare/command") {
-            dropped.push("prepare".to_owned());
-        }
-        dropped.retain(|key| self.has(&format!("/spec/{}", key.replace('.', "/"))));
+        let only_waits = self.text("/spec/prepare/args/0") == Some("prepare")
+            && keys_of("prepare.").iter().all(|key| is_among(key, "prepare.args prepare.image"));
+        dropped.retain(|key| {
+            !(is_among(key, CARRIED) || is_among(key, "upgrade drain window") || key == "prepare" && only_waits)
+        });
         dropped
     }
 
@@ -144,6 +173,14 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     if let Some((plan, variable)) = plans.iter().find_map(|plan| Some((plan, plan.variable()?))) {
         return Err(format!("{plan} has the variable {variable} in place of a release, and nothing has filled it in"));
     }
+    let is_release = |tag: &str| matches!(Wanted::read(tag), Ok(Wanted::Release(_) | Wanted::Patch(_)));
+    if let Some((plan, tag)) =
+        plans.iter().find_map(|plan| Some((plan, plan.image().1.filter(|tag| !is_release(tag))?)))
+    {
+        return Err(format!(
+            "{plan} installs whatever its image has under the tag {tag}, which names no release. Remove the tag, so that its version or channel counts"
+        ));
+    }
     let wanted = first.wanted().ok_or_else(|| format!("{first} names no release and no channel of K3s"))?;
     if let Some(other) = plans.iter().find(|plan| plan.wanted().as_ref() != Some(&wanted)) {
         return Err(format!("{first} and {other} want different releases, and a policy has one for all nodes"));
@@ -172,17 +209,42 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
 fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]) -> Vec<String> {
     let mut notes = Vec::new();
     for plan in plans {
+        let named = [
+            ("the tag of its image", plan.image().1),
+            ("spec.version", plan.text("/spec/version")),
+            ("spec.channel", plan.text("/spec/channel")),
+        ];
+        let named: Vec<&str> = named.iter().filter_map(|(name, value)| value.and(Some(*name))).collect();
+        if let [winner, losers @ ..] = &named[..]
+            && !losers.is_empty()
+        {
+            notes.push(format!(
+                "{plan} follows {winner}, and so does the policy. Neither heeds {}.",
+                losers.join(" or ")
+            ));
+        }
         if plan.window().as_ref() != window {
             notes.push(format!("{plan} did not have this window. A policy has one for all nodes."));
         }
         if plan.body.pointer("/spec/concurrency").and_then(Value::as_u64).is_some_and(|nodes| nodes > 1) {
             notes.push(format!("{plan} took several nodes at once. A policy takes one at a time."));
         }
-        notes.extend(plan.dropped_keys().iter().map(|key| {
-            let cure = match key.as_str() {
-                "postCompleteDelay" => "To watch each node that long before the next, set `soak`.",
-                _ => "If it runs a script of your own, do that in another way.",
-            };
+        let (of_job, dropped): (Vec<String>, Vec<String>) =
+            plan.dropped_keys().into_iter().partition(|key| is_among(key, OF_THE_JOB));
+        if !of_job.is_empty() {
+            notes.push(format!(
+                "{plan} has {} for its Jobs. A policy runs no Job, and heeds no taint.",
+                of_job.join(", ")
+            ));
+        }
+        if plan.has("/spec/drain") && plan.drain_time() != plans.iter().filter_map(|it| it.drain_time()).max() {
+            notes.push(format!("{plan} had another drain.timeout. A policy has one for all nodes."));
+        }
+        notes.extend(dropped.iter().map(|key| {
+            let cure = INSTEAD
+                .iter()
+                .find(|(keys, _)| is_among(key, keys))
+                .map_or("Belay does not know this field.", |(_, cure)| cure);
             format!("{plan} has spec.{key}, which a policy lacks. {cure}")
         }));
         // After a take-over, every node has this label.
@@ -208,6 +270,10 @@ fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]
     let left_out = nodes.iter().filter(|node| !plans.iter().any(|plan| plan.nodes.contains(node)));
     notes.extend(left_out.map(|node| format!("No Plan selects {node}. {}", upgrades_too(node))));
     notes
+}
+
+fn is_among(key: &str, list: &str) -> bool {
+    list.split(' ').any(|known| known == key)
 }
 
 fn upgrades_too(node: &str) -> String {

@@ -95,3 +95,23 @@ fn plans_that_amount_to_no_policy_are_refused() {
             .contains("Rancher")
     );
 }
+
+#[test]
+fn a_tag_that_is_no_release_does_not_become_a_channel() {
+    for image in ["rancher/k3s-upgrade:latest", "rancher/k3s-upgrade:v1.36"] {
+        let refused = import(&[plan("server", image, json!({ "version": "v1.35.9+k3s1" }))]).unwrap_err();
+        assert!(refused.contains("Remove the tag"), "{refused}");
+    }
+}
+
+#[test]
+fn a_field_at_any_depth_is_named_also_if_it_is_false_or_unknown() {
+    let spec = json!({ "version": "v1.36.3+k3s1", "channel": "https://example.com/stable", "exclusive": true, "later": false,
+  "drain": { "podSelector": {}, "deleteEmptydirData": false }, "window": { "holidays": "skip" } });
+    let notes = import(&[plan("server", "k3s-upgrade", spec)]).unwrap().notes.concat();
+    for field in
+        ["spec.channel", "exclusive", "spec.later", "drain.podSelector", "drain.deleteEmptydirData", "window.holidays"]
+    {
+        assert!(notes.contains(field), "{field}: {notes}");
+    }
+}
