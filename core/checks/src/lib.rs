@@ -20,7 +20,7 @@ mod tables;
 pub use apis::api_user::{ApiFate, ApiSource, ApiUser};
 pub use apis::api_users::api_users;
 pub use check::advisories::{advisories_seen, advisory_balance};
-pub use check::ask_rules::{Edge, check};
+pub use check::ask_rules::{Edge, check, check_for};
 pub use check::baseline::{Baseline, BaselineError};
 pub use check::space::Space;
 pub use check::table::{RuleRow, table};
@@ -50,7 +50,7 @@ pub use releases::route::{Avoided, NoRoute, ReleaseGraph, Route, Rung, Standing}
 pub use releases::survey::{Channel, MinorLine, Support, Survey};
 pub use releases::wanted::Wanted;
 pub use rules::object_condition::ObjectCondition;
-pub use rules::rule::{Rule, Scope};
+pub use rules::rule::{Operation, Rule, Scope};
 pub use schedule::{Candidate, Decision, Freeze, Obstacle, PASS_PERIOD, Schedule, Window};
 pub use tables::changed::ChangedFlags;
 pub use tables::flags::K3sFlags;

@@ -46,6 +46,9 @@ pub struct ClusterFacts {
     /// For each kind of storage that Belay waits for, the objects that are healthy. Only read for a plan of several nodes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub healthy_storage: BTreeMap<String, Vec<String>>,
+    /// What the run will meet on its nodes. Only read for a plan.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hindrances: Vec<crate::Hindrance>,
 }
 
 /// What `/readyz?verbose` reports, with the names of the checks that failed. Which checks exist depends on the
@@ -220,6 +223,9 @@ pub struct UpgradeTool {
     pub name: String,
     /// The object that gave it away, such as `Plan system-upgrade/server-plan`.
     pub evidence: String,
+    /// The nodes on which it has begun and not finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub at_work_on: Vec<String>,
 }
 
 #[cfg(test)]

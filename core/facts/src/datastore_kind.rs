@@ -83,6 +83,9 @@ pub struct ExternalFacts {
     /// The settings of the database server that kine does not support, as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unsupported: Vec<String>,
+    /// The IP addresses of its host, if it has only one host. A socket counts as 127.0.0.1.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_addresses: Vec<String>,
 }
 
 impl DatastoreFacts {

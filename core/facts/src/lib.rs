@@ -21,6 +21,7 @@ mod encryption;
 mod file;
 mod firewall;
 mod growth;
+mod hindrance;
 mod hook;
 mod image_name;
 mod inventory;
@@ -62,6 +63,7 @@ pub use encryption::EncryptionFacts;
 pub use file::{FORMAT, Facts, FactsError, ensure_few_nodes};
 pub use firewall::FirewallFacts;
 pub use growth::Growth;
+pub use hindrance::{Hindrance, HindranceKind};
 pub use hook::HookFacts;
 pub use image_name::ImageName;
 pub use inventory::{
@@ -83,7 +85,9 @@ pub use rehearsal::{ComparedObjects, GoneApi, Rehearsal, RehearsalOutcome, Rehea
 pub use secret::Secret;
 pub use since::{K3sRestarts, LatencySince, NewErrorSince, PodRestarts, ShortageSince, Since};
 pub use span::Span;
-pub use surroundings::{ContainerdTemplate, ForeignK3s, Manifest, RegistryMirror, SelinuxLabels, Surroundings, Sysctl};
+pub use surroundings::{
+    ContainerdTemplate, ForeignK3s, Manifest, NextBoot, RegistryMirror, SelinuxLabels, Surroundings, Sysctl,
+};
 pub use telling_line::telling_line;
 pub use unread::Unread;
 pub use userland::UserlandFacts;

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::DisruptionBudget;
@@ -11,6 +13,9 @@ pub struct NodePods {
     pub pods: Vec<NodePod>,
     /// PodDisruptionBudgets that select one of these pods and allow no disruption now. Sorted.
     pub blocking_budgets: Vec<DisruptionBudget>,
+    /// How many disruptions each other budget of these pods allows, by `namespace/name`. Only read for a drain or a reboot.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub allowed: BTreeMap<String, u32>,
     /// Related objects that could not be read, so that the fields for them are empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<PodPart>,
@@ -46,6 +51,12 @@ pub struct NodePod {
     /// Its `nodeSelector` names this node.
     #[serde(skip_serializing_if = "is_false")]
     pub is_pinned: bool,
+    /// Why no other node would take its successor. Only read for a drain or a reboot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cannot_move: Option<String>,
+    /// The PersistentVolumes that it mounts over the network, and those in its own spec, each with its driver. Only read then too.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub network_volumes: BTreeMap<String, String>,
     /// Directories and files of the node that it mounts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub host_paths: Vec<String>,

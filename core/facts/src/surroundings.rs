@@ -82,6 +82,22 @@ pub struct Surroundings {
     /// How K3s is run if no system service runs it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign_k3s: Option<ForeignK3s>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_boot: Option<NextBoot>,
+}
+
+/// What the files of a machine say of its next boot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NextBoot {
+    /// The kernel settings that a kubelet with `protect-kernel-defaults` will find wrong, each as a sentence.
+    pub wrong_sysctls: Vec<String>,
+    /// Mount points with K3s' data or program that no file mounts again.
+    pub lost_mounts: Vec<String>,
+    /// Swap that is off now, and that `/etc/fstab` switches on.
+    pub returning_swap: Vec<String>,
+    /// The machine's own mounts of network shares, which a shutdown waits for.
+    pub network_mounts: Vec<String>,
 }
 
 impl Surroundings {

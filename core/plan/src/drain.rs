@@ -32,26 +32,24 @@ pub struct Drain {
 
 /// Why a drain leaves a pod where it is. Its containers keep running while K3s restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
-pub enum Stay {
+pub enum Stay<'a> {
     #[display("it belongs to its node")]
     OfNode,
     #[display("no controller would create it again")]
     NoController,
     #[display("it ends by itself")]
     Job,
-    #[display("its volume is on this node")]
-    Volume,
-    #[display("it selects this node by name")]
-    Pinned,
+    #[display("{_0}")]
+    Bound(&'a str),
     /// K3s runs one such pod, and every application would miss it.
     #[display("the cluster needs its DNS")]
     Dns,
 }
 
-impl Stay {
-    /// `None` if a drain evicts the pod.
+impl<'a> Stay<'a> {
+    /// `None` if a drain moves the pod.
     #[must_use]
-    pub fn of(pod: &NodePod) -> Option<Self> {
+    pub fn of(pod: &'a NodePod) -> Option<Self> {
         match pod.owner.as_deref().and_then(|owner| owner.split(' ').next()) {
             _ if pod.is_static => Some(Self::OfNode),
             // Longhorn's instance manager serves the volumes of the pods that stay.
@@ -59,10 +57,16 @@ impl Stay {
             None => Some(Self::NoController),
             Some(_) if workload_of(pod) == "Deployment kube-system/coredns" => Some(Self::Dns),
             Some("Job") => Some(Self::Job),
-            Some(_) if !pod.node_volumes.is_empty() => Some(Self::Volume),
-            Some(_) => pod.is_pinned.then_some(Self::Pinned),
+            Some(_) => pod.cannot_move.as_deref().map(Self::Bound),
         }
     }
+}
+
+/// Whether a controller would make a successor that some node may take. A reboot evicts all of these, also those that then wait
+/// for their own node, so that they end in order and leave their Services first.
+#[must_use]
+pub fn may_leave(pod: &NodePod) -> bool {
+    matches!(Stay::of(pod), None | Some(Stay::Bound(_)))
 }
 
 impl Drain {

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use belay_facts::{Facts, HookFacts, NodePods, Span};
+use belay_facts::{Facts, Hindrance, HindranceKind, HookFacts, NodePods, Span};
 use serde::{Deserialize, Serialize};
 
+use crate::absence::hindrances_of;
 use crate::{Changed, ClusterPlan, Drain, Plan, Reboot, Refusal, Step, StepKind, StorageKind};
+
+/// Another node may first have to pull the image of CoreDNS.
+const DNS_TIME: Span = Span::seconds(180);
 
 /// A plan that has none of this has no such field, and none of these steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +18,9 @@ pub struct HostWork {
     /// The DaemonSet of kured, as `namespace/name`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kured: Option<String>,
+    /// The nodes that held its lock when the plan was made, each as a sentence.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kured_held: Vec<String>,
     /// What must have recovered before this node is stopped. The facts of the run name the objects.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub storage: Vec<StorageKind>,
@@ -33,7 +40,7 @@ pub struct HostWork {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrainRequest {
     pub within: Span,
-    /// The nodes that accept any pod. `None` if they could not be read.
+    /// The nodes that are ready and not cordoned. `None` if they could not be read.
     pub open_nodes: Option<BTreeSet<String>>,
     /// The pods of each node that could be read.
     pub pods: Vec<NodePods>,
@@ -54,6 +61,7 @@ impl HostWork {
             of_hooks(StepKind::Hooks, &self.hooks),
             of_hooks(StepKind::Update, &self.updates),
             self.drain.as_ref().filter(|drain| !drain.is_left_out).map(|drain| (StepKind::Drain, drain.within)),
+            self.reboot.as_ref().filter(|reboot| reboot.moves_dns).map(|_| (StepKind::SparePods, DNS_TIME)),
         ];
         steps.into_iter().flatten()
     }
@@ -81,7 +89,21 @@ impl HostWork {
 }
 
 impl DrainRequest {
-    fn of_node(&self, node: &str) -> Drain {
+    /// The budgets that refuse an eviction on these nodes.
+    #[must_use]
+    pub fn hindrances(&self, nodes: &[&str]) -> Vec<Hindrance> {
+        let of = |node: &&str| {
+            let node = (*node).to_owned();
+            self.of_node(&node).blocks.into_iter().map(move |says| Hindrance {
+                kind: HindranceKind::Budget,
+                node: node.clone(),
+                says,
+            })
+        };
+        nodes.iter().flat_map(of).collect()
+    }
+
+    pub(crate) fn of_node(&self, node: &str) -> Drain {
         if self.open_nodes.as_ref().is_some_and(|open| open.iter().all(|other| other == node)) {
             return Drain { within: self.within, is_left_out: true, ..Drain::default() };
         }
@@ -106,9 +128,7 @@ impl ClusterPlan {
         // Entries with the same `what` are levels of health, and the level may change until the plan is applied.
         let found: BTreeSet<String> = storage.iter().filter(is_found).map(|kind| kind.what.clone()).collect();
         storage.retain(|kind| found.contains(&kind.what));
-        let mut workloads = facts.cluster.iter().flat_map(|cluster| cluster.workloads.iter().flatten());
-        let kured = workloads.find(|it| it.kind == "DaemonSet" && it.name.contains("kured"));
-        let kured = kured.map(|it| format!("{}/{}", it.namespace, it.name));
+        let kured = kured_of(facts);
         for plan in &mut self.nodes {
             let node = plan.node().to_owned();
             let hooks = hooks_of(facts, &node, false);
@@ -117,7 +137,8 @@ impl ClusterPlan {
                 return Err(Refusal::Hook { node, hook, why });
             }
             let (kured, storage, drain) = (kured.clone(), storage.clone(), drain.map(|drain| drain.of_node(&node)));
-            plan.host = HostWork { kured, storage, hooks, drain, ..std::mem::take(&mut plan.host) };
+            let kured_held = hindrances_of(facts, HindranceKind::KuredLock).map(|it| it.says.clone()).collect();
+            plan.host = HostWork { kured, kured_held, storage, hooks, drain, ..std::mem::take(&mut plan.host) };
             plan.add_host_steps();
         }
         Ok(if self.nodes.iter().all(|plan| plan.host.is_empty()) { self } else { self.signed_again(date) })
@@ -140,4 +161,13 @@ impl Plan {
 pub(crate) fn hooks_of(facts: &Facts, node: &str, updates: bool) -> Vec<HookFacts> {
     let hooks = facts.nodes.iter().filter(|it| it.name == node).flat_map(|it| &it.helper.hooks);
     hooks.filter(|hook| hook.updates == updates).cloned().collect()
+}
+
+/// The DaemonSet of kured, as `namespace/name`.
+#[must_use]
+pub fn kured_of(facts: &Facts) -> Option<String> {
+    let mut workloads = facts.cluster.iter().flat_map(|cluster| cluster.workloads.iter().flatten());
+    workloads
+        .find(|it| it.kind == "DaemonSet" && it.name.contains("kured"))
+        .map(|it| format!("{}/{}", it.namespace, it.name))
 }

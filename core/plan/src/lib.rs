@@ -4,6 +4,7 @@
 //! valid, and the preview of its effect on workloads. A plan is immutable and complete, so that `belay-engine`, which
 //! carries it out, has no choices to make.
 
+mod absence;
 mod add_ons;
 mod cluster_plan;
 mod cluster_planner;
@@ -41,17 +42,18 @@ mod waves;
 mod way_back;
 mod yaml;
 
+pub use absence::{Absence, BUDGET_RULE, LAST_REPLICA_RULE, RebootSurvey};
 pub use add_ons::{ADD_ON_STAYS, AddOns, CHART_JOBS, DNS_DEPLOYMENT, KeptAddOn, Replaced, SpareDns};
 pub use belay_facts::WayClass;
 pub use belay_steps::{ImageArchive, StepKind, Together};
 pub use cluster_plan::{CLUSTER_FORMAT, ClusterLint, ClusterPlan, Group, Server};
 pub use cluster_planner::{ClusterRequest, plan_cluster, plan_rollback, plan_whole_restore};
-pub use drain::{Drain, Moving, Stay, refusing_budget, workload_of};
+pub use drain::{Drain, Moving, Stay, may_leave, refusing_budget, workload_of};
 pub use expect::{Expect, Mebibytes};
 pub use gate::GateName;
 pub use goal::Goal;
 pub use going_back::{EarlierState, GoingBack, nodes_to_roll_back};
-pub use host_work::{DrainRequest, HostWork};
+pub use host_work::{DrainRequest, HostWork, kured_of};
 pub use inverse::Reached;
 pub use last_drill::LastDrill;
 pub use lint::Lint;
@@ -66,7 +68,7 @@ pub use present::{datastore_damage, earlier_node, why_unreadable, with_earlier_c
 pub use preview::{
     Basis, Expected, Fate, Hold, MeasuredRun, MeasuredStep, Preview, PreviewRequest, Range, ToldBy, WorkloadPreview,
 };
-pub use reboot_planner::{Reboot, RebootRequest, concerns_reboot, plan_reboot};
+pub use reboot_planner::{Reboot, RebootRequest, USUAL_BOOT, plan_reboot};
 pub use refusal::{Refusal, etcd_restore_commands};
 pub use rehearsal_planner::{CLONE, RehearsalRequest, rehearsal_plan};
 pub use restore_planner::{BinaryRestoreRequest, RestoreRequest, Unread, binary_restore_plan, restore_plan};

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use belay_checks::{Acceptance, Finding, Severity};
-use belay_facts::{Destination, Facts, NodeFacts, NodeRole, Span, WayClass};
+use belay_checks::Acceptance;
+use belay_facts::{Destination, Facts, Hindrance, NodeFacts, NodeRole, Span, WayClass, Workload};
 use serde::{Deserialize, Serialize};
 
+use crate::absence::{Absence, RebootSurvey, database_on};
 use crate::cluster_planner::leads_etcd;
 use crate::draft::{Draft, only_node};
 use crate::host_work::hooks_of;
@@ -17,19 +18,9 @@ use crate::{
 };
 
 /// A guess for a machine's shutdown and boot. Belay has no measure of it beforehand.
-const USUAL_BOOT: Span = Span::seconds(90);
+pub const USUAL_BOOT: Span = Span::seconds(90);
 /// All pods start anew, and one that needs another may crash first. The kubelet then waits up to 5 min before its next try.
 const GATE_PATIENCE: Span = Span::seconds(6 * 60);
-
-/// The blocking rules that only matter if K3s gets another binary.
-const ONLY_FOR_UPGRADES: [&str; 6] = [
-    "belay-arch-without-release",
-    "belay-binary-on-read-only-system",
-    "belay-binary-read-only-store",
-    "belay-disk-space",
-    "belay-exchange-impossible",
-    "belay-other-upgrade-tool",
-];
 
 /// When a node reboots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +30,12 @@ pub struct Reboot {
     pub always: bool,
     /// Why it asked when the plan was made.
     pub asks: Option<String>,
+    /// CoreDNS leaves the node first, if it runs there at the node's turn.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub moves_dns: bool,
+    /// `None` if the pods could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub absence: Option<Absence>,
 }
 
 /// What the user wants of a reboot.
@@ -56,9 +53,20 @@ pub struct RebootRequest {
     /// The checks of the user's applications, and the names of those that the user left out.
     pub own_checks: (Vec<OwnCheck>, Vec<String>),
     pub date: jiff::civil::Date,
+    pub survey: RebootSurvey,
 }
 
 impl RebootRequest {
+    /// What the run will meet on its nodes.
+    #[must_use]
+    pub fn hindrances(&self, facts: &Facts, drain: Option<&DrainRequest>) -> Vec<Hindrance> {
+        let of_node = |node: &NodeFacts| {
+            let of_drain = drain.map(|drain| drain.hindrances(&[&node.name])).unwrap_or_default();
+            [of_drain, self.survey.hindrances(facts, node, is_drained(drain, node))].concat()
+        };
+        self.nodes(facts).into_iter().flat_map(of_node).collect()
+    }
+
     /// The nodes of the run, in their order. Agents come first, because a bad kernel costs least there. This machine comes last,
     /// so that Belay is there to watch all others.
     #[must_use]
@@ -72,12 +80,6 @@ impl RebootRequest {
     }
 }
 
-/// Whether a finding blocks a reboot, or would if nobody had accepted it. Warnings are about upgrades.
-#[must_use]
-pub fn concerns_reboot(finding: &Finding) -> bool {
-    finding.severity == Severity::Block && !ONLY_FOR_UPGRADES.contains(&finding.rule.as_str())
-}
-
 /// # Errors
 /// The refusal says what prevents the plan.
 pub fn plan_reboot(
@@ -85,17 +87,27 @@ pub fn plan_reboot(
     request: &RebootRequest,
     drain: Option<&DrainRequest>,
 ) -> Result<ClusterPlan, Refusal> {
-    plan_nodes(facts, request)?.with_host_work(facts, drain, request.date)
+    plan_nodes(facts, request, drain)?.with_host_work(facts, drain, request.date)
 }
 
-fn plan_nodes(facts: &Facts, request: &RebootRequest) -> Result<ClusterPlan, Refusal> {
+fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainRequest>) -> Result<ClusterPlan, Refusal> {
     let nodes = request.nodes(facts);
     let lacks_hook = |node: &&&NodeFacts| request.update && hooks_of(facts, &node.name, true).is_empty();
     let lacking: Vec<String> = nodes.iter().filter(lacks_hook).map(|node| node.name.clone()).collect();
     if !lacking.is_empty() {
         return Err(Refusal::NoUpdateHook(lacking));
     }
-    let of_node = |node: &&NodeFacts| plan_node(&facts.of_node(&node.name).ok_or(Refusal::Facts)?, request);
+    let of_node = |node: &&NodeFacts| {
+        let moves_dns = can_move_dns(facts, &node.name);
+        let absence = request.survey.absence(facts, node, is_drained(drain, node), moves_dns);
+        let reboot = Reboot { always: request.all, asks: node.helper.asks_for_reboot.clone(), moves_dns, absence };
+        plan_node(
+            &facts.of_node(&node.name).ok_or(Refusal::Facts)?,
+            request,
+            reboot,
+            database_on(facts, node).is_some(),
+        )
+    };
     let plans = nodes.iter().map(of_node).collect::<Result<Vec<Plan>, Refusal>>()?;
     let to = match plans.as_slice() {
         [] => return Err(Refusal::NobodyAsks),
@@ -113,7 +125,20 @@ fn plan_nodes(facts: &Facts, request: &RebootRequest) -> Result<ClusterPlan, Ref
     Ok(ClusterPlan::of_nodes(to, servers, plans, vec![order], request.without.clone(), request.date))
 }
 
-fn plan_node(facts: &Facts, request: &RebootRequest) -> Result<Plan, Refusal> {
+fn is_drained(drain: Option<&DrainRequest>, node: &NodeFacts) -> bool {
+    drain.is_some_and(|drain| !drain.of_node(&node.name).is_left_out)
+}
+
+fn can_move_dns(facts: &Facts, from: &str) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| {
+        let is_dns = |it: &Workload| [&it.kind, &it.namespace, &it.name] == ["Deployment", "kube-system", "coredns"];
+        cluster.dns.is_some()
+            && cluster.workloads.iter().flatten().any(is_dns)
+            && cluster.nodes.iter().any(|it| it.name != from && it.ready && !it.unschedulable)
+    })
+}
+
+fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_database: bool) -> Result<Plan, Refusal> {
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
     if node.unit.as_ref().is_some_and(|unit| !unit.enabled) {
@@ -135,7 +160,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest) -> Result<Plan, Refusal> {
     let mut steps = measures.steps(&node.name, (Goal::Reboot, class), (&gates, &not_asked), &wanted);
     steps.iter_mut().filter(|step| step.kind == StepKind::Gate).for_each(|step| step.deadline = GATE_PATIENCE);
     let usual = if class == WayClass::Swap { measures.expect_of_agent() } else { measures.expect() };
-    let is_the_api = class != WayClass::Swap && !keeps_api(facts, node);
+    let is_the_api = has_database || class != WayClass::Swap && !keeps_api(facts, node);
     let undoable = if request.update { "a system update or a reboot" } else { "a reboot" };
     let draft = Draft {
         goal: Goal::Reboot,
@@ -163,7 +188,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest) -> Result<Plan, Refusal> {
         wave: "reboot",
         steps,
     };
-    let reboot = Reboot { always: request.all, asks: node.helper.asks_for_reboot.clone() };
+
     let updates = if request.update { hooks_of(facts, &node.name, true) } else { Vec::new() };
     let mut plan = draft.into_plan(facts, material, request.date)?;
     (plan.host.reboot, plan.host.updates) = (Some(reboot), updates);

@@ -170,6 +170,7 @@ pub const REBOOT: &[StepKind] = {
         Hooks,
         Update,
         Drain,
+        SparePods,
         Quorum,
         Reboot,
         Gate,

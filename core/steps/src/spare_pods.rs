@@ -10,11 +10,12 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     kind: StepKind::SparePods,
     precondition: "none",
     effect: "starts a second CoreDNS pod, and an idle pod beside each pod of a load balancer; each has a deadline of its own. \
-             If the release replaces CoreDNS, its pod is exchanged for one that answers for 5 s after it is ended",
+             If the release replaces CoreDNS, its pod is exchanged for one that answers for 5 s after it is ended. \
+             Before a reboot it cordons a node that runs CoreDNS, starts a pod elsewhere, and ends the one here",
     proof: "how many of them are ready",
     undo: "the end of the run, `belay tend` or the next run removes them",
     idempotence: Idempotence::Repeat,
-    deadline: "60 s, and 30 s for the exchange; then the run goes on without the rest",
+    deadline: "60 s, and 30 s for the exchange; 3 min before a reboot; then the run goes on without the rest",
     lasts: |_| Span::seconds(60),
     request: |_| None,
     shows: &[Shown::text("says", "{}")],

@@ -27,7 +27,7 @@ pub struct Cordon {
 }
 
 impl Api {
-    /// The nodes that accept any pod.
+    /// The nodes that are ready and not cordoned. Which pods tolerate their taints is judged for each pod.
     pub async fn open_nodes(&self) -> Result<BTreeSet<String>, ClusterError> {
         let nodes = self.list(Read::Nodes, &self.node_objects()).await?;
         Ok(nodes.iter().filter(|node| takes_pods(node)).map(Node::name_any).collect())
@@ -114,8 +114,8 @@ fn cordon_of(node: &Node) -> Option<Cordon> {
     Some(Cordon { node: node.name_any(), run: node.annotations().get(RUN)?.clone(), until })
 }
 
-/// A node that is not ready has a taint too.
+/// Kubernetes gives a node that is not ready, or under pressure, a taint of its own.
 fn takes_pods(node: &Node) -> bool {
     let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
-    !is_cordoned(node) && taints.all(|taint| taint.effect == "PreferNoSchedule")
+    !is_cordoned(node) && taints.all(|taint| !taint.key.starts_with("node.kubernetes.io/"))
 }

@@ -96,6 +96,7 @@ impl Api {
                 pods
             }),
             unwatched: Vec::new(),
+            hindrances: Vec::new(),
             healthy_storage: std::collections::BTreeMap::new(),
         };
         Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served })

@@ -56,6 +56,12 @@ impl Api {
         }
     }
 
+    /// Who holds the lock, each with the time at which that began.
+    pub async fn kured_holders(&self, kured: &str, now: Timestamp) -> Result<Vec<(String, String)>, ClusterError> {
+        let Some((settings, holder)) = self.read_lock(kured).await? else { return Ok(Vec::new()) };
+        Ok(holders(holder.annotations().get(&settings.annotation).map_or("", String::as_str), now))
+    }
+
     /// Returns whether Belay had held it.
     pub async fn give_kured_lock_back(&self, kured: &str) -> Result<bool, ClusterError> {
         let Some((settings, holder)) = self.read_lock(kured).await? else { return Ok(false) };
@@ -141,6 +147,11 @@ fn entries_of(text: &str) -> Vec<Value> {
     }
 }
 
+fn holders(text: &str, now: Timestamp) -> Vec<(String, String)> {
+    let since = |entry: &Value| entry.get("created").and_then(Value::as_str).unwrap_or("an unknown time").to_owned();
+    entries_of(text).iter().filter(|it| !has_expired(it, now)).map(|it| (holder_of(it).to_owned(), since(it))).collect()
+}
+
 fn holder_of(entry: &Value) -> &str {
     entry.get("nodeID").and_then(Value::as_str).unwrap_or_default()
 }
@@ -201,5 +212,16 @@ mod tests {
         let annotation = "weave.works/kured-node-lock".to_owned();
         let wanted = Settings { namespace: "ops".into(), name: "my-kured".into(), annotation, places: 2 };
         assert_eq!(Settings::of(&serde_json::from_value(kured).unwrap()), wanted);
+    }
+
+    #[test]
+    fn a_lock_without_an_end_has_its_holder_and_an_expired_one_has_none() {
+        let lock = |node, lasts| json!({ "nodeID": node, "created": "2026-06-28T00:00:00Z", "TTL": lasts });
+        for text in [lock("a1", 0), json!({ "maxOwners": 2, "locks": [lock("a2", 5), lock("a1", 0)] })] {
+            assert_eq!(
+                holders(&text.to_string(), "2026-12-01T00:00Z".parse().unwrap()),
+                [("a1".into(), "2026-06-28T00:00:00Z".into())]
+            );
+        }
     }
 }

@@ -1,8 +1,8 @@
-//! Whether nodes can take more pods, by their requests. It errs towards no.
+//! Whether nodes can take more pods, by their requests.  A number that cannot be read is a no.
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{Container, Node, Pod, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt as _;
 
@@ -39,16 +39,44 @@ pub(crate) fn all_can_take(nodes: &[Node], pods: &[Pod], more: &[&Pod]) -> bool 
     })
 }
 
-/// Counts init containers as if they all still ran.
+/// Whether the node has room for `pod`, in all that it asks for.
+pub(crate) fn has_room(node: &Node, there: &[&Pod], pod: &Pod) -> bool {
+    let Some(has) = node.status.as_ref().and_then(|status| status.allocatable.as_ref()) else { return true };
+    let containers =
+        pod.spec.iter().flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));
+    let named = containers
+        .filter_map(|it| it.resources.as_ref()?.requests.as_ref())
+        .flat_map(BTreeMap::keys)
+        .map(String::as_str);
+    named
+        .chain(["cpu", "memory", "pods"])
+        .filter(|resource| requested(pod, resource).is_none_or(|much| much > 0.0))
+        .all(|resource| {
+            let asked: Option<f64> = there.iter().chain([&pod]).map(|pod| requested(pod, resource)).sum();
+            // Sums of thousandths are not exact.
+            has.get(resource).and_then(number).zip(asked).is_some_and(|(has, asked)| asked <= has + 1e-4)
+        })
+}
+
+/// An init container runs alone, beside the sidecars before it.
 fn requested(pod: &Pod, resource: &str) -> Option<f64> {
     if resource == "pods" {
         return Some(1.0);
     }
     let spec = pod.spec.as_ref()?;
-    let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
-    let resources = containers.filter_map(|container| container.resources.as_ref()).chain(&spec.resources);
-    let requests = resources.filter_map(|it| it.requests.as_ref()).chain(&spec.overhead);
-    requests.filter_map(|it| it.get(resource)).map(number).sum()
+    let named =
+        |resources: &Option<ResourceRequirements>| resources.as_ref()?.requests.as_ref()?.get(resource).map(number);
+    let of = |container: &Container| named(&container.resources).unwrap_or(Some(0.0));
+    let (mut sidecars, mut peak) = (0.0, 0.0_f64);
+    for container in spec.init_containers.iter().flatten() {
+        peak = peak.max(sidecars + of(container)?);
+        if container.restart_policy.as_deref() == Some("Always") {
+            sidecars += of(container)?;
+        }
+    }
+    let running = sidecars + spec.containers.iter().map(of).sum::<Option<f64>>()?;
+    let overhead = spec.overhead.as_ref().and_then(|it| it.get(resource)).map_or(Some(0.0), number)?;
+    Some(named(&spec.resources).unwrap_or(Some(peak.max(running)))? + overhead)
 }
 
 fn number(quantity: &Quantity) -> Option<f64> {

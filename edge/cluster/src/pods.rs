@@ -73,15 +73,15 @@ impl Missing {
 }
 
 /// The objects that are read in addition to the pods.
-struct Related {
-    volumes: Vec<PersistentVolume>,
-    budgets: Vec<PodDisruptionBudget>,
-    leases: Vec<Lease>,
+pub(crate) struct Related {
+    pub volumes: Vec<PersistentVolume>,
+    pub budgets: Vec<PodDisruptionBudget>,
+    pub leases: Vec<Lease>,
 }
 
 impl Related {
     /// The facts of the pods that have not ended, each with its volumes, budgets and leases.
-    fn pods_of(&self, node: &str, pods: &[Pod]) -> NodePods {
+    pub(crate) fn pods_of(&self, node: &str, pods: &[Pod]) -> NodePods {
         let bound: BTreeMap<(&str, &str), NodeVolume> = self.volumes.iter().filter_map(bound_volume).collect();
         let mut blocking_budgets = Vec::new();
         let active: Vec<&Pod> = pods.iter().filter(|pod| !has_ended(pod)).collect();
@@ -99,7 +99,7 @@ impl Related {
         }
         found.sort();
         blocking_budgets.sort();
-        NodePods { node: node.to_owned(), pods: found, blocking_budgets, unread: Vec::new() }
+        NodePods { node: node.to_owned(), pods: found, blocking_budgets, ..NodePods::default() }
     }
 }
 
@@ -131,11 +131,7 @@ pub(crate) fn pod_facts(pod: &Pod, bound: &BTreeMap<(&str, &str), NodeVolume>) -
     let volumes = || pod.spec.iter().filter_map(|spec| spec.volumes.as_ref()).flatten();
     let on_disk =
         |volume: &&Volume| volume.empty_dir.as_ref().is_some_and(|dir| dir.medium.as_deref() != Some("Memory"));
-    let claimed = |volume: &Volume| match (&volume.persistent_volume_claim, &volume.ephemeral) {
-        (Some(claim), _) => Some(claim.claim_name.clone()),
-        (None, Some(_)) => Some(format!("{name}-{}", volume.name)),
-        (None, None) => None,
-    };
+
     let containers = pod.status.iter().filter_map(|status| status.container_statuses.as_ref()).flatten();
     let is_static = pod.annotations().contains_key(MIRROR);
     NodePod {
@@ -149,15 +145,23 @@ pub(crate) fn pod_facts(pod: &Pod, bound: &BTreeMap<(&str, &str), NodeVolume>) -
         is_pinned: pod.spec.iter().flat_map(|spec| &spec.node_selector).any(|wanted| wanted.contains_key(HOSTNAME)),
         host_paths: volumes().filter_map(|volume| Some(volume.host_path.as_ref()?.path.clone())).collect(),
         empty_dirs: volumes().filter(on_disk).map(|volume| volume.name.clone()).collect(),
-        node_volumes: volumes()
-            .filter_map(claimed)
+        node_volumes: claims_of(pod)
+            .into_iter()
             .filter_map(|claim| bound.get(&(namespace.as_str(), claim.as_str())).cloned())
             .collect(),
-        budgets: Vec::new(),
-        leases: Vec::new(),
         namespace,
         name,
+        ..NodePod::default()
     }
+}
+
+pub(crate) fn claims_of(pod: &Pod) -> Vec<String> {
+    let claimed = |volume: &Volume| match (&volume.persistent_volume_claim, &volume.ephemeral) {
+        (Some(claim), _) => Some(claim.claim_name.clone()),
+        (None, Some(_)) => Some(format!("{}-{}", pod.name_any(), volume.name)),
+        (None, None) => None,
+    };
+    pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).filter_map(claimed).collect()
 }
 
 /// The controller of a pod, such as `StatefulSet db`. For a ReplicaSet of a Deployment it is the Deployment, as in

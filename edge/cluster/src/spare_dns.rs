@@ -16,7 +16,7 @@ use crate::{Api, ClusterError, Read, SpareOwner, SpareState, canary_pod};
 pub(crate) const SERVES: &str = "k8s-app";
 /// How long the nodes take to stop sending questions to a pod that has left the Service. Kubernetes does not tell when they
 /// have, and kube-proxy writes its rules at most once a second.
-const DRAIN: Duration = Duration::from_secs(3);
+pub(crate) const DRAIN: Duration = Duration::from_secs(3);
 
 /// The name of the pod in this turn ([`SpareOwner::turn`]).
 #[must_use]

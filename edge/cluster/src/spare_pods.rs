@@ -7,6 +7,7 @@ use kube::api::{ListParams, PostParams};
 use tokio::task::JoinSet;
 
 use crate::lingering_dns::is_former;
+use crate::moved_dns::STAND_IN;
 use crate::{Api, ClusterError, canary_pod};
 
 const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "spare");
@@ -82,6 +83,11 @@ impl Api {
             self.undo_dns_exchange().await?;
             let left = self.ask("listing the spare pods", self.pods_of_kube_system().list(&of_belay)).await?;
             unwanted = left.into_iter().filter(is_unwanted).collect();
+        }
+        let stands_in = |pod: &Pod| pod.name_any().starts_with(STAND_IN) && canary_pod::progress(pod).ready;
+        // It is all the DNS that the cluster has, until CoreDNS' own pod is ready again.
+        if unwanted.iter().any(stands_in) && self.dns_nodes().await?.iter().all(|(_, is_of_belay)| *is_of_belay) {
+            unwanted.retain(|pod| !stands_in(pod));
         }
         let mut removals = JoinSet::new();
         for name in unwanted.iter().map(Pod::name_any) {

@@ -36,6 +36,7 @@ fn rancher(workload: &Workload) -> Option<UpgradeTool> {
     (is_rancher_namespace && workload.kind == "Deployment" && workload.name == "cattle-cluster-agent").then(|| {
         UpgradeTool {
             name: "rancher".to_owned(),
+            at_work_on: Vec::new(),
             evidence: format!("Deployment {}/{}", workload.namespace, workload.name),
         }
     })
@@ -62,8 +63,11 @@ fn upgrade_controller(plan: &DynamicObject, nodes: &[Node]) -> Option<UpgradeToo
     let is_enabled = |node: &&Node| node.labels().get(&label).is_none_or(|value| value != DISABLED);
     let selected: Vec<String> =
         selected_nodes(plan, nodes).into_iter().filter(is_enabled).map(Node::name_any).collect();
-    (!selected.is_empty()).then(|| UpgradeTool {
+    let applying = plan.data.pointer("/status/applying").cloned().unwrap_or_default();
+    let at_work_on: Vec<String> = serde_json::from_value(applying).unwrap_or_default();
+    (!selected.is_empty() || !at_work_on.is_empty()).then(|| UpgradeTool {
         name: "system-upgrade-controller".to_owned(),
+        at_work_on,
         evidence: format!(
             "Plan {}/{} selects {}{}",
             plan.namespace().unwrap_or_default(),

@@ -24,6 +24,7 @@ pub(crate) mod log;
 pub(crate) mod memory;
 pub(crate) mod named_files;
 pub(crate) mod newer_files;
+pub(crate) mod next_boot;
 pub(crate) mod posture;
 pub(crate) mod process;
 pub(crate) mod reboot;

@@ -1,5 +1,6 @@
 //! Takes each step of a plan: through the helper on the node, or in the coordinator itself.
 
+pub(crate) mod absence;
 pub(crate) mod baseline;
 pub(crate) mod bring_backup;
 pub(crate) mod copy_backup;
@@ -11,6 +12,7 @@ mod helm;
 pub(crate) mod hooks;
 pub(crate) mod images;
 pub(crate) mod kured;
+pub(crate) mod move_dns;
 pub(crate) mod node_events;
 pub(crate) mod on_clone;
 pub(crate) mod quorum;

@@ -117,8 +117,10 @@ pub fn plan_text(prepared: &Prepared) -> String {
         }
     };
     if style.brief {
-        let line = |it: &&Finding| style.paragraph(Mark::Unsure, &format!("{} [{}]", it.title, it.rule));
-        text.extend(warnings.iter().take(MAX_WARNINGS).map(line));
+        let line = |it: &&Finding| style.paragraph(Mark::Unsure, &belay_report::statement(it));
+        // `belay check` does not show those of a reboot, and nothing leads back from one.
+        let most = if plan.goal() == belay_plan::Goal::Reboot { warnings.len() } else { MAX_WARNINGS };
+        text.extend(warnings.iter().take(most).map(line));
     } else if !findings.is_empty() {
         text += &belay_report::findings_text(findings, true, style);
     }

@@ -53,7 +53,9 @@ pub fn cluster_plan_text(plan: &ClusterPlan, style: Style) -> String {
 fn about_several_servers(plan: &ClusterPlan) -> Vec<String> {
     let members = || plan.nodes.iter().filter(|node| node.way_back.class.is_of_member());
     let is_all_alike = members().all(|node| node.has_api() && node.way_back.class != WayClass::External);
-    let away: Vec<&Plan> = members().filter(|node| node.expect.api_gap != Span::ZERO).collect();
+    // The database may be on an agent, which then takes the API with it.
+    let counts = |node: &&Plan| node.way_back.class.is_of_member() || node.goal == Goal::Reboot;
+    let away: Vec<&Plan> = plan.nodes.iter().filter(counts).filter(|node| node.expect.api_gap != Span::ZERO).collect();
     let gap = away.iter().map(|node| node.expect.api_gap).max().map(planned_duration);
     let asked = match members().any(|node| node.way_back.class != WayClass::External) {
         true if is_all_alike => "each other one says whether etcd goes on without it",

@@ -90,7 +90,8 @@ fn title(finding: &Finding) -> String {
 }
 
 /// The title of a finding. If the finding is unknown, the text says so.
-fn statement(finding: &Finding) -> String {
+#[must_use]
+pub fn statement(finding: &Finding) -> String {
     let unknown = if finding.verdict == Verdict::Unknown { "cannot be ruled out, a fact is missing: " } else { "" };
     format!("{unknown}{}", title(finding))
 }

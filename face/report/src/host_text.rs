@@ -7,7 +7,7 @@ use belay_plan::{ClusterPlan, Drain, Plan};
 
 use crate::Report;
 use crate::quantity::{planned_duration, short_digest};
-use crate::reboot_text::reboot_row;
+use crate::reboot_text::{absence_rows, reboot_row};
 
 /// The rows of one node, each with its label.
 pub(crate) fn host_rows(plan: &Plan) -> Vec<(&'static str, String)> {
@@ -21,6 +21,7 @@ pub(crate) fn host_rows(plan: &Plan) -> Vec<(&'static str, String)> {
     hooks
         .chain(plan.host.drain.iter().flat_map(|drain| drain_rows(plan.node(), drain)))
         .chain(reboot_row(plan))
+        .chain(absence_rows(plan))
         .collect()
 }
 

@@ -50,7 +50,7 @@ pub use check::{CheckReport, check_junit, check_markdown, check_sarif};
 pub use cluster_text::cluster_plan_text;
 pub use config_fix_text::config_fix_text;
 pub use config_text::config_text;
-pub use findings_text::{findings_text, known_text};
+pub use findings_text::{findings_text, known_text, statement};
 pub use html::html;
 pub use junit::junit;
 pub use knowledge_report::{BundleReport, KnowledgeReport};

@@ -51,6 +51,7 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
     }
     if let Some(kured) = &plan.host.kured {
         sheet.row("kured", &format!("Belay holds the lock of {kured} from the first node's turn to the end"));
+        plan.host.kured_held.iter().for_each(|held| sheet.row("  waits", held));
     }
     let (gates, not_asked) = gates(plan);
     sheet.detail("gates", &gates.join(", "));

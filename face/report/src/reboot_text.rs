@@ -1,9 +1,10 @@
 //! What a plan and a report say of a reboot. K3s keeps its version there, and nothing goes back.
 
 use belay_engine::EndState;
-use belay_plan::{Plan, StepKind};
+use belay_plan::{Plan, StepKind, USUAL_BOOT};
 
 use crate::model::{Report, StepOutcome, StepReport};
+use crate::quantity::planned_duration;
 use crate::verdict::cause;
 use crate::{count, names};
 
@@ -17,6 +18,22 @@ pub(crate) fn reboot_row(plan: &Plan) -> Option<(&'static str, String)> {
     };
     let here = if plan.ssh.is_none() { ". Belay runs there, and goes on by itself after the boot" } else { "" };
     Some(("reboot", format!("{when}{here}")))
+}
+
+/// What the cluster loses meanwhile.
+pub(crate) fn absence_rows(plan: &Plan) -> Vec<(&'static str, String)> {
+    let Some(absence) = plan.host.reboot.as_ref().and_then(|reboot| reboot.absence.as_ref()) else { return Vec::new() };
+    let away = format!(", for the boot (about {}) and their own start", planned_duration(USUAL_BOOT));
+    let lists = [
+        ("  away", &absence.away, away.as_str()),
+        ("  ends", &absence.ended_jobs, ""),
+        ("  mounted", &absence.mounted, "; a volume on the network can hang the shutdown"),
+    ];
+    let rows = lists
+        .into_iter()
+        .filter(|(_, names, _)| !names.is_empty())
+        .map(|(label, names, end)| (label, Vec::from_iter(names.iter().map(String::as_str)).join(", ") + end));
+    rows.chain(absence.blocks.iter().map(|block| ("  blocks", block.clone()))).collect()
 }
 
 fn step_of(report: &Report, kind: StepKind) -> Option<&StepReport> {

@@ -15,6 +15,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.canary", "`status.images` of the Node, else `node.sandbox_image`"),
     ("cluster.deprecated_apis", "`GET /metrics`: `apiserver_requested_deprecated_apis`"),
     ("cluster.healthy_storage", "the kinds in `core/plan/storage.yaml`; read only for a plan of several nodes"),
+    ("cluster.hindrances", "pods, budgets, Longhorn's replicas and kured's lock; read only for a plan"),
     ("cluster.unwatched", "Ingresses, IngressRoutes, HTTPRoutes, Gateways and Services; read only for a plan"),
     (
         "cluster.upgrade_tools",
@@ -122,6 +123,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
         "node.around.containerd_config_edited",
         "time of `DATA/agent/etc/containerd/config.toml` against those of `crictl.yaml` and of the socket of containerd",
     ),
+    ("node.around.next_boot", "`sysctl.d`, `/proc/cmdline`, `/etc/fstab`, mount units and `/proc/self/mountinfo`"),
     ("node.around.kernel_log", "`/dev/kmsg`"),
     ("node.around.foreign_k3s", "control group of a running K3s that is in no service of the system"),
     ("node.around.containerd_drop_ins", "`DATA/agent/etc/containerd/config.toml.d` and `config-v3.toml.d`"),

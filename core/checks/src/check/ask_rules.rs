@@ -8,7 +8,7 @@ use crate::findings::finding::{Finding, Verdict, sort};
 use crate::knowledge::known::Knowledge;
 use crate::knowledge::retired::ADVISORY_OPENED;
 use crate::rules::predicate::Answer;
-use crate::rules::rule::{Rule, Scope};
+use crate::rules::rule::{Operation, Rule, Scope};
 use crate::rules::situation::{Situation, value_in_words};
 
 /// The running version and the target. Without a target, `check` evaluates only the rules that need none.
@@ -19,16 +19,28 @@ pub struct Edge {
     pub to: Option<K3sVersion>,
 }
 
-/// Evaluates every rule over the facts and returns the findings, worst first. The same input gives the same bytes.
+/// Evaluates the rules of an upgrade over the facts and returns the findings, worst first. The same input gives the same bytes.
 #[must_use]
 pub fn check(facts: &Facts, edge: &Edge, knowledge: &Knowledge, policy: &Policy) -> Vec<Finding> {
-    let mut findings = evaluate_rules(facts, edge, knowledge, policy);
+    check_for(Operation::Upgrade, facts, edge, knowledge, policy)
+}
+
+/// The same with the rules that concern this operation.
+#[must_use]
+pub fn check_for(
+    operation: Operation,
+    facts: &Facts,
+    edge: &Edge,
+    knowledge: &Knowledge,
+    policy: &Policy,
+) -> Vec<Finding> {
+    let mut findings = evaluate_rules(operation, facts, edge, knowledge, policy);
     for finding in findings.iter_mut().filter(|finding| finding.rule == ADVISORY_OPENED && finding.accepted.is_none()) {
         finding.accepted = advisories::accepted_one_by_one(&advisories::opened(facts, edge, knowledge), policy);
     }
     // A bundle that is signed by another key must not hide a risk: keep what was found without it.
     if let Some(floor) = &knowledge.floor {
-        keep_earlier_findings(&mut findings, check(facts, edge, floor, policy));
+        keep_earlier_findings(&mut findings, check_for(operation, facts, edge, floor, policy));
     }
     sort(&mut findings);
     findings
@@ -46,11 +58,17 @@ fn keep_earlier_findings(findings: &mut Vec<Finding>, earlier: Vec<Finding>) {
     }
 }
 
-fn evaluate_rules(facts: &Facts, edge: &Edge, knowledge: &Knowledge, policy: &Policy) -> Vec<Finding> {
+fn evaluate_rules(
+    operation: Operation,
+    facts: &Facts,
+    edge: &Edge,
+    knowledge: &Knowledge,
+    policy: &Policy,
+) -> Vec<Finding> {
     let once = Situation::new(variables::shared_variables(facts, edge, knowledge));
     let only_manifests = facts.has_only_manifests();
     let applies = |rule: &&Rule| {
-        (edge.to.is_some() || !rule.needs_target)
+        rule.concerns.contains(&operation) && (edge.to.is_some() || !rule.needs_target)
             && (facts.objects.is_some() || !rule.needs_objects)
             && (facts.manifests.is_some() || !rule.needs_manifests)
             && facts.since.is_some() == rule.needs_since

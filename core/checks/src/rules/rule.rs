@@ -21,6 +21,8 @@ pub struct Rule {
     pub title: String,
     pub severity: Severity,
     pub scope: Scope,
+    /// The operations for which Belay evaluates it.
+    pub concerns: Vec<Operation>,
     /// It uses facts about the target (`edge.to`, `edge.minors`, …). Belay skips it if there is no target.
     pub needs_target: bool,
     /// It uses `objects`. Belay skips it if the user did not ask for them.
@@ -64,6 +66,18 @@ pub enum Scope {
     Edge,
 }
 
+/// What the user is about to do. `belay check` judges an upgrade.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Operation {
+    Upgrade,
+    Reboot,
+}
+
+fn all_operations() -> Vec<Operation> {
+    vec![Operation::Upgrade, Operation::Reboot]
+}
+
 /// The members of the variable `users` that come from objects.
 const USERS_IN_OBJECTS: &[&str] = &["releases", "managers"];
 /// The members of the variable `users` that come from folders of manifests.
@@ -78,6 +92,8 @@ pub(crate) struct RuleFile {
     title: String,
     severity: Severity,
     scope: Scope,
+    #[serde(default = "all_operations")]
+    concerns: Vec<Operation>,
     needs: Option<Need>,
     #[serde(default = "yes")]
     acceptable: bool,
@@ -154,6 +170,9 @@ impl Rule {
             let why = format!("the id {:?} may contain only small letters, digits and -", raw.id);
             return Err(KnowledgeError::rule(file, why));
         }
+        if raw.concerns.is_empty() {
+            return Err(KnowledgeError::rule(file, "it concerns no operation"));
+        }
         if raw.sources.is_empty() {
             return Err(KnowledgeError::rule(file, "it names no source"));
         }
@@ -167,6 +186,7 @@ impl Rule {
             title: raw.title,
             severity: raw.severity,
             scope: raw.scope,
+            concerns: raw.concerns,
             needs_target: raw.needs == Some(Need::Target),
             needs_objects: false,
             needs_manifests: false,

@@ -1,9 +1,9 @@
 //! Healthy clusters that a rule once blocked, and what Belay says of a fact that it could not read.
 
-use belay_checks::{Verdict, blocks, only_lack_facts};
+use belay_checks::{Edge, Operation, Verdict, blocks, check_for, only_lack_facts};
 use serde_json::{Value as Json, json};
 
-use crate::fixture::{Fixture, knowledge, read};
+use crate::fixture::{Fixture, knowledge, merge, policy, read};
 
 fn config(keys: &[(&str, &str)]) -> Json {
     let key = |(key, value): &(&str, &str)| json!({ "key": key, "values": [value], "source": "config.yaml", "line": 2, "append": false });
@@ -76,4 +76,32 @@ fn no_rule_gives_the_cure_of_a_fault_that_it_has_not_seen() {
     for finding in unknown.iter().filter(|it| knowledge().rule(&it.rule).unwrap().unknown().is_none()) {
         assert!(finding.fix.starts_with("Belay has not seen this fault."), "{finding:?}");
     }
+}
+
+#[test]
+fn a_reboot_has_the_warnings_that_concern_it_and_no_others() {
+    let found = |rule: &str| {
+        let mut patch = read(&format!("fixtures/{rule}-red.json"));
+        merge(&mut patch, &json!({ "node": { "around": { "next_boot": {} } } }));
+        let fixture = Fixture::patched(patch);
+        let edge = Edge { to: None, ..fixture.edge.clone() };
+        [Operation::Upgrade, Operation::Reboot].map(|operation| {
+            check_for(operation, &fixture.facts(), &edge, knowledge(), &policy(vec![]))
+                .iter()
+                .any(|it| it.rule.ends_with(rule))
+        })
+    };
+    assert_eq!(["node-ip-gone", "config-changed-since-start"].map(found), [[true, true]; 2]);
+    assert_eq!(["storage-in-cluster", "mount-not-kept"].map(found), [[true, false], [false, true]]);
+}
+
+#[test]
+fn a_database_that_is_busy_is_no_fault_and_one_that_refuses_is() {
+    let verdict = |problem: &str| {
+        let mut patch = read("fixtures/database-unreadable-red.json");
+        patch["node"]["datastore"]["external"]["problem"] = json!(problem);
+        patch["node"]["datastore"]["bootstrap"] = Json::Null;
+        Fixture::patched(patch).finding("belay-database-unreadable").unwrap().verdict
+    };
+    assert_eq!(["it did not answer in time", "Access denied"].map(verdict), [Verdict::Unknown, Verdict::Yes]);
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::fixture::{Fixture, knowledge, policy};
-use belay_checks::{Knowledge, Rule, Scope, Severity, Verdict, check};
+use belay_checks::{Knowledge, Rule, Scope, Severity, Verdict, check, check_for};
 use serde_json::{Value as Json, json};
 
 #[test]
@@ -14,7 +14,9 @@ fn every_rule_has_a_finding_for_its_red_facts_and_none_for_its_green_ones() {
     for_each_rule(|alone| {
         let ask = |path: &str| {
             let fixture = Fixture::of(path);
-            check(&fixture.facts(), &fixture.edge, alone, &policy(vec![])).into_iter().next()
+            check_for(alone.rules[0].concerns[0], &fixture.facts(), &fixture.edge, alone, &policy(vec![]))
+                .into_iter()
+                .next()
         };
         let rule = &alone.rules[0];
         let mut complain = |why: String| wrong.push(format!("{}: {why}", rule.id));
@@ -115,7 +117,12 @@ fn names(rule: &Rule) -> BTreeSet<String> {
 
 /// Facts whose absence is an answer: no run is open (`check.rs` tests that only root can know this), the user did not ask for a
 /// deep check, and the datastore has no problem, or is not an external one.
-const ABSENCE_IS_AN_ANSWER: [&str; 12] = [
+const ABSENCE_IS_AN_ANSWER: [&str; 16] = [
+    // An empty list is left out.
+    "/cluster/hindrances",
+    "/cluster/upgrade_tools/0/at_work_on",
+    "/nodes/0/around/next_boot/returning_swap",
+    "/nodes/0/around/next_boot/wrong_sysctls",
     // `belay-sqlite-unchecked` tells of it.
     "/nodes/0/datastore/integrity",
     // Facts that 6c6a90c saved lack it.
@@ -153,7 +160,7 @@ fn assert_never_silent(rule: &Rule, alone: &Knowledge) {
         }
         // Without a required fact, the file is no valid file of facts, so there is nothing to test.
         let Some(facts) = Fixture::read_facts(&less) else { continue };
-        let findings = check(&facts, &fixture.edge, alone, &policy(vec![]));
+        let findings = check_for(rule.concerns[0], &facts, &fixture.edge, alone, &policy(vec![]));
         let Some(finding) = findings.first() else { panic!("{} is silent without {pointer}", rule.id) };
         if finding.verdict == Verdict::Unknown {
             let why = finding.evidence.first().map_or("", String::as_str);

@@ -78,6 +78,7 @@ fn made_for(facts: &Facts) -> ClusterPlan {
 
 fn made_reboot() -> ClusterPlan {
     let request = RebootRequest {
+        survey: belay_plan::RebootSurvey::default(),
         all: true,
         update: false,
         soak: Span::seconds(60),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_facts::{Digest, DisruptionBudget, Facts, HookFacts, NodePod, NodePods, NodeVolume, Span};
+use belay_facts::{Digest, DisruptionBudget, Facts, HookFacts, NodePod, NodePods, Span};
 use belay_plan::{ClusterPlan, DrainRequest, PlanError, StorageKind};
 use serde_json::{Value, json};
 
@@ -79,8 +79,8 @@ fn the_plan_says_what_moves_what_stays_and_what_blocks() {
     let pods = vec![
         NodePod { budgets: vec!["web".into()], ..pod("Deployment web") },
         NodePod { empty_dirs: vec!["tmp".into()], ..pod("Deployment cache") },
-        NodePod { node_volumes: vec![NodeVolume::default()], ..pod("StatefulSet db") },
-        NodePod { is_pinned: true, ..pod("Deployment till") },
+        NodePod { cannot_move: Some("its volume is on this node".into()), ..pod("StatefulSet db") },
+        NodePod { cannot_move: Some("it selects this node by name".into()), ..pod("Deployment till") },
         NodePod { namespace: "kube-system".into(), ..pod("Deployment coredns") },
         pod("DaemonSet logs"),
         pod(""),
@@ -92,7 +92,7 @@ fn the_plan_says_what_moves_what_stays_and_what_blocks() {
         healthy: 2,
         expected: 2,
     };
-    let pods = NodePods { node: "a1".into(), pods, blocking_budgets: vec![budget], unread: Vec::new() };
+    let pods = NodePods { node: "a1".into(), pods, blocking_budgets: vec![budget], ..NodePods::default() };
     let plan = planned(&facts(3, OLD), Some(&drain(&["a1", "a2"], vec![pods])));
     let foreseen = plan.node("a1").unwrap().host.drain.clone().unwrap();
     let list = |names: BTreeSet<String>| Vec::from_iter(names).join("; ");

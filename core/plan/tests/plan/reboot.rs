@@ -6,7 +6,7 @@ use belay_plan::{ClusterPlan, GateName, RebootRequest, Refusal, plan_reboot};
 use crate::given::cluster::{NEW, OLD, facts};
 
 /// Belay runs on n1.
-fn request(facts: &Facts, all: bool, update: bool) -> RebootRequest {
+pub fn request(facts: &Facts, all: bool, update: bool) -> RebootRequest {
     let others = facts.nodes.iter().skip(1).map(|it| (it.name.clone(), it.name.parse::<Destination>().unwrap()));
     RebootRequest {
         all,
@@ -17,6 +17,7 @@ fn request(facts: &Facts, all: bool, update: bool) -> RebootRequest {
         accepted: Vec::new(),
         backup_to: Some("/mnt".into()),
         own_checks: Default::default(),
+        survey: Default::default(),
         date: "2026-11-23".parse().unwrap(),
     }
 }

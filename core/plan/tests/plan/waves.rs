@@ -46,7 +46,7 @@ fn drains_wait_for_each_other_if_they_share_a_budget_or_all_replicas() {
     let moving = |owner: &str, budgets: &[&str]| {
         let budgets = budgets.iter().map(|name| (*name).to_owned()).collect();
         let pod = NodePod { namespace: "shop".into(), owner: Some(owner.into()), budgets, ..NodePod::default() };
-        Moving::of(&NodePods { node: "a1".into(), pods: vec![pod], blocking_budgets: Vec::new(), unread: Vec::new() })
+        Moving::of(&NodePods { node: "a1".into(), pods: vec![pod], ..NodePods::default() })
     };
     let (web, ready) = (moving("Deployment web", &[]), [("Deployment shop/web".to_owned(), 3)].into());
     assert_eq!(web.clash(&[&web, &moving("Deployment db", &[])], &ready), None);

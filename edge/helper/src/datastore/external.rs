@@ -22,6 +22,7 @@ use crate::datastore::bootstrap::Row;
 use crate::datastore::live::endpoint;
 use crate::facts::discovery::Installation;
 use crate::facts::launch::variables;
+use crate::facts::servers::addresses;
 use crate::files::fault::refused;
 use crate::files::places::Places;
 
@@ -70,10 +71,19 @@ pub(crate) fn look(places: &Places, found: &Installation, kind: DatastoreKind) -
         api_servers: std::mem::take(&mut told.api_servers),
         ids_left: told.ids_left,
         behind_pooler: told.behind_pooler,
+        host_addresses: host_addresses(places, &endpoint(found).unwrap_or_default()),
         unsupported: std::mem::take(&mut told.unsupported),
         schema_migration: migration.and_then(|(_, value)| value.parse().ok()).filter(|level| *level > 0),
     };
     (facts, told)
+}
+
+fn host_addresses(places: &Places, endpoint: &str) -> Vec<String> {
+    let Some(host) = endpoint::only_host(endpoint) else { return Vec::new() };
+    if let Ok(address) = host.parse::<std::net::IpAddr>() {
+        return vec![address.to_string()];
+    }
+    addresses(places, &format!("{host}:0")).into_iter().flatten().map(|address| address.ip().to_string()).collect()
 }
 
 /// Copies the data of one moment to a new file, in the form of the embedded kind. `progress` gets the number of rows so far.

@@ -20,7 +20,7 @@ const NAMED_BY: [(&str, &str, &str); 5] = [
 
 /// Whether the facts may contain this setting. Other settings in the file may be secrets.
 fn may_be_shown(path: &[String]) -> bool {
-    matches!(path, [name] if matches!(name.as_str(), "apiVersion" | "failCgroupV1" | "imageGCHighThresholdPercent"))
+    matches!(path, [name] if matches!(name.as_str(), "apiVersion" | "failCgroupV1" | "failSwapOn" | "imageGCHighThresholdPercent"))
         || matches!(path, [gates, _] if gates == "featureGates")
 }
 

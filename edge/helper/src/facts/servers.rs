@@ -67,7 +67,7 @@ fn remembered(found: &Installation, configured: &str) -> Option<Vec<String>> {
 
 /// The addresses of `host:port`; none if the name does not exist. The helper has no resolver, so it asks the system's.
 /// `None` if that one cannot be asked.
-fn addresses(places: &Places, server: &str) -> Option<Vec<SocketAddr>> {
+pub(crate) fn addresses(places: &Places, server: &str) -> Option<Vec<SocketAddr>> {
     if let Ok(address) = server.parse() {
         return Some(vec![address]);
     }

@@ -98,7 +98,8 @@ impl Unit {
             kind: one("Type"),
             kill_mode: one("KillMode"),
             timeout_stop: systemd_span(&one("TimeoutStopUSec")).unwrap_or(Span::seconds(90)),
-            enabled: one("UnitFileState").starts_with("enabled"),
+            // `enabled-runtime` ends with this boot.
+            enabled: one("UnitFileState") == "enabled",
             exec: exec_line.split_whitespace().map(str::to_owned).collect(),
             exec_line,
             environment: all("Environment").iter().flat_map(|text| split_words(text)).collect(),

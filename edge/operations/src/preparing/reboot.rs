@@ -1,7 +1,8 @@
 //! Plans a reboot: reads the facts of all nodes, and judges whether K3s would come back well.
 
-use belay_plan::{RebootRequest, Refusal, concerns_reboot, plan_reboot};
-use belay_runner::{add_unwatched, survey_for_drain, timer};
+use belay_checks::{Edge, Operation, check_for};
+use belay_plan::{RebootRequest, RebootSurvey, Refusal, plan_reboot};
+use belay_runner::{add_unwatched, kured_hindrances, survey_for_drain, survey_for_reboot, timer};
 
 use crate::context::{Context, today};
 use crate::defaults::read_defaults;
@@ -9,7 +10,7 @@ use crate::error::Error;
 use crate::gathering::facts::gather_facts_with;
 use crate::planning::accepted::accepted_risks;
 use crate::planning::backup_place::backup_directory;
-use crate::planning::judge::{blocked_error, describe_open_run, judge};
+use crate::planning::judge::{blocked_error, describe_open_run, running_version};
 use crate::planning::own_checks::{ensure_checks_say_yes, read_wanted_checks};
 use crate::planning::storage::read_storage;
 use crate::prepared::Prepared;
@@ -26,9 +27,20 @@ pub async fn prepare(context: &Context, asked: &Reboot) -> Result<Prepared, Erro
     let gathered = gather_facts_with(context.node(), None, true).await?.ensure_up()?;
     let mut facts = gathered.facts;
     let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;
-    let mut findings = judge(&without_left_out(&facts, &options), None, &policy, knowledge)?;
-    let (&Reboot { all, update, soak, .. }, accepted, without) = (asked, policy.accepted, options.left_out());
-    let request = RebootRequest { all, update, soak, ssh, without, accepted, backup_to, own_checks, date: today() };
+    let edge = Edge { from: running_version(&without_left_out(&facts, &options))?, to: None };
+    let (&Reboot { all, update, soak, .. }, accepted, without) = (asked, policy.accepted.clone(), options.left_out());
+    let mut request = RebootRequest {
+        survey: RebootSurvey::default(),
+        all,
+        update,
+        soak,
+        ssh,
+        without,
+        accepted,
+        backup_to,
+        own_checks,
+        date: today(),
+    };
     let nodes = request.nodes(&facts);
     if nodes.is_empty() {
         return Err(Refusal::NobodyAsks.into());
@@ -36,7 +48,26 @@ pub async fn prepare(context: &Context, asked: &Reboot) -> Result<Prepared, Erro
     if nodes.iter().any(|node| !request.ssh.contains_key(&node.name)) {
         timer::ensure_lasting(context.state.path())?;
     }
-    findings.retain(concerns_reboot);
+    let mut drain = None;
+    // Without a ready API the findings say what is wrong.
+    if facts.cluster.as_ref().is_some_and(|cluster| cluster.readiness.as_ref().is_some_and(|it| it.ok)) {
+        request.survey = survey_for_reboot(context.node(), &facts).await?;
+    }
+    if let (Some(within), Some(_)) = (asked.drain, &facts.cluster) {
+        drain = Some(survey_for_drain(context.node(), &facts, within).await?);
+    }
+    let hindrances =
+        [request.hindrances(&facts, drain.as_ref()), kured_hindrances(context.node(), &facts).await?].concat();
+    if let Some(cluster) = &mut facts.cluster {
+        cluster.hindrances = hindrances;
+    }
+    let mut findings = check_for(Operation::Reboot, &without_left_out(&facts, &options), &edge, knowledge, &policy);
+    // The next boot of a node that does not reboot is no reason to refuse.
+    let reboots = |name: &String| request.nodes(&facts).iter().any(|node| node.name == *name);
+    findings.retain(|it| {
+        it.node.as_ref().is_none_or(reboots)
+            || knowledge.rule(&it.rule).is_none_or(|rule| rule.concerns != [Operation::Reboot])
+    });
     describe_open_run(&mut findings, gathered.holding.as_ref());
     if belay_checks::blocks(&findings) {
         let refused = blocked_error(findings, gathered.notes, &facts, knowledge);
@@ -47,9 +78,6 @@ pub async fn prepare(context: &Context, asked: &Reboot) -> Result<Prepared, Erro
         add_unwatched(context.node(), cluster).await;
         read_storage(context, context.node(), cluster).await?;
     }
-    let drain = match asked.drain {
-        Some(within) => Some(survey_for_drain(context.node(), &facts, within).await?),
-        None => None,
-    };
+
     Ok(Prepared { findings, ..Prepared::new(plan_reboot(&facts, &request, drain.as_ref())?, facts) })
 }

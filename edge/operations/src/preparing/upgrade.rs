@@ -6,7 +6,7 @@ use std::path::Path;
 use belay_checks::{Knowledge, Releases};
 use belay_facts::{Facts, NodeRole};
 use belay_plan::{ClusterPlan, ClusterRequest, PlanRequest, plan_cluster};
-use belay_runner::{add_unwatched, measured_start, survey_for_drain};
+use belay_runner::{add_unwatched, kured_hindrances, measured_start, survey_for_drain};
 
 use crate::context::{Context, today};
 use crate::defaults::read_defaults;
@@ -80,6 +80,15 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
         Some(within) => Some(survey_for_drain(context.node(), &facts, within).await?),
         None => None,
     };
+    let behind =
+        judged.nodes.iter().filter(|node| node.binary.as_ref().is_none_or(|it| it.version.as_ref() != Some(&to)));
+    let behind: Vec<&str> = behind.map(|node| node.name.as_str()).collect();
+    let mut hindrances = kured_hindrances(context.node(), &facts).await?;
+    hindrances.extend(drain.iter().flat_map(|drain| drain.hindrances(&behind)));
+    let is_hindered = !hindrances.is_empty();
+    if let Some(cluster) = &mut facts.cluster {
+        cluster.hindrances = hindrances;
+    }
     let mut releases = Vec::new();
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
         releases.push(download_release(context, &to, arch, &asked.source).await?);
@@ -94,7 +103,11 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let has_learned_nothing = known(&knowledge.releases) == known(&context.known()?.knowledge.releases);
     facts.keep_rehearsals_of(&releases.iter().map(|release| release.digest).collect::<Vec<_>>());
     let has_values = add_dropped_values(&mut facts, releases.first()).await;
-    let is_same = has_learned_nothing && !has_values && !may_be_rehearsed && judged.rehearsals == facts.rehearsals;
+    let is_same = has_learned_nothing
+        && !is_hindered
+        && !has_values
+        && !may_be_rehearsed
+        && judged.rehearsals == facts.rehearsals;
     let judged = without_left_out(&facts, &options);
     let findings = if is_same { before_download } else { judge_or_refuse(&judged, knowledge, true)? };
     let advisories = count_advisories(&judged, Some(&to), knowledge);

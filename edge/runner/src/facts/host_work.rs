@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use belay_cluster::Api;
-use belay_facts::{ClusterFacts, Destination, Facts, Span};
+use belay_cluster::{Api, ClusterError};
+use belay_facts::{ClusterFacts, Destination, Facts, Hindrance, HindranceKind, Span};
 use belay_node::Link;
-use belay_plan::{DrainRequest, StorageKind};
+use belay_plan::{DrainRequest, RebootSurvey, StorageKind, kured_of, may_leave};
 
 use crate::facts::admin_api::api_behind;
 use crate::records::error::RunError;
@@ -27,22 +27,48 @@ pub async fn add_healthy_storage(server: Option<&Destination>, cluster: &mut Clu
     Ok(())
 }
 
-/// Reads the pods of every node in the facts. A planner has only those that the facts have.
+/// Reads the pods of every node in the facts. A planner may not read where they could go.
 pub async fn survey_for_drain(
     server: Option<&Destination>,
     facts: &Facts,
     within: Span,
 ) -> Result<DrainRequest, RunError> {
     let Some((_link, api)) = api_unless_planner(server).await? else {
-        let pods = facts.cluster.iter().filter_map(|cluster| cluster.pods.clone()).collect();
-        return Ok(DrainRequest { within, open_nodes: None, pods });
+        return Ok(DrainRequest { within, open_nodes: None, pods: Vec::new() });
     };
-    let mut pods = Vec::new();
-    for node in &facts.nodes {
-        pods.push(api.node_pods(&node.name).await?.0);
-    }
-    pods.retain(|pods| pods.unread.is_empty());
+    let names: Vec<&str> = facts.nodes.iter().map(|node| node.name.as_str()).collect();
+    let pods = api.leaving_pods(&names, may_leave).await?;
     Ok(DrainRequest { within, open_nodes: Some(api.open_nodes().await?), pods })
+}
+
+/// Reads the pods and the replicas of volumes on all nodes. A planner gets none.
+pub async fn survey_for_reboot(server: Option<&Destination>, facts: &Facts) -> Result<RebootSurvey, RunError> {
+    let Some((_link, api)) = api_unless_planner(server).await? else { return Ok(RebootSurvey::default()) };
+    Ok(read_reboot_survey(&api, facts).await?)
+}
+
+pub(crate) async fn read_reboot_survey(api: &Api, facts: &Facts) -> Result<RebootSurvey, ClusterError> {
+    let names: Vec<&str> =
+        facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| node.name.as_str()).collect();
+    let mut survey = RebootSurvey { pods: api.leaving_pods(&names, may_leave).await?, ..RebootSurvey::default() };
+    for (kind, objects) in [("Volume", &mut survey.volumes), ("Replica", &mut survey.replicas)] {
+        objects.extend(api.objects("longhorn.io/v1beta2", kind, "").await?.unwrap_or_default().into_values());
+    }
+    Ok(survey)
+}
+
+/// The nodes that hold kured's lock, for which a run would wait.
+pub async fn kured_hindrances(server: Option<&Destination>, facts: &Facts) -> Result<Vec<Hindrance>, RunError> {
+    let Some(kured) = kured_of(facts) else { return Ok(Vec::new()) };
+    let Some((_link, api)) = api_unless_planner(server).await? else { return Ok(Vec::new()) };
+    let mut holders = api.kured_holders(&kured, facts.taken_at).await?;
+    holders.retain(|(name, _)| facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|node| node.name == *name));
+    let hindrance = |(node, since)| Hindrance {
+        kind: HindranceKind::KuredLock,
+        says: format!("{node} has held the lock since {since}"),
+        node,
+    };
+    Ok(holders.into_iter().map(hindrance).collect())
 }
 
 /// The names of the nodes that a label selector matches. `None` for a planner, who may not ask the API.

@@ -26,6 +26,7 @@ use crate::steps::baseline::begin_canary_ahead;
 use crate::steps::drain::end_cordon;
 use crate::steps::hooks::end_hooks;
 use crate::steps::kured::end_kured;
+use crate::steps::move_dns::wait_for_own_dns;
 use crate::steps::node_events::tell_of_end;
 use crate::steps::on_clone::take_on_clone;
 use crate::steps::take::{probe_step, take_on_node, take_step};
@@ -245,8 +246,12 @@ impl NodeRunner {
         let end = if let Command::End { state, .. } = book.state().next(book.plan()) { Some(state) } else { None };
         let restored = book.plan().restore.as_ref().map(|source| source.run.as_str());
         let is_unwell = end == Some(EndState::NeedsHuman) || left_add_ons_unwell(book);
-        let mut notes = session.clean_cluster(restored, is_unwell).await;
-        notes.extend(end_cordon(session, book).await);
+        // CoreDNS may have no other node to return to, so the cordon ends first.
+        let mut notes = Vec::from_iter(end_cordon(session, book).await);
+        if !is_unwell {
+            notes.extend(wait_for_own_dns(session, book).await);
+        }
+        notes.extend(session.clean_cluster(restored, is_unwell).await);
         tell_of_end(session, book).await;
         if let Some(end) = end {
             notes.extend(end_hooks(session, book, end).await);

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use belay_cluster::{Api, ClusterError, Cordon};
 use belay_engine::{Fault, FaultKind};
-use belay_facts::{PodPart, Span, Workload};
-use belay_plan::{Goal, Moving, Stay, Step, StepKind, refusing_budget, workload_of};
+use belay_facts::{NodePod, NodePods, Span, Workload};
+use belay_plan::{BUDGET_RULE, Goal, Moving, Stay, Step, StepKind, may_leave, refusing_budget, workload_of};
 use belay_vitals::{PodLife, full_name};
 use serde_json::{Value, json};
 
@@ -14,7 +14,9 @@ use crate::gates::{network, routes};
 use crate::records::book::Book;
 use crate::records::evidence::part_of;
 use crate::session::Session;
+use crate::steps::absence::is_accepted;
 use crate::steps::gate::expectation;
+use crate::steps::move_dns::may_have_moved_dns;
 use crate::steps::storage::a_few;
 
 const POLL: Duration = Duration::from_secs(1);
@@ -25,9 +27,7 @@ const LIFT_TIME: Duration = Duration::from_secs(10);
 pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
     wait_for_other_drains(session, step, book).await?;
     let (begun, node) = (Instant::now(), session.node().to_owned());
-    let rest = book.plan().steps().skip_while(|other| other.id != step.id).take_while(|it| it.kind != StepKind::Gate);
-    let until = session.clock.wall().checked_add(rest.map(|step| step.deadline).sum::<Span>().duration());
-    let cordon = Cordon { node: node.clone(), run: session.run.clone(), until: until.unwrap_or_default() };
+    let cordon = cordon_for(session, step, book);
     let mut drain = None;
     loop {
         session.renew_lease().await?;
@@ -49,14 +49,25 @@ pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Resu
     }
 }
 
+/// A cordon that lasts from this step to the gates.
+pub(super) fn cordon_for(session: &Session, step: &Step, book: &Book) -> Cordon {
+    let rest = book.plan().steps().skip_while(|other| other.id != step.id).take_while(|it| it.kind != StepKind::Gate);
+    let until = session.clock.wall().checked_add(rest.map(|step| step.deadline).sum::<Span>().duration());
+    Cordon { node: session.node().to_owned(), run: session.run.clone(), until: until.unwrap_or_default() }
+}
+
+async fn leaving_pods(api: &Api, node: &str) -> Result<NodePods, ClusterError> {
+    Ok(api.leaving_pods(&[node], may_leave).await?.pop().unwrap_or_default())
+}
+
 /// The deadlines of the other nodes limit this wait.
 async fn wait_for_other_drains(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
     let (node, mut answered) = (session.node().to_owned(), Instant::now());
     let refused =
         |why: String| Fault { kind: FaultKind::Refused, message: format!("{node} was not drained: {why}"), hint: None };
     while session.lacks_api() && book.forward_halt_reason().is_none() && !book.is_left_by_others() {
-        match async { session.cluster.api().await?.node_pods(&node).await }.await {
-            Ok((pods, _)) => {
+        match async { leaving_pods(&session.cluster.api().await?, &node).await }.await {
+            Ok(pods) => {
                 let before =
                     session.cluster.before.cluster.iter().flat_map(|cluster| cluster.workloads.iter().flatten());
                 match book.begin_drain(Moving::of(&pods), &before.map(|it| (full_name(it), it.ready)).collect()) {
@@ -102,7 +113,19 @@ async fn go_on(
         session.cluster.before.cluster.as_ref().and_then(|cluster| cluster.workloads.clone()).unwrap_or_default();
     let baseline = book.state().proof(&format!("{}.{}", cordon.node, StepKind::Baseline));
     let at_baseline = baseline.and_then(|proof| part_of(proof, "pods")).unwrap_or_default();
-    drain.insert(Draining { is_own, before, at_baseline, ..Draining::default() }).go_on(&api, &cordon.node).await
+    let (here, reboots) = (leaving_pods(&api, &cordon.node).await?, book.plan().goal == Goal::Reboot);
+    // With the loss accepted, a pod that its budget may keep here goes with the node.
+    let may_be_kept =
+        |pod: &NodePod| refusing_budget(&here, pod).is_some() || pod.cannot_move.is_some() && !pod.budgets.is_empty();
+    let leaves = |pod: &&NodePod| {
+        if reboots {
+            may_leave(pod) && !(may_be_kept(pod) && is_accepted(book, BUDGET_RULE))
+        } else {
+            Stay::of(pod).is_none()
+        }
+    };
+    let pods = here.pods.iter().filter(leaves).map(|pod| (pod.uid.clone(), workload_of(pod))).collect();
+    drain.insert(Draining { pods, is_own, before, at_baseline, ..Draining::default() }).go_on(&api, &cordon.node).await
 }
 
 /// A drain whose node is cordoned.
@@ -114,7 +137,7 @@ struct Draining {
     before: Vec<Workload>,
     at_baseline: Vec<PodLife>,
     /// The workload of each pod to evict, by the pod's UID. A pod that comes later tolerates the cordon, and would come again.
-    pods: Option<BTreeMap<String, String>>,
+    pods: BTreeMap<String, String>,
     evicted: BTreeSet<String>,
     /// How many pods of each workload had no node at the last look.
     unplaced: BTreeMap<String, u32>,
@@ -122,13 +145,7 @@ struct Draining {
 
 impl Draining {
     async fn go_on(&mut self, api: &Api, node: &str) -> Result<Turn, ClusterError> {
-        let (here, faults) = api.node_pods(node).await?;
-        // Without the volumes, Belay would evict pods that can run nowhere else.
-        if here.unread.contains(&PodPart::Volumes) {
-            return Ok(Turn::Waits(faults));
-        }
-        let moving = here.pods.iter().filter(|pod| Stay::of(pod).is_none());
-        let pods = self.pods.get_or_insert_with(|| moving.map(|pod| (pod.uid.clone(), workload_of(pod))).collect());
+        let (here, pods) = (api.node_pods(node).await?.0, &mut self.pods);
         let (mut refused, mut ending) = (Vec::new(), Vec::new());
         for pod in here.pods.iter().filter(|pod| pods.contains_key(&pod.uid)) {
             let name = format!("the pod {}/{}", pod.namespace, pod.name);
@@ -154,7 +171,7 @@ impl Draining {
         let (now, unplaced) = tokio::try_join!(api.workloads(), api.node_workloads(""))?;
         let unplaced = unplaced.iter().map(|workload| (full_name(workload), workload.desired)).collect();
         let earlier = std::mem::replace(&mut self.unplaced, unplaced);
-        let moved: BTreeSet<&String> = self.pods.iter().flat_map(BTreeMap::values).collect();
+        let moved: BTreeSet<&String> = self.pods.values().collect();
         let before: BTreeMap<String, u32> = self.before.iter().map(|was| (full_name(was), was.ready)).collect();
         let (mut waits, mut homeless) = (Vec::new(), Vec::new());
         for (name, is) in now.iter().map(|is| (full_name(is), is)).filter(|(name, _)| moved.contains(name)) {
@@ -170,7 +187,7 @@ impl Draining {
         if !waits.is_empty() {
             return Ok(Turn::Waits(waits));
         }
-        let count = self.pods.as_ref().map_or(0, BTreeMap::len);
+        let count = self.pods.len();
         let mut says = format!("{count} {} left the node", if count == 1 { "pod has" } else { "pods have" });
         if !homeless.is_empty() {
             says.push_str(&format!("; no other node takes {}", a_few(&homeless)));
@@ -184,7 +201,7 @@ impl Draining {
 
 /// Pods that have moved can take a site or a peer from this node, as with `externalTrafficPolicy: Local`. The gates must not
 /// blame the new version for that, so the proof names what does not answer any more.
-async fn prove(session: &mut Session, step: &Step, book: &Book, mut says: String) -> Value {
+pub(super) async fn prove(session: &mut Session, step: &Step, book: &Book, mut says: String) -> Value {
     let expected = expectation(session, step, book);
     let (unreached, silent) =
         (network::unreached(session, &expected).await, routes::silent_sites(session, &expected).await);
@@ -198,6 +215,7 @@ async fn prove(session: &mut Session, step: &Step, book: &Book, mut says: String
 /// A stopped copy brings a cordon back, so a restore looks too.
 pub fn may_be_cordoned(book: &Book) -> bool {
     book.plan().goal == Goal::Restore
+        || may_have_moved_dns(book)
         || book.plan().steps().any(|step| step.kind == StepKind::Drain && book.state().has_begun(&step.id))
 }
 

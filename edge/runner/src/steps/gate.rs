@@ -81,10 +81,12 @@ pub(crate) fn expectation(session: &Session, step: &Step, book: &Book) -> Expect
     let baseline = proof_of_step(&forward_id(StepKind::Baseline));
     let workloads: Vec<Workload> =
         baseline.get("workloads").and_then(|list| serde_json::from_value(list.clone()).ok()).unwrap_or_default();
-    let drained = proof_of_step(&forward_id(StepKind::Drain));
+    let moves = [StepKind::Drain, StepKind::SparePods].map(|kind| proof_of_step(&forward_id(kind)));
+    let after_moves =
+        |part| moves.iter().filter_map(|proof| part_of::<Vec<String>>(proof, part)).flatten().collect::<BTreeSet<_>>();
     let reached: BTreeSet<String> = evidence_of(&baseline, GateName::Network, "reached");
     let mut sites: Vec<KnownSite> = evidence_of(&baseline, GateName::Routes, "sites");
-    let silent: Vec<String> = part_of(&drained, "silent").unwrap_or_default();
+    let silent = after_moves("silent");
     sites.retain(|known| !silent.contains(&known.site.url));
     let process = session.cluster.before.nodes.first().and_then(|node| node.process.clone());
     let before_stop = step.kind == StepKind::Baseline;
@@ -122,7 +124,7 @@ pub(crate) fn expectation(session: &Session, step: &Step, book: &Book) -> Expect
             book.proofs_of_all_nodes(StepKind::Baseline).iter().filter_map(|it| part_of(it, "unsettled")),
         ),
         sites,
-        reached: &reached - &part_of(&drained, "unreached").unwrap_or_default(),
+        reached: &reached - &after_moves("unreached"),
         own_checks: plan
             .checks
             .iter()

@@ -14,6 +14,7 @@ use crate::records::error::RunError;
 use crate::session::short_deadlines::shortened_in_tests;
 use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
+use crate::steps::absence::wait_until_node_can_go;
 use crate::steps::gate::first_intent;
 use crate::steps::quorum::ensure_fresh_quorum;
 
@@ -37,7 +38,7 @@ pub async fn take_reboot(
     step: &Step,
     book: &mut Book,
 ) -> Result<Result<Value, Fault>, RunError> {
-    let (begun, deadline) = (Instant::now(), shortened_in_tests(step.deadline));
+    let (mut begun, deadline) = (Instant::now(), shortened_in_tests(step.deadline));
     let (short, node) = (Step { deadline: ANSWER_TIME, ..step.clone() }, session.node().to_owned());
     let mut refusal: Option<Fault> = None;
     loop {
@@ -51,7 +52,15 @@ pub async fn take_reboot(
             (Ok(Stand::NotAsked), _) => {
                 refusal = match skip_if_needless(session, book).await {
                     Ok(Some(proof)) => return Ok(Ok(proof)),
-                    Ok(None) => ask_for_reboot(session, &short, book).await?.err(),
+                    Ok(None) => {
+                        let waits_since = Instant::now();
+                        if let Err(fault) = Box::pin(wait_until_node_can_go(session, book)).await {
+                            return Ok(Err(fault));
+                        }
+                        // The deadline is for the boot.
+                        begun += waits_since.elapsed();
+                        ask_for_reboot(session, &short, book).await?.err()
+                    }
                     Err(fault) => Some(fault),
                 };
                 continue;
@@ -82,8 +91,9 @@ pub async fn skip_if_needless(session: &mut Session, book: &Book) -> Result<Opti
         return Ok(None);
     }
     // A node that was not drained must not reboot because it has begun to ask since.
-    let drain = book.state().proof(&format!("{}.{}", session.node(), StepKind::Drain));
-    let is_needless = drain.is_some_and(|proof| proof.get(NEEDLESS).is_some())
+    let earlier =
+        [StepKind::Drain, StepKind::SparePods].map(|kind| book.state().proof(&format!("{}.{kind}", session.node())));
+    let is_needless = earlier.iter().flatten().any(|proof| proof.get(NEEDLESS).is_some())
         || !session.asks_for_reboot().await.map_err(|error| link_fault(&error))?;
     Ok(is_needless.then(|| json!({ NEEDLESS: true, "says": "left out, because the node asks for no reboot" })))
 }

@@ -25,6 +25,7 @@ use crate::steps::helm::wait_for_helm;
 use crate::steps::hooks::take_hooks;
 use crate::steps::images::{ensure_images, take_images, wanted_images};
 use crate::steps::kured::take_kured;
+use crate::steps::move_dns::move_dns;
 use crate::steps::node_events::tell_of_begin;
 use crate::steps::quorum::{ensure_fresh_quorum, take_quorum};
 use crate::steps::reboot::{skip_if_needless, take_reboot};
@@ -66,6 +67,12 @@ pub async fn take_step(
     }
     let taken = match step.kind {
         StepKind::Images => Ok(take_images(session, step, book, artifact).await),
+        StepKind::SparePods if book.plan().goal == Goal::Reboot => {
+            match skip_if_needless(session, book).await.transpose() {
+                Some(skipped) => Ok(skipped),
+                None => Box::pin(move_dns(session, step, book)).await.map(Ok),
+            }
+        }
         StepKind::SparePods => take_spare_pods(session, step, book).await.map(Ok),
         StepKind::Baseline => {
             if let Err(fault) = ensure_images(session, book, artifact).await? {

@@ -47,6 +47,16 @@ pub(super) fn address(endpoint: &str) -> String {
     format!("{}{port}/{}", part("host").or(part("socket")).unwrap_or("localhost"), part("dbname").unwrap_or_default())
 }
 
+/// `None` if it names several, of which one may be away.
+pub(super) fn only_host(endpoint: &str) -> Option<String> {
+    if kind_of(endpoint) == DatastoreKind::ExternalEtcd {
+        let [url] = &etcd_urls(endpoint)[..] else { return None };
+        return Some(host_and_port(url.split('/').nth(2)?)?.0.to_owned());
+    }
+    let host = settings(endpoint).ok()?.remove("host").filter(|host| !host.starts_with('/'));
+    Some(host.unwrap_or_else(|| "127.0.0.1".to_owned())).filter(|host| !host.contains(','))
+}
+
 /// The members of an external etcd. K3s passes no login on to them.
 pub(super) fn etcd_urls(endpoint: &str) -> Vec<String> {
     let without_login = |url: &str| match (url.split_once("://"), url.rsplit_once('@')) {

@@ -1,0 +1,23 @@
+use serde::{Deserialize, Serialize};
+
+/// Something that a run will meet at the turn of a node. Rules make findings of these.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Hindrance {
+    pub kind: HindranceKind,
+    pub node: String,
+    pub says: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HindranceKind {
+    /// A budget does not allow the loss of the node's pods.
+    Budget,
+    /// The node has the last healthy replica of a volume that another node uses.
+    LastReplica,
+    /// The node holds kured's lock.
+    KuredLock,
+    /// The external database is on the node.
+    Database,
+}

@@ -1,0 +1,180 @@
+//! What the cluster loses while a node reboots. Every pod on it goes away, also one that a drain leaves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_facts::{Facts, Hindrance, HindranceKind, NodeFacts, NodePod, NodePods};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{Stay, may_leave, refusing_budget, workload_of};
+
+/// The rules that a user accepts to let a reboot go on all the same.
+pub const BUDGET_RULE: &str = "belay-budget-holds-node";
+pub const LAST_REPLICA_RULE: &str = "belay-last-replica";
+
+/// What Belay has read of the nodes that reboot.
+#[derive(Clone, Debug, Default)]
+pub struct RebootSurvey {
+    pub pods: Vec<NodePods>,
+    /// Longhorn's objects of the kinds Volume and Replica.
+    pub volumes: Vec<Value>,
+    pub replicas: Vec<Value>,
+}
+
+/// The reboot of one node, as its pods were when the plan was made.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub struct Absence {
+    /// Workloads without a ready pod until the node is back.
+    pub away: BTreeSet<String>,
+    pub ended_jobs: BTreeSet<String>,
+    /// Volumes and shares that are still mounted at the shutdown.
+    pub mounted: BTreeSet<String>,
+    /// Budgets that do not allow the loss of the pods that stay.
+    pub blocks: BTreeSet<String>,
+}
+
+impl RebootSurvey {
+    fn pods_of(&self, node: &str) -> Option<&NodePods> {
+        self.pods.iter().find(|pods| pods.node == node)
+    }
+
+    /// `None` if its pods were not read.
+    pub(crate) fn absence(
+        &self,
+        facts: &Facts,
+        node: &NodeFacts,
+        is_drained: bool,
+        moves_dns: bool,
+    ) -> Option<Absence> {
+        let pods = self.pods_of(&node.name)?;
+        let (mut absence, mut lost) = (Absence::default(), BTreeMap::<String, u32>::new());
+        for pod in &pods.pods {
+            match Stay::of(pod) {
+                None if is_drained => {}
+                Some(Stay::Dns) if moves_dns => {}
+                Some(Stay::OfNode) => {}
+                Some(Stay::Job) => drop(absence.ended_jobs.insert(workload_of(pod))),
+                _ => *lost.entry(workload_of(pod)).or_default() += u32::from(pod.ready),
+            }
+            let mounted = pod.network_volumes.iter().filter(|_| !(is_drained && may_leave(pod)));
+            absence
+                .mounted
+                .extend(mounted.map(|(volume, driver)| format!("{volume} of {} ({driver})", workload_of(pod))));
+        }
+        let workloads = facts.cluster.iter().flat_map(|cluster| cluster.workloads.iter().flatten());
+        let mut ready: BTreeMap<String, u32> =
+            workloads.map(|it| (format!("{} {}/{}", it.kind, it.namespace, it.name), it.ready)).collect();
+        // The facts do not count the pods of an operator.
+        for pod in self.pods.iter().filter(|it| it.node != node.name).flat_map(|it| &it.pods).filter(|pod| pod.ready) {
+            ready.entry(workload_of(pod)).or_insert(u32::MAX);
+        }
+        lost.retain(|name, here| *here > 0 && ready.get(name).is_none_or(|all| all <= here));
+        absence.away = lost.into_keys().collect();
+        absence
+            .mounted
+            .extend(node.around.iter().flat_map(|it| &it.next_boot).flat_map(|it| it.network_mounts.clone()));
+        if has_several_nodes(facts) {
+            absence.blocks = self.refusing_budgets(&node.name, is_drained);
+        }
+        Some(absence)
+    }
+
+    /// The budgets that do not allow the loss of this node's pods at once. With `is_drained`, those that can move do not count.
+    #[must_use]
+    pub fn refusing_budgets(&self, node: &str, is_drained: bool) -> BTreeSet<String> {
+        let Some(pods) = self.pods_of(node) else { return BTreeSet::new() };
+        // Longhorn's budget for this pod allows nothing while it runs any replica. `last_replicas` asks what that is for.
+        let is_of_longhorn = |pod: &NodePod| pod.owner.as_ref().is_some_and(|it| it.starts_with("InstanceManager "));
+        let ending = pods
+            .pods
+            .iter()
+            .filter(|pod| pod.ready && !is_of_longhorn(pod) && !(is_drained && Stay::of(pod).is_none()));
+        let (mut refusing, mut counts) = (BTreeSet::new(), BTreeMap::<String, u32>::new());
+        for (pod, name) in ending.flat_map(|pod| pod.budgets.iter().map(move |name| (pod, name))) {
+            let under_one = NodePod { budgets: vec![name.clone()], ..pod.clone() };
+            refusing.extend(refusing_budget(pods, &under_one).map(|budget| format!("{}: {budget}", workload_of(pod))));
+            *counts.entry(format!("{}/{name}", pod.namespace)).or_default() += 1;
+        }
+        for (budget, here) in counts {
+            let allowed = pods.allowed.get(&budget).filter(|allowed| **allowed < here);
+            refusing.extend(allowed.map(|allowed| {
+                format!("the budget {budget} allows the loss of {allowed}, and the node has {here} of its pods")
+            }));
+        }
+        refusing
+    }
+
+    /// The volumes that have no healthy replica elsewhere, and that another node uses, or will after the drain.
+    #[must_use]
+    pub fn last_replicas(&self, node: &str, is_drained: bool) -> Vec<String> {
+        let mut healthy: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for replica in &self.replicas {
+            let [since, failed, state] =
+                ["/spec/healthyAt", "/spec/failedAt", "/status/currentState"].map(|it| text(replica, it));
+            if !since.is_empty() && failed.is_empty() && state == "running" {
+                healthy.entry(text(replica, "/spec/volumeName")).or_default().insert(text(replica, "/spec/nodeID"));
+            }
+        }
+        let last = |volume: &Value| {
+            let name = text(volume, "/metadata/name");
+            healthy.get(name).filter(|nodes| nodes.iter().all(|it| *it == node))?;
+            let mounts = |pod: &&NodePod| {
+                [name, text(volume, "/status/kubernetesStatus/pvName")]
+                    .iter()
+                    .any(|it| pod.network_volumes.contains_key(*it))
+            };
+            let shared =
+                self.pods.iter().filter(|it| it.pods.iter().any(|pod| mounts(&pod))).map(|it| it.node.as_str());
+            let user =
+                [text(volume, "/status/currentNodeID")].into_iter().chain(shared).find(|it| !["", node].contains(it));
+            let moves = is_drained
+                && self
+                    .pods_of(node)
+                    .is_some_and(|it| it.pods.iter().filter(mounts).any(|pod| Stay::of(pod).is_none()));
+            let user = user.or(moves.then_some("a pod that the drain moves"))?;
+            Some(format!("the last healthy replica of Longhorn's volume {name}, which {user} uses"))
+        };
+        self.volumes.iter().filter_map(last).collect()
+    }
+
+    /// What the reboot of this node will meet. The only node of a cluster has nobody to wait for.
+    #[must_use]
+    pub fn hindrances(&self, facts: &Facts, node: &NodeFacts, is_drained: bool) -> Vec<Hindrance> {
+        let budgets =
+            self.refusing_budgets(&node.name, is_drained).into_iter().map(|says| (HindranceKind::Budget, says));
+        let replicas =
+            self.last_replicas(&node.name, is_drained).into_iter().map(|says| (HindranceKind::LastReplica, says));
+        let all = budgets.chain(replicas).chain(database_on(facts, node).map(|says| (HindranceKind::Database, says)));
+        all.filter(|_| has_several_nodes(facts))
+            .map(|(kind, says)| Hindrance { kind, node: node.name.clone(), says })
+            .collect()
+    }
+}
+
+fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
+    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+}
+
+fn has_several_nodes(facts: &Facts) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1)
+}
+
+/// The database, if a server finds it at an address of this node. If several find it at their loopback, each has a proxy.
+pub(crate) fn database_on(facts: &Facts, node: &NodeFacts) -> Option<String> {
+    let databases =
+        || facts.nodes.iter().filter_map(|server| Some((server, server.datastore.as_ref()?.external.as_ref()?)));
+    let is_loopback = |address: &String| address.parse::<std::net::IpAddr>().is_ok_and(|it| it.is_loopback());
+    let has_proxies = databases().filter(|(_, it)| it.host_addresses.iter().any(is_loopback)).count() > 1;
+    let own: Vec<&String> = node.around.iter().flat_map(|it| it.addresses.iter().flatten()).collect();
+    let is_here = |server: &NodeFacts, address| {
+        own.contains(&address) || server.name == node.name && is_loopback(address) && !has_proxies
+    };
+    databases()
+        .find(|(server, it)| it.host_addresses.iter().any(|address| is_here(server, address)))
+        .map(|(_, it)| it.address.clone())
+}
+
+pub(crate) fn hindrances_of(facts: &Facts, kind: HindranceKind) -> impl Iterator<Item = &Hindrance> {
+    facts.cluster.iter().flat_map(|cluster| &cluster.hindrances).filter(move |it| it.kind == kind)
+}

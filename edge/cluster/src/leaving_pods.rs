@@ -1,0 +1,88 @@
+//! Reads the pods of nodes that are about to be drained or rebooted, with where they could go.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{NodePod, NodePods};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use kube::ResourceExt as _;
+
+use crate::placement::{Placement, node_of};
+use crate::pods::{Related, claims_of};
+use crate::{Api, ClusterError, Read};
+
+/// Parts of the names of CSI drivers whose volumes a kernel waits for when the network or their server has gone.
+const NETWORK_DRIVERS: [&str; 7] = ["longhorn", "nfs", "smb", "iscsi", "ceph", "democratic-csi", "synology"];
+
+impl Api {
+    /// Judges each node as if it were the only one to go. `may_leave` says which pods need a place.
+    pub async fn leaving_pods(
+        &self,
+        names: &[&str],
+        may_leave: fn(&NodePod) -> bool,
+    ) -> Result<Vec<NodePods>, ClusterError> {
+        let client = || self.client.clone();
+        let (nodes, pods, volumes, budgets) =
+            (kube::Api::all(client()), kube::Api::all(client()), kube::Api::all(client()), kube::Api::all(client()));
+        let (nodes, pods, volumes, budgets) = tokio::try_join!(
+            Box::pin(self.list(Read::Nodes, &nodes)),
+            Box::pin(self.list_cached(Read::Pods, &pods)),
+            Box::pin(self.list_cached(Read::PersistentVolumes, &volumes)),
+            Box::pin(self.list(Read::DisruptionBudgets, &budgets)),
+        )?;
+        let related = Related { volumes, budgets, leases: Vec::new() };
+        Ok(names.iter().map(|name| of_node(name, (&nodes, &pods), &related, may_leave)).collect())
+    }
+}
+
+fn of_node(node: &str, cluster: (&[Node], &[Pod]), related: &Related, may_leave: fn(&NodePod) -> bool) -> NodePods {
+    let here: Vec<Pod> = cluster.1.iter().filter(|pod| node_of(pod) == node).cloned().collect();
+    let mut found = related.pods_of(node, &here);
+    let volumes = related.volumes.iter().filter_map(by_claim).collect();
+    let is = |facts: &NodePod, pod: &Pod| pod.metadata.uid.as_ref() == Some(&facts.uid);
+    let mut placement =
+        Placement::new(cluster, &volumes, node, |pod| found.pods.iter().any(|it| is(it, pod) && may_leave(it)));
+    // A pod that follows another finds its place only in the second round.
+    for is_first in [true, false] {
+        for facts in found.pods.iter_mut().filter(|it| is_first || it.cannot_move.is_some()) {
+            let Some(pod) = here.iter().find(|pod| is(facts, pod)) else { continue };
+            // A budget has counted the loss of a pod that is ending.
+            facts.ready &= pod.metadata.deletion_timestamp.is_none();
+            facts.network_volumes = network_volumes(pod, &volumes);
+            facts.cannot_move = may_leave(facts).then(|| placement.place(pod).err()).flatten().map(str::to_owned);
+        }
+    }
+    for budget in &related.budgets {
+        let allowed =
+            budget.status.as_ref().and_then(|it| u32::try_from(it.disruptions_allowed?).ok()).filter(|it| *it > 0);
+        found.allowed.extend(
+            allowed.map(|it| (format!("{}/{}", budget.namespace().unwrap_or_default(), budget.name_any()), it)),
+        );
+    }
+    found
+}
+
+/// A released volume still names its claim, which a later one may have.
+fn by_claim(volume: &PersistentVolume) -> Option<((&str, &str), &PersistentVolume)> {
+    let is_released = volume.status.as_ref().is_some_and(|it| it.phase.as_deref() == Some("Released"));
+    let claim = volume.spec.as_ref()?.claim_ref.as_ref().filter(|_| !is_released)?;
+    Some(((claim.namespace.as_deref()?, claim.name.as_deref()?), volume))
+}
+
+fn network_volumes(pod: &Pod, volumes: &BTreeMap<(&str, &str), &PersistentVolume>) -> BTreeMap<String, String> {
+    let built_in = |nfs: bool, iscsi: bool| nfs.then_some("nfs").or(iscsi.then_some("iscsi")).map(str::to_owned);
+    let namespace = pod.namespace().unwrap_or_default();
+    let claimed = claims_of(pod).into_iter().filter_map(|claim| {
+        let volume = volumes.get(&(namespace.as_str(), claim.as_str()))?;
+        let spec = volume.spec.as_ref()?;
+        let driver = spec
+            .csi
+            .as_ref()
+            .map(|it| it.driver.clone())
+            .filter(|it| NETWORK_DRIVERS.iter().any(|part| it.contains(part)));
+        Some((volume.name_any(), driver.or_else(|| built_in(spec.nfs.is_some(), spec.iscsi.is_some()))?))
+    });
+    let own = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    claimed
+        .chain(own.filter_map(|it| Some((it.name.clone(), built_in(it.nfs.is_some(), it.iscsi.is_some())?))))
+        .collect()
+}

@@ -1,0 +1,65 @@
+//! Takes CoreDNS off a cordoned node that is about to reboot, without the loss of a question (ADR 0040).
+
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use kube::api::{ListParams, ObjectMeta, Patch, PatchParams};
+use serde_json::{Map, Value, json};
+
+use crate::placement::node_of;
+use crate::spare_dns::{DRAIN, SERVES};
+use crate::{Api, ClusterError, Read, SpareOwner, SpareState, canary_pod};
+
+/// How the name of the pod begins that answers meanwhile.
+pub(crate) const STAND_IN: &str = "belay-moved-dns-";
+
+impl Api {
+    /// The nodes with a ready pod behind the Service, each with whether that pod is Belay's.
+    pub async fn dns_nodes(&self) -> Result<Vec<(String, bool)>, ClusterError> {
+        let pods = self.serving_dns_pods().await?;
+        Ok(pods
+            .iter()
+            .filter(|pod| canary_pod::progress(pod).ready)
+            .map(|pod| (node_of(pod).to_owned(), canary_pod::is_of_belay(pod)))
+            .collect())
+    }
+
+    /// Creates the pod unless it is there. It keeps its priority, so that the successor of CoreDNS does not push it out.
+    pub async fn start_dns_elsewhere(&self, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
+        let name = format!("{STAND_IN}{}", owner.turn);
+        let asking = format!("starting the Pod kube-system/{name}");
+        if let Some(pod) = self.ask_for(&asking, self.pods_of_kube_system().get(&name)).await? {
+            return Ok(SpareState::of(&pod));
+        }
+        let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
+        let template = self.ask(&asking, deployments.get("coredns")).await?.spec.unwrap_or_default().template;
+        let metadata = ObjectMeta {
+            name: Some(name),
+            labels: template.metadata.and_then(|it| it.labels),
+            ..ObjectMeta::default()
+        };
+        Ok(SpareState::of(&self.create_spare(Pod { metadata, spec: template.spec, status: None }, owner).await?))
+    }
+
+    /// Takes the node's pods out of the Service, and ends them when no question comes any more. One write also makes each a
+    /// spare pod, so that none is left behind after a kill.
+    pub async fn end_dns_on(&self, node: &str, owner: &SpareOwner) -> Result<(), ClusterError> {
+        let mut labels: Map<String, Value> =
+            owner.labels().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect();
+        labels.insert(SERVES.to_owned(), Value::Null);
+        let patch = Patch::Merge(json!({ "metadata": { "labels": labels } }));
+        for name in self.serving_dns_pods().await?.iter().filter(|pod| node_of(pod) == node).map(Pod::name_any) {
+            let asking = format!("taking the Pod kube-system/{name} out of the Service");
+            self.ask_for(&asking, self.pods_of_kube_system().patch(&name, &PatchParams::default(), &patch)).await?;
+            tokio::time::sleep(DRAIN).await;
+            self.remove_canary(&name).await?;
+        }
+        Ok(())
+    }
+
+    async fn serving_dns_pods(&self) -> Result<Vec<Pod>, ClusterError> {
+        let serving = ListParams::default().labels(&format!("{SERVES}=kube-dns"));
+        let pods = self.pages(Read::Pods, &self.pods_of_kube_system(), &serving).await?;
+        Ok(pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect())
+    }
+}

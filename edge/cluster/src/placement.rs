@@ -1,0 +1,118 @@
+//! Whether another node would take the successor of a pod, by the filters of Kubernetes' scheduler (`pkg/scheduler/framework/plugins`).
+//!
+//! It does not count on preemption, which would only end another pod.
+
+mod neighbours;
+mod node_terms;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod, PodSpec};
+use kube::ResourceExt as _;
+
+use crate::node_room::has_room;
+use crate::pods::{claims_of, has_ended};
+use neighbours::Neighbours;
+
+/// The nodes with their pods, while the pods of one node leave it one by one.
+pub(crate) struct Placement<'a> {
+    nodes: Vec<(&'a Node, Vec<&'a Pod>)>,
+    volumes: &'a BTreeMap<(&'a str, &'a str), &'a PersistentVolume>,
+    drained: &'a str,
+}
+
+impl<'a> Placement<'a> {
+    /// `leaves` says which pods of the drained node count as gone.
+    pub(crate) fn new(
+        (nodes, pods): (&'a [Node], &'a [Pod]),
+        volumes: &'a BTreeMap<(&'a str, &'a str), &'a PersistentVolume>,
+        drained: &'a str,
+        leaves: impl Fn(&Pod) -> bool,
+    ) -> Self {
+        let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
+        for pod in pods.iter().filter(|pod| !(has_ended(pod) || node_of(pod) == drained && leaves(pod))) {
+            by_node.entry(node_of(pod)).or_default().push(pod);
+        }
+        let nodes =
+            nodes.iter().map(|node| (node, by_node.remove(node.name_any().as_str()).unwrap_or_default())).collect();
+        Self { nodes, volumes, drained }
+    }
+
+    /// Puts the pod on the fitting node with the fewest pods, or says why none fits.
+    pub(crate) fn place(&mut self, pod: &'a Pod) -> Result<(), &'static str> {
+        let place = self.find_node(pod)?;
+        self.nodes.get_mut(place).into_iter().for_each(|(_, pods)| pods.push(pod));
+        Ok(())
+    }
+
+    fn find_node(&self, pod: &Pod) -> Result<usize, &'static str> {
+        let spec = pod.spec.as_ref().filter(|_| !names_its_node(pod)).ok_or("it selects this node by name")?;
+        let namespace = pod.namespace().unwrap_or_default();
+        let claims = claims_of(pod);
+        let volumes: Vec<&PersistentVolume> = claims
+            .iter()
+            .filter_map(|claim| self.volumes.get(&(namespace.as_str(), claim.as_str())).copied())
+            .collect();
+        let neighbours = Neighbours::new(pod, spec, &self.nodes, self.drained);
+        let filters: [Filter<'_>; 7] = [
+            ("no other node is ready and open", &|node, _| {
+                node.name_any() != self.drained && node_terms::is_open(node, spec)
+            }),
+            ("its volume is on this node", &|node, _| volumes.iter().all(|volume| node_terms::reaches(node, volume))),
+            ("it selects no other node", &|node, _| node_terms::is_selected(node, spec)),
+            ("it does not tolerate the taints of the other nodes", &|node, _| node_terms::is_tolerated(node, spec)),
+            ("its host port is taken on the other nodes", &|_, there| has_free_ports(spec, there)),
+            ("its rules about other pods allow no other node", &|node, _| neighbours.allow(node)),
+            ("no other node has room for it", &|node, there| has_room(node, there, pod)),
+        ];
+        let mut fitting: Vec<_> = self.nodes.iter().enumerate().collect();
+        for (why, fits) in filters {
+            fitting.retain(|(_, (node, there))| fits(node, there));
+            if fitting.is_empty() {
+                return Err(why);
+            }
+        }
+        Ok(fitting.iter().min_by_key(|(_, (_, there))| there.len()).map_or(0, |(place, _)| *place))
+    }
+}
+
+/// The reason if no node passes, and the question about a node and its pods.
+type Filter<'a> = (&'static str, &'a dyn Fn(&Node, &[&Pod]) -> bool);
+
+pub(crate) fn node_of(pod: &Pod) -> &str {
+    pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or_default()
+}
+
+/// Whether the template has a `nodeName`. The scheduler's choice has no manager, and K3s' controllers all have its name.
+fn names_its_node(pod: &Pod) -> bool {
+    let of_controllers = pod
+        .managed_fields()
+        .iter()
+        .filter(|it| matches!(it.manager.as_deref(), Some("k3s" | "kube-controller-manager")));
+    of_controllers.filter_map(|it| it.fields_v1.as_ref()).any(|fields| fields.0.pointer("/f:spec/f:nodeName").is_some())
+}
+
+fn has_free_ports(spec: &PodSpec, there: &[&Pod]) -> bool {
+    host_ports(spec).iter().all(|(port, protocol, address)| {
+        let mut taken = there.iter().filter_map(|pod| pod.spec.as_ref()).flat_map(host_ports);
+        !taken.any(|other| (other.0, other.1) == (*port, protocol) && other.2.zip(*address).is_none_or(|(a, b)| a == b))
+    })
+}
+
+/// Port, protocol, and the address unless it means all.
+fn host_ports(spec: &PodSpec) -> BTreeSet<(i32, &str, Option<&str>)> {
+    let sidecars = spec.init_containers.iter().flatten().filter(|it| it.restart_policy.as_deref() == Some("Always"));
+    let ports = spec.containers.iter().chain(sidecars).flat_map(|it| it.ports.iter().flatten());
+    ports
+        .filter_map(|it| {
+            Some((
+                it.host_port.filter(|port| *port > 0)?,
+                it.protocol.as_deref().unwrap_or("TCP"),
+                it.host_ip.as_deref().filter(|ip| *ip != "0.0.0.0"),
+            ))
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

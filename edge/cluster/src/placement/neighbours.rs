@@ -1,0 +1,120 @@
+//! What a pod demands of other pods, and they of it: required affinities, anti-affinities and spreads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::{Node, Pod, PodAffinityTerm, PodSpec, TopologySpreadConstraint};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::ResourceExt as _;
+use kube::core::{Selector, SelectorExt as _};
+
+use super::node_terms::{is_selected, is_tolerated, tolerates_cordon};
+
+type Nodes<'a> = [(&'a Node, Vec<&'a Pod>)];
+
+/// Each demand comes to values of one label of the nodes, such as zones or host names.
+pub(super) struct Neighbours<'a> {
+    forbidden: BTreeSet<(&'a String, &'a String)>,
+    required: Vec<(&'a String, BTreeSet<&'a String>)>,
+}
+
+impl<'a> Neighbours<'a> {
+    pub(super) fn new(pod: &'a Pod, spec: &'a PodSpec, nodes: &Nodes<'a>, drained: &str) -> Self {
+        let all = || nodes.iter().flat_map(|(node, pods)| pods.iter().map(move |other| (*node, *other)));
+        let mut forbidden = BTreeSet::new();
+        for (node, other) in all() {
+            let own = repelling(pod).iter().filter(|term| selects(term, pod, other));
+            let terms = own.chain(repelling(other).iter().filter(|term| selects(term, other, pod)));
+            forbidden.extend(terms.filter_map(|term| node.labels().get_key_value(&term.topology_key)));
+        }
+        let attracting = spec
+            .affinity
+            .as_ref()
+            .and_then(|it| it.pod_affinity.as_ref()?.required_during_scheduling_ignored_during_execution.as_deref())
+            .unwrap_or_default();
+        let attracts = |other: &Pod| attracting.iter().all(|term| selects(term, pod, other));
+        let has_a_key = |node: &Node| attracting.iter().any(|term| node.labels().contains_key(&term.topology_key));
+        let mut near: Vec<&Node> =
+            all().filter(|(node, other)| has_a_key(node) && attracts(other)).map(|(node, _)| node).collect();
+        // The first of pods that want to be together may go anywhere.
+        if near.is_empty() && attracts(pod) {
+            near = nodes.iter().map(|(node, _)| *node).collect();
+        }
+        let values = |key| (key, near.iter().filter_map(|node| node.labels().get(key)).collect());
+        let mut required: Vec<_> = attracting.iter().map(|term| values(&term.topology_key)).collect();
+        required.extend(
+            spreads(spec).map(|spread| (&spread.topology_key, within_skew(spread, (pod, spec), nodes, drained))),
+        );
+        Self { forbidden, required }
+    }
+
+    pub(super) fn allow(&self, node: &Node) -> bool {
+        !self.forbidden.iter().any(|(key, value)| node.labels().get(*key) == Some(value))
+            && self
+                .required
+                .iter()
+                .all(|(key, values)| node.labels().get(*key).is_some_and(|value| values.contains(value)))
+    }
+}
+
+fn repelling(pod: &Pod) -> &[PodAffinityTerm] {
+    let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
+    affinity.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
+}
+
+fn spreads(spec: &PodSpec) -> impl Iterator<Item = &TopologySpreadConstraint> {
+    spec.topology_spread_constraints.iter().flatten().filter(|it| it.when_unsatisfiable == "DoNotSchedule")
+}
+
+fn has_labels(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
+    selector.and_then(|it| Selector::try_from(it.clone()).ok()).is_some_and(|it| it.matches(labels))
+}
+
+/// Of the labels of a namespace, Belay knows only the one with its name.
+fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
+    let is_in_namespace = match (term.namespaces.as_deref().unwrap_or_default(), &term.namespace_selector) {
+        ([], None) => owner.metadata.namespace == other.metadata.namespace,
+        (names, selector) => {
+            let name = other.namespace().unwrap_or_default();
+            names.contains(&name)
+                || has_labels(selector.as_ref(), &[("kubernetes.io/metadata.name".to_owned(), name)].into())
+        }
+    };
+    is_in_namespace && has_labels(term.label_selector.as_ref(), other.labels())
+}
+
+/// The domains that take one more pod. The drained node still counts as an empty one, unless the spread heeds taints.
+fn within_skew<'a>(
+    spread: &TopologySpreadConstraint,
+    (pod, spec): (&Pod, &PodSpec),
+    nodes: &Nodes<'a>,
+    drained: &str,
+) -> BTreeSet<&'a String> {
+    let is_alike = |other: &Pod| {
+        let mut same = spread.match_label_keys.iter().flatten().filter_map(|key| pod.labels().get_key_value(key));
+        pod.metadata.namespace == other.metadata.namespace
+            && other.metadata.deletion_timestamp.is_none()
+            && has_labels(spread.label_selector.as_ref(), other.labels())
+            && same.all(|(key, value)| other.labels().get(key) == Some(value))
+    };
+    let is_domain = |node: &Node| {
+        let takes_it = || is_tolerated(node, spec) && (node.name_any() != drained || tolerates_cordon(spec));
+        (spread.node_affinity_policy.as_deref() == Some("Ignore") || is_selected(node, spec))
+            && (spread.node_taints_policy.as_deref() != Some("Honor") || takes_it())
+            && spreads(spec).all(|it| node.labels().contains_key(&it.topology_key))
+    };
+    let mut counts: BTreeMap<&String, usize> = BTreeMap::new();
+    for (node, pods) in nodes.iter().filter(|(node, _)| is_domain(node)) {
+        if let Some(domain) = node.labels().get(&spread.topology_key) {
+            *counts.entry(domain).or_default() += pods.iter().filter(|other| is_alike(other)).count();
+        }
+    }
+    let number = |given: i32| usize::try_from(given).unwrap_or(0);
+    let least =
+        counts.values().min().copied().filter(|_| counts.len() >= number(spread.min_domains.unwrap_or(1))).unwrap_or(0);
+    let own = usize::from(is_alike(pod));
+    counts
+        .into_iter()
+        .filter(|(_, count)| count + own <= least + number(spread.max_skew))
+        .map(|(domain, _)| domain)
+        .collect()
+}

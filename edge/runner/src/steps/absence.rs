@@ -1,0 +1,59 @@
+//! Asks right before a reboot whether the cluster can do without the pods and the replicas on the node.
+
+use std::time::{Duration, Instant};
+
+use belay_cluster::ClusterError;
+use belay_engine::{Fault, FaultKind};
+use belay_facts::Span;
+use belay_plan::{BUDGET_RULE, LAST_REPLICA_RULE};
+
+use crate::facts::host_work::read_reboot_survey;
+use crate::records::book::Book;
+use crate::session::Session;
+use crate::session::short_deadlines::shortened_in_tests;
+use crate::steps::storage::a_few;
+
+const POLL: Duration = Duration::from_secs(3);
+/// How long a run without a drain waits.
+const USUAL_WAIT: Span = Span::seconds(5 * 60);
+
+pub fn is_accepted(book: &Book, rule: &str) -> bool {
+    let began = book.records().first().map(|record| record.at.to_zoned(jiff::tz::TimeZone::UTC).date());
+    book.plan().accepted.iter().any(|risk| risk.rule == rule && began.is_none_or(|began| began <= risk.until))
+}
+
+/// A failure leaves the node as it is.
+pub async fn wait_until_node_can_go(session: &mut Session, book: &Book) -> Result<(), Fault> {
+    let (begun, within) =
+        (Instant::now(), book.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within));
+    loop {
+        let (waits, rule) = match obstacle(session, book).await {
+            Ok(None) => return Ok(()),
+            Ok(Some((waits, rule))) => (a_few(&waits), Some(rule)),
+            Err(error) => (error.to_string(), None),
+        };
+        let late = (begun.elapsed() >= within.duration()).then(|| format!("Belay has waited {within}"));
+        if let Some(why) = late.or_else(|| book.halt_reason()) {
+            return Err(Fault {
+                kind: FaultKind::Refused,
+                message: format!("{} was not rebooted: {waits}; {why}", session.node()),
+                hint: rule.map(|rule| {
+                    format!("bring the other replicas back, or accept the loss: --accept '{rule}=REASON@DATE'")
+                }),
+            });
+        }
+        book.set_activity(&format!("waiting: {waits}"));
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+async fn obstacle(session: &mut Session, book: &Book) -> Result<Option<(Vec<String>, &'static str)>, ClusterError> {
+    if session.cluster.before.cluster.as_ref().is_none_or(|cluster| cluster.nodes.len() < 2) {
+        return Ok(None);
+    }
+    let survey = read_reboot_survey(&session.cluster.api().await?, &session.cluster.before).await?;
+    let replicas = survey.last_replicas(session.node(), false).iter().map(|it| format!("it has {it}")).collect();
+    let found =
+        [(replicas, LAST_REPLICA_RULE), (Vec::from_iter(survey.refusing_budgets(session.node(), false)), BUDGET_RULE)];
+    Ok(found.into_iter().find(|(waits, rule)| !waits.is_empty() && !is_accepted(book, rule)))
+}

@@ -1,0 +1,84 @@
+//! The step `spare-pods` of a reboot: CoreDNS answers on another node before its pod on this one ends.
+
+use std::time::{Duration, Instant};
+
+use belay_cluster::{ClusterError, Cordon, SpareOwner, SpareState};
+use belay_engine::Event;
+use belay_facts::Span;
+use belay_plan::{Step, StepKind};
+use serde_json::{Value, json};
+
+use crate::records::book::Book;
+use crate::records::error::RunError;
+use crate::session::Session;
+use crate::steps::drain::{cordon_for, prove};
+
+const POLL: Duration = Duration::from_millis(500);
+/// If the node stays down, the pod may be all the DNS that the cluster has until somebody comes.
+const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
+/// How long the end of a turn waits for CoreDNS' own pod.
+const RETURN: Duration = Duration::from_secs(120);
+
+/// The step never fails, because a reboot without it is no worse than one by hand.
+pub async fn move_dns(session: &mut Session, step: &Step, book: &mut Book) -> Result<Value, RunError> {
+    let (begun, cordon) = (Instant::now(), cordon_for(session, step, book));
+    let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life: LIFE };
+    let why = loop {
+        let waits = match go_on(session, &cordon, &owner).await {
+            Ok(SpareState::Ready) => {
+                return Ok(prove(session, step, book, "no pod of CoreDNS answers on this node".to_owned()).await);
+            }
+            Ok(SpareState::Impossible(why)) => break why,
+            Err(error) if error.is_denied() => break error.to_string(),
+            Ok(SpareState::Starting(waits)) => waits,
+            Err(error) => error.to_string(),
+        };
+        if book.forward_halt_reason().is_some() {
+            return Ok(json!({ "says": "not waited for" }));
+        } else if begun.elapsed() >= step.deadline.duration() {
+            break format!("no pod was ready elsewhere after {}. {waits}", step.deadline);
+        }
+        book.set_activity("waiting for CoreDNS on another node");
+        tokio::time::sleep(POLL).await;
+    };
+    book.record(Event::Note { says: format!("DNS may be away while {} reboots: {}", cordon.node, why.trim()) })?;
+    Ok(json!({ "says": "CoreDNS stays on this node" }))
+}
+
+async fn go_on(session: &mut Session, cordon: &Cordon, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
+    let api = session.cluster.api().await?;
+    let (here, elsewhere): (Vec<_>, Vec<_>) =
+        api.dns_nodes().await?.into_iter().partition(|(node, _)| *node == cordon.node);
+    if here.is_empty() {
+        return Ok(SpareState::Ready);
+    }
+    // Else the successor would come back to this node.
+    api.cordon(cordon).await?;
+    if !elsewhere.is_empty() {
+        return api.end_dns_on(&cordon.node, owner).await.map(|()| SpareState::Ready);
+    }
+    Ok(match api.start_dns_elsewhere(owner).await? {
+        SpareState::Ready => SpareState::Starting(String::new()),
+        state => state,
+    })
+}
+
+pub fn may_have_moved_dns(book: &Book) -> bool {
+    book.plan().host.reboot.is_some()
+        && book.plan().steps().any(|step| step.kind == StepKind::SparePods && book.state().has_begun(&step.id))
+}
+
+/// Waits while only Belay's pod answers. Returns a note if that one has to stay.
+pub async fn wait_for_own_dns(session: &mut Session, book: &Book) -> Option<String> {
+    let begun = Instant::now();
+    while may_have_moved_dns(book) {
+        let nodes = session.cluster.api().await.ok()?.dns_nodes().await.ok()?;
+        if nodes.is_empty() || nodes.iter().any(|(_, is_of_belay)| !is_of_belay) {
+            break;
+        } else if begun.elapsed() >= RETURN {
+            return Some("CoreDNS has no ready pod, so Belay's stays; to remove it later, type: belay tend".to_owned());
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    None
+}
