@@ -1,4 +1,4 @@
-//! Lists every object of every kind. That is much work for an API server, so Belay does it only on a clone.
+//! Lists every object of every kind but Events. That is much work for an API server, so Belay does it only on a clone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::{Api, ClusterError};
 const AT_ONCE: usize = 12;
 const PAGE: u32 = 500;
 /// A definition with its schema can have a megabyte.
-const PAGE_OF_DEFINITIONS: u32 = 20;
+const SMALL_PAGE: u32 = 20;
 
 /// The version in which each kind is listed, and all in which it is served.
 type Kinds = BTreeMap<Resource, (ApiResource, BTreeSet<String>)>;
@@ -76,7 +76,7 @@ impl Api {
     async fn add_custom_kinds(&self, kinds: &mut Kinds) -> Result<(), ClusterError> {
         let definitions = &kube::Api::<CustomResourceDefinition>::all(self.client.clone());
         let list = |page| async move { definitions.list(&page).await };
-        self.each_object("listing the custom resource definitions", PAGE_OF_DEFINITIONS, list, |definition| {
+        self.each_object("listing the custom resource definitions", SMALL_PAGE, list, |definition| {
             let spec = definition.spec;
             let served = || spec.versions.iter().filter(|version| version.served);
             let Some(stored) = served().max_by_key(|version| version.storage) else { return };
@@ -91,6 +91,13 @@ impl Api {
     async fn list_metadata(&self, kind: &ApiResource) -> Result<BTreeMap<String, Listed>, ClusterError> {
         let objects = &kube::Api::<DynamicObject>::all_with(self.client.clone(), kind);
         let mut found = BTreeMap::new();
+        // Nobody compares Events, and they may be most of a busy datastore. One shows that their kind is served.
+        if kind.plural == "events" && ["", "events.k8s.io"].contains(&kind.group.as_str()) {
+            return self
+                .ask("listing the events", objects.list_metadata(&ListParams::default().limit(1)))
+                .await
+                .map(|_| found);
+        }
         let list = |page| async move { objects.list_metadata(&page).await };
         self.each_object(&format!("listing the {}", kind.plural), PAGE, list, |object| {
             found.insert(full_name(&object.metadata), listed(object.metadata));
@@ -119,13 +126,20 @@ impl Api {
     async fn each_object<K: Clone, Page: Future<Output = kube::Result<ObjectList<K>>>>(
         &self,
         asking: &str,
-        size: u32,
+        mut size: u32,
         list: impl Fn(ListParams) -> Page,
         mut take: impl FnMut(K),
     ) -> Result<(), ClusterError> {
         let mut next = Some(ListParams::default().limit(size));
         while let Some(wanted) = next {
-            let page = self.ask(asking, list(wanted)).await?;
+            let page = match self.ask(asking, list(wanted.clone())).await {
+                // Helm's records are so large that a full page may not come in time.
+                Err(ClusterError::Timeout { .. }) if size > SMALL_PAGE => {
+                    (size, next) = (SMALL_PAGE, Some(wanted.limit(SMALL_PAGE)));
+                    continue;
+                }
+                page => page?,
+            };
             page.items.into_iter().for_each(&mut take);
             let token = page.metadata.continue_.filter(|token| !token.is_empty());
             next = token.map(|token| ListParams::default().limit(size).continue_token(&token));
