@@ -124,8 +124,12 @@ fn api_may_be_busy(facts: &Facts) -> bool {
 ///
 /// The node's condition alone proves nothing, because for some time after a boot it is still the one from before.
 fn is_up(facts: &Facts) -> bool {
-    let Some(cluster) = &facts.cluster else { return false };
     let started = |unit: &UnitFacts| unit.active_state != "activating";
+    // An agent has no API to wait for.
+    let is_running_agent = |node: &NodeFacts| {
+        node.role == NodeRole::Agent && node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
+    };
+    let Some(cluster) = &facts.cluster else { return facts.nodes.iter().any(is_running_agent) };
     let ready = cluster.readiness.as_ref().is_none_or(|readiness| readiness.ok);
     if !ready || !facts.nodes.iter().filter_map(|node| node.unit.as_ref()).all(started) {
         return false;
@@ -183,5 +187,17 @@ mod tests {
         facts.nodes[0].unit.as_mut().unwrap().active_state = "active".into();
         facts.cluster.as_mut().unwrap().readiness.as_mut().unwrap().ok = false;
         assert!(!is_up(&facts));
+    }
+
+    #[test]
+    fn nobody_waits_for_the_api_of_an_agent() {
+        let mut facts =
+            Facts::from_json(include_str!("../../tests/samples/6c6a90c/runs/2026-12-18-44cc/facts.json")).unwrap();
+        facts.cluster = None;
+        assert!(!is_up(&facts) && !api_may_be_busy(&facts));
+        facts.unread.push(belay_facts::Unread::new("cluster", "it did not answer", None));
+        assert!(api_may_be_busy(&facts));
+        facts.nodes[0].role = NodeRole::Agent;
+        assert!(is_up(&facts) && !api_may_be_busy(&facts));
     }
 }
