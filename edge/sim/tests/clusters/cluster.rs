@@ -25,6 +25,8 @@ pub struct Cluster {
     pub bad_on: Option<usize>,
     /// Whether the new version passes the gates there, and fails only in the soak.
     pub is_bad_late: bool,
+    /// The node whose drain a budget refuses.
+    pub budget_on: Option<usize>,
 }
 
 impl Cluster {
@@ -65,6 +67,7 @@ impl Cluster {
             backup_of_present: None,
             bad_on: None,
             is_bad_late: false,
+            budget_on: None,
         }
     }
 
@@ -110,6 +113,21 @@ impl Cluster {
         let etcd = EtcdFacts { healthy: Some(self.serves(Data::Present)), ..serde_json::from_value(etcd).unwrap() };
         let told = |node: &Node| (node.name.clone(), node.is_up.then(|| etcd.clone()).ok_or_else(|| "down".to_owned()));
         keeps_quorum(&etcd, &servers().filter(|node| node.name != self.nodes[n].name).map(told).collect::<Vec<Peer>>())
+    }
+
+    pub fn reboot(&mut self, n: usize) -> Result<(), String> {
+        let had_quorum = self.serves(Data::Present);
+        let node = &mut self.nodes[n];
+        (node.has_target, node.is_away, node.has_power, node.is_up) = (true, true, false, false);
+        ensure(node.is_cordoned, "a node reboots without its drain")?;
+        ensure(!had_quorum || self.serves(Data::Present), "a reboot has cost etcd its majority")
+    }
+
+    pub fn lift_cordon(&mut self, n: usize) {
+        let has_api = self.serves(Data::Present) && self.nodes[if self.nodes[n].is_server { n } else { 0 }].is_up;
+        let node = &mut self.nodes[n];
+        node.is_cordoned &= !has_api;
+        node.is_left_to_tend = node.is_cordoned;
     }
 
     /// The database gives all servers the rows of the backup.
@@ -161,6 +179,13 @@ impl Cluster {
         if matches!(self.scenario.task, Task::Restore { .. } | Task::RestoreRows) {
             return Ok(());
         }
+        if matches!(self.scenario.task, Task::Drained { .. }) {
+            let away = self.nodes.iter().filter(|node| node.is_cordoned || node.is_away && !node.guarded).count();
+            ensure(away <= 1, "Belay has two nodes away")?;
+        }
+        if self.scenario.reboots() {
+            return Ok(());
+        }
         ensure(servers.iter().filter(|node| node.held).count() <= 1, "Belay holds two servers down")?;
         let is_new = |node: &Node| node.has_target == (self.scenario.task != Task::Rollback);
         ensure(servers.iter().all(is_new) || !agents.iter().any(is_new), "an agent is newer than a server")
@@ -168,6 +193,10 @@ impl Cluster {
 
     /// What must hold when the run has ended, and the faults are over.
     pub fn check_end(&self, plan: &ClusterPlan) -> Result<(), String> {
+        ensure(
+            self.nodes.iter().all(|node| !node.is_cordoned || node.is_left_to_tend),
+            "a node stays cordoned, and nobody is told",
+        )?;
         let servers = || self.nodes.iter().filter(|node| node.is_server && plan.node(&node.name).is_some());
         let data = if servers().any(|node| node.data == Data::Restored) { Data::Restored } else { Data::Present };
         ensure(data == Data::Present || servers().all(|node| node.data == data), "only some servers are restored")?;

@@ -133,6 +133,14 @@ impl Coordinator {
                 self.record(plan, event.clone());
                 Answer::Done
             }
+            // Like `take_reboot`, which waits for a node that does not answer.
+            Act::Take(step) | Act::Confirm(step) if step.kind == StepKind::Reboot && link.is_err() => {
+                if has_patience {
+                    self.parts[place].waits = Some(act);
+                    return Ok(());
+                }
+                Answer::Taken { result: fault(FaultKind::Human, "not back"), took: Span::ZERO }
+            }
             Act::Take(step) | Act::Confirm(step) => {
                 let goes_back = self.states[plan.node()].turn().is_some();
                 let missing = fence.is_ok().then(|| what_is_missing(cluster, n, plan, step, goes_back)).flatten();
@@ -143,6 +151,14 @@ impl Coordinator {
                         return Ok(());
                     }
                     (_, Some(fault)) => Err(fault),
+                    _ if step.kind == StepKind::Reboot && !cluster.nodes[n].has_target => {
+                        cluster.reboot(n)?;
+                        self.parts[place].waits = Some(act);
+                        if plan.ssh.is_none() {
+                            self.kill();
+                        }
+                        return Ok(());
+                    }
                     // A soak lasts for several turns of other agents.
                     _ if step.kind == StepKind::Soak && cluster.scenario.has_waves() && !dice.once_in(60) => {
                         self.parts[place].waits = Some(act);
@@ -165,7 +181,13 @@ impl Coordinator {
                 node.armed &= link.is_err();
                 Answer::Done
             }
-            Act::CleanUp => Answer::Notes(Vec::new()),
+            Act::CleanUp => {
+                if plan.steps().any(|step| step.kind == StepKind::Drain && self.states[plan.node()].has_begun(&step.id))
+                {
+                    cluster.lift_cordon(n);
+                }
+                Answer::Notes(Vec::new())
+            }
             Act::Measure => Answer::Measured(Event::Measured {
                 outages: Vec::new(),
                 shots: 0,
@@ -205,10 +227,13 @@ fn what_is_missing(cluster: &Cluster, n: usize, plan: &Plan, step: &Step, goes_b
     // On the way back, a server whose own etcd does not serve may always be stopped.
     let asks_others = plan.way_back.class.is_of_member() && !(goes_back && !(node.is_up && serves));
     match step.kind {
-        StepKind::Quorum | StepKind::Stop if asks_others => {
+        StepKind::Reboot if node.has_target => None,
+        StepKind::Quorum | StepKind::Stop | StepKind::Reboot if asks_others => {
             fault::<()>(FaultKind::Refused, &cluster.may_stop(n).err()?).err()
         }
-        StepKind::Baseline | StepKind::Gate | StepKind::Soak | StepKind::Backup if !(node.is_up && serves) => {
+        StepKind::Baseline | StepKind::Gate | StepKind::Soak | StepKind::Backup | StepKind::Drain
+            if !(node.is_up && serves) =>
+        {
             fault::<()>(FaultKind::Inconclusive, "no API").err()
         }
         StepKind::ReceiveBackup if !cluster.nodes[0].has_power => fault::<()>(FaultKind::Failed, "n1 is away").err(),
@@ -257,7 +282,13 @@ fn take(
             node.start();
             node.is_away &= !goes_back;
         }
-        StepKind::Gate => (node.vouched, node.is_away) = (!goes_back, false),
+        StepKind::Gate => (node.vouched, node.is_away, node.is_cordoned) = (!goes_back, false, false),
+        StepKind::Drain => {
+            node.is_cordoned = true;
+            if cluster.budget_on == Some(n) {
+                return Ok(fault(FaultKind::Refused, "a budget allows no eviction"));
+            }
+        }
         StepKind::Commit | StepKind::Release => {
             (node.ended, node.armed, node.marked) = (true, false, false);
             if plan.is_restored_together() {

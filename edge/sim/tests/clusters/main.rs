@@ -1,4 +1,4 @@
-//! Simulates upgrades, rollbacks and restores of three and five servers with agents, with kills and power cuts.
+//! Simulates upgrades, reboots, rollbacks and restores of three and five servers with agents, with kills and power cuts.
 //!
 //! Planners, loops, the order of the nodes and the rule of the quorum are the real ones. A node is only what the cluster sees of it:
 //! `belay-sim` has its disks and journals. `BELAY_SCHEDULES` and `BELAY_SEED` choose the schedules, and
@@ -61,6 +61,24 @@ fn no_kine_runs_while_the_rows_of_a_database_are_exchanged() {
     }
     println!("{ends:#?}");
     assert!(ends.contains_key("restore committed") || ends.values().sum::<u64>() < 150, "{ends:?}");
+}
+
+#[test]
+fn no_drain_or_reboot_leaves_a_cordon_or_takes_two_nodes_away() {
+    let _alone = ALONE.lock();
+    let (mut plans, mut ends, first) = (Plans::default(), BTreeMap::<String, u64>::new(), setting("BELAY_SEED", 1));
+    let schedules = setting("BELAY_SCHEDULES", 150);
+    for seed in first..first + schedules {
+        let end = live_through(&Scenario::of_drains(!seed.is_multiple_of(3)), Dice::new(seed), &mut plans);
+        let end = end.unwrap_or_else(|broken| panic!("{broken}\nTo repeat it: BELAY_SEED={seed} BELAY_SCHEDULES=1"));
+        *ends.entry(end.unwrap_or_else(|| "no fault".to_owned())).or_default() += 1;
+    }
+    println!("{ends:#?}");
+    assert!(
+        schedules < 150
+            || ["reboot committed", "reboot halted", "drained upgrade halted"].iter().all(|it| ends.contains_key(*it)),
+        "{ends:?}"
+    );
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub struct Node {
     pub is_server: bool,
     pub has_power: bool,
     pub is_up: bool,
-    /// Whether the binary of the plan is in place.
+    /// Whether the binary of the plan is in place. In a reboot: whether the node was asked for it.
     pub has_target: bool,
     pub data: Data,
     /// The acknowledged writes that its datastore has.
@@ -39,6 +39,9 @@ pub struct Node {
     pub guarded: bool,
     /// The guard has taken the node from the present coordinator.
     pub taken: bool,
+    pub is_cordoned: bool,
+    /// The run could not lift the cordon for lack of an API, and has said that `belay tend` must.
+    pub is_left_to_tend: bool,
 }
 
 impl Node {
@@ -56,6 +59,7 @@ impl Node {
             StepKind::ArmGuard => self.armed,
             StepKind::Stop => !self.is_up,
             StepKind::Swap => self.has_target,
+            StepKind::Reboot => self.has_target,
             StepKind::Hold => self.marked,
             StepKind::Restore => self.data == Data::Restored && self.has_target,
             StepKind::Start => self.is_up,

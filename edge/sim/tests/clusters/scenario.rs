@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use belay_plan::{ClusterPlan, ClusterRequest, Plan, nodes_to_roll_back, plan_cluster};
+use belay_facts::Span;
+use belay_plan::{
+    ClusterPlan, ClusterRequest, DrainRequest, Plan, RebootRequest, nodes_to_roll_back, plan_cluster, plan_reboot,
+};
 use belay_sim::Dice;
 
 use crate::given::{self, AGENTS, NEW, OLD};
@@ -21,6 +24,10 @@ pub enum Task {
     },
     /// The servers share an external database.
     RestoreRows,
+    /// An upgrade or a reboot with drains.
+    Drained {
+        reboots: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,6 +75,14 @@ impl Scenario {
         Self { servers, agents: AGENTS.len(), at_once: 2, task: Task::RestoreRows }
     }
 
+    pub const fn of_drains(reboots: bool) -> Self {
+        Self { servers: 3, agents: AGENTS.len(), at_once: 1, task: Task::Drained { reboots } }
+    }
+
+    pub fn reboots(&self) -> bool {
+        self.task == Task::Drained { reboots: true }
+    }
+
     pub const fn has_waves(&self) -> bool {
         self.agents > AGENTS.len()
     }
@@ -76,6 +91,8 @@ impl Scenario {
         match self.task {
             Task::Upgrade { .. } if self.has_waves() => "upgrade in waves",
             Task::Upgrade { .. } => "upgrade",
+            Task::Drained { reboots: true } => "reboot",
+            Task::Drained { reboots: false } => "drained upgrade",
             Task::Rollback => "rollback",
             Task::Restore { .. } | Task::RestoreRows => "restore",
         }
@@ -93,6 +110,33 @@ impl Scenario {
             Task::Upgrade { moves_etcd } => {
                 let request = ClusterRequest { at_once: self.at_once, ..given::upgrade_request(*moves_etcd) };
                 Some(plan_cluster(&given::facts_with_agents(servers, self.agents, OLD), &[], &request).unwrap())
+            }
+            Task::Drained { reboots } => {
+                let (facts, date) = (given::facts(servers, OLD), "2026-11-23".parse().unwrap());
+                let drain = DrainRequest { within: Span::seconds(60), open_nodes: None, pods: Vec::new() };
+                let plan = if *reboots {
+                    let ssh =
+                        facts.nodes.iter().skip(1).map(|it| (it.name.clone(), it.name.parse().unwrap())).collect();
+                    let (without, accepted, backup_to, own_checks, survey) = Default::default();
+                    let request = RebootRequest {
+                        all: true,
+                        update: false,
+                        soak: drain.within,
+                        ssh,
+                        without,
+                        accepted,
+                        backup_to,
+                        own_checks,
+                        survey,
+                        date,
+                    };
+                    plan_reboot(&facts, &request, Some(&drain))
+                } else {
+                    plan_cluster(&facts, &[], &ClusterRequest { at_once: 1, ..given::upgrade_request(false) })
+                        .unwrap()
+                        .with_host_work(&facts, Some(&drain), date)
+                };
+                Some(plan.unwrap())
             }
             Task::Rollback => {
                 let run = given::upgrade(servers, false);

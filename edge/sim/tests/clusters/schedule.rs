@@ -38,6 +38,8 @@ fn run(cluster: &mut Cluster, belay: &mut Coordinator, dice: &mut Dice) -> Resul
         (cluster.bad_on, cluster.is_bad_late) = (dice.pick(&nodes[cluster.scenario.servers..]), !dice.once_in(4));
     } else if matches!(cluster.scenario.task, Task::Upgrade { .. }) && dice.once_in(3) {
         cluster.bad_on = dice.pick(&nodes);
+    } else if matches!(cluster.scenario.task, Task::Drained { .. }) {
+        [cluster.bad_on, cluster.budget_on] = [(); 2].map(|()| dice.pick(&nodes).filter(|_| dice.once_in(5)));
     } else if plan.nodes[0].is_restored_together() && dice.once_in(8) {
         cluster.bad_on = Some(nodes[0]);
     }
@@ -61,7 +63,8 @@ fn run(cluster: &mut Cluster, belay: &mut Coordinator, dice: &mut Dice) -> Resul
         if !node.has_power && dice.once_in(40) {
             belay.trace.push(format!("{} boots", node.name));
             // The boot unit finishes a way back.
-            (node.has_power, node.has_target) = (true, node.has_target && (node.turned.is_none() || node.ended));
+            (node.has_power, node.has_target) =
+                (true, node.has_target && (node.turned.is_none() || node.ended || cluster.scenario.reboots()));
             node.start();
         } else if belay.is_silent_to(place) && node.is_due(class) && dice.once_in(10) {
             belay.trace.push(format!("the guard of {} acts", node.name));
@@ -118,6 +121,8 @@ fn check_end(cluster: &Cluster, belay: &Coordinator, nodes: &[usize]) -> Result<
         let is_true = match belay.states[plan.node()].end().unwrap() {
             EndState::Committed => cluster.nodes[*n].has_target,
             EndState::Restored | EndState::Unchanged => !cluster.nodes[*n].has_target,
+            // Nothing leads back from a bad kernel.
+            _ if cluster.scenario.reboots() => cluster.bad_on == Some(*n),
             _ if plan.way_back.class != WayClass::LastMember => false,
             _ => cluster.bad_on == Some(*n) || belay.states[plan.node()].turn().is_some() && cluster.nodes[*n].started,
         };
