@@ -21,6 +21,7 @@ const (
 	namespace  = "busy"
 	configMaps = "/api/v1/namespaces/" + namespace + "/configmaps"
 	secrets    = "/api/v1/namespaces/" + namespace + "/secrets"
+	events     = "/api/v1/namespaces/" + namespace + "/events"
 )
 
 var errExists = errors.New("it exists already")

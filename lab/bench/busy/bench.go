@@ -35,6 +35,8 @@ type Bench struct {
 	MB, Rate, Checks int
 	Soak             time.Duration
 	Parts            []string
+	// Without names the nodes that the checks leave out.
+	Without []string
 
 	servers []*node.Node
 }
@@ -117,7 +119,11 @@ type finding struct {
 
 // check also returns the findings of the rules that block, and of those that lack a fact.
 func (b *Bench) check(ctx context.Context) (belay.Result, []finding, error) {
-	r, err := b.Belay.Run(ctx, "check", "--to", b.To)
+	args := []string{"check", "--to", b.To}
+	for _, name := range b.Without {
+		args = append(args, "--without", name)
+	}
+	r, err := b.Belay.Run(ctx, args...)
 	if err != nil {
 		return r, nil, err
 	}
@@ -152,7 +158,7 @@ func (b *Bench) checks(ctx context.Context) error {
 		}
 	}
 	fmt.Printf("checks: %d of %d blocked, %d lacked a fact\n", blocked, b.Checks, unsure)
-	fmt.Printf("  time for all nodes: median %.1f s, slowest %.1f s\n", gap.Median(seconds), slices.Max(seconds))
+	fmt.Printf("  time for %d of %d nodes: median %.1f s, slowest %.1f s\n", len(b.Nodes)-len(b.Without), len(b.Nodes), gap.Median(seconds), slices.Max(seconds))
 	fmt.Printf("  peak memory: belay %d MB, belay-helper %d MB, together on one node %d MB\n", kb.belay>>10, kb.helper>>10, kb.node>>10)
 	switch {
 	case kb.belay == 0 || kb.helper == 0:

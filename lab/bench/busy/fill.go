@@ -42,7 +42,12 @@ func fill(ctx context.Context, n *node.Node, a api, wanted int) error {
 			progress("filled to %d of %d MB", mb, wanted)
 			next = mb + 100
 		}
-		switch err := addApplication(ctx, a); {
+		add := addApplication
+		// Each server keeps all objects but Events in memory, several times. One machine does not hold that for three and a clone.
+		if mb >= wanted/10 {
+			add = addEvent
+		}
+		switch err := add(ctx, a); {
 		case err == nil:
 			wrote = time.Now()
 		case time.Since(wrote) > 5*time.Minute:
@@ -63,6 +68,12 @@ func addApplication(ctx context.Context, a api) error {
 	for i := 0; i < 4 && err == nil; i++ {
 		err = a.write(ctx, http.MethodPost, configMaps, object{metadata{GenerateName: "settings-"}, text(2048)})
 	}
+	return err
+}
+
+func addEvent(ctx context.Context, a api) error {
+	event := fmt.Appendf(nil, `{"metadata":{"generateName":"trace-"},"involvedObject":{"namespace":%q},"message":%q}`, namespace, text(512 << 10)["text"])
+	_, err := a.send(ctx, http.MethodPost, events, "PartialObjectMetadata", event)
 	return err
 }
 

@@ -36,6 +36,7 @@ var (
 	to        = flag.String("to", labtest.To, "release to upgrade to")
 	mirror    = flag.String("mirror", "", "address from which the nodes get it (default: the lab's releases)")
 	programs  = flag.String("programs", "", "directory with belay and belay-helper (default: the optimised build)")
+	without   = flag.String("without", "", "nodes that the checks leave out, between spaces, to time one node alone")
 	given     = flag.String("lab", "", "use this lab, whose n1 is a server that runs; it stays, filled and upgraded")
 )
 
@@ -126,6 +127,7 @@ func measure(ctx context.Context, l *lab.Lab, first *node.Node) error {
 	}
 	bench := busy.Bench{
 		Belay: b, Nodes: nodes, To: *to, MB: *mb, Rate: *rate, Checks: *checks, Soak: *soak, Parts: strings.Split(*parts, ","),
+		Without: strings.Fields(*without),
 	}
 	return bench.Measure(ctx)
 }
