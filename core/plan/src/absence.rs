@@ -96,10 +96,11 @@ impl RebootSurvey {
             refusing.extend(refusing_budget(pods, &under_one).map(|budget| format!("{}: {budget}", workload_of(pod))));
             *counts.entry(format!("{}/{name}", pod.namespace)).or_default() += 1;
         }
-        for (budget, here) in counts {
+        // Rook's budget stands for one host, and Rook lifts it for the other OSDs there when the first goes.
+        for (budget, here) in counts.into_iter().filter(|(budget, _)| !budget.ends_with("/rook-ceph-osd")) {
             let allowed = pods.allowed.get(&budget).filter(|allowed| **allowed < here);
             refusing.extend(allowed.map(|allowed| {
-                format!("the budget {budget} allows the loss of {allowed}, and the node has {here} of its pods")
+                format!("the budget {budget}, which allows the loss of {allowed} of its {here} pods on the node")
             }));
         }
         refusing

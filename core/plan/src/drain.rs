@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_facts::{NodePod, NodePods, Span};
 use serde::{Deserialize, Serialize};
 
+const DNS: &str = "Deployment kube-system/coredns";
+
 /// The drain of one node, as the pods were when the plan was made. The step looks again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
@@ -55,7 +57,7 @@ impl<'a> Stay<'a> {
             // Longhorn's instance manager serves the volumes of the pods that stay.
             Some("DaemonSet" | "Node" | "InstanceManager") => Some(Self::OfNode),
             None => Some(Self::NoController),
-            Some(_) if workload_of(pod) == "Deployment kube-system/coredns" => Some(Self::Dns),
+            Some(_) if workload_of(pod) == DNS => Some(Self::Dns),
             Some("Job") => Some(Self::Job),
             Some(_) => pod.cannot_move.as_deref().map(Self::Bound),
         }
@@ -70,6 +72,13 @@ pub fn may_leave(pod: &NodePod) -> bool {
 }
 
 impl Drain {
+    /// A reboot moves CoreDNS in a step of its own.
+    pub(crate) fn count_dns_as_moved(&mut self) {
+        if self.stays.remove(&format!("{DNS} ({})", Stay::Dns)) {
+            self.moves.insert(DNS.to_owned());
+        }
+    }
+
     pub(crate) fn foresee(within: Span, pods: Option<&NodePods>) -> Self {
         let mut drain = Self { within, is_unread: pods.is_none(), ..Self::default() };
         for (pods, pod) in pods.into_iter().flat_map(|pods| pods.pods.iter().map(move |pod| (pods, pod))) {
@@ -78,7 +87,9 @@ impl Drain {
                 Some(Stay::OfNode) => {}
                 Some(why) => drop(drain.stays.insert(format!("{workload} ({why})"))),
                 None => {
-                    drain.blocks.extend(refusing_budget(pods, pod).map(|budget| format!("{workload}: {budget}")));
+                    drain.blocks.extend(
+                        refusing_budget(pods, pod).filter(|_| pod.ready).map(|budget| format!("{workload}: {budget}")),
+                    );
                     drain.loses_files.extend((!pod.empty_dirs.is_empty()).then(|| workload.clone()));
                     drain.moves.insert(workload);
                 }

@@ -139,6 +139,9 @@ impl ClusterPlan {
             let (kured, storage, drain) = (kured.clone(), storage.clone(), drain.map(|drain| drain.of_node(&node)));
             let kured_held = hindrances_of(facts, HindranceKind::KuredLock).map(|it| it.says.clone()).collect();
             plan.host = HostWork { kured, kured_held, storage, hooks, drain, ..std::mem::take(&mut plan.host) };
+            if plan.host.reboot.as_ref().is_some_and(|reboot| reboot.moves_dns) {
+                plan.host.drain.iter_mut().for_each(Drain::count_dns_as_moved);
+            }
             plan.add_host_steps();
         }
         Ok(if self.nodes.iter().all(|plan| plan.host.is_empty()) { self } else { self.signed_again(date) })

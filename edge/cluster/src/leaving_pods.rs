@@ -1,12 +1,13 @@
 //! Reads the pods of nodes that are about to be drained or rebooted, with where they could go.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{NodePod, NodePods};
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolume, Pod};
 use kube::ResourceExt as _;
+use kube::api::ListParams;
 
-use crate::placement::{Placement, node_of};
+use crate::placement::{Cluster, Placement, node_of};
 use crate::pods::{Related, claims_of};
 use crate::{Api, ClusterError, Read};
 
@@ -29,26 +30,46 @@ impl Api {
             Box::pin(self.list_cached(Read::PersistentVolumes, &volumes)),
             Box::pin(self.list(Read::DisruptionBudgets, &budgets)),
         )?;
+        let namespaces = self
+            .ask("listing the namespaces", kube::Api::<Namespace>::all(client()).list(&ListParams::default()))
+            .await?;
+        let namespaces = namespaces.into_iter().map(|it| (it.name_any(), it.labels().clone())).collect();
         let related = Related { volumes, budgets, leases: Vec::new() };
-        Ok(names.iter().map(|name| of_node(name, (&nodes, &pods), &related, may_leave)).collect())
+        Ok(names.iter().map(|name| of_node(name, (&nodes, &pods, &namespaces), &related, may_leave)).collect())
     }
 }
 
-fn of_node(node: &str, cluster: (&[Node], &[Pod]), related: &Related, may_leave: fn(&NodePod) -> bool) -> NodePods {
+fn of_node(node: &str, cluster: Cluster<'_>, related: &Related, may_leave: fn(&NodePod) -> bool) -> NodePods {
     let here: Vec<Pod> = cluster.1.iter().filter(|pod| node_of(pod) == node).cloned().collect();
     let mut found = related.pods_of(node, &here);
     let volumes = related.volumes.iter().filter_map(by_claim).collect();
-    let is = |facts: &NodePod, pod: &Pod| pod.metadata.uid.as_ref() == Some(&facts.uid);
-    let mut placement =
-        Placement::new(cluster, &volumes, node, |pod| found.pods.iter().any(|it| is(it, pod) && may_leave(it)));
-    // A pod that follows another finds its place only in the second round.
-    for is_first in [true, false] {
-        for facts in found.pods.iter_mut().filter(|it| is_first || it.cannot_move.is_some()) {
-            let Some(pod) = here.iter().find(|pod| is(facts, pod)) else { continue };
-            // A budget has counted the loss of a pod that is ending.
-            facts.ready &= pod.metadata.deletion_timestamp.is_none();
-            facts.network_volumes = network_volumes(pod, &volumes);
-            facts.cannot_move = may_leave(facts).then(|| placement.place(pod).err()).flatten().map(str::to_owned);
+    let by_uid: BTreeMap<String, &Pod> = here.iter().filter_map(|pod| Some((pod.uid()?, pod))).collect();
+    let mut leaving = Vec::new();
+    for facts in &mut found.pods {
+        let Some(pod) = by_uid.get(&facts.uid) else { continue };
+        // A budget has counted the loss of a pod that is ending.
+        facts.ready &= pod.metadata.deletion_timestamp.is_none();
+        facts.network_volumes = network_volumes(pod, &volumes);
+        if may_leave(facts) {
+            leaving.push((facts, *pod));
+        }
+    }
+    // A workload that cannot move keeps running here, which the affinities of the others may mind. So those are judged again.
+    loop {
+        let mut placement = Placement::new(cluster, &volumes, node, |pod| {
+            leaving.iter().any(|(_, it)| it.metadata.uid == pod.metadata.uid)
+        });
+        // A pod that follows another finds its place only in the second round.
+        for is_first in [true, false] {
+            for (facts, pod) in leaving.iter_mut().filter(|(it, _)| is_first || it.cannot_move.is_some()) {
+                facts.cannot_move = placement.place(pod).err().map(str::to_owned);
+            }
+        }
+        let workload = |pod: &NodePod| (pod.namespace.clone(), pod.owner.clone());
+        let moving: BTreeSet<_> =
+            leaving.iter().filter(|(it, _)| it.cannot_move.is_none()).map(|(it, _)| workload(it)).collect();
+        if leaving.extract_if(.., |(it, _)| !moving.contains(&workload(it))).count() == 0 {
+            break;
         }
     }
     for budget in &related.budgets {

@@ -1,4 +1,4 @@
-//! Whether nodes can take more pods, by their requests.  A number that cannot be read is a no.
+//! Whether nodes can take more pods, by their requests. A number that cannot be read is a no.
 
 use std::collections::BTreeMap;
 

@@ -5,6 +5,7 @@
 mod neighbours;
 mod node_terms;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod, PodSpec};
@@ -14,17 +15,23 @@ use crate::node_room::has_room;
 use crate::pods::{claims_of, has_ended};
 use neighbours::Neighbours;
 
+/// The labels of each namespace.
+pub(crate) type Namespaces = BTreeMap<String, BTreeMap<String, String>>;
+/// The nodes, all pods, and the namespaces.
+pub(crate) type Cluster<'a> = (&'a [Node], &'a [Pod], &'a Namespaces);
+
 /// The nodes with their pods, while the pods of one node leave it one by one.
 pub(crate) struct Placement<'a> {
     nodes: Vec<(&'a Node, Vec<&'a Pod>)>,
     volumes: &'a BTreeMap<(&'a str, &'a str), &'a PersistentVolume>,
     drained: &'a str,
+    namespaces: &'a Namespaces,
 }
 
 impl<'a> Placement<'a> {
     /// `leaves` says which pods of the drained node count as gone.
     pub(crate) fn new(
-        (nodes, pods): (&'a [Node], &'a [Pod]),
+        (nodes, pods, namespaces): Cluster<'a>,
         volumes: &'a BTreeMap<(&'a str, &'a str), &'a PersistentVolume>,
         drained: &'a str,
         leaves: impl Fn(&Pod) -> bool,
@@ -35,7 +42,7 @@ impl<'a> Placement<'a> {
         }
         let nodes =
             nodes.iter().map(|node| (node, by_node.remove(node.name_any().as_str()).unwrap_or_default())).collect();
-        Self { nodes, volumes, drained }
+        Self { nodes, volumes, drained, namespaces }
     }
 
     /// Puts the pod on the fitting node with the fewest pods, or says why none fits.
@@ -53,7 +60,7 @@ impl<'a> Placement<'a> {
             .iter()
             .filter_map(|claim| self.volumes.get(&(namespace.as_str(), claim.as_str())).copied())
             .collect();
-        let neighbours = Neighbours::new(pod, spec, &self.nodes, self.drained);
+        let neighbours = LazyCell::new(|| Neighbours::new(pod, spec, &self.nodes, self.drained, self.namespaces));
         let filters: [Filter<'_>; 7] = [
             ("no other node is ready and open", &|node, _| {
                 node.name_any() != self.drained && node_terms::is_open(node, spec)

@@ -58,6 +58,9 @@ pub fn plan_text(plan: &Plan, style: Style) -> String {
     if !not_asked.is_empty() && (matches!(plan.goal, Goal::Upgrade | Goal::Reboot) || !style.brief) {
         let why = match plan.goal {
             Goal::Restore => "there is no earlier result to compare with",
+            Goal::Reboot if plan.way_back.class == WayClass::Swap => {
+                "they are for servers, or gave no answer for this plan"
+            }
             Goal::Upgrade | Goal::Backup | Goal::Rehearse | Goal::Drill | Goal::Reboot => {
                 "gave no answer when the plan was made"
             }

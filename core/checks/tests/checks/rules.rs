@@ -117,9 +117,10 @@ fn names(rule: &Rule) -> BTreeSet<String> {
 
 /// Facts whose absence is an answer: no run is open (`check.rs` tests that only root can know this), the user did not ask for a
 /// deep check, and the datastore has no problem, or is not an external one.
-const ABSENCE_IS_AN_ANSWER: [&str; 16] = [
+const ABSENCE_IS_AN_ANSWER: [&str; 17] = [
     // An empty list is left out.
     "/cluster/hindrances",
+    "/nodes/0/around/next_boot/lost_mounts",
     "/cluster/upgrade_tools/0/at_work_on",
     "/nodes/0/around/next_boot/returning_swap",
     "/nodes/0/around/next_boot/wrong_sysctls",

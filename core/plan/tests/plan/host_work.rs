@@ -73,11 +73,13 @@ fn the_plan_says_what_moves_what_stays_and_what_blocks() {
     let pod = |owner: &str| NodePod {
         namespace: "shop".into(),
         name: "one".into(),
+        ready: true,
         owner: Some(owner.to_owned()).filter(|owner| !owner.is_empty()),
         ..NodePod::default()
     };
     let pods = vec![
         NodePod { budgets: vec!["web".into()], ..pod("Deployment web") },
+        NodePod { budgets: vec!["web".into()], ready: false, ..pod("Deployment cache") },
         NodePod { empty_dirs: vec!["tmp".into()], ..pod("Deployment cache") },
         NodePod { cannot_move: Some("its volume is on this node".into()), ..pod("StatefulSet db") },
         NodePod { cannot_move: Some("it selects this node by name".into()), ..pod("Deployment till") },

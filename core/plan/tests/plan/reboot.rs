@@ -38,8 +38,11 @@ fn agents_go_first_then_the_leader_after_other_servers_and_this_machine_last() {
     facts.nodes[2].binary.as_mut().unwrap().version = NEW.parse().ok();
     let plan = planned(&facts, true, false).unwrap();
     assert_eq!((plan.order[0].nodes.join(" "), plan.order[0].at_once), ("a1 a2 n3 n2 n1".into(), 1));
-    assert_eq!(steps(&plan, "a1"), "fence baseline reboot gate soak commit");
-    assert_eq!(steps(&plan, "n2"), "fence backup prove-backup copy-backup baseline quorum reboot gate soak commit");
+    assert_eq!(steps(&plan, "a1"), "fence baseline spare-pods reboot gate soak commit");
+    assert_eq!(
+        steps(&plan, "n2"),
+        "fence backup prove-backup copy-backup baseline spare-pods quorum reboot gate soak commit"
+    );
     let asks_peers = |node| plan.node(node).unwrap().steps().any(|step| step.gates.contains(&GateName::Peers));
     assert_eq!(["n2", "n1"].map(asks_peers), [true, false]);
 }
@@ -51,7 +54,7 @@ fn by_default_only_nodes_that_ask_take_part() {
     facts.nodes[0].helper.asks_for_reboot = Some("why".into());
     let plan = planned(&facts, false, false).unwrap();
     assert_eq!(plan.nodes.len(), 1);
-    assert_eq!(steps(&plan, "n1"), "fence backup prove-backup copy-backup baseline reboot gate soak commit");
+    assert_eq!(steps(&plan, "n1"), "fence backup prove-backup copy-backup baseline spare-pods reboot gate soak commit");
     facts.nodes[0].unit.as_mut().unwrap().enabled = false;
     assert!(matches!(planned(&facts, false, false), Err(Refusal::NotEnabled { node, .. }) if node == "n1"));
 }
@@ -70,7 +73,10 @@ fn an_update_needs_its_hook_on_every_node_and_nothing_else_calls_that() {
     assert!(matches!(planned(&facts, false, true), Err(Refusal::NoUpdateHook(nodes)) if nodes == ["a2", "n1"]));
     facts.nodes.iter_mut().for_each(|node| node.helper.hooks = vec![hook.clone()]);
     let plan = planned(&facts, false, true).unwrap();
-    assert_eq!(steps(&plan, "a1"), "fence baseline update reboot gate soak commit");
+    assert_eq!(steps(&plan, "a1"), "fence baseline update spare-pods reboot gate soak commit");
     assert!(plan.nodes[0].way_back.why.contains("cannot undo a system update"));
-    assert_eq!(steps(&planned(&facts, true, false).unwrap(), "a1"), "fence baseline reboot gate soak commit");
+    assert_eq!(
+        steps(&planned(&facts, true, false).unwrap(), "a1"),
+        "fence baseline spare-pods reboot gate soak commit"
+    );
 }

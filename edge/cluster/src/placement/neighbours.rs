@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt as _;
 use kube::core::{Selector, SelectorExt as _};
 
+use super::Namespaces;
 use super::node_terms::{is_selected, is_tolerated, tolerates_cordon};
 
 type Nodes<'a> = [(&'a Node, Vec<&'a Pod>)];
@@ -18,7 +19,14 @@ pub(super) struct Neighbours<'a> {
 }
 
 impl<'a> Neighbours<'a> {
-    pub(super) fn new(pod: &'a Pod, spec: &'a PodSpec, nodes: &Nodes<'a>, drained: &str) -> Self {
+    pub(super) fn new(
+        pod: &'a Pod,
+        spec: &'a PodSpec,
+        nodes: &Nodes<'a>,
+        drained: &str,
+        namespaces: &Namespaces,
+    ) -> Self {
+        let selects = |term: &PodAffinityTerm, owner: &Pod, other: &Pod| selects(term, owner, other, namespaces);
         let all = || nodes.iter().flat_map(|(node, pods)| pods.iter().map(move |other| (*node, *other)));
         let mut forbidden = BTreeSet::new();
         for (node, other) in all() {
@@ -69,14 +77,12 @@ fn has_labels(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String
     selector.and_then(|it| Selector::try_from(it.clone()).ok()).is_some_and(|it| it.matches(labels))
 }
 
-/// Of the labels of a namespace, Belay knows only the one with its name.
-fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
+fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod, namespaces: &Namespaces) -> bool {
     let is_in_namespace = match (term.namespaces.as_deref().unwrap_or_default(), &term.namespace_selector) {
         ([], None) => owner.metadata.namespace == other.metadata.namespace,
         (names, selector) => {
             let name = other.namespace().unwrap_or_default();
-            names.contains(&name)
-                || has_labels(selector.as_ref(), &[("kubernetes.io/metadata.name".to_owned(), name)].into())
+            names.contains(&name) || namespaces.get(&name).is_some_and(|labels| has_labels(selector.as_ref(), labels))
         }
     };
     is_in_namespace && has_labels(term.label_selector.as_ref(), other.labels())

@@ -20,7 +20,8 @@ fn placed(mut spec: Value, volume: &Value) -> [&'static str; 2] {
         from_value(json!({ "metadata": { "namespace": "shop", "labels": { "app": "web" } }, "spec": spec })).unwrap();
     let (pods, volume) = ([pod.clone(), pod], from_value(json!({ "spec": volume })).unwrap());
     let volumes = [(("shop", "data"), &volume)].into();
-    let mut placement = Placement::new((&nodes, &pods), &volumes, "n1", |_| true);
+    let namespaces = Namespaces::new();
+    let mut placement = Placement::new((&nodes, &pods, &namespaces), &volumes, "n1", |_| true);
     pods.each_ref().map(|pod| placement.place(pod).err().unwrap_or("moves"))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_cluster::{Api, ClusterError};
-use belay_facts::{ClusterFacts, Destination, Facts, Hindrance, HindranceKind, Span};
+use belay_facts::{ClusterFacts, Destination, Facts, Hindrance, HindranceKind, NodePod, Span};
 use belay_node::Link;
 use belay_plan::{DrainRequest, RebootSurvey, StorageKind, kured_of, may_leave};
 
@@ -44,10 +44,14 @@ pub async fn survey_for_drain(
 /// Reads the pods and the replicas of volumes on all nodes. A planner gets none.
 pub async fn survey_for_reboot(server: Option<&Destination>, facts: &Facts) -> Result<RebootSurvey, RunError> {
     let Some((_link, api)) = api_unless_planner(server).await? else { return Ok(RebootSurvey::default()) };
-    Ok(read_reboot_survey(&api, facts).await?)
+    Ok(read_reboot_survey(&api, facts, may_leave).await?)
 }
 
-pub(crate) async fn read_reboot_survey(api: &Api, facts: &Facts) -> Result<RebootSurvey, ClusterError> {
+pub(crate) async fn read_reboot_survey(
+    api: &Api,
+    facts: &Facts,
+    may_leave: fn(&NodePod) -> bool,
+) -> Result<RebootSurvey, ClusterError> {
     let names: Vec<&str> =
         facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| node.name.as_str()).collect();
     let mut survey = RebootSurvey { pods: api.leaving_pods(&names, may_leave).await?, ..RebootSurvey::default() };

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use belay_cluster::ClusterError;
 use belay_engine::{Fault, FaultKind};
 use belay_facts::Span;
-use belay_plan::{BUDGET_RULE, LAST_REPLICA_RULE};
+use belay_plan::{BUDGET_RULE, LAST_REPLICA_RULE, may_leave};
 
 use crate::facts::host_work::read_reboot_survey;
 use crate::records::book::Book;
@@ -27,7 +27,7 @@ pub async fn wait_until_node_can_go(session: &mut Session, book: &Book) -> Resul
     let (begun, within) =
         (Instant::now(), book.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within));
     loop {
-        let (waits, rule) = match obstacle(session, book).await {
+        let (waits, rule) = match obstacle(session, book, false).await {
             Ok(None) => return Ok(()),
             Ok(Some((waits, rule))) => (a_few(&waits), Some(rule)),
             Err(error) => (error.to_string(), None),
@@ -36,24 +36,40 @@ pub async fn wait_until_node_can_go(session: &mut Session, book: &Book) -> Resul
         if let Some(why) = late.or_else(|| book.halt_reason()) {
             return Err(Fault {
                 kind: FaultKind::Refused,
-                message: format!("{} was not rebooted: {waits}; {why}", session.node()),
+                message: format!("{} was not rebooted, because it waits for {waits}; {why}", session.node()),
                 hint: rule.map(|rule| {
-                    format!("bring the other replicas back, or accept the loss: --accept '{rule}=REASON@DATE'")
+                    format!("give it healthy replicas on other nodes, as --drain does for pods that can move; or accept the loss: --accept '{rule}=REASON@DATE'")
                 }),
             });
         }
-        book.set_activity(&format!("waiting: {waits}"));
+        book.set_activity(&format!("waiting for {waits}"));
         tokio::time::sleep(POLL).await;
     }
 }
 
-async fn obstacle(session: &mut Session, book: &Book) -> Result<Option<(Vec<String>, &'static str)>, ClusterError> {
+/// What keeps the node, and the rule that accepts it. `before_drain`: pods that can move do not count.
+pub async fn obstacle(
+    session: &mut Session,
+    book: &Book,
+    before_drain: bool,
+) -> Result<Option<(Vec<String>, &'static str)>, ClusterError> {
     if session.cluster.before.cluster.as_ref().is_none_or(|cluster| cluster.nodes.len() < 2) {
         return Ok(None);
     }
-    let survey = read_reboot_survey(&session.cluster.api().await?, &session.cluster.before).await?;
-    let replicas = survey.last_replicas(session.node(), false).iter().map(|it| format!("it has {it}")).collect();
-    let found =
-        [(replicas, LAST_REPLICA_RULE), (Vec::from_iter(survey.refusing_budgets(session.node(), false)), BUDGET_RULE)];
+    let survey = read_reboot_survey(
+        &session.cluster.api().await?,
+        &session.cluster.before,
+        if before_drain { may_leave } else { |_| false },
+    )
+    .await?;
+    let replicas = survey
+        .last_replicas(session.node(), before_drain)
+        .iter()
+        .map(|it| format!("a second copy beside {it}"))
+        .collect();
+    let found = [
+        (replicas, LAST_REPLICA_RULE),
+        (Vec::from_iter(survey.refusing_budgets(session.node(), before_drain)), BUDGET_RULE),
+    ];
     Ok(found.into_iter().find(|(waits, rule)| !waits.is_empty() && !is_accepted(book, rule)))
 }

@@ -14,7 +14,7 @@ use crate::gates::{network, routes};
 use crate::records::book::Book;
 use crate::records::evidence::part_of;
 use crate::session::Session;
-use crate::steps::absence::is_accepted;
+use crate::steps::absence::{is_accepted, obstacle};
 use crate::steps::gate::expectation;
 use crate::steps::move_dns::may_have_moved_dns;
 use crate::steps::storage::a_few;
@@ -38,10 +38,15 @@ pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Resu
         };
         let late = (begun.elapsed() >= step.deadline.duration()).then(|| format!("Belay has waited {}", step.deadline));
         if let Some(why) = late.or_else(|| book.forward_halt_reason()) {
+            let or = if book.plan().goal == Goal::Reboot {
+                "accept the loss by name: docs/manual/reboots.md"
+            } else {
+                "leave --drain out"
+            };
             return Err(Fault {
                 kind: FaultKind::Refused,
                 message: format!("{node} was not stopped, because the drain waits for {waits}; {why}"),
-                hint: Some("mend that, give the drain more time with --drain=20m, or leave --drain out".to_owned()),
+                hint: Some(format!("mend that, give the drain more time with --drain=20m, or {or}")),
             });
         }
         book.set_activity(&format!("waiting for {waits}"));
@@ -107,6 +112,12 @@ async fn go_on(
     if api.open_nodes().await?.is_empty() {
         api.lift_cordons(|it| it.node == cordon.node).await?;
         return Ok(Turn::Over("not drained, because no other node can take pods".to_owned()));
+    }
+    // No pod is evicted for a reboot that cannot follow. An operator may need the cordon to move its primary away.
+    if book.plan().goal == Goal::Reboot
+        && let Some((waits, _)) = Box::pin(obstacle(session, book, true)).await?
+    {
+        return Ok(Turn::Waits(waits));
     }
     // A resumed drain must also wait for the successors of the pods that an earlier process has evicted.
     let before =

@@ -19,7 +19,7 @@ const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
 /// How long the end of a turn waits for CoreDNS' own pod.
 const RETURN: Duration = Duration::from_secs(120);
 
-/// The step never fails, because a reboot without it is no worse than one by hand.
+/// This never fails, because a reboot without it is no worse than one by hand.
 pub async fn move_dns(session: &mut Session, step: &Step, book: &mut Book) -> Result<Value, RunError> {
     let (begun, cordon) = (Instant::now(), cordon_for(session, step, book));
     let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life: LIFE };

@@ -15,6 +15,7 @@ use crate::records::book::Book;
 use crate::records::error::RunError;
 use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
+use crate::steps::absence::wait_until_node_can_go;
 use crate::steps::baseline::{begin_canary_ahead, take_baseline};
 use crate::steps::bring_backup::{bring_backup, has_latest_receipt, renew_receipt};
 use crate::steps::copy_backup::copy_backup;
@@ -50,8 +51,11 @@ pub async fn take_step(
         begin_canary_ahead(session, book.plan()).await;
     }
     let baseline = book.plan().steps().find(|step| step.kind == StepKind::Baseline);
+    // A node that has just booted reaches no Service yet, which says nothing of the cluster's DNS.
+    let has_just_booted = step.kind == StepKind::Gate && book.plan().goal == Goal::Reboot;
     // A process that resumes the run begins to measure at its first gate.
     if matches!(step.kind, StepKind::ArmGuard | StepKind::Gate | StepKind::Soak)
+        && !has_just_booted
         && baseline.is_some_and(|it| it.gates.contains(&GateName::Dns))
     {
         session.watch_dns().await;
@@ -70,7 +74,11 @@ pub async fn take_step(
         StepKind::SparePods if book.plan().goal == Goal::Reboot => {
             match skip_if_needless(session, book).await.transpose() {
                 Some(skipped) => Ok(skipped),
-                None => Box::pin(move_dns(session, step, book)).await.map(Ok),
+                // CoreDNS moves only for a reboot that can follow.
+                None => match Box::pin(wait_until_node_can_go(session, book)).await {
+                    Ok(()) => Box::pin(move_dns(session, step, book)).await.map(Ok),
+                    Err(fault) => Ok(Err(fault)),
+                },
             }
         }
         StepKind::SparePods => take_spare_pods(session, step, book).await.map(Ok),
