@@ -24,6 +24,7 @@ const HOUSES: [House; 5] = [
         at: "edge/helper",
         floors: &[
             "serve",
+            "relay",
             "mutate",
             "requests",
             "alone",

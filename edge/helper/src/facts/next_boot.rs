@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::NextBoot;
 
-use crate::datastore::live::other_file;
 use crate::facts::discovery::Installation;
 use crate::files::places::{Places, mount_point};
 
@@ -24,10 +23,11 @@ const TUNABLES: [(&str, &str, &str); 6] = [
 const SYSCTL_DIRS: [&str; 4] = ["lib/sysctl.d", "usr/lib/sysctl.d", "usr/local/lib/sysctl.d", "etc/sysctl.d"];
 const SHARES: [&str; 7] = ["nfs", "nfs4", "cifs", "smb3", "ceph", "fuse.glusterfs", "fuse.sshfs"];
 
-pub(crate) fn next_boot(places: &Places, found: &Installation) -> NextBoot {
+/// `database` is SQLite's file, if that is not K3s' own.
+pub(crate) fn next_boot(places: &Places, found: &Installation, database: Option<String>) -> NextBoot {
     let data =
         ["server/db/etcd", "server/db", "agent/containerd", "storage", ""].map(|below| found.data_dir.join(below));
-    let others = found.unit.program().map(str::to_owned).into_iter().chain(other_file(found)).map(PathBuf::from);
+    let others = found.unit.program().map(str::to_owned).into_iter().chain(database).map(PathBuf::from);
     read(places, &data.into_iter().chain(others).filter_map(|path| fs::canonicalize(path).ok()).collect::<Vec<_>>())
 }
 

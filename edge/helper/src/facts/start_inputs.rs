@@ -8,10 +8,8 @@ use std::path::Path;
 
 use belay_facts::NodeRole;
 
-use crate::datastore::external;
 use crate::facts::discovery::Installation;
 use crate::facts::launch::{is_k3s, script};
-use crate::facts::registries;
 use crate::facts::servers::why_no_server_answers;
 use crate::facts::unit::Unit;
 use crate::files::places::Places;
@@ -49,12 +47,6 @@ pub(crate) fn missing_inputs(places: &Places, found: &Installation) -> Vec<Strin
         missing.extend(setting(found, "server").and_then(|url| why_no_server_answers(places, found, url)));
     }
     missing
-}
-
-/// Why the next start would refuse `registries.yaml` or the settings of the database.
-pub(crate) fn refusals(places: &Places, found: &Installation) -> Vec<String> {
-    let of_database = (found.role == NodeRole::Server).then(|| external::refusal(places, found)).flatten();
-    registries::refusal(places, found).into_iter().chain(of_database).collect()
 }
 
 fn setting<'a>(found: &'a Installation, key: &str) -> Option<&'a str> {

@@ -20,7 +20,6 @@ use crate::facts::holds::package_holds;
 use crate::facts::kernel_modules::kernel_modules;
 use crate::facts::labels::labels;
 use crate::facts::launch::role;
-use crate::facts::next_boot::next_boot;
 use crate::facts::process::{Process, data_root, processes};
 use crate::facts::registries::mirrors;
 use crate::facts::start_inputs::missing_inputs;
@@ -91,7 +90,8 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         containerd_drop_ins: containerd_drop_ins(&agent.join("etc/containerd")),
         containerd_config_edited: containerd_config::is_edited(places, data_dir),
         foreign_k3s: if found.is_none() { foreign_k3s(&processes(places).unwrap_or_default()) } else { None },
-        next_boot: found.map(|found| next_boot(places, found)),
+        // The inspection adds it, because it depends on where the datastore lies.
+        next_boot: None,
         kernel_log: places.kmsg.try_exists().ok(),
         selinux,
     }

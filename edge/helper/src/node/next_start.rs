@@ -1,13 +1,22 @@
 //! Makes sure that K3s could start again, before a step takes it down.
 
-use belay_facts::Surroundings;
+use belay_facts::{NodeRole, Surroundings};
 use belay_wire::Fault;
 
+use crate::datastore::external;
 use crate::facts::discovery::Installation;
-use crate::facts::start_inputs::{missing_inputs, refusals};
+use crate::facts::registries;
+use crate::facts::start_inputs::missing_inputs;
 use crate::facts::surroundings::node_password;
 use crate::files::fault::refused;
+use crate::files::places::Places;
 use crate::node::step::Step;
+
+/// Why the next start would refuse `registries.yaml` or the settings of the database.
+pub(crate) fn refusals(places: &Places, found: &Installation) -> Vec<String> {
+    let of_database = (found.role == NodeRole::Server).then(|| external::refusal(places, found)).flatten();
+    registries::refusal(places, found).into_iter().chain(of_database).collect()
+}
 
 /// Looks again for what the next start needs, because a node's turn can come an hour after the check. What the node
 /// lacked then does not count: the check has judged it, and somebody may have accepted it.

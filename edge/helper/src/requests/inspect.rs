@@ -11,20 +11,21 @@ use std::time::Duration;
 
 use belay_config::masked_argv;
 use belay_facts::{
-    Architecture, BinaryFacts, Cgroup, ConfigFacts, Digest, DiskFacts, HelperFacts, NodeFacts, NodeRole, UnitFacts,
-    Unread,
+    Architecture, BinaryFacts, Cgroup, ConfigFacts, Digest, DiskFacts, HelperFacts, NodeFacts, NodeRole, Surroundings,
+    UnitFacts, Unread,
 };
 use belay_wire::{Fault, Inspection, PemFile};
 
 use crate::datastore::facts::datastore_facts;
+use crate::datastore::live::other_file;
 use crate::facts::component_files::settings_in_drop_ins;
 use crate::facts::discovery::{Installation, host_name};
 use crate::facts::disk::disk_facts;
 use crate::facts::encryption::encryption;
 use crate::facts::flush::mean_flush;
 use crate::facts::newer_files::NewerFiles;
+use crate::facts::next_boot::next_boot;
 use crate::facts::process::process_facts;
-use crate::facts::start_inputs::refusals;
 use crate::facts::unit::Unit;
 use crate::facts::unit_edits::has_unread_edit;
 use crate::facts::version::stated_version;
@@ -33,6 +34,7 @@ use crate::files::clock::Now;
 use crate::files::command::run_well;
 use crate::files::digests::digest_file;
 use crate::files::places::Places;
+use crate::node::next_start::refusals;
 use crate::node::runs;
 
 /// Reads all facts of the node.
@@ -108,7 +110,10 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
             .as_ref()
             .filter(|found| found.role == NodeRole::Server)
             .and_then(|found| encryption(&found.data_dir.join("server"))),
-        around: Some(surroundings::look(places, &data_dir, found.as_ref())),
+        around: Some(Surroundings {
+            next_boot: found.as_ref().map(|found| next_boot(places, found, other_file(found))),
+            ..surroundings::look(places, &data_dir, found.as_ref())
+        }),
     };
     let certificates = certificates(&data_dir, node.role, &mut notes);
     Ok(Inspection { certificates, node, notes })
