@@ -17,8 +17,8 @@ chmod +x /usr/sbin/policy-rc.d
 mkdir -p /etc/postgresql-common /usr/share/man/man1 /usr/share/man/man7
 echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
 apt-get update
-apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold postgresql mariadb-server etcd-server etcd-client
-systemctl disable postgresql mariadb etcd
+apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold postgresql pgbouncer mariadb-server etcd-server etcd-client
+systemctl disable postgresql pgbouncer mariadb etcd
 rm -rf /usr/sbin/policy-rc.d /var/lib/mysql/* /var/cache/apt/* /var/lib/apt/lists/* /usr/share/doc/* /usr/share/man/*
 `
 

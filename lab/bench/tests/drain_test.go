@@ -12,7 +12,7 @@ import (
 	"belay.dev/lab/bench/labtest"
 )
 
-const webOnEachNode = `apiVersion: apps/v1
+const onEachNode = `apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web}
 spec:
@@ -24,6 +24,10 @@ spec:
       containers: [{name: web, image: "docker.io/rancher/mirrored-pause:3.6", imagePullPolicy: Never}]
       affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [
         {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}]}}
+`
+
+const spreadOverOpenNodes = `      topologySpreadConstraints: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}},
+        maxSkew: 1, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor}]
 `
 
 func (x *box) webAllows(unavailable int) {
@@ -63,13 +67,15 @@ func (x *box) killWhen(what string, isTime func() bool, args ...string) {
 	x.check(x.waited(p), belay.Killed, args[0], "(killed)")
 }
 
-// TestDrain: the pods of web have no other node, which must hold nothing up.
+// TestDrain: the pods of web move as their budget allows. Those of till have no other node, and keep running.
 func TestDrain(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Agents: 2}, local)
 	x.meets()
-	x.applies(webOnEachNode)
-	x.kubectl("rollout", "status", "deployment/web", "--timeout=120s")
+	movable, _, _ := strings.Cut(onEachNode, "      affinity:")
+	x.applies(strings.ReplaceAll(onEachNode, "web", "till") + "---\n" + movable + spreadOverOpenNodes)
+	x.kubectl("rollout", "status", "deployment/web", "deployment/till", "--timeout=120s")
+	tills := x.kubectl("get", "pods", "-l", "app=till", "-o", "name")
 	x.webAllows(0)
 	life, pods := x.life(), x.kubectl("get", "pods", "-l", "app=web", "-o", "name")
 
@@ -101,6 +107,10 @@ func TestDrain(t *testing.T) {
 		if strings.Contains(now, pod) {
 			t.Errorf("%s was not evicted", pod)
 		}
+	}
+
+	if now := x.kubectl("get", "pods", "-l", "app=till", "-o", "name"); now != tills {
+		t.Errorf("till had the pods %s, and has %s", tills, now)
 	}
 
 	// The stopped copy of n1 has its cordon.
