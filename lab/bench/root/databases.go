@@ -1,13 +1,6 @@
 package root
 
-import (
-	"context"
-	"crypto/sha256"
-	"fmt"
-	"os"
-	"os/exec"
-	"strings"
-)
+import "context"
 
 // addDatabases installs Debian's servers and their clients. None starts by itself, and none has data: a node makes those.
 const addDatabases = `export DEBIAN_FRONTEND=noninteractive
@@ -28,19 +21,5 @@ func EnsureWithDatabases(ctx context.Context, progress func(string)) (string, er
 	if err != nil {
 		return "", err
 	}
-	dir := fmt.Sprintf("%s-databases-%.4x", base, sha256.Sum256([]byte(addDatabases)))
-	return dir, once(dir, func(lock *os.File) error {
-		progress("adding databases to a copy of the Debian root (once, about a minute)")
-		tmp := dir + ".new"
-		if err := takeAway(tmp); err != nil {
-			return err
-		}
-		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--propagation=private", "--pid", "--fork", "--kill-child",
-			"sh", "-ec", `cp -a "$0" "$1"; exec chroot "$1" /bin/sh -ec "$(cat)"`, base, tmp)
-		cmd.Stdin, cmd.ExtraFiles = strings.NewReader(addDatabases), []*os.File{lock}
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("install the databases: %w\n%s", err, lastLines(string(out), 20))
-		}
-		return os.Rename(tmp, dir)
-	})
+	return extend(ctx, base, "databases", addDatabases, progress)
 }

@@ -12,10 +12,14 @@ import (
 
 func main() {
 	newer := flag.Bool("debian-13", false, "also make the root with Debian 13")
+	kernels := flag.Bool("kernels", false, "also make the root of the virtual machine")
 	flag.Parse()
 	ensure := root.Ensure
 	if *newer {
 		ensure = root.EnsureDebian13
+	}
+	if *kernels {
+		ensure = root.EnsureWithKernels
 	}
 	if _, err := ensure(context.Background(), func(line string) { fmt.Println(line) }); err != nil {
 		fmt.Fprintln(os.Stderr, "root:", err)
