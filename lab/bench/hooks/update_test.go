@@ -35,3 +35,27 @@ func TestUpdateWithDnf(t *testing.T) {
 		t.Error("a new kernel asks for no reboot")
 	}
 }
+
+// standInOfApt installs $NEWS, and prints $LISTS like `apt-get upgrade`.
+const standInOfApt = `#!/bin/sh
+case "$*" in
+-W*) cat "$STATE/packages" ;;
+*--simulate*) printf "Calculating upgrade...\n${LISTS}0 upgraded, 0 newly installed\n" ;;
+*upgrade) printf "$NEWS" >> "$STATE/packages" ;;
+esac
+`
+
+func TestAnUpdateThatAptKeepsBackIsNamed(t *testing.T) {
+	state := t.TempDir()
+	write(state+"/packages", "ii  bash 5\n")
+	for _, name := range []string{"apt-get", "dpkg", "dpkg-query"} {
+		check(os.WriteFile(state+"/"+name, []byte(standInOfApt), 0o755))
+	}
+	m := &machine{T: t, hook: must(filepath.Abs("../../../hooks/update-apt")),
+		env: []string{"PATH=" + state + ":" + os.Getenv("PATH"), "STATE=" + state}}
+	const unused = `LISTS=The following package was automatically installed and is no longer required:\n  libold\n`
+	const kept = unused + `The following packages have been kept back:\n  linux-image-amd64 libc6\n  sudo\n`
+	m.call(true, "No package had an update.", "update", first, unused)
+	m.call(true, "No package was updated. apt kept back: linux-image-amd64 libc6 sudo. To", "update", first, kept)
+	m.call(true, "Packages updated: 1 (curl). apt kept back: linux-image-amd64", "update", first, kept, `NEWS=ii  curl 8\n`)
+}
