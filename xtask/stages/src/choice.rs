@@ -11,8 +11,8 @@ pub fn by_default(table: &[Stage], all: bool) -> Vec<Stage> {
     chosen
 }
 
-/// On a fresh machine, each of these builds would use up a share before any test has run.
-const LONGER_THAN_A_SHARE: [&str; 2] = ["packages", "releases-of-all-minors"];
+/// On a fresh machine, each of these builds would use up a share before its test has ended.
+const LONGER_THAN_A_SHARE: [&str; 3] = ["packages", "qemu-and-kernels", "releases-of-all-minors"];
 
 fn fits_a_share(stage: &&Stage) -> bool {
     stage.when == When::All && !stage.needs.iter().any(|need| LONGER_THAN_A_SHARE.contains(need))
@@ -84,12 +84,14 @@ mod tests {
         let chosen = share(&crate::table::stages(&tests), 0);
         let has = |name| names(&chosen).contains(&name);
         assert_eq!(["TestMatrix", "packages", "releases-of-all-minors"].map(has), [true, false, false]);
+        assert!(!has("qemu-and-kernels"));
     }
 
     #[test]
     fn every_long_stage_is_the_first_of_some_share() {
         let table = table();
-        let long: Vec<Stage> = table.iter().filter(|stage| stage.when == When::All).cloned().collect();
+        let is_shared = |stage: &&Stage| stage.when == When::All && stage.name != "virtual-machine";
+        let long: Vec<Stage> = table.iter().filter(is_shared).cloned().collect();
         let first = |seed| share(&table, seed).into_iter().find(|stage| stage.when == When::All).unwrap();
         let firsts: Vec<Stage> = (0..long.len() as u64).map(first).collect();
         assert_eq!(names(&firsts), names(&long));

@@ -1,7 +1,7 @@
 //! The table of stages. In each lane they begin in this order.
 
 use crate::lab;
-use crate::stage::Lane::{Cargo, Fetch, Go};
+use crate::stage::Lane::{Cargo, Fetch, Go, Lab};
 use crate::stage::Proof::{Check, Schedules, Tests};
 use crate::stage::Stage;
 use crate::stage::When::{All, Always};
@@ -65,6 +65,8 @@ fn builds() -> Vec<Stage> {
             r#"rm -rf "$BELAY_CACHE/installed"; clone=$PWD; cd /
             cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),
+        Stage::build("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/bench ./cmd/root -kernels")
+            .after(&["root-of-debian-13"]),
         Stage::build("ansible", Fetch, "./dev install ansible"),
         Stage::build("monitoring", Fetch, "./dev install monitoring"),
         Stage::build("cargo-deny", Cargo, "./dev install cargo-deny"),
@@ -137,6 +139,7 @@ fn long() -> Vec<Stage> {
     let backups_of = |name, folder, build| {
         Stage::new(All, name, Go, Schedules, &kills(&format!("-backups-of {folder}"))).after(stub).after(&[build])
     };
+    let in_qemu = "go test -C lab/bench -v -vet=off -count=1 -timeout 3h ./vm/tests";
     let in_backups = kills("-backups ${BELAY_LAB_SAMPLE:+-limit 30}");
     vec![
         Stage::new(All, "properties", Cargo, Tests, &properties),
@@ -168,6 +171,7 @@ fn long() -> Vec<Stage> {
         backups_of("backups-of-6c6a90c", "released", "released-programs"),
         backups_of("backups-of-6013cfd3", "released/for-clusters", "released-for-clusters"),
         backups_of("backups-of-eb1d5733", "released/encrypting", "released-encrypting"),
+        Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).after(stub).after(&["qemu-and-kernels"]),
     ]
 }
 
