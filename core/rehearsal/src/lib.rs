@@ -7,6 +7,7 @@ mod census;
 mod compare;
 mod logs;
 mod result;
+mod starved;
 mod webhook;
 mod weekly;
 
@@ -14,5 +15,6 @@ pub use census::{Census, Kind, Listed, Resource};
 pub use compare::{Revisions, compare, not_restored};
 pub use logs::{new_warnings, refusals};
 pub use result::{Seen, result};
+pub use starved::explain_lateness;
 pub use webhook::Webhook;
 pub use weekly::WeeklyDrill;

@@ -98,4 +98,19 @@ fn outcome(plan: &Plan, state: &RunState, end: EndState, why: &str) -> (Rehearsa
 fn is_of_machine(fault: &Fault) -> bool {
     matches!(fault.kind, FaultKind::Space | FaultKind::Io | FaultKind::Inconclusive)
         || fault.message.contains("oom-kill")
+        || crate::starved::is_starved(fault)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_clone_that_waited_for_a_processor_is_excused() {
+        for (ran, waited, is_excused) in [(20, 400, true), (8, 40, false), (200, 150, false), (0, 0, false)] {
+            let late = Fault { kind: FaultKind::Deadline, message: "not ready".to_owned(), hint: None };
+            let fault = crate::explain_lateness(late, Span::seconds(120), Span::seconds(ran), Span::seconds(waited));
+            assert_eq!(is_of_machine(&fault), is_excused, "{}", fault.message);
+        }
+    }
 }

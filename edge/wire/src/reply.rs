@@ -105,11 +105,16 @@ pub enum Reply {
         said: Option<String>,
     },
     ConfigExport(String),
-    /// In bytes.
+    /// Sizes are in bytes.
     Usage {
         memory: u64,
         datastore: u64,
         disk: u64,
+        /// How long its threads have run, and how long they have waited for a processor. Zero if the kernel does not tell.
+        #[serde(default)]
+        ran: belay_facts::Span,
+        #[serde(default)]
+        waited: belay_facts::Span,
     },
     Noted,
     /// The step was done, or its effect was already there.

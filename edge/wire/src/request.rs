@@ -129,7 +129,7 @@ pub enum Request {
     /// The same request for this channel's clone instead of the live K3s. The first one takes the place for a clone, of which
     /// a machine has one. The helper removes the clone when the channel closes.
     OnClone(Box<Request>),
-    /// Asks how much memory and disk the clone uses. Only in `OnClone`. Answer: `Reply::Usage`.
+    /// Asks how much memory, disk and processor time the clone uses. Only in `OnClone`. Answer: `Reply::Usage`.
     Usage,
     /// Removes the clone now. Only in `OnClone`. Answer: `Reply::Noted`.
     RemoveClone,

@@ -82,7 +82,10 @@ pub(crate) fn last_words_since(places: &Places, unit: &str, since: u64) -> Strin
 
 fn last_error(lines: &[String]) -> String {
     let errors = ["level=fatal", "level=error", "panic:", "Error:"];
-    let line = lines.iter().rev().find(|line| errors.iter().any(|word| line.contains(word))).or(lines.last());
+    // K3s logs each error that it answers to a client, such as one that asks too early. That is no cause.
+    let is_cause =
+        |line: &&String| errors.iter().any(|word| line.contains(word)) && !line.contains("msg=\"Sending HTTP/");
+    let line = lines.iter().rev().find(is_cause).or(lines.last());
     line.map(|line| line.chars().take(400).collect()).unwrap_or_else(|| NOTHING_SAID.to_owned())
 }
 
@@ -135,5 +138,15 @@ mod tests {
         let lines = join_with_file(vec!["flag provided but not defined".to_owned()], Some(u64::MAX), &file, 3);
         assert_eq!(lines, ["two", "level=fatal", "flag provided but not defined"]);
         assert_eq!(join_with_file(journal(), Some(1), Path::new("/nowhere"), 4), journal());
+    }
+
+    #[test]
+    fn an_answer_to_a_client_is_not_the_cause_of_a_failed_start() {
+        let lines = [
+            r#"level=error msg="database is locked""#,
+            r#"level=error msg="Sending HTTP/1.1 502 response to 127.0.0.1:41132""#,
+        ]
+        .map(str::to_owned);
+        assert_eq!(last_error(&lines), lines[0]);
     }
 }

@@ -2,8 +2,9 @@
 //! none of them can change the live K3s.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
-use belay_facts::DatastoreKind;
+use belay_facts::{DatastoreKind, Span};
 use belay_wire::{CLONE_UNIT, Fault, Op, Reply, Request};
 
 use crate::clone::HeldClone;
@@ -83,10 +84,48 @@ fn usage(machine: &Places) -> Result<Reply, Fault> {
     let target = machine.clone_target(&target);
     let home = Home::live(machine.clone_data().join("server"), target.database.as_deref());
     let log = if target.datastore == DatastoreKind::Sqlite { size_of(&home.at("db/state.db-wal")) } else { 0 };
-    let running = processes(&clone)?.into_iter().filter_map(|process| process_facts(&clone, process.pid));
+    let pids: Vec<u32> = processes(&clone)?.into_iter().map(|process| process.pid).collect();
+    let running = pids.iter().filter_map(|pid| process_facts(&clone, *pid));
+    let (ran, waited) = scheduled_times(&clone.proc, &pids);
     Ok(Reply::Usage {
+        ran,
+        waited,
         memory: running.map(|process| process.resident).sum(),
         datastore: size_of(&home.at(hot_file(target.datastore))) + log,
         disk: size_of(&machine.clone_data()),
     })
+}
+
+/// Adds up the first two fields of each thread's `schedstat`, which are nanoseconds (the kernel's `sched-stats.rst`).
+fn scheduled_times(proc: &Path, pids: &[u32]) -> (Span, Span) {
+    let threads = pids.iter().filter_map(|pid| proc.join(format!("{pid}/task")).read_dir().ok()).flatten().flatten();
+    let lines: Vec<String> =
+        threads.filter_map(|it| std::fs::read_to_string(it.path().join("schedstat")).ok()).collect();
+    let sum = |field| {
+        lines
+            .iter()
+            .filter_map(|line| line.split(' ').nth(field)?.parse::<u64>().ok())
+            .map(|nanos| Span::millis(nanos / 1_000_000))
+            .sum()
+    };
+    (sum(0), sum(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_times_of_all_threads_are_added_up() {
+        let proc = tempfile::tempdir().unwrap();
+        for (thread, line) in [
+            ("7/task/7", "2000000000 9000000000 5\n"),
+            ("7/task/8", "1000000000 1000000000 2\n"),
+            ("9/task/9", "5000000000 0 1\n"),
+        ] {
+            std::fs::create_dir_all(proc.path().join(thread)).unwrap();
+            std::fs::write(proc.path().join(thread).join("schedstat"), line).unwrap();
+        }
+        assert_eq!(scheduled_times(proc.path(), &[7, 11]), (Span::seconds(3), Span::seconds(10)));
+    }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use belay_engine::{Event, Fault, FaultKind};
 use belay_facts::Span;
 use belay_plan::{CLONE, GateName, Step, StepKind};
-use belay_rehearsal::{Seen, new_warnings, refusals};
+use belay_rehearsal::{Seen, explain_lateness, new_warnings, refusals};
 use belay_wire::{CLONE_UNIT, Reply, Request};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -89,6 +89,12 @@ async fn start(session: &mut Session, step: &Step, book: &Book, artifact: &Path)
             if let Some(readiness) = readiness.ok().filter(|readiness| !readiness.failing.is_empty()) {
                 fault.message = format!("/readyz fails: {}. {}", readiness.failing.join(", "), fault.message);
             }
+            if fault.kind == FaultKind::Deadline
+                && let Ok(Reply::Usage { ran, waited, .. }) =
+                    session.ask_helper(&Request::Usage, "tell its load", USAGE_TIME).await
+            {
+                fault = explain_lateness(fault, step.deadline, ran, waited);
+            }
             Err(fault)
         }
     }
@@ -126,7 +132,7 @@ async fn ask_gates(session: &mut Session, step: &Step, book: &mut Book) -> Resul
 /// Notes how much memory and disk the clone uses now.
 async fn note_usage(session: &mut Session) {
     let usage = session.ask_helper(&Request::Usage, "tell its size", USAGE_TIME).await;
-    let Ok(Reply::Usage { memory, datastore, disk }) = usage else { return };
+    let Ok(Reply::Usage { memory, datastore, disk, .. }) = usage else { return };
     let is_old = session.rehearsing.phase == Phase::Old;
     let start = session.rehearsing.start();
     (start.memory, start.datastore) = (memory, datastore);

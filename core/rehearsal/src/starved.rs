@@ -1,0 +1,27 @@
+//! Tells a clone that got no processor from a K3s that does not get ready.
+
+use belay_engine::Fault;
+use belay_facts::Span;
+
+/// A journal has no other place for this cause than the message.
+const STARVED: &str = "the machine is too busy for a clone";
+
+/// Names the cause of a missed `deadline`, if the threads of the clone have `waited` for a processor longer than that, and more than
+/// twice as long as they `ran`. A K3s that hangs wants no processor, and one that spins on an idle machine gets it.
+#[must_use]
+pub fn explain_lateness(fault: Fault, deadline: Span, ran: Span, waited: Span) -> Fault {
+    if waited < deadline || waited.as_millis() <= ran.as_millis().saturating_mul(2) {
+        return fault;
+    }
+    let (ran, waited) = (ran.as_seconds(), waited.as_seconds());
+    let message = format!(
+        "{STARVED}: it was not ready after {deadline}, and its threads ran for {ran} s and waited {waited} s for a processor. \
+         Rehearse at a quieter time, or with --backup on another machine"
+    );
+    Fault { message, ..fault }
+}
+
+/// Whether [`explain_lateness`] has blamed the machine.
+pub(crate) fn is_starved(fault: &Fault) -> bool {
+    fault.message.contains(STARVED)
+}
