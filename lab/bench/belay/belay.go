@@ -207,8 +207,8 @@ func (r *Result) read() {
 var ErrNoRun = errors.New("no run was ever made on this node")
 
 // LastRun is the id of the newest run.
-func (b *Belay) LastRun(ctx context.Context) (string, error) {
-	path, err := b.lastPlan(ctx)
+func (b *Belay) LastRun(_ context.Context) (string, error) {
+	path, err := b.lastPlan()
 	if err != nil {
 		return "", err
 	}

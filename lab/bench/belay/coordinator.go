@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
@@ -152,22 +151,37 @@ func (h *here) Wait() (int, error) {
 }
 
 // OfRun reads a file of a run on the coordinator's side, wherever that is.
-func (b *Belay) OfRun(ctx context.Context, run, name string) ([]byte, error) {
-	if b.Coordinator != nil {
-		return os.ReadFile(filepath.Join(b.Coordinator.State(), "runs", run, name))
+func (b *Belay) OfRun(_ context.Context, run, name string) ([]byte, error) {
+	state, err := b.stateOnHost()
+	if err != nil {
+		return nil, err
 	}
-	return b.Node.Get(ctx, RunDir(run)+"/"+name)
+	return os.ReadFile(filepath.Join(state, "runs", run, name))
+}
+
+// stateOnHost spares a process in the node, because tests read a journal ten times a second.
+func (b *Belay) stateOnHost() (string, error) {
+	if b.Coordinator != nil {
+		return b.Coordinator.State(), nil
+	}
+	return b.Node.HostPath(State)
 }
 
 // lastPlan is the path of the newest run's plan; empty when there is none.
-func (b *Belay) lastPlan(ctx context.Context) (string, error) {
-	const newest = `ls -t "$1"/runs/*/plan.yaml 2>/dev/null | head -n 1`
-	if b.Coordinator != nil {
-		out, err := exec.CommandContext(ctx, "sh", "-c", newest, "last", b.Coordinator.State()).Output()
-		return strings.TrimSpace(string(out)), err
+func (b *Belay) lastPlan() (last string, err error) {
+	state, err := b.stateOnHost()
+	if err != nil {
+		return "", err
 	}
-	res, err := b.Node.Exec(ctx, "sh", "-c", newest, "last", State)
-	return strings.TrimSpace(res.Stdout), err
+	runs, _ := os.ReadDir(filepath.Join(state, "runs")) // there is none before the first run
+	var newest time.Time
+	for _, run := range runs {
+		plan := filepath.Join(state, "runs", run.Name(), "plan.yaml")
+		if info, err := os.Stat(plan); err == nil && info.ModTime().After(newest) {
+			last, newest = plan, info.ModTime()
+		}
+	}
+	return last, nil
 }
 
 // running is a program that goes on, in the node or here.

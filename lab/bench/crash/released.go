@@ -11,10 +11,13 @@ import (
 // this build's whatever follows. It must read their journals, go on with them, and roll them back.
 func (g Goal) program(first bool) string {
 	if g.Released && first {
-		return "/belay/released/belay"
+		return filepath.Join("/belay", ReleasedIn, "belay")
 	}
 	return "/belay/belay"
 }
+
+// ReleasedIn is the folder of the released programs, below those under test.
+var ReleasedIn = "released"
 
 // OfReleased are runs that a release begins: every goal and class, over both datastores.
 var OfReleased = func() []Goal {

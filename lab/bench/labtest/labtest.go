@@ -147,6 +147,7 @@ func Servers(t testing.TB, tag string, opt lab.Options) (servers, agents []*node
 	if _, err := release.Default().Binary(tag); err != nil {
 		t.Fatal(err)
 	}
+	opt.K3s.Frugal = !release.Real()
 	l := Lab(t)
 	server, err := l.Up(t.Context(), "n1", opt)
 	if err != nil {
@@ -186,10 +187,11 @@ func Number(t testing.TB, n *node.Node, args ...string) int {
 func Until(t testing.TB, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
 	end := time.Now().Add(limit)
-	for !ok() {
+	for asked := time.Now(); !ok(); asked = time.Now() {
 		if time.Now().After(end) || t.Context().Err() != nil {
 			t.Fatalf("waited %s for %s", limit, what)
 		}
-		time.Sleep(100 * time.Millisecond)
+		// A question that starts kubectl must not take the processor from what it waits for.
+		time.Sleep(min(max(4*time.Since(asked), 100*time.Millisecond), time.Second))
 	}
 }

@@ -23,7 +23,7 @@ func TestServersWithChangedCharts(t *testing.T) {
 	x.lives()
 	x.checkSavesAllNodes()
 	x.lostNoWrite() // each upgrade has a client that writes to all servers
-	for i, tag := range tags[1:] {
+	for i, tag := range labtest.Some(1, tags[1:]) {
 		if !t.Run(fmt.Sprintf("upgrade %d", i+1), func(t *testing.T) {
 			y := &addOnBox{x.on(t), x.has, x.mirror}
 			client := y.steadyClient()
@@ -37,7 +37,7 @@ func TestServersWithChangedCharts(t *testing.T) {
 
 // TestServersWithABrokenChart: the chart still fails when all servers have it. The last server goes back.
 func TestServersWithABrokenChart(t *testing.T) {
-	for _, fault := range some(1, []k3s.Fault{k3s.JobFails, k3s.RecordFails}) {
+	for _, fault := range labtest.Some(1, []k3s.Fault{k3s.JobFails, k3s.RecordFails}) {
 		t.Run(string(fault), func(t *testing.T) {
 			x := brokenBy(t, fault, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 			versions := map[string]int{}
@@ -54,7 +54,7 @@ func TestServersWithABrokenChart(t *testing.T) {
 // TestBrokenAddOn: the old pod of an add-on stays ready, so everything looks well. But the new one never comes.
 func TestBrokenAddOn(t *testing.T) {
 	t.Parallel()
-	for _, fault := range []k3s.Fault{k3s.PodFails, k3s.RecordFails, k3s.JobFails} {
+	for _, fault := range labtest.Some(1, []k3s.Fault{k3s.PodFails, k3s.RecordFails, k3s.JobFails}) {
 		t.Run(string(fault), func(t *testing.T) {
 			t.Parallel()
 			x := brokenBy(t, fault, lab.Options{}, local)

@@ -110,9 +110,9 @@ func TestBadReleasesOnAnAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for kind, see := range map[bad.Kind]func(*testing.T, *node.Node){
+	for kind, see := range labtest.SomeByName(1, map[bad.Kind]func(*testing.T, *node.Node){
 		bad.DiesAfter: diesAfter, bad.KubeletNever: kubeletNever, bad.NoStart: noStart, bad.RefusesKey: noStart,
-	} {
+	}) {
 		t.Run(string(kind), func(t *testing.T) {
 			releases := release.Dir(t.TempDir())
 			spec := bad.Spec{Kind: kind, Tag: labtest.From, After: 3 * time.Second, Key: "node-ip", Only: bad.Agent}

@@ -28,10 +28,10 @@ func TestBadReleases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for kind, see := range map[bad.Kind]func(*testing.T, *node.Node){
+	for kind, see := range labtest.SomeByName(1, map[bad.Kind]func(*testing.T, *node.Node){
 		bad.NeverReady: neverReady, bad.DiesAfter: diesAfter, bad.KubeletNever: kubeletNever,
 		bad.NoStart: noStart, bad.RefusesKey: noStart, bad.EmptyDatastore: emptyDatastore,
-	} {
+	}) {
 		t.Run(string(kind), func(t *testing.T) {
 			begin := time.Now()
 			if err := n.Reset(t.Context(), "good"); err != nil {

@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -279,6 +280,15 @@ func (x *box) check(r belay.Result, code int, args ...string) {
 		why := r.Refusal
 		if r.Report != nil && r.Report.End != nil {
 			why = r.Report.End.Why
+		}
+		var said struct {
+			Findings []struct {
+				Rule, Severity string
+				Evidence       []string
+			}
+		}
+		if json.Unmarshal([]byte(r.Stdout), &said) == nil && len(said.Findings) > 0 {
+			why += fmt.Sprint(said.Findings)
 		}
 		// The reason comes last, because a CI may show only the end.
 		x.t.Fatalf("%s\n%s\n%s: exit %d, wanted %d: %s", clip(r.String(), 6000), x.story0(), what, r.Code, code, why)

@@ -158,7 +158,7 @@ func killedAt(t *testing.T, agents int, steps ...string) *box {
 // back, the others are never stopped, and a good release finishes the rest.
 func TestBadReleaseOnTheFirstAgent(t *testing.T) {
 	t.Parallel()
-	for _, kind := range some(1, []bad.Kind{bad.NoStart, bad.DiesAfter, bad.KubeletNever, bad.RefusesKey}) {
+	for _, kind := range labtest.Some(1, []bad.Kind{bad.NoStart, bad.DiesAfter, bad.KubeletNever, bad.RefusesKey}) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			goesBackOnTheFirstAgent(t, kind)

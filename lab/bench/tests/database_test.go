@@ -24,7 +24,7 @@ import (
 // onEachDatabase runs a test on PostgreSQL and on MariaDB. No process list and no file of Belay may show the password.
 func onEachDatabase(t *testing.T, opt lab.Options, test func(x *box)) {
 	t.Parallel()
-	for _, datastore := range []k3s.Datastore{k3s.Postgres, k3s.MariaDB} {
+	for _, datastore := range labtest.Some(1, []k3s.Datastore{k3s.Postgres, k3s.MariaDB}) {
 		opt := opt
 		opt.Datastore = datastore
 		t.Run(string(opt.Datastore), func(t *testing.T) {

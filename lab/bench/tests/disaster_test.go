@@ -35,13 +35,13 @@ const share = "/srv/nas"
 // object of the backup back.
 func TestDisasters(t *testing.T) {
 	t.Parallel()
-	for _, d := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
+	for _, d := range labtest.Some(1, []k3s.Datastore{k3s.SQLite, k3s.Etcd}) {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
 			x := newBox(t, lab.Options{Datastore: d})
 			backup := x.run(0, "backup", "--backup-to", share).Report.Run
 			x.before = take(t, x.c)
-			for _, disaster := range some(2, disasters) {
+			for _, disaster := range labtest.Some(1, disasters) {
 				t.Run(disaster.name, func(t *testing.T) {
 					y := x.on(t)
 					y.hit(disaster.does)

@@ -65,7 +65,7 @@ func TestDrill(t *testing.T) {
 // rehearses for a server that is off. It keeps nothing of that server.
 func TestRehearsalFromACopy(t *testing.T) {
 	t.Parallel()
-	for _, datastore := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
+	for _, datastore := range labtest.Some(1, []k3s.Datastore{k3s.SQLite, k3s.Etcd}) {
 		t.Run(datastore.String(), func(t *testing.T) {
 			pc := pcWithACopy(t, datastore)
 			pc.rehearsalHolds("rehearse", "--to", labtest.To, "--soak", "1s", "--backup", "/root/copies")

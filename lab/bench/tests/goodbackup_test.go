@@ -18,7 +18,7 @@ import (
 // TestGoodBackupStays: neither the backup of a damage nor that of an empty cluster takes the place of the good one.
 func TestGoodBackupStays(t *testing.T) {
 	t.Parallel()
-	for _, d := range some(1, []k3s.Datastore{k3s.SQLite, k3s.Etcd, k3s.Postgres}) {
+	for _, d := range labtest.Some(1, []k3s.Datastore{k3s.SQLite, k3s.Etcd, k3s.Postgres}) {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
 			x := newBoxOver(t, lab.Options{Datastore: d}, local)

@@ -30,7 +30,7 @@ type badServer struct {
 // on. In each case the others serve all the time.
 func TestBadReleaseOnAServer(t *testing.T) {
 	t.Parallel()
-	for _, c := range some(1, []badServer{
+	for _, c := range labtest.Some(1, []badServer{
 		{"first", bad.NoStart, 0, false, 3},
 		{"middle", bad.KubeletNever, 1, false, 3},
 		{"last", bad.DiesAfter, 2, false, 3},

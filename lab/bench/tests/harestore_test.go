@@ -19,7 +19,7 @@ func TestRestoreOfServers(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 2}, overSSH)
 	x.meets()
-	for _, restores := range some(1, [][]func(){
+	for _, restores := range labtest.Some(1, [][]func(){
 		{x.restoresAllServers, x.restoresAfterAKill},
 		{x.restoresWithoutTheDead, x.restoresTheLastServer},
 	}) {

@@ -121,7 +121,7 @@ func (x *box) killedBetweenServers() {
 // comes back by itself, also where the other one has no majority without it.
 func TestServersWithoutCoordinator(t *testing.T) {
 	t.Parallel()
-	for _, servers := range some(1, []int{2, 3}) {
+	for _, servers := range labtest.Some(1, []int{2, 3}) {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
 			x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: servers}, overSSH)
 			x.meets()

@@ -43,7 +43,7 @@ func TestRestoreHazard(t *testing.T) {
 	t.Parallel()
 	totals := hazardTotals{left: map[string]int{}}
 	t.Run("points", func(t *testing.T) {
-		for _, d := range some(1, datastores) {
+		for _, d := range labtest.Some(1, datastores) {
 			t.Run(d.String(), func(t *testing.T) {
 				t.Parallel()
 				opt := imaged
@@ -93,7 +93,7 @@ func (h *hazardTotals) print(t *testing.T) {
 	t.Logf("restore hazard: %d kill points, %d booted into the cluster that was to come; empty clusters and hangs: %d",
 		h.points, h.good, h.points-h.good)
 	t.Logf("restore hazard: %d states of the disk at the kill: %s", len(parts), strings.Join(parts, "; "))
-	if want := 2 * len(some(1, datastores)) * len(some(3, hazardNumbers())); h.points != want {
+	if want := 2 * len(labtest.Some(1, datastores)) * len(labtest.Some(1, hazardNumbers())); h.points != want {
 		t.Errorf("%d kill points of %d were made", h.points, want)
 	}
 	half := 0
@@ -103,7 +103,7 @@ func (h *hazardTotals) print(t *testing.T) {
 		}
 	}
 	// A few points say nothing of how well the moments are chosen.
-	if _, isSample := sampleSeed(); !isSample && h.good > 0 && half*2 < h.points {
+	if _, isSample := labtest.SampleSeed(); !isSample && h.good > 0 && half*2 < h.points {
 		t.Errorf("%d of %d kills hit an exchange that was under way: the moments are badly chosen", half, h.points)
 	}
 }
@@ -124,7 +124,7 @@ func (h *hazard) points(what string) {
 	h.up()
 	calm := take(t, h.c)
 	t.Logf("undisturbed, the %s takes the boot unit %s", what, length.Round(time.Millisecond))
-	for _, i := range some(3, hazardNumbers()) {
+	for _, i := range labtest.Some(1, hazardNumbers()) {
 		_, part := math.Modf(0.5 + float64(i)*math.Phi)
 		delay := time.Duration(part * float64(length))
 		good := t.Run(fmt.Sprintf("%s, %02d of %d, after %s", what, i+1, hazardPoints, delay.Round(time.Millisecond)), func(t *testing.T) {

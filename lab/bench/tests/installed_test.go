@@ -10,12 +10,12 @@ import (
 	"belay.dev/lab/bench/labtest"
 )
 
-// TestInstalledPackage: the package of `./dev dist` alone upgrades a server.
+// TestInstalledPackage: the package of `./dev dist` alone upgrades a server. In a sample it holds the programs under test.
 func TestInstalledPackage(t *testing.T) {
 	t.Parallel()
-	debs, err := filepath.Glob(filepath.Join(cache.Dir(), "packages/belay_*_amd64.deb"))
+	debs, err := filepath.Glob(filepath.Join(cache.Dir(), "package-under-test/belay_*_amd64.deb"))
 	if err != nil || len(debs) != 1 {
-		t.Fatalf("one package was expected, and there are %q (%v). Type: ./dev dist", debs, err)
+		t.Fatalf("one package was expected, and there are %q (%v). Type: ./dev test TestInstalledPackage", debs, err)
 	}
 	x := boxWithoutBelay(t)
 	x.copies(debs[0], "/root/belay.deb")

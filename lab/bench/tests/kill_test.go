@@ -38,7 +38,7 @@ func (x *box) killedAndResumed(script script, places []int) {
 	x.needCrash()
 	x.before = take(t, x.c)
 	x.save("base")
-	for _, record := range some(3, places) {
+	for _, record := range labtest.Some(1, places) {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("base")
@@ -157,7 +157,7 @@ func (x *box) killedOnTheWayBack(script script, places []int) {
 	t := x.t
 	x.needCrash()
 	x.soakSaved()
-	for _, record := range some(3, places) {
+	for _, record := range labtest.Some(1, places) {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("soak")
@@ -201,7 +201,7 @@ func TestPowerCutAtRecordsOfAPutBack(t *testing.T) {
 	x.needCrash()
 	_, script := x.scripts()
 	x.soakSaved()
-	for _, record := range some(2, script.places()) {
+	for _, record := range labtest.Some(1, script.places()) {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("soak")
@@ -218,7 +218,7 @@ func TestPowerCutAtRecordsOfAPutBack(t *testing.T) {
 	for d := 2 * time.Millisecond; d < 80*time.Millisecond; d += 4 * time.Millisecond {
 		delays = append(delays, d)
 	}
-	for _, delay := range some(2, delays) {
+	for _, delay := range labtest.Some(1, delays) {
 		t.Run(fmt.Sprintf("marker and %s", delay), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("soak")

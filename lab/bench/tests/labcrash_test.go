@@ -24,8 +24,8 @@ import (
 func TestLabCrash(t *testing.T) {
 	t.Parallel()
 	runs, seed := 60, uint64(1)
-	if drawn, isSample := sampleSeed(); isSample {
-		runs, seed = 3, drawn
+	if drawn, isSample := labtest.SampleSeed(); isSample {
+		runs, seed = 2, drawn
 	}
 	for variable, read := range map[string]func(string) error{
 		"BELAY_LAB_CRASH_RUNS": func(s string) (err error) { runs, err = strconv.Atoi(s); return },

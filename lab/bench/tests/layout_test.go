@@ -15,11 +15,11 @@ import (
 // TestTheDatastoreLiesWhereItWasPut shows the bench: K3s has the file open that
 // the layout names, on another file system, also after a boot.
 func TestTheDatastoreLiesWhereItWasPut(t *testing.T) {
-	for l, file := range map[layout.Layout]string{
+	for l, file := range labtest.SomeByName(1, map[layout.Layout]string{
 		layout.Linked:   layout.Directory + "/state.db",
 		layout.Mounted:  k3s.DataDir + "/server/db/state.db",
 		layout.Endpoint: layout.File,
-	} {
+	}) {
 		t.Run(string(l), func(t *testing.T) {
 			n := labtest.K3s(t, labtest.From, lab.Options{K3s: k3s.Options{Layout: l}})
 			open := labtest.Must(t, n, "sh", "-c", `for f in /proc/[0-9]*/fd/*; do readlink "$f"; done 2>/dev/null | sort -u`)

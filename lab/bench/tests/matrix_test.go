@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"belay.dev/lab/bench/k3s"
+	"belay.dev/lab/bench/labtest"
 )
 
 // place is where a run takes place: what the server stores its data in, and
@@ -31,10 +32,10 @@ var (
 // oracle is exact after each.
 func TestMatrix(t *testing.T) {
 	t.Parallel()
-	for _, p := range some(1, places) {
+	for _, p := range labtest.Some(1, places) {
 		t.Run(p.String(), func(t *testing.T) {
 			t.Parallel()
-			for _, row := range some(2, badReleases) {
+			for _, row := range labtest.Some(1, badReleases) {
 				t.Run(row.name(), func(t *testing.T) {
 					t.Parallel()
 					row.goesBackByItself(t, p)

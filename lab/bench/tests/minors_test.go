@@ -41,7 +41,7 @@ func need(t *testing.T, tags ...string) {
 // nothing on the way.
 func TestAlongTheMinors(t *testing.T) {
 	t.Parallel()
-	for _, datastore := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
+	for _, datastore := range labtest.Some(1, []k3s.Datastore{k3s.SQLite, k3s.Etcd}) {
 		t.Run(datastore.String(), func(t *testing.T) {
 			t.Parallel()
 			alongTheMinors(t, datastore)

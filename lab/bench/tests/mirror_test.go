@@ -123,7 +123,7 @@ func (x *box) placed(content []byte) (string, error) {
 func upgradesAfterLies(t *testing.T, p place) {
 	x := newBoxOver(t, lab.Options{Datastore: p.datastore}, p.link)
 	m := x.listen()
-	for _, l := range some(3, lies) {
+	for _, l := range labtest.Some(3, lies) {
 		t.Run(l.name, func(t *testing.T) {
 			y := x.on(t)
 			y.refuses(m, l)

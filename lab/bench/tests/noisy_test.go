@@ -65,7 +65,7 @@ func TestQuietUpgrades(t *testing.T) {
 	}
 	x := newBoxOf(t, labtest.To, lab.Options{}, "")
 	x.save("before")
-	for n := range 10 {
+	for n := range labtest.Some(1, make([]struct{}, 10)) {
 		x.reset("before")
 		r := x.run(0, "upgrade", "--to", "v1.36.3+k3s2", "--soak", "20s", "--yes")
 		for _, e := range r.Report.Changes.NewErrors {

@@ -69,7 +69,7 @@ func TestOrdinaryServers(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
 	x.save("base")
-	for _, row := range some(2, ordinaryServers) {
+	for _, row := range labtest.Some(1, ordinaryServers) {
 		t.Run(row.name, func(t *testing.T) {
 			y := x.on(t)
 			y.reset("base")

@@ -107,7 +107,7 @@ func TestOwnChecks(t *testing.T) {
 		t.Fatalf("K3s was touched: %s, and now %s", life, now)
 	}
 
-	for _, c := range some(1, checks) {
+	for _, c := range labtest.Some(1, checks) {
 		x.offer(release.Default())
 		r := x.run(3, append(upgrade, x.asks(c.later))...)
 		if r.Report.State() != "restored" {

@@ -121,7 +121,7 @@ func TestServersFollowAPolicy(t *testing.T) {
 // TestPolicyByTheTimer: nobody types anything after `belay auto enable`, although the power fails in the middle of the run.
 func TestPolicyByTheTimer(t *testing.T) {
 	t.Parallel()
-	for _, step := range []string{"n1.stop", "n1.start", "n1.soak"} {
+	for _, step := range labtest.Some(1, []string{"n1.stop", "n1.start", "n1.soak"}) {
 		t.Run(step, func(t *testing.T) {
 			u := newUnattended(t, labtest.From, lab.Options{})
 			u.types("rm " + byTheTest)

@@ -28,7 +28,7 @@ var postureHoles = []struct {
 // it, and the old version is back.
 func TestPostureTakesAReleaseBack(t *testing.T) {
 	t.Parallel()
-	for _, hole := range postureHoles {
+	for _, hole := range labtest.Some(1, postureHoles) {
 		t.Run(string(hole.kind), func(t *testing.T) {
 			t.Parallel()
 			x := newBoxOver(t, lab.Options{}, os.Getenv("BELAY_LAB_LINK"))

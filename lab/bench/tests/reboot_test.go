@@ -59,7 +59,7 @@ func TestRebootInAnUpgrade(t *testing.T) {
 	x := newBox(t, lab.Options{})
 	x.before = take(t, x.c)
 	x.save("base")
-	for _, row := range some(1, reboots) {
+	for _, row := range labtest.Some(1, reboots) {
 		t.Run(row.name(), func(t *testing.T) {
 			y := x.on(t)
 			y.reset("base")

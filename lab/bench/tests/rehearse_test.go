@@ -232,7 +232,7 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 	x.hasAWidget()
 	life := x.life()
 	onlyOld := `{name: stock, clone: true, within: 15s, command: [sh, -c, "k3s kubectl get --raw /version | grep -F ` + labtest.From + `"]}`
-	for _, row := range some(2, []struct {
+	for _, row := range labtest.Some(1, []struct {
 		spec         bad.Spec
 		words, check string
 	}{

@@ -15,8 +15,8 @@ func TestRehearsalLeavesNothing(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk}, local)
 	steps := strings.Fields("clone fence stage baseline stop keep swap start gate soak back.stop back.put-back back.start back.gate")
-	for _, step := range some(1, steps) {
-		for _, fault := range []string{"belay", "helper", "power"} {
+	for _, step := range labtest.Some(1, steps) {
+		for _, fault := range labtest.Some(1, []string{"belay", "helper", "power"}) {
 			t.Run(step+"="+fault, func(t *testing.T) {
 				x.on(t).losesItsRehearsal(step, fault)
 			})

@@ -10,35 +10,40 @@ import (
 	"belay.dev/lab/bench/labtest"
 )
 
-// TestBegunByAReleaseInACluster: 6013cfd3 begins the upgrade of a server and an
+// TestBegunByAReleaseInACluster: a released commit begins the upgrade of a server and an
 // agent, and is killed while the agent is down. This build reads that run,
 // finishes it and takes it back. It also turns such a run around.
 func TestBegunByAReleaseInACluster(t *testing.T) {
 	t.Parallel()
-	x := newBoxOver(t, lab.Options{Agents: 1}, local)
+	for _, r := range []struct{ commit, folder string }{{"6013cfd3", "for-clusters"}, {"eb1d5733", "encrypting"}} {
+		t.Run(r.commit, func(t *testing.T) { newBoxOver(t, lab.Options{Agents: 1}, local).goesOnAfter(r.folder) })
+	}
+}
+
+func (x *box) goesOnAfter(folder string) {
 	x.meets()
 
-	run := x.leftByTheRelease()
+	run := x.leftByTheRelease(folder)
 	x.run(0, "resume")
 	x.allRun(labtest.To, labtest.To)
 	x.run(0, "journal", "verify", run)
 	x.run(0, "rollback", run, "--soak", "1s", "--discard-writes-since", x.since("rollback", run))
 	x.allRun(labtest.From, labtest.From)
 
-	x.leftByTheRelease()
+	x.leftByTheRelease(folder)
 	x.run(3, "rollback")
 	x.allRun(labtest.To, labtest.From)
 }
 
 // leftByTheRelease returns the run, and leaves this build installed.
-func (x *box) leftByTheRelease() string {
+func (x *box) leftByTheRelease(folder string) string {
 	t := x.t
 	t.Helper()
 	program, helper, err := belay.Built()
 	if err != nil {
 		t.Fatal(err)
 	}
-	released := filepath.Join(filepath.Dir(program), "released/for-clusters")
+	released := filepath.Join(filepath.Dir(program), "released", folder)
 	if err := x.n.InstallBelay(t.Context(), released+"/belay", released+"/belay-helper"); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 // with the present back as it was, and restored again for good.
 func TestRestoreOfABackup(t *testing.T) {
 	t.Parallel()
-	for _, d := range []k3s.Datastore{k3s.SQLite, k3s.Etcd} {
+	for _, d := range labtest.Some(1, []k3s.Datastore{k3s.SQLite, k3s.Etcd}) {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
 			restoresABackup(t, d)

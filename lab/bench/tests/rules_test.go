@@ -27,7 +27,7 @@ disable: [coredns, servicelb, traefik, local-storage, metrics-server, teapot]
 docker: true
 flannel-backend: wireguard
 helm-job-image: registry.example/klipper-helm:v0.9
-server: https://192.0.2.1:6443
+server: https://n1:6443
 pause-image: registry.example/pause:3.6
 system-default-registry: registry.example
 rootless: true

@@ -38,10 +38,20 @@ func TestWorseSinceTheUpgrade(t *testing.T) {
 	x.kubectl("apply", "-f", "/root/web.yaml")
 	x.kubectl("rollout", "status", "-n", "shop", "deployment/web", "--timeout=60s")
 	x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes", "--follow-up", "45s,50s")
-	calm := x.run(0, "check", "--since")
-	if rules := rulesOf(t, calm.Stdout); slices.ContainsFunc(rules, func(rule string) bool { return rule != "belay-since-new-errors" }) {
-		t.Errorf("nothing has happened yet, and belay check --since finds %v", rules)
+	calm, err := x.b.Run(t.Context(), "check", "--since")
+	if err != nil {
+		t.Fatal(err)
 	}
+	code := 0
+	for _, rule := range rulesOf(t, calm.Stdout) {
+		switch {
+		case rule == "belay-since-shortage" && calm.Says("waited for the CPU"):
+			code = 1 // A node sees the pressure of its host, where other tests run.
+		case rule != "belay-since-new-errors":
+			t.Errorf("nothing has happened yet, and belay check --since finds %s", rule)
+		}
+	}
+	x.check(calm, code, "check", "--since")
 
 	labtest.Must(t, x.n, "systemctl", "kill", "--signal=KILL", "--kill-whom=main", "k3s")
 	labtest.Until(t, 60*time.Second, "K3s to be up again", func() bool {

@@ -43,7 +43,7 @@ func TestK3sTellsWhatBelayReads(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
 	x.save("base")
-	for name, files := range written {
+	for name, files := range labtest.SomeByName(2, written) {
 		t.Run(name, func(t *testing.T) {
 			y := x.on(t)
 			y.reset("base")

@@ -17,9 +17,10 @@ import (
 )
 
 // With -icount the machine's clock counts instructions while it works, so a slow host lets none of its deadlines pass.
+// With cx16, QEMU 7.2 can leave wrong flags after cmpxchg16b, and the kernel panics.
 const hardware = `-accel tcg -icount shift=0 -smp 1 -m 1024 -nodefaults -display none -nic none -kernel grub.img
 	-drive if=none,id=system,file=system.img,format=raw,cache=unsafe -device nvme,drive=system,serial=system,bootindex=1
-	-drive if=virtio,file=empty.img,format=raw,cache=unsafe -device virtio-rng -cpu qemu64,+rdrand
+	-drive if=virtio,file=empty.img,format=raw,cache=unsafe -device virtio-rng -cpu qemu64,+rdrand,-cx16
 	-chardev file,id=console,path=console,append=on -serial chardev:console
 	-chardev stdio,id=host -device virtio-serial,max_ports=2 -device virtserialport,chardev=host,name=host`
 

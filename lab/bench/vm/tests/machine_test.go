@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/stub/k3s"
 )
 
@@ -36,6 +37,7 @@ func TestVirtualMachine(t *testing.T) {
 		releases = append(releases, k3s.Release{Tag: fmt.Sprintf("v1.36.3+k3s%d", len(releases)+1), Kind: kind})
 		return releases[len(releases)-1]
 	}
+	kills := labtest.Some(2, kills)
 	next(k3s.Good)
 	for _, k := range kills {
 		next(k.release)

@@ -1,0 +1,48 @@
+package labtest
+
+import (
+	"cmp"
+	"hash/crc32"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+)
+
+// SampleSeed reads BELAY_LAB_SAMPLE, by which `./dev test --all` and the shares keep each test short.
+func SampleSeed() (seed uint64, isSample bool) {
+	seed, err := strconv.ParseUint(os.Getenv("BELAY_LAB_SAMPLE"), 10, 64)
+	return seed, err == nil
+}
+
+// Some returns the rows of a table. A sample has only n of them, in their order.
+func Some[Row any](n int, rows []Row) []Row { return draw(n, rows) }
+
+// SomeByName is Some for a table whose rows have names.
+func SomeByName[Name cmp.Ordered, Row any](n int, rows map[Name]Row) map[Name]Row {
+	drawn := map[Name]Row{}
+	for _, name := range draw(n, slices.Sorted(maps.Keys(rows))) {
+		drawn[name] = rows[name]
+	}
+	return drawn
+}
+
+func draw[Row any](n int, rows []Row) []Row {
+	seed, isSample := SampleSeed()
+	if !isSample || n >= len(rows) {
+		return rows
+	}
+	// Each file draws for itself. Otherwise one seed would give all tests the same datastore.
+	_, file, _, _ := runtime.Caller(2)
+	stream := uint64(crc32.ChecksumIEEE([]byte(filepath.Base(file)))) + uint64(len(rows))
+	places := rand.New(rand.NewPCG(seed, stream)).Perm(len(rows))[:n]
+	slices.Sort(places)
+	var drawn []Row
+	for _, place := range places {
+		drawn = append(drawn, rows[place])
+	}
+	return drawn
+}

@@ -1,0 +1,23 @@
+package labtest
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+)
+
+func TestSeedsReachEveryRowAndRepeatTheirChoice(t *testing.T) {
+	rows, reached := []int{1, 2, 3, 4, 5, 6, 7}, map[int]bool{}
+	for seed := range 50 {
+		t.Setenv("BELAY_LAB_SAMPLE", strconv.Itoa(seed))
+		drawn := Some(2, rows)
+		if len(drawn) != 2 || drawn[0] >= drawn[1] || !slices.Equal(drawn, Some(2, rows)) {
+			t.Fatalf("seed %d draws %v", seed, drawn)
+		}
+		reached[drawn[0]], reached[drawn[1]] = true, true
+	}
+	t.Setenv("BELAY_LAB_SAMPLE", "")
+	if len(reached) != len(rows) || !slices.Equal(Some(2, rows), rows) {
+		t.Errorf("the seeds reach %v, and without one the rows are %v", reached, Some(2, rows))
+	}
+}
