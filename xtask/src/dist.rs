@@ -25,7 +25,7 @@ const MAX_BELAY: u64 = 35_000_000;
 /// The oldest glibc on which `belay` starts: that of RHEL 8.
 const GLIBC: (u32, u32) = (2, 28);
 
-const USAGE: &str = "usage: cargo xtask dist [--out DIR] [amd64] [arm64] [armhf]";
+const USAGE: &str = "usage: cargo xtask dist [--out DIR] [amd64] [arm64] [armhf] | --deb-of PROGRAMS DIR";
 
 /// Builds both programs for each machine, proves their sizes and what they link, and writes tarballs, debs, SBOMs and sums to `--out`,
 /// by default `packages` in cargo's target directory (its `dist` is cargo's own, named after the profile).
@@ -35,6 +35,11 @@ const USAGE: &str = "usage: cargo xtask dist [--out DIR] [amd64] [arm64] [armhf]
 pub fn run(arguments: &[String]) -> Result<String, String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let own = Machine::own().ok_or("packages are not made on a machine that none is made for")?;
+    if let [option, programs, out] = arguments
+        && option == "--deb-of"
+    {
+        return deb_of(&root, own, Path::new(programs), Path::new(out));
+    }
     let (out, machines) = asked_for(arguments)?;
     let target_dir = sbom::Metadata::read(&root, own.target)?.target_directory();
     let out = out.unwrap_or_else(|| target_dir.join("packages"));
@@ -81,6 +86,16 @@ pub fn run(arguments: &[String]) -> Result<String, String> {
     let sums = sums(&out)?;
     write(&out.join("sha256sums.txt"), sums.as_bytes())?;
     Ok(format!("{said}{}:\n{sums}", out.display()))
+}
+
+/// Packs programs that are built already, for a test of the package's layout.
+fn deb_of(root: &Path, own: Machine, programs: &Path, out: &Path) -> Result<String, String> {
+    let belay = programs.join("belay");
+    let pages = Pages::of(root, &belay)?;
+    let tree = Tree::of(&pages, own, &belay, &[(own, programs.join("belay-helper"))])?;
+    replace_dir(out)?;
+    deb::write(out, (env!("CARGO_PKG_VERSION"), own.debian), &tree, &Elf::read(&belay)?, epoch(root)?)?;
+    sums(out)
 }
 
 /// Where to, and for which machines: all of them, unless some are named.

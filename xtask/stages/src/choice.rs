@@ -1,37 +1,53 @@
 //! Chooses the stages of a call, and adds the builds that they need.
 
 use crate::lab;
-use crate::stage::{Stage, When};
+use crate::run::Outcome;
+use crate::stage::{Lane, Stage, When};
+use crate::verdict::Verdict;
 
-/// The stages of `./dev test`, and with `all` the long ones too.
-pub fn by_default(table: &[Stage], all: bool) -> Vec<Stage> {
-    let wanted = table.iter().filter(|stage| stage.when == When::Always || all && stage.when == When::All);
-    let mut chosen = with_needs(table, wanted.cloned());
+/// The stages of `./dev test`.
+pub fn by_default(table: &[Stage]) -> Vec<Stage> {
+    in_order_of_table(table, table.iter().filter(|stage| stage.when == When::Always).cloned())
+}
+
+/// The builds, then the tests of several servers, then those with agents, then the rest. Nothing else proves what the tests of
+/// clusters do, so an interrupted call should have run them.
+pub fn clusters_first(table: &[Stage], wanted: impl Iterator<Item = Stage>) -> Vec<Stage> {
+    let mut chosen = in_order_of_table(table, wanted);
+    chosen.sort_by_key(|it| (it.when != When::Needed, it.lane != Lane::Alone, it.when != When::All || it.weight == 1));
+    chosen
+}
+
+fn in_order_of_table(table: &[Stage], wanted: impl Iterator<Item = Stage>) -> Vec<Stage> {
+    let mut chosen = with_needs(table, wanted);
     chosen.sort_by_key(|stage| table.iter().position(|it| it.name == stage.name));
     chosen
 }
 
-/// On a fresh machine, each of these builds would use up a share before its test has ended.
-const LONGER_THAN_A_SHARE: [&str; 3] = ["packages", "qemu-and-kernels", "releases-of-all-minors"];
-
-fn fits_a_share(stage: &&Stage) -> bool {
-    stage.when == When::All && !stage.needs.iter().any(|need| LONGER_THAN_A_SHARE.contains(need))
-}
-
-/// The long stages, in an order that the seed decides. The first ones get their turn before the time is over.
-pub fn share(table: &[Stage], seed: u64) -> Vec<Stage> {
-    let mut long: Vec<Stage> = table.iter().filter(fits_a_share).cloned().collect();
-    let first = seed.checked_rem(long.len() as u64).and_then(|first| usize::try_from(first).ok());
+/// All long stages, from the one whose turn it is. A machine that has run no share yet goes by the seed.
+pub fn share(table: &[Stage], turn: Option<&str>, seed: u64) -> Vec<Stage> {
+    let mut long: Vec<Stage> = table.iter().filter(|stage| stage.when == When::All).cloned().collect();
+    let drawn = seed.checked_rem(long.len() as u64).and_then(|first| usize::try_from(first).ok());
+    let first = long.iter().position(|stage| Some(stage.name.as_str()) == turn).or(drawn);
     long.rotate_left(first.unwrap_or(0));
     with_needs(table, long.into_iter())
+}
+
+/// The first test of a share that has not passed. So a red one comes again until it is mended, and one that was cut off gets its time.
+pub fn next_share<'a>(share: &'a [Stage], outcomes: &[Outcome]) -> Option<&'a str> {
+    let has_passed = |name: &str| outcomes.iter().any(|it| it.name == name && it.verdict == Verdict::Passed);
+    share.iter().filter(|stage| stage.when == When::All).map(|stage| stage.name.as_str()).find(|name| !has_passed(name))
 }
 
 /// A name may also be that of a lab's subtest, such as `TestMatrix/etcd_local`.
 pub fn by_names(table: &[Stage], names: &[&str]) -> Result<Vec<Stage>, String> {
     let find = |name: &str| table.iter().find(|stage| stage.name == name);
-    let named = |name: &&str| match name.split_once('/') {
-        Some((test, _)) if test.starts_with("Test") && find(test).is_some() => Ok(lab::whole_test(name)),
-        _ => find(name).cloned().ok_or_else(|| format!("there is no stage `{name}`. Type: ./dev test --list")),
+    let named = |name: &&str| {
+        let stage = match name.split_once('/') {
+            Some((test, _)) if test.starts_with("Test") => find(test).map(|whole| lab::subtest(whole, name)),
+            _ => find(name).cloned(),
+        };
+        stage.ok_or_else(|| format!("there is no stage `{name}`. Type: ./dev test --list"))
     };
     Ok(with_needs(table, names.iter().map(named).collect::<Result<Vec<_>, _>>()?.into_iter()))
 }
@@ -56,7 +72,7 @@ mod tests {
     use super::*;
 
     fn table() -> Vec<Stage> {
-        crate::table::stages(&["TestAnsible".to_owned(), "TestMatrix".to_owned()])
+        crate::table::stages(&lab::tests(&crate::root()).unwrap())
     }
 
     fn names(stages: &[Stage]) -> Vec<&str> {
@@ -73,27 +89,39 @@ mod tests {
 
     #[test]
     fn the_default_builds_one_kubernetes_and_no_optimised_program() {
-        let chosen = by_default(&table(), false);
+        let chosen = by_default(&table());
         let builds: Vec<Stage> = chosen.into_iter().filter(|stage| stage.when == When::Needed).collect();
         assert_eq!(names(&builds), ["programs", "tools", "root", "root-of-debian-13", "releases", "lab-tests", "stub"]);
     }
 
     #[test]
-    fn a_share_begins_no_build_that_is_longer_than_itself() {
-        let tests = ["TestInstalledPackage", "TestMatrix", "TestPolicyClimbs"].map(str::to_owned);
-        let chosen = share(&crate::table::stages(&tests), 0);
-        let has = |name| names(&chosen).contains(&name);
-        assert_eq!(["TestMatrix", "packages", "releases-of-all-minors"].map(has), [true, false, false]);
-        assert!(!has("qemu-and-kernels"));
+    fn the_tests_of_clusters_come_first() {
+        let table = table();
+        let wanted = ["TestRebootOfServers", "TestDrain", "rust", "TestAnsible"];
+        let mut chosen = clusters_first(&table, table.iter().filter(|it| wanted.contains(&it.name.as_str())).cloned());
+        assert_eq!(names(&chosen.split_off(chosen.len() - 4)), wanted);
     }
 
     #[test]
-    fn every_long_stage_is_the_first_of_some_share() {
+    fn shares_go_through_all_long_stages_although_each_ends_only_one() {
         let table = table();
-        let is_shared = |stage: &&Stage| stage.when == When::All && stage.name != "virtual-machine";
-        let long: Vec<Stage> = table.iter().filter(is_shared).cloned().collect();
-        let first = |seed| share(&table, seed).into_iter().find(|stage| stage.when == When::All).unwrap();
-        let firsts: Vec<Stage> = (0..long.len() as u64).map(first).collect();
-        assert_eq!(names(&firsts), names(&long));
+        let mut long: Vec<String> = table.iter().filter(|it| it.when == When::All).map(|it| it.name.clone()).collect();
+        let (mut turn, mut passed) = (None, Vec::new());
+        for seed in 0..long.len() as u64 {
+            let stages = share(&table, turn.as_deref(), 7 + seed * 1000);
+            let tests = stages.iter().filter(|it| it.when == When::All).zip([Verdict::Passed, Verdict::CutOff]);
+            let ended = |(it, verdict): (&Stage, _)| Outcome {
+                name: it.name.clone(),
+                verdict,
+                tally: crate::verdict::Tally::default(),
+                took: std::time::Duration::ZERO,
+                log: "".into(),
+            };
+            let outcomes: Vec<Outcome> = tests.map(ended).collect();
+            passed.push(outcomes[0].name.clone());
+            turn = next_share(&stages, &outcomes).map(str::to_owned);
+        }
+        long.rotate_left(7);
+        assert_eq!(passed, long);
     }
 }

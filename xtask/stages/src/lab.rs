@@ -17,24 +17,39 @@ const SCENARIOS: [(When, &str, &str); 8] = [
     (When::Named, "three-servers", "TestServersWithChangedCharts/upgrade_1"),
 ];
 
-/// How the names of tests begin that need the machine for themselves: those with several servers, and those whose visitor must
-/// not lose one question.
-const ALONE: [&str; 6] = [
-    "TestServer",
-    "TestBadReleaseOnAServer",
-    "TestRestoreOfServers",
-    "TestSlowLine",
-    "TestImagesThat",
-    "TestKillInTheExchange",
-];
+/// How the names of tests begin that need the machine for themselves, besides those that ask for `Servers:`. These have several servers
+/// too, or a visitor that must not lose one question.
+const ALONE: [&str; 5] =
+    ["TestServer", "TestBadReleaseOnAServer", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
+
+/// The same for tests with several nodes, besides those that ask for `Agents:`.
+const HEAVY: [&str; 4] = ["TestCluster", "TestBadReleaseOnTheFirstAgent", "TestRings", "TestDrain"];
+
+/// The files whose tests try the lab and its K3s, and run no Belay.
+const WITHOUT_BELAY: [&str; 9] =
+    ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
+
+/// What tests put on their nodes, or type from.
+const READ_BY_TESTS: [&str; 7] =
+    ["README.md", "ansible/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
+
+/// A test function.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Test {
+    name: String,
+    /// Without `_test.go`.
+    file: String,
+    source: String,
+}
 
 /// The builds that only some tests need.
-const ALSO_NEEDED: [(&str, &[&str]); 7] = [
+const ALSO_NEEDED: [(&str, &[&str]); 8] = [
+    ("released-encrypting", &["TestBegunByAReleaseInACluster"]),
     ("root-of-debian-13", &["TestRehearsal"]),
     ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
     ("ansible", &["TestAnsible", "TestAnsibleWithAnAgent"]),
     ("monitoring", &["TestAlertRules", "TestPrometheus"]),
-    ("packages", &["TestInstalledPackage"]),
+    ("package-under-test", &["TestInstalledPackage"]),
     ("cargo-install", &["TestInstalledByCargo"]),
     (
         "releases-of-all-minors",
@@ -49,52 +64,76 @@ const ALSO_NEEDED: [(&str, &[&str]); 7] = [
     ),
 ];
 
-/// The scenarios upgrade within one minor version, so that one build of Kubernetes is enough.
-pub fn scenarios() -> Vec<Stage> {
+/// The scenarios upgrade within one minor version, so that one build of Kubernetes is enough. They run beside the compilers, so
+/// only two at once.
+pub fn scenarios(tests: &[Test]) -> Vec<Stage> {
     let within_a_minor = r#"[ -n "${BELAY_LAB_RELEASES:-}" ] || export BELAY_LAB_FROM=v1.36.2+k3s1; "#;
-    let scenario = |(when, name, test): (When, &str, &str)| {
-        let mut stage = stage(when, name, test);
+    let scenario = |(when, name, row): (When, &str, &str)| {
+        let mut stage = subtest(&stage(tests.iter().find(|it| row.split('/').next() == Some(&it.name))?), row);
         stage.command.insert_str(0, within_a_minor);
-        stage
+        Some(Stage { when, name: name.to_owned(), weight: stage.lane.width().div_ceil(2), ..stage })
     };
-    SCENARIOS.into_iter().map(scenario).collect()
+    SCENARIOS.into_iter().filter_map(scenario).collect()
 }
 
-/// A test, or one of its subtests, across a minor version.
-pub fn whole_test(test: &str) -> Stage {
-    stage(When::All, test, test).after(&["releases-of-two-minors"])
+/// A test across a minor version.
+pub fn whole_test(test: &Test) -> Stage {
+    stage(test).after(&["releases-of-two-minors"])
 }
 
-fn stage(when: When, name: &str, test: &str) -> Stage {
-    let lane = if ALONE.iter().any(|begin| test.starts_with(begin)) { Lane::Alone } else { Lane::Lab };
+/// One row of a test. A sample might not have it.
+pub fn subtest(whole: &Stage, row: &str) -> Stage {
+    let command = format!("unset BELAY_LAB_SAMPLE; {}", command(row));
+    Stage { name: row.to_owned(), proof: Proof::Named(row.to_owned()), command, ..whole.clone() }
+}
+
+fn stage(Test { name, file, source }: &Test) -> Stage {
+    let is_among = |names: &[&str]| names.iter().any(|begin| name.starts_with(begin));
+    let (lane, weight) = if is_among(&ALONE) || source.contains("Servers: ") {
+        (Lane::Alone, 1)
+    } else if is_among(&HEAVY) || source.contains("Agents: ") {
+        (Lane::Lab, 2)
+    } else {
+        (Lane::Lab, 1)
+    };
+    let stage = Stage { weight, ..Stage::new(When::All, name, lane, Proof::Named(name.clone()), &command(name)) };
+    let stage = if WITHOUT_BELAY.contains(&file.as_str()) {
+        stage.reading(&[])
+    } else {
+        stage.reading(&READ_BY_TESTS).after(&["programs"])
+    };
+    let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&name.as_str())).map(|(need, _)| *need);
+    stage.after(&["root", "releases", "lab-tests"]).after(&more.collect::<Vec<_>>())
+}
+
+fn command(test: &str) -> String {
     let pattern: Vec<String> = test.split('/').map(|part| format!(r"^\Q{}\E$", part.replace('\'', r"'\''"))).collect();
-    let command = format!(
+    format!(
         r#"cd lab/bench/tests; exec "$BIN/lab-tests" -test.v -test.parallel 1 -test.timeout 3h -test.run '{}'"#,
         pattern.join("/")
-    );
-    let function = test.split('/').next().unwrap_or(test);
-    let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&function)).map(|(need, _)| *need);
-    Stage::new(when, name, lane, Proof::Named(test.to_owned()), &command)
-        .after(&["programs", "root", "releases", "lab-tests"])
-        .after(&more.collect::<Vec<_>>())
+    )
 }
 
-/// Reads the names of all tests from their source, so that a new one is a stage at once.
-pub fn test_names(root: &Path) -> Result<Vec<String>, String> {
+/// Reads all tests from their source, so that a new one is a stage at once.
+pub fn tests(root: &Path) -> Result<Vec<Test>, String> {
     let folder = root.join("lab/bench/tests");
     let unread = |error: std::io::Error| format!("could not read {}: {error}", folder.display());
-    let mut names = Vec::new();
+    let mut tests = Vec::new();
     for entry in std::fs::read_dir(&folder).map_err(unread)? {
-        let path = entry.map_err(unread)?.path();
-        if path.to_string_lossy().ends_with("_test.go") {
-            let source = std::fs::read_to_string(path).map_err(unread)?;
-            let functions = source.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
-            let tests = functions.filter(|(name, rest)| name.starts_with("Test") && rest.contains("*testing.T"));
-            names.extend(tests.map(|(name, _)| name.to_owned()));
+        let entry = entry.map_err(unread)?;
+        if let Some(file) = entry.file_name().to_string_lossy().strip_suffix("_test.go") {
+            let text = std::fs::read_to_string(entry.path()).map_err(unread)?;
+            let functions = text.split("\nfunc ").filter_map(|function| function.split_once('('));
+            let found = functions.filter(|(name, _)| name.starts_with("Test") && *name != "TestMain");
+            tests.extend(found.map(|(name, source)| Test {
+                name: name.into(),
+                file: file.into(),
+                source: source.into(),
+            }));
         }
     }
-    names.sort();
-    Ok(names)
+    tests.sort();
+    Ok(tests)
 }
 
 #[cfg(test)]
@@ -103,7 +142,7 @@ mod tests {
 
     #[test]
     fn every_test_that_a_table_names_exists() {
-        let names = test_names(&crate::root()).unwrap();
+        let names: Vec<String> = tests(&crate::root()).unwrap().into_iter().map(|it| it.name).collect();
         let named = ALSO_NEEDED.iter().flat_map(|(_, tests)| *tests).chain(SCENARIOS.iter().map(|(.., test)| test));
         for test in named {
             assert!(names.iter().any(|name| test.split('/').next() == Some(name)), "{test}");
@@ -116,5 +155,13 @@ mod tests {
         let named: Vec<&str> = SCENARIOS.iter().filter(|it| it.0 == When::Named).map(|it| it.1).collect();
         let ci = std::fs::read_to_string(crate::root().join(".ci/run")).unwrap();
         assert!(ci.lines().any(|line| line.trim() == format!("./dev test {}", named.join(" "))), "{ci}");
+    }
+
+    #[test]
+    fn the_tests_of_the_lab_itself_run_no_belay() {
+        for file in WITHOUT_BELAY {
+            let text = std::fs::read_to_string(crate::root().join(format!("lab/bench/tests/{file}_test.go"))).unwrap();
+            assert!(!["bench/belay\"", "Box", "newUnattended"].iter().any(|word| text.contains(word)), "{file}");
+        }
     }
 }

@@ -3,22 +3,24 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "this program's output is for the terminal")]
 
 mod choice;
+mod inputs;
 mod lab;
+mod results;
 mod run;
 mod schedule;
 mod show;
 mod stage;
+mod suite;
 mod table;
 mod verdict;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Instant;
 
-use crate::run::Event;
 use crate::stage::{Stage, When};
+use crate::suite::Suite;
 
-const USAGE: &str = "usage: ./dev test [--all | --share | --list | NAME…]";
+const USAGE: &str = "usage: ./dev test [--all [--exhaustive] | --status [--exhaustive] | --share | --list | NAME…]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -34,39 +36,27 @@ fn main() -> ExitCode {
 
 /// Returns whether nothing failed.
 fn call(arguments: &[&str]) -> Result<bool, String> {
-    let table = table::stages(&lab::test_names(&root())?);
-    let seed: u64 = variable("BELAY_SEED")?.parse().map_err(|_| "BELAY_SEED must be a whole number")?;
-    let stages = match arguments {
-        ["test"] => choice::by_default(&table, false),
-        ["test", "--all"] => choice::by_default(&table, true),
-        ["test", "--share"] => choice::share(&table, seed),
-        ["test", "--list"] => {
-            table.iter().for_each(list);
-            return Ok(true);
-        }
-        ["test" | "build", names @ ..] if !names.iter().any(|name| name.starts_with('-')) => {
-            choice::by_names(&table, names)?
-        }
-        _ => return Err(USAGE.to_owned()),
+    let suite = Suite {
+        table: table::stages(&lab::tests(&root())?),
+        root: root(),
+        cache: variable("BELAY_CACHE")?.into(),
+        seed: variable("BELAY_SEED")?.parse().map_err(|_| "BELAY_SEED must be a whole number")?,
+        sample: variable("BELAY_LAB_SAMPLE").ok().filter(|seed| !seed.is_empty()),
     };
-    let (began, is_test) = (Instant::now(), arguments.first() == Some(&"test"));
-    let logs = PathBuf::from(variable("BELAY_CACHE")?).join("logs");
-    let outcomes = run::run(stages, &logs, arguments.contains(&"--share"), |event| match event {
-        Event::Ended(outcome) if outcome.tally.failed > 0 => {
-            eprintln!("{}\n{}", show::row(outcome), show::end_of_log(outcome))
+    Ok(match arguments {
+        ["test"] => suite.test(choice::by_default(&suite.table)),
+        ["test", "--all"] | ["test", "--all", "--exhaustive"] => suite.test_all(),
+        ["test", "--status"] | ["test", "--status", "--exhaustive"] => suite.status(),
+        ["test", "--share"] => suite.test_share()?,
+        ["test", "--list"] => {
+            suite.table.iter().for_each(list);
+            true
         }
-        // A build that was up to date is no news.
-        Event::Ended(outcome) if is_test || outcome.took.as_secs() >= 10 => eprintln!("{}", show::row(outcome)),
-        Event::Ended(_) => {}
-        Event::Running(names) => {
-            eprintln!("·       {:>6}  still running: {}", show::time(began.elapsed()), names.join(", "))
-        }
-    });
-    if is_test {
-        let sample = variable("BELAY_LAB_SAMPLE").map(|seed| format!("BELAY_LAB_SAMPLE={seed} ")).unwrap_or_default();
-        println!("{}", show::summary(&outcomes, began.elapsed(), &format!("BELAY_SEED={seed} {sample}./dev test")));
-    }
-    Ok(outcomes.iter().all(|outcome| outcome.tally.failed == 0))
+        _ if arguments.iter().any(|name| name.starts_with('-')) => return Err(USAGE.to_owned()),
+        ["test", names @ ..] => suite.test(choice::by_names(&suite.table, names)?),
+        ["build", names @ ..] => suite.build(choice::by_names(&suite.table, names)?),
+        _ => return Err(USAGE.to_owned()),
+    })
 }
 
 fn list(stage: &Stage) {

@@ -10,7 +10,7 @@ use crate::schedule::{self, Next, State};
 use crate::stage::{Lane, Proof, Stage};
 use crate::verdict::{self, Tally, Verdict};
 
-/// How long a share runs at most, and for how much of that time it still begins stages.
+/// How long a share runs, and for how much of that time it still begins stages. Its first test and the builds for it have no limit.
 const SHARE: Duration = Duration::from_secs(15 * 60);
 const SHARE_BEGINS: Duration = Duration::from_secs(8 * 60);
 /// How long a stage has to remove its nodes when it is cut off.
@@ -27,7 +27,7 @@ pub struct Outcome {
 }
 
 pub enum Event<'a> {
-    Ended(&'a Outcome),
+    Ended(&'a Stage, &'a Outcome),
     /// These stages run, and none has ended for a while.
     Running(Vec<&'a str>),
 }
@@ -37,16 +37,20 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
     let mut stages: Vec<(Stage, State)> = stages.into_iter().map(|stage| (stage, State::Waiting)).collect();
     let (began, (ends, ended), mut outcomes) = (Instant::now(), mpsc::channel(), Vec::new());
     let mut pending = 0;
+    let first_test = stages.iter().position(|(stage, _)| stage.proof != Proof::Build).unwrap_or(0);
     loop {
-        while let Some(next) = schedule::next(&stages, is_share).filter(|_| !is_share || began.elapsed() < SHARE_BEGINS)
-        {
+        while let Some(next) = schedule::next(&stages, is_share) {
             let (Next::Begin(place) | Next::GiveUp(place)) = next;
+            let is_limited = is_share && place > first_test;
+            if is_limited && began.elapsed() >= SHARE_BEGINS {
+                break;
+            }
             let Some((stage, state)) = stages.get_mut(place) else { break };
             *state = State::Running;
             pending += 1;
             let (stage, ends) = (stage.clone(), ends.clone());
             let log = logs.join(format!("{}.log", stage.name.replace('/', "-")));
-            let limit = is_share.then(|| SHARE.saturating_sub(began.elapsed() + GRACE));
+            let limit = is_limited.then(|| SHARE.saturating_sub(began.elapsed() + GRACE));
             std::thread::spawn(move || {
                 let begun = Instant::now();
                 let (verdict, tally) = match next {
@@ -65,10 +69,10 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
             continue;
         };
         pending -= 1;
-        if let Some((_, state)) = stages.get_mut(place) {
+        if let Some((stage, state)) = stages.get_mut(place) {
             *state = State::Ended(outcome.verdict);
+            tell(Event::Ended(stage, &outcome));
         }
-        tell(Event::Ended(&outcome));
         outcomes.push(outcome);
     }
 }

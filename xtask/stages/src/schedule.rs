@@ -19,8 +19,8 @@ pub enum Next {
 
 /// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
 pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
-    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage.lane);
-    if running().any(|lane| lane == Lane::Alone) {
+    let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage);
+    if running().any(|it| it.lane == Lane::Alone) {
         return None;
     }
     for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
@@ -28,12 +28,13 @@ pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
         if needs().any(|state| matches!(state, State::Ended(verdict) if verdict != Verdict::Passed)) {
             return Some(Next::GiveUp(place));
         }
-        let has_room =
-            running().filter(|lane| *lane == stage.lane || stage.lane == Lane::Alone).count() < stage.lane.width();
+        let rivals = running().filter(|it| it.lane == stage.lane || stage.lane == Lane::Alone);
+        let has_room = rivals.map(|it| it.weight).sum::<usize>() + stage.weight <= stage.lane.width();
         if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
             return Some(Next::Begin(place));
         }
-        if in_order {
+        // Later stages would keep the machine busy until all of them have ended.
+        if in_order || stage.lane == Lane::Alone {
             break;
         }
     }
@@ -63,8 +64,9 @@ mod tests {
 
     #[test]
     fn another_lane_overtakes_unless_the_order_counts() {
-        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), Some(Next::Begin(3)));
-        assert_eq!(with([Running, Waiting, Waiting, Waiting], true), None);
+        let done = Ended(Verdict::Passed);
+        assert_eq!(with([Running, Waiting, done, Waiting], false), Some(Next::Begin(3)));
+        assert_eq!(with([Running, Waiting, done, Waiting], true), None);
     }
 
     #[test]
@@ -73,5 +75,19 @@ mod tests {
         assert_eq!(with([done, done, Waiting, Running], false), None);
         assert_eq!(with([done, done, Running, Waiting], false), None);
         assert_eq!(with([done, done, Waiting, done], false), Some(Next::Begin(2)));
+    }
+
+    #[test]
+    fn nothing_overtakes_several_servers() {
+        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), None);
+    }
+
+    #[test]
+    fn a_heavy_stage_takes_more_of_its_lane() {
+        let lab = |weight, state| (Stage { weight, ..Stage::build("", Lane::Lab, "") }, state);
+        assert_eq!(
+            next(&[lab(Lane::Lab.width() - 1, Running), lab(2, Waiting), lab(1, Waiting)], false),
+            Some(Next::Begin(2))
+        );
     }
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use crate::results::{Record, Standing};
 use crate::run::Outcome;
+use crate::stage::Stage;
 use crate::verdict::{Tally, Verdict};
 
 /// How much of a failed stage's log is shown.
@@ -15,6 +17,7 @@ pub fn time(took: Duration) -> String {
 pub fn row(outcome: &Outcome) -> String {
     let verdict = match outcome.verdict {
         Verdict::Passed => "ok",
+        Verdict::PassedBefore => "was ok",
         Verdict::Failed => "FAILED",
         Verdict::RanNoTest => "NO TEST",
         Verdict::NotRun => "not run",
@@ -45,5 +48,27 @@ pub fn summary(outcomes: &[Outcome], took: Duration, repeat: &str) -> String {
     lines.push(
         Tally { passed: sum(|it| it.passed), failed: sum(|it| it.failed), skipped: sum(|it| it.skipped) }.to_string(),
     );
+    lines.join("\n")
+}
+
+/// A line for each stage that is not green, the red ones first, and the totals.
+pub fn status(standings: &[(Stage, Standing, Option<Record>)]) -> String {
+    let words = [
+        (Standing::Red, "red"),
+        (Standing::NeverRun, "never run"),
+        (Standing::Stale, "stale"),
+        (Standing::Green, "green"),
+    ];
+    let (mut lines, mut totals) = (Vec::new(), Vec::new());
+    for (standing, word) in words {
+        let these = || standings.iter().filter(|it| it.1 == standing);
+        totals.push(format!("{} {word}", these().count()));
+        lines.extend(these().filter(|_| standing != Standing::Green).map(|(stage, _, record)| match record {
+            Some(it) => format!("{word:<9} {:<48} {:>6} at {}, seed {}", stage.name, time(it.took), it.commit, it.seed),
+            None => format!("{word:<9} {}", stage.name),
+        }));
+    }
+    let next = if lines.is_empty() { "" } else { ". Next: ./dev test --all" };
+    lines.push(totals.join(", ") + next);
     lines.join("\n")
 }

@@ -8,6 +8,10 @@ pub struct Stage {
     pub lane: Lane,
     /// The builds that must have succeeded before it begins. They stand before it in the table.
     pub needs: Vec<&'static str>,
+    /// How the paths of its own inputs begin. Unless it names some, every file counts.
+    pub reads: Vec<&'static str>,
+    /// How many places of its lane it takes.
+    pub weight: usize,
     /// For bash, in the root of the repository. `./dev` sets its variables.
     pub command: String,
     pub proof: Proof,
@@ -34,19 +38,18 @@ pub enum Lane {
     Go,
     /// Downloads, which need no processor.
     Fetch,
-    /// Tests on lab nodes, which wait much of their time. Their writers and probes never pause, so more labs than
-    /// processors make all of them slower.
+    /// Tests on lab nodes. One with a single node needs about half a processor.
     Lab,
     /// Nothing else runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
     Alone,
 }
 
 impl Lane {
-    /// How many of its stages run at once.
+    /// How many places it has.
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Lab => 2,
+            Self::Lab => 4,
             Self::Fetch => 3,
         }
     }
@@ -73,7 +76,21 @@ impl Stage {
     }
 
     pub fn new(when: When, name: &str, lane: Lane, proof: Proof, command: &str) -> Self {
-        Self { name: name.to_owned(), when, lane, needs: Vec::new(), command: command.to_owned(), proof }
+        Self {
+            name: name.to_owned(),
+            when,
+            lane,
+            needs: Vec::new(),
+            reads: vec![""],
+            weight: 1,
+            command: command.to_owned(),
+            proof,
+        }
+    }
+
+    #[must_use]
+    pub fn reading(self, paths: &[&'static str]) -> Self {
+        Self { reads: paths.to_vec(), ..self }
     }
 
     #[must_use]

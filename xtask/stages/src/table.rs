@@ -15,14 +15,39 @@ const TWO_MINORS: &str = "v1.35.4+k3s1 v1.36.5+k3s1 v1.37.40+k3s1 v1.38.0+k3s1";
 const ALL_MINORS: &str = "v1.33.10+k3s1 v1.33.13+k3s1 v1.34.12+k3s1 v1.35.9+k3s1 v1.37.1+k3s1";
 const IN_DIST: &str = "-modfile=v1.36/deps.mod -tags v1.36";
 
-/// Returns all stages. `lab_tests` are the names of the lab's test functions.
-pub fn stages(lab_tests: &[String]) -> Vec<Stage> {
-    let of_lab = lab_tests.iter().map(|name| lab::whole_test(name));
-    [builds(), quick(), lab::scenarios(), long()].into_iter().flatten().chain(of_lab).collect()
+/// What the programs and the lab are made of.
+const RUST: &[&str] = &[
+    "Cargo.",
+    "rust-toolchain.toml",
+    ".cargo/",
+    "core/",
+    "edge/",
+    "face/",
+    "docs/auto/crd.yaml",
+    "xtask/src/",
+    "xtask/Cargo.toml",
+    "xtask/scripts/",
+];
+const BENCH: &[&str] = &["lab/bench/"];
+
+/// Returns all stages.
+pub fn stages(lab_tests: &[lab::Test]) -> Vec<Stage> {
+    let of_lab = lab_tests.iter().map(lab::whole_test);
+    [builds(), quick(), lab::scenarios(lab_tests), long()].into_iter().flatten().chain(of_lab).collect()
+}
+
+/// For bash: a size for `--all` and the shares, and one for `--exhaustive`.
+fn size(sample: &str, whole: &str) -> String {
+    format!(r#"$([ -n "${{BELAY_LAB_SAMPLE:-}}" ] && echo {sample} || echo {whole})"#)
 }
 
 fn builds() -> Vec<Stage> {
-    let releases = |tags| format!(r#"[ -n "${{BELAY_LAB_RELEASES:-}}" ] || lab/dist/build {tags}"#);
+    let of_rust = |name, command: &str| Stage::build(name, Cargo, command).reading(RUST);
+    let of_bench = |name, lane, command| Stage::build(name, lane, command).reading(BENCH);
+    let releases = |name, tags| {
+        let command = format!(r#"[ -n "${{BELAY_LAB_RELEASES:-}}" ] || lab/dist/build {tags}"#);
+        Stage::build(name, Go, &command).reading(&["lab/dist/"])
+    };
     // One test is named, so that the dependencies get the features that they have in all tests.
     let install = |to, features, programs: [&str; 2]| {
         let (bins, programs) = (programs.join(" --bin "), programs.join(","));
@@ -33,43 +58,44 @@ fn builds() -> Vec<Stage> {
     };
     let programs = |to, features| install(to, features, ["belay", "belay-helper"]);
     vec![
-        Stage::build("programs", Cargo, &programs("under-test", "")),
-        Stage::build("tools", Cargo, &install("under-test", "", ["belay-sim", "xtask"])),
-        Stage::build("root", Fetch, "go run -C lab/bench ./cmd/root"),
-        Stage::build("root-of-debian-13", Fetch, "go run -C lab/bench ./cmd/root -debian-13").after(&["root"]),
-        Stage::build("releases", Go, &releases(ONE_MINOR)),
-        Stage::build("lab", Go, r#"go build -C lab/bench -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
-        Stage::build("real-releases", Fetch, r#""$BIN/demo" --real --fetch"#).after(&["lab"]),
-        Stage::build("lab-tests", Go, r#"go test -C lab/bench -c -vet=off -o "$BIN/lab-tests" ./tests"#),
+        of_rust("programs", &programs("under-test", "")),
+        of_rust("tools", &install("under-test", "", ["belay-sim", "xtask"])),
+        of_bench("root", Fetch, "go run -C lab/bench ./cmd/root"),
+        of_bench("root-of-debian-13", Fetch, "go run -C lab/bench ./cmd/root -debian-13").after(&["root"]),
+        releases("releases", ONE_MINOR),
+        of_bench("lab", Go, r#"go build -C lab/bench -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
+        of_bench("real-releases", Fetch, r#""$BIN/demo" --real --fetch"#).after(&["lab"]),
+        of_bench("lab-tests", Go, r#"go test -C lab/bench -c -vet=off -o "$BIN/lab-tests" ./tests"#),
         // `answer` is the only file in its container image, so it is static.
-        Stage::build(
+        of_bench(
             "lab-tools",
             Go,
             r#"cd lab/bench; go build -o "$BIN/" ./cmd/{busy,check,cluster,gap,oracle,rehearse}
             CGO_ENABLED=0 go build -ldflags "-s -w" -o "$BIN/" ./cmd/answer"#,
         ),
-        Stage::build("stub", Go, "xtask/scripts/build-stub"),
-        Stage::build("releases-of-two-minors", Go, &releases(TWO_MINORS)),
-        Stage::build("releases-of-all-minors", Go, &releases(ALL_MINORS)),
-        Stage::build("programs-with-bugs", Cargo, &programs("mutants", WITH_BUGS)),
-        Stage::build("released-programs", Cargo, "xtask/scripts/build-released 6c6a90c released"),
-        Stage::build("released-for-clusters", Cargo, "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
-        Stage::build("released-encrypting", Cargo, "xtask/scripts/build-released eb1d5733 released/encrypting"),
-        Stage::build("simulator", Cargo, "cargo build --locked --release -p belay-sim --features mutants"),
-        Stage::build("optimised-programs", Cargo, "./dev build"),
-        Stage::build("packages", Cargo, "./dev dist"),
+        of_bench("stub", Go, "xtask/scripts/build-stub"),
+        releases("releases-of-two-minors", TWO_MINORS),
+        releases("releases-of-all-minors", ALL_MINORS),
+        of_rust("programs-with-bugs", &programs("mutants", WITH_BUGS)),
+        of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
+        of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
+        of_rust("released-encrypting", "xtask/scripts/build-released eb1d5733 released/encrypting"),
+        of_rust("simulator", "cargo build --locked --release -p belay-sim --features mutants"),
+        of_rust("optimised-programs", "./dev build"),
+        of_rust("packages", "./dev dist"),
+// The optimised packages take longer to build than all other tests take to run.
+of_rust("package-under-test", r#"to=$BELAY_CACHE/package-under-test; rm -rf "$to"
+            if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#).after(&["programs", "tools"]),
         // Unoptimised, so that it fits into a share. The packages have the optimised programs.
-        Stage::build(
-            "cargo-install",
-            Cargo,
+        of_rust("cargo-install",
             r#"rm -rf "$BELAY_CACHE/installed"; clone=$PWD; cd /
             cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),
-        Stage::build("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/bench ./cmd/root -kernels")
+        of_bench("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/bench ./cmd/root -kernels")
             .after(&["root-of-debian-13"]),
-        Stage::build("ansible", Fetch, "./dev install ansible"),
-        Stage::build("monitoring", Fetch, "./dev install monitoring"),
-        Stage::build("cargo-deny", Cargo, "./dev install cargo-deny"),
+        of_bench("ansible", Fetch, "./dev install ansible"),
+        of_bench("monitoring", Fetch, "./dev install monitoring"),
+        of_rust("cargo-deny", "./dev install cargo-deny"),
     ]
 }
 
@@ -81,7 +107,7 @@ fn kills(options: &str) -> String {
     format!(r#"xtask/scripts/kill-tests -seed "$BELAY_SEED" {options}"#)
 }
 
-fn power_cuts(cuts: u32) -> String {
+fn power_cuts(cuts: &str) -> String {
     format!(r#"xtask/scripts/power-cuts {cuts} "$BELAY_SEED""#)
 }
 
@@ -115,7 +141,7 @@ fn quick() -> Vec<Stage> {
             r#""$BIN/under-test/belay-sim" --schedules 1000 --seed "$BELAY_SEED""#,
         )
         .after(&["tools"]),
-        Stage::new(Always, "power-cuts", Cargo, Tests, &power_cuts(5)),
+        Stage::new(Always, "power-cuts", Cargo, Tests, &power_cuts("5")),
         Stage::new(Always, "network-share", Cargo, Tests, &cargo_test("--lib -- --ignored copy_backup::tests")),
         Stage::new(Always, "go", Go, Tests, &go_units),
         Stage::new(Always, "vet", Go, Check, "go vet -C lab/bench ./..."),
@@ -124,54 +150,71 @@ fn quick() -> Vec<Stage> {
 }
 
 fn long() -> Vec<Stage> {
-    let stub = &["programs", "stub"];
-    let simulate = |options| format!(r#""$CARGO_TARGET_DIR/release/belay-sim" {options}"#);
-    // A share takes a sample, as the lab's tests do.
-    let elsewhere = |layout| kills(&format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 100}}"));
+    let of_rust = |name, proof, command: &str| Stage::new(All, name, Cargo, proof, command).reading(RUST);
+    let simulate = |name, proof, options: &str| {
+        of_rust(name, proof, &format!(r#""$CARGO_TARGET_DIR/release/belay-sim" {options}"#)).after(&["simulator"])
+    };
     let model = "cargo test --locked --release -p belay-engine --test engine -- --ignored --nocapture --test-threads 1";
-    let clusters = "BELAY_SCHEDULES=20000 BELAY_AGENTS=500 cargo test --locked --release -p belay-sim --features mutants --test clusters -- --nocapture";
+    let clusters = format!(
+        "BELAY_SCHEDULES={} BELAY_AGENTS={} cargo test --locked --release -p belay-sim --features mutants --test clusters -- --nocapture",
+        size("2000", "20000"),
+        size("100", "500")
+    );
     let properties = format!(r#"PROPTEST_RNG_SEED=$BELAY_SEED {}"#, cargo_test("--lib --bins --tests"));
     let inventories = format!(
         "PATH=$BELAY_CACHE/ansible/bin:$PATH PROPTEST_RNG_SEED=$BELAY_SEED {}",
         cargo_test("--lib -- --ignored like_ansible")
     );
     let unit_bugs = cargo_test(&format!("{WITH_BUGS} --lib --test mutants -- mutants:: a_short_lease"));
-    let backups_of = |name, folder, build| {
-        Stage::new(All, name, Go, Schedules, &kills(&format!("-backups-of {folder}"))).after(stub).after(&[build])
-    };
-    let in_qemu = "go test -C lab/bench -v -vet=off -count=1 -timeout 3h ./vm/tests";
-    let in_backups = kills("-backups ${BELAY_LAB_SAMPLE:+-limit 30}");
-    vec![
-        Stage::new(All, "properties", Cargo, Tests, &properties),
+    let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check --disable-fetch advisories
+        else echo '--- SKIP: the database of advisories cannot be reached'; fi";
+    let stages = vec![
+        of_rust("properties", Tests, &properties),
         Stage::new(All, "licences", Cargo, Check, "cargo deny check bans licenses sources").after(&["cargo-deny"]),
+        Stage::new(All, "advisories", Cargo, Check, advisories).after(&["cargo-deny"]),
+        of_rust("fuzz-targets", Check, "xtask/scripts/fuzz --seeds").reading(&[RUST, &["fuzz/"]].concat()),
         Stage::new(All, "ansible-lints", Go, Check, "xtask/scripts/ansible-lints").after(&["ansible"]),
-        Stage::new(All, "inventories", Cargo, Tests, &inventories).after(&["ansible"]),
-        Stage::new(All, "long-simulation", Cargo, Schedules, &simulate(r#"--schedules 50000 --seed "$BELAY_SEED""#))
-            .after(&["simulator"]),
-        Stage::new(All, "bugs-in-the-simulation", Cargo, Check, &simulate("--mutants --schedules 20000"))
-            .after(&["simulator"]),
-        Stage::new(All, "cluster-simulation", Cargo, Tests, clusters),
-        Stage::new(All, "bugs-in-units", Cargo, Tests, &unit_bugs),
-        Stage::new(All, "model", Cargo, Tests, model),
-        Stage::new(All, "many-power-cuts", Cargo, Tests, &power_cuts(60)),
-        Stage::new(All, "all-kills", Go, Schedules, &elsewhere("plain")).after(stub),
-        Stage::new(All, "kills-linked", Go, Schedules, &elsewhere("linked")).after(stub),
-        Stage::new(All, "kills-mounted", Go, Schedules, &elsewhere("mounted")).after(stub),
-        Stage::new(All, "kills-endpoint", Go, Schedules, &elsewhere("endpoint")).after(stub),
-        Stage::new(All, "needs-a-human", Go, Schedules, &kills("-traps")).after(stub),
-        Stage::new(
-            All,
-            "begun-by-a-release",
-            Go,
+        of_rust("inventories", Tests, &inventories).after(&["ansible"]),
+        simulate(
+            "long-simulation",
             Schedules,
-            &kills(r#"-released "$([ -n "${BELAY_LAB_SAMPLE:-}" ] && echo some || echo each)""#),
-        )
-        .after(&["programs", "stub", "released-programs"]),
-        Stage::new(All, "faults-in-backups", Go, Schedules, &in_backups).after(stub),
-        backups_of("backups-of-6c6a90c", "released", "released-programs"),
-        backups_of("backups-of-6013cfd3", "released/for-clusters", "released-for-clusters"),
-        backups_of("backups-of-eb1d5733", "released/encrypting", "released-encrypting"),
-        Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).after(stub).after(&["qemu-and-kernels"]),
+            &format!(r#"--schedules {} --seed "$BELAY_SEED""#, size("10000", "50000")),
+        ),
+        simulate("bugs-in-the-simulation", Check, "--mutants --schedules 20000"),
+        of_rust("cluster-simulation", Tests, &clusters),
+        of_rust("bugs-in-units", Tests, &unit_bugs),
+        of_rust("model", Tests, model),
+        of_rust("many-power-cuts", Tests, &power_cuts(&size("15", "60"))),
+    ];
+    [stages, on_the_stand_in()].concat()
+}
+
+/// The real programs on the quick stand-in for K3s.
+fn on_the_stand_in() -> Vec<Stage> {
+    let stub = &["programs", "stub"];
+    // Their many servers fill the processors, and would starve a lab beside them.
+    let killed = |name, options: &str| Stage {
+        weight: Lab.width(),
+        ..Stage::new(All, name, Lab, Schedules, &kills(options)).reading(&[]).after(stub)
+    };
+    let layout = |name, layout| killed(name, &format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 20}}"));
+    let begun = |name, folder| killed(name, &format!("-released {} -released-in {folder}", size("some", "each")));
+    let in_qemu = "go test -C lab/bench -v -vet=off -count=1 -timeout 3h ./vm/tests";
+    let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/"]);
+    vec![
+        layout("all-kills", "plain"),
+        layout("kills-linked", "linked"),
+        layout("kills-mounted", "mounted"),
+        layout("kills-endpoint", "endpoint"),
+        killed("needs-a-human", "-traps"),
+        killed("faults-in-backups", "-backups ${BELAY_LAB_SAMPLE:+-limit 20}"),
+        begun("begun-by-6c6a90c", "released").after(&["released-programs"]),
+        begun("begun-by-6013cfd3", "released/for-clusters").after(&["released-for-clusters"]),
+        begun("begun-by-eb1d5733", "released/encrypting").after(&["released-encrypting"]),
+        killed("backups-of-6c6a90c", "-backups-of released").after(&["released-programs"]),
+        killed("backups-of-6013cfd3", "-backups-of released/for-clusters").after(&["released-for-clusters"]),
+        killed("backups-of-eb1d5733", "-backups-of released/encrypting").after(&["released-encrypting"]),
+        Stage { weight: 2, ..machine }.after(stub).after(&["qemu-and-kernels"]),
     ]
 }
 
@@ -182,7 +225,7 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_each_need_is_an_earlier_build() {
-        let tests = lab::test_names(&crate::root()).unwrap();
+        let tests = lab::tests(&crate::root()).unwrap();
         let table = stages(&tests);
         for (place, stage) in table.iter().enumerate() {
             let earlier = &table[..place];

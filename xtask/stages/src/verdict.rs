@@ -10,6 +10,8 @@ const INTERRUPTED: &str = "\nINTERRUPTED";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Passed,
+    /// An earlier call has passed with the same inputs.
+    PassedBefore,
     Failed,
     /// The command succeeded, but the tests that it names are not there.
     RanNoTest,
