@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_facts::Span;
+use belay_facts::{K3sVersion, Span};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +50,14 @@ pub fn new_errors(log: &str, known: &BTreeSet<String>, start: Option<Span>) -> V
     let mut new: Vec<NewError> = found.into_iter().map(new).filter(counts).collect();
     new.sort_by(|a, b| (b.still_coming, b.count).cmp(&(a.still_coming, a.count)).then_with(|| a.kind.cmp(&b.kind)));
     new
+}
+
+/// The kinds of errors that the `old` version has logged since a way back started it again. They are not the new version's.
+pub fn errors_after_return(log: &str, old: &K3sVersion, new: &K3sVersion) -> BTreeSet<String> {
+    // The first line of a server and of an agent (`pkg/cli` of K3s).
+    let starts = [format!("Starting k3s {old} ("), format!("Starting k3s agent {old} (")];
+    let is_return = |line: &str| old != new && starts.iter().any(|start| line.contains(start));
+    log.lines().skip_while(|line| !is_return(line)).filter_map(error_kind).collect()
 }
 
 /// What an upgrade changed about K3s on one node.
@@ -185,5 +193,26 @@ mod tests {
         assert_eq!(changes.compared[0].growth(), Some(900));
         let changes = Changes::new((&counted(0, 5000), Span::ZERO), (&counted(0, 100), Span::ZERO), Vec::new());
         assert_eq!(changes.compared[0].what, "datastore, slowest 1 %");
+    }
+
+    #[test]
+    fn what_the_old_version_logs_after_a_way_back_is_not_new() {
+        let [old, new] = ["v1.36.2+k3s1", "v1.36.2+k3s12"].map(|tag| tag.parse::<K3sVersion>().unwrap());
+        let line = |level: &str, says: &str| format!("time=\"2026-12-28T10:00:00Z\" level={level} msg=\"{says}\"\n");
+        for role in ["k3s", "k3s agent"] {
+            let start = |version| line("info", &format!("Starting {role} {version} (abc)"));
+            let log = [
+                start(&new),
+                line("error", "Of both"),
+                line("error", "Of the new"),
+                start(&old),
+                line("error", "Of both"),
+                line("error", "Of the old"),
+            ]
+            .concat();
+            let found = new_errors(&log, &errors_after_return(&log, &old, &new), None);
+            assert!(matches!(found.as_slice(), [only] if only.kind.contains("Of the new")), "{found:?}");
+            assert_eq!(errors_after_return(&log, &old, &old), BTreeSet::new());
+        }
     }
 }

@@ -13,7 +13,7 @@ mod pod_life;
 mod usual_errors;
 mod workloads;
 
-pub use changes::{Changes, Comparison, Figure, NewError, new_errors};
+pub use changes::{Changes, Comparison, Figure, NewError, errors_after_return, new_errors};
 pub use counted::{Counted, Latency};
 pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
 pub use log_line::{error_kind, logged_at, refusal, warning_kind};

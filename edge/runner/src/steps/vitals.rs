@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use belay_engine::{Event, Fault, FaultKind};
 use belay_facts::Span;
-use belay_vitals::{Changes, Counted, new_errors};
+use belay_vitals::{Changes, Counted, errors_after_return, new_errors};
 use belay_wire::{Reply, Request};
 use serde_json::{Map, Value, json};
 
@@ -74,7 +74,8 @@ pub async fn keep_log(session: &mut Session, begun: Option<Span>, book: &Book) -
 
 /// Notes which errors the new version has logged that the old one never did. They may explain why it is taken back.
 pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Result<(), RunError> {
-    let Some(known) = known_errors(node, book) else { return Ok(()) };
+    let Some(mut known) = known_errors(node, book) else { return Ok(()) };
+    known.extend(errors_after_return(log, &book.plan().from, &book.plan().to));
     let new = new_errors(log, &known, None);
     if new.is_empty() {
         return Ok(());

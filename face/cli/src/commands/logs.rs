@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belay_engine::Event;
 use belay_operations::{Context, Error, Exit};
 use belay_runner::RunDir;
-use belay_vitals::error_kind;
+use belay_vitals::{error_kind, errors_after_return};
 use serde::Deserialize as _;
 
 use crate::args::{LogsArgs, OutputFormat};
@@ -56,5 +56,9 @@ fn known_errors(run: &RunDir) -> Result<BTreeSet<String>, Error> {
         Event::Outcome { ok: true, proof, .. } => Vec::deserialize(proof.get("known-errors")?).ok(),
         _ => None,
     });
-    Ok(known.flat_map(|kinds: Vec<String>| kinds).collect())
+    let mut known: BTreeSet<String> = known.flat_map(|kinds: Vec<String>| kinds).collect();
+    if let Some(Event::Open { from, to, .. }) = records.first().map(|record| &record.event) {
+        known.extend(run.logs()?.iter().flat_map(|(_, log)| errors_after_return(log, from, to)));
+    }
+    Ok(known)
 }
