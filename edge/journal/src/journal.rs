@@ -9,7 +9,7 @@ use crate::recorder::wrote;
 use crate::{Disk, DiskFile as _, Durable, Kernel, LockError, Tail, reader};
 
 /// This environment variable holds a number N: a test build kills itself after the N-th record that this process
-/// appends.
+/// appends. Notes do not count, because a run writes some only now and then.
 pub const CRASH_AFTER_RECORD: &str = "BELAY_CRASH_AFTER_RECORD";
 
 /// This environment variable holds a sequence number: from that record on, a test build fails to write the journal,
@@ -219,7 +219,9 @@ impl<D: Disk> Journal<D> {
         #[cfg(feature = "crash-points")]
         crate::crash_point(format_args!("after {name}"));
         #[cfg(feature = "crash-points")]
-        self.crash_here();
+        if name != "note" {
+            self.crash_here();
+        }
         Ok(seq)
     }
 

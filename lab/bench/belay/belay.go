@@ -122,7 +122,7 @@ func (b *Belay) Start(ctx context.Context, args ...string) (*Process, error) {
 }
 
 // StartToDieAfter runs the build that kills itself with SIGKILL right after
-// the given record that it writes, counted from 1.
+// the given record that it writes, counted from 1 and without notes.
 func (b *Belay) StartToDieAfter(ctx context.Context, record int, args ...string) (*Process, error) {
 	return b.start(ctx, append([]string{CrashProgram}, args...), []string{fmt.Sprintf("BELAY_CRASH_AFTER_RECORD=%d", record)})
 }
