@@ -75,6 +75,7 @@ func (s *Suite) Prepare(goals []Goal) error {
 			// Its points are the release's, and what it shall leave is what this build leaves.
 			anew := s.each(1, func(int) Schedule { return Schedule{Goal: r.Schedule.Goal, Anew: true} })[0]
 			if len(anew.Wrong) > 0 {
+				fmt.Fprintln(s.Out, strings.Join(anew.Log, "\n"))
 				return fmt.Errorf("%s, all of this build: %s", r.Schedule.Goal.Name, strings.Join(anew.Wrong, "; "))
 			}
 			r.Listing, r.Reached = anew.Listing, anew.Reached

@@ -115,8 +115,11 @@ func nodeObject(store *Store, tag string) map[string]any {
 	if old, ok := store.Get("/registry/minions/" + node); ok {
 		o["metadata"].(map[string]any)["uid"] = old["metadata"].(map[string]any)["uid"]
 	}
-	o["metadata"].(map[string]any)["labels"] = map[string]any{
-		"kubernetes.io/hostname": node, "node-role.kubernetes.io/control-plane": "true"}
+	labels := map[string]any{"kubernetes.io/hostname": node, "node-role.kubernetes.io/control-plane": "true"}
+	if _, isEtcd := store.disk.(*etcd); isEtcd {
+		labels["node-role.kubernetes.io/etcd"] = "true"
+	}
+	o["metadata"].(map[string]any)["labels"] = labels
 	o["status"] = map[string]any{
 		"conditions": []any{map[string]any{"type": "Ready", "status": "True"}},
 		"images":     []any{map[string]any{"names": []any{"docker.io/rancher/mirrored-pause:3.6"}}},
