@@ -43,7 +43,7 @@ pub struct Test {
 }
 
 /// The builds that only some tests need.
-const ALSO_NEEDED: [(&str, &[&str]); 8] = [
+const ALSO_NEEDED: [(&str, &[&str]); 10] = [
     ("released-encrypting", &["TestBegunByAReleaseInACluster"]),
     ("root-of-debian-13", &["TestRehearsal"]),
     ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
@@ -51,13 +51,14 @@ const ALSO_NEEDED: [(&str, &[&str]); 8] = [
     ("monitoring", &["TestAlertRules", "TestPrometheus"]),
     ("package-under-test", &["TestInstalledPackage"]),
     ("cargo-install", &["TestInstalledByCargo"]),
+    ("releases-of-1.33", &["TestAlongTheMinors", "TestBadReleaseOverAnotherMinorOfEtcd", "TestSeveralMinors"]),
+    ("releases-of-1.34", &["TestAlongTheMinors", "TestPolicyClimbs", "TestSeveralMinors"]),
     (
-        "releases-of-all-minors",
+        "releases-of-1.37",
         &[
             "TestAlongTheMinors",
             "TestBadReleaseOnAServer",
             "TestBadReleaseOverAnotherMinorOfEtcd",
-            "TestPolicyClimbs",
             "TestServersUpgrade",
             "TestSeveralMinors",
         ],

@@ -12,7 +12,6 @@ const WITH_BUGS: &str = "--features belay/mutants,belay-helper/mutants,belay-sim
 /// The first Kubernetes, and the tags that need no other.
 const ONE_MINOR: &str = "v1.36.2+k3s1 v1.36.3+k3s1 v1.36.3+k3s2 v1.36.40+k3s1";
 const TWO_MINORS: &str = "v1.35.4+k3s1 v1.36.5+k3s1 v1.37.40+k3s1 v1.38.0+k3s1";
-const ALL_MINORS: &str = "v1.33.10+k3s1 v1.33.13+k3s1 v1.34.12+k3s1 v1.35.9+k3s1 v1.37.1+k3s1";
 const IN_DIST: &str = "-modfile=v1.36/deps.mod -tags v1.36";
 
 /// What the programs and the lab are made of.
@@ -75,7 +74,8 @@ fn builds() -> Vec<Stage> {
         ),
         of_bench("stub", Go, "xtask/scripts/build-stub"),
         releases("releases-of-two-minors", TWO_MINORS),
-        releases("releases-of-all-minors", ALL_MINORS),
+        // Each is a Kubernetes of its own, so that a share builds only what its tests need.
+releases("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"), releases("releases-of-1.34", "v1.34.12+k3s1 v1.35.9+k3s1"), releases("releases-of-1.37", "v1.37.1+k3s1"),
         of_rust("programs-with-bugs", &programs("mutants", WITH_BUGS)),
         of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
         of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
