@@ -64,12 +64,7 @@ type Options struct {
 	AddOns AddOns
 	// Config is appended to config.yaml, one line each.
 	Config []string
-	// Frugal lets the programs of K3s take less processor time and more memory.
-	Frugal bool
 }
-
-// frugal: a Go program with one thread wakes no other for each request, and collects its garbage less often.
-const frugal = "[Manager]\nDefaultEnvironment=GOMAXPROCS=1 GOGC=300\n"
 
 func (o Options) config() []string {
 	lines := append(o.Datastore.config(), o.Layout.Config()...)
@@ -134,11 +129,6 @@ func Install(ctx context.Context, n *node.Node, releases release.Dir, tag string
 	}
 	for _, f := range files {
 		if err := n.PutString(ctx, f.path, nodeMode(f.mode), f.text); err != nil {
-			return err
-		}
-	}
-	if opt.Frugal {
-		if err := n.PutString(ctx, "/etc/systemd/system.conf.d/lab-frugal.conf", 0o644, frugal); err != nil {
 			return err
 		}
 	}

@@ -147,7 +147,6 @@ func Servers(t testing.TB, tag string, opt lab.Options) (servers, agents []*node
 	if _, err := release.Default().Binary(tag); err != nil {
 		t.Fatal(err)
 	}
-	opt.K3s.Frugal = !release.Real()
 	l := Lab(t)
 	server, err := l.Up(t.Context(), "n1", opt)
 	if err != nil {
