@@ -30,12 +30,18 @@ impl Inputs {
 
     /// Covers the stage's command and files, and those of its builds. The seed is left out, because every commit has another.
     pub fn fingerprint(&self, stage: &Stage, table: &[Stage]) -> u64 {
-        let is_read = |path: &str| path == "dev" || stage.reads.iter().any(|begin| path.starts_with(begin));
+        let is_read = |path: &str| path == "dev" || stage.reads.iter().any(|begin| covers(begin, path));
         let files: Vec<_> = self.files.iter().filter(|(path, _)| is_read(path)).collect();
         let builds = table.iter().filter(|it| stage.needs.contains(&it.name.as_str()));
         let builds: Vec<u64> = builds.map(|build| self.fingerprint(build, table)).collect();
-        hash(&(&stage.command, files, builds, &self.variables))
+        hash(&(&stage.command, stage.source, files, builds, &self.variables))
     }
+}
+
+/// A stage that names its inputs has the lab's tests in [`Stage::source`], function by function.
+fn covers(begin: &str, path: &str) -> bool {
+    let is_lab_test = path.starts_with("lab/bench/tests/") && path.ends_with("_test.go");
+    begin.is_empty() || (path.starts_with(begin) && !is_lab_test)
 }
 
 /// The commit, with `-dirty` if the clone differs from it.
@@ -50,7 +56,7 @@ fn git(root: &Path, arguments: &[&str]) -> Option<String> {
 }
 
 /// Another version of Rust may hash differently. All stages then run again, as they should.
-fn hash(value: &impl Hash) -> u64 {
+pub fn hash(value: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -69,6 +75,8 @@ mod tests {
             ("Cargo.lock", "rust all-kills TestMatrix TestTutorial"),
             ("lab/dist/server/run.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
             ("docs/manual/tutorial.md", "rust TestMatrix TestTutorial"),
+            ("lab/bench/tests/drain_test.go", "rust"),
+            ("lab/bench/node/boot.go", &stages.join(" ")),
             ("docs/reliability.md", "rust"),
             ("dev", &stages.join(" ")),
         ] {
@@ -79,5 +87,15 @@ mod tests {
             let changed: Vec<&str> = stages.into_iter().filter(|name| with(1, name) != with(2, name)).collect();
             assert_eq!(changed.join(" "), stale, "{path}");
         }
+    }
+
+    #[test]
+    fn the_source_of_a_lab_test_counts() {
+        let table = crate::table::stages(&crate::lab::tests(&crate::root()).unwrap());
+        let [scenario, matrix, drain] =
+            ["upgrade", "TestMatrix", "TestDrain"].map(|name| table.iter().find(|it| it.name == name).unwrap());
+        assert_eq!(scenario.source, matrix.source);
+        let changed = Stage { source: drain.source, ..matrix.clone() };
+        assert_ne!(Inputs::default().fingerprint(matrix, &table), Inputs::default().fingerprint(&changed, &table));
     }
 }

@@ -1,7 +1,9 @@
 //! The stages that run tests on lab nodes (`lab/bench/tests`).
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::go_source::Package;
 use crate::stage::{Lane, Proof, Stage, When};
 
 /// The scenarios, each with its test. The longest come first, so that all end at about the same time. The last two need the
@@ -40,6 +42,8 @@ pub struct Test {
     /// Without `_test.go`.
     file: String,
     source: String,
+    /// A hash of all that it can call.
+    reach: u64,
 }
 
 /// The builds that only some tests need.
@@ -88,7 +92,7 @@ pub fn subtest(whole: &Stage, row: &str) -> Stage {
     Stage { name: row.to_owned(), proof: Proof::Named(row.to_owned()), command, ..whole.clone() }
 }
 
-fn stage(Test { name, file, source }: &Test) -> Stage {
+fn stage(Test { name, file, source, reach }: &Test) -> Stage {
     let is_among = |names: &[&str]| names.iter().any(|begin| name.starts_with(begin));
     let (lane, weight) = if is_among(&ALONE) || source.contains("Servers: ") {
         (Lane::Alone, 1)
@@ -97,7 +101,11 @@ fn stage(Test { name, file, source }: &Test) -> Stage {
     } else {
         (Lane::Lab, 1)
     };
-    let stage = Stage { weight, ..Stage::new(When::All, name, lane, Proof::Named(name.clone()), &command(name)) };
+    let stage = Stage {
+        weight,
+        source: *reach,
+        ..Stage::new(When::All, name, lane, Proof::Named(name.clone()), &command(name))
+    };
     let stage = if WITHOUT_BELAY.contains(&file.as_str()) {
         stage.reading(&[])
     } else {
@@ -119,20 +127,22 @@ fn command(test: &str) -> String {
 pub fn tests(root: &Path) -> Result<Vec<Test>, String> {
     let folder = root.join("lab/bench/tests");
     let unread = |error: std::io::Error| format!("could not read {}: {error}", folder.display());
-    let mut tests = Vec::new();
-    for entry in std::fs::read_dir(&folder).map_err(unread)? {
-        let entry = entry.map_err(unread)?;
-        if let Some(file) = entry.file_name().to_string_lossy().strip_suffix("_test.go") {
-            let text = std::fs::read_to_string(entry.path()).map_err(unread)?;
-            let functions = text.split("\nfunc ").filter_map(|function| function.split_once('('));
-            let found = functions.filter(|(name, _)| name.starts_with("Test") && *name != "TestMain");
-            tests.extend(found.map(|(name, source)| Test {
-                name: name.into(),
-                file: file.into(),
-                source: source.into(),
-            }));
+    let entries = std::fs::read_dir(&folder).map_err(unread)?.map(|entry| entry.map(|it| it.file_name()));
+    let (mut package, mut found) = (Package::default(), Vec::new());
+    for entry in entries.collect::<Result<BTreeSet<_>, _>>().map_err(unread)? {
+        if let Some(file) = entry.to_string_lossy().strip_suffix("_test.go") {
+            let names = package.add_file(&std::fs::read_to_string(folder.join(&entry)).map_err(unread)?);
+            found.extend(names.into_iter().map(|name| (name, file.to_owned())));
         }
     }
+    let hashes = package.hashes_of_tests();
+    let test = |(name, file): (String, String)| Test {
+        source: package.source_of(&name).to_owned(),
+        reach: hashes.get(name.as_str()).copied().unwrap_or_default(),
+        name,
+        file,
+    };
+    let mut tests: Vec<Test> = found.into_iter().map(test).collect();
     tests.sort();
     Ok(tests)
 }
@@ -164,5 +174,13 @@ mod tests {
             let text = std::fs::read_to_string(crate::root().join(format!("lab/bench/tests/{file}_test.go"))).unwrap();
             assert!(!["bench/belay\"", "Box", "newUnattended"].iter().any(|word| text.contains(word)), "{file}");
         }
+    }
+
+    #[test]
+    fn every_test_function_is_found() {
+        let files = std::fs::read_dir(crate::root().join("lab/bench/tests")).unwrap();
+        let texts = files.filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok());
+        let with_main: usize = texts.map(|text| text.matches("\nfunc Test").count()).sum();
+        assert_eq!(tests(&crate::root()).unwrap().len(), with_main - 1);
     }
 }

@@ -3,6 +3,7 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "this program's output is for the terminal")]
 
 mod choice;
+mod go_source;
 mod inputs;
 mod lab;
 mod results;

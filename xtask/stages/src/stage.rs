@@ -10,6 +10,8 @@ pub struct Stage {
     pub needs: Vec<&'static str>,
     /// How the paths of its own inputs begin. Unless it names some, every file counts.
     pub reads: Vec<&'static str>,
+    /// A hash of what a lab test can reach in the files of `lab/bench/tests`, which `reads` does not cover.
+    pub source: u64,
     /// How many places of its lane it takes.
     pub weight: usize,
     /// For bash, in the root of the repository. `./dev` sets its variables.
@@ -82,6 +84,7 @@ impl Stage {
             lane,
             needs: Vec::new(),
             reads: vec![""],
+            source: 0,
             weight: 1,
             command: command.to_owned(),
             proof,

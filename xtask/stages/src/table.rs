@@ -75,7 +75,9 @@ fn builds() -> Vec<Stage> {
         of_bench("stub", Go, "xtask/scripts/build-stub"),
         releases("releases-of-two-minors", TWO_MINORS),
         // Each is a Kubernetes of its own, so that a share builds only what its tests need.
-releases("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"), releases("releases-of-1.34", "v1.34.12+k3s1 v1.35.9+k3s1"), releases("releases-of-1.37", "v1.37.1+k3s1"),
+        releases("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"),
+        releases("releases-of-1.34", "v1.34.12+k3s1 v1.35.9+k3s1"),
+        releases("releases-of-1.37", "v1.37.1+k3s1"),
         of_rust("programs-with-bugs", &programs("mutants", WITH_BUGS)),
         of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
         of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
@@ -83,11 +85,16 @@ releases("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"), releases("releases-
         of_rust("simulator", "cargo build --locked --release -p belay-sim --features mutants"),
         of_rust("optimised-programs", "./dev build"),
         of_rust("packages", "./dev dist"),
-// The optimised packages take longer to build than all other tests take to run.
-of_rust("package-under-test", r#"to=$BELAY_CACHE/package-under-test; rm -rf "$to"
-            if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#).after(&["programs", "tools"]),
+        // The optimised packages take longer to build than all other tests take to run.
+        of_rust(
+            "package-under-test",
+            r#"to=$BELAY_CACHE/package-under-test; rm -rf "$to"
+            if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#,
+        )
+        .after(&["programs", "tools"]),
         // Unoptimised, so that it fits into a share. The packages have the optimised programs.
-        of_rust("cargo-install",
+        of_rust(
+            "cargo-install",
             r#"rm -rf "$BELAY_CACHE/installed"; clone=$PWD; cd /
             cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),

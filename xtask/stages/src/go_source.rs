@@ -1,0 +1,120 @@
+//! Finds the part of a Go package that one test can reach, so that a change to another test leaves it green.
+//!
+//! It goes by names alone, and relies on gofmt's layout. So it may count too much, such as two methods of one name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::inputs::hash;
+
+/// Go calls these without their name in the source. So it may do with every other exported method.
+const UNNAMED_CALLS: [&str; 2] = ["TestMain", "init"];
+
+#[derive(Debug, Default)]
+pub struct Package {
+    functions: BTreeMap<String, String>,
+    /// Types, constants and variables. Every test counts as reaching them.
+    common: String,
+}
+
+impl Package {
+    /// Returns the names of the tests in this file.
+    pub fn add_file(&mut self, text: &str) -> Vec<String> {
+        let (mut tests, mut function, mut is_in_string, mut is_in_imports) = (Vec::new(), None, false, false);
+        for line in text.split_inclusive('\n') {
+            if !is_in_string {
+                is_in_imports = line == "import (\n" || (is_in_imports && line != ")\n");
+                if is_in_imports || line.trim().is_empty() || line.trim_start().starts_with("// ") {
+                    continue;
+                }
+                if let Some(head) = line.strip_prefix("func ") {
+                    function = name_of(head);
+                    tests.extend(function.filter(|name| name.starts_with("Test")).map(str::to_owned));
+                } else if ["const", "var", "type", "//go:"].iter().any(|word| line.starts_with(word)) {
+                    function = None;
+                }
+            }
+            function.map_or(&mut self.common, |name| self.functions.entry(name.to_owned()).or_default()).push_str(line);
+            is_in_string = ends_in_raw_string(line, is_in_string);
+        }
+        tests
+    }
+
+    /// For each test, a hash of its source and of all that it can call.
+    pub fn hashes_of_tests(&self) -> BTreeMap<&str, u64> {
+        let summary = |text| {
+            (hash(&text), words(text).filter(|word| self.functions.contains_key(*word)).collect::<BTreeSet<_>>())
+        };
+        let functions: BTreeMap<_, _> =
+            self.functions.iter().map(|(name, text)| (name.as_str(), summary(text.as_str()))).collect();
+        let (common, always_called) = summary(&self.common);
+        let of_test = |test| {
+            let mut reached = BTreeSet::from([common]);
+            let mut names: Vec<&str> = always_called.iter().copied().chain([test]).collect();
+            while let Some(name) = names.pop() {
+                if let Some((_, calls)) = functions.get(name).filter(|(source, _)| reached.insert(*source)) {
+                    names.extend(calls);
+                }
+            }
+            (test, hash(&reached))
+        };
+        functions.keys().copied().filter(|name| name.starts_with("Test")).map(of_test).collect()
+    }
+
+    pub fn source_of(&self, function: &str) -> &str {
+        self.functions.get(function).map_or("", String::as_str)
+    }
+}
+
+/// `None` for a function that may run although no test names it.
+fn name_of(head: &str) -> Option<&str> {
+    let method = head.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map(|(_, rest)| rest);
+    let is_exported_method = method.is_some_and(|it| it.starts_with(char::is_uppercase));
+    words(method.unwrap_or(head)).next().filter(|name| !is_exported_method && !UNNAMED_CALLS.contains(name))
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|word| !word.is_empty())
+}
+
+fn ends_in_raw_string(line: &str, begins_in_one: bool) -> bool {
+    let (mut quote, mut letters) = (begins_in_one.then_some('`'), line.chars());
+    while let Some(letter) = letters.next() {
+        match (quote, letter) {
+            (None, '/') if letters.as_str().starts_with('/') => break,
+            (None, '`' | '"' | '\'') => quote = Some(letter),
+            (Some('"' | '\''), '\\') => _ = letters.next(),
+            (Some(open), _) if open == letter => quote = None,
+            _ => {}
+        }
+    }
+    quote == Some('`')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "package tests\n\nimport (\n\t\"IMPORT\"\n)\n\n// COMMENT\nvar rows = []func(){row}\n\n\
+        func TestA(t *testing.T) {\n\tx.helps(\"`\", `\nfunc TestInAString() {\n// STRING\n`) // a `\n}\n\n\
+        func TestB(t *testing.T) { OWN }\n\nfunc (x *box) helps() { deep() }\n\nfunc deep[T any]() { DEEP; deep() }\n\n\
+        const c = CONSTANT\n\nfunc row() { ROW }\n\nfunc (x *box) String() { METHOD }\n\nfunc TestMain() { MAIN }\n";
+
+    #[test]
+    fn a_change_reaches_the_tests_that_can_run_it() {
+        let mut before = Package::default();
+        assert_eq!(before.add_file(FILE), ["TestA", "TestB"]);
+        for (changes, stale) in [
+            ("IMPORT COMMENT", ""),
+            ("STRING DEEP", "TestA"),
+            ("OWN", "TestB"),
+            ("CONSTANT ROW METHOD MAIN", "TestA TestB"),
+        ] {
+            for word in changes.split(' ') {
+                let mut after = Package::default();
+                let mut tests = after.add_file(&FILE.replace(word, "other"));
+                tests.retain(|test| before.hashes_of_tests()[test.as_str()] != after.hashes_of_tests()[test.as_str()]);
+                assert_eq!(tests.join(" "), stale, "{word}");
+            }
+        }
+    }
+}
