@@ -87,7 +87,8 @@ const steadyWrites = "/api/v1/namespaces/default/configmaps"
 // request is a read or a write. Each write makes an object of its own, so it can be repeated.
 func (f *Failover) request(number int) {
 	begin := time.Now()
-	name := fmt.Sprintf("steady-%06d", number)
+	// An object of an earlier client must not pass for the answer to this write.
+	name := fmt.Sprintf("steady-%d-%06d", begin.UnixMilli(), number)
 	isWrite := number%2 == 0
 	var err error
 	if isWrite {
