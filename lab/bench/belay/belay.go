@@ -131,6 +131,10 @@ func (b *Belay) start(ctx context.Context, args, env []string) (*Process, error)
 	if b.Mirror != "" {
 		env = append(env, "BELAY_MIRROR="+b.Mirror)
 	}
+	if os.Getenv("BELAY_LAB_SAMPLE") != "" {
+		// Several labs share the processors. The scenarios and `--exhaustive` probe as often as the product does.
+		env = append(env, "BELAY_FEW_PROBES=1")
+	}
 	env = append(env, b.Env...)
 	p := &Process{begin: time.Now()}
 	args = append(args, "--output", "json")

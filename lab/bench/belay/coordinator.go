@@ -42,7 +42,7 @@ func OverSSH(ctx context.Context, n *node.Node, dir string) (*Belay, error) {
 	if err := c.Know(n.Address + " " + string(key)); err != nil {
 		return nil, err
 	}
-	config := fmt.Sprintf("Host *\n  IdentityFile %s\n  IdentitiesOnly yes\n  UserKnownHostsFile %s\n  GlobalKnownHostsFile /dev/null\n",
+	config := fmt.Sprintf("Host *\n  IdentityFile %s\n  IdentitiesOnly yes\n  Ciphers ^aes128-gcm@openssh.com\n  UserKnownHostsFile %s\n  GlobalKnownHostsFile /dev/null\n",
 		root.SSHKey(), c.KnownHosts())
 	if err := os.WriteFile(c.config(), []byte(config), 0o600); err != nil {
 		return nil, err

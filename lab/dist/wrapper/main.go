@@ -75,5 +75,9 @@ func become(archive *payload.Archive, file string, args, argv []string) error {
 	if err := os.Setenv("PATH", path); err != nil {
 		return err
 	}
-	return syscall.Exec(filepath.Join(bin, file), argv, os.Environ())
+	env := os.Environ()
+	if slices.Contains(tools, file) {
+		env = append(env, "GOGC=1000") // a tool ends before its garbage matters
+	}
+	return syscall.Exec(filepath.Join(bin, file), argv, env)
 }

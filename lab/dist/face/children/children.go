@@ -91,7 +91,8 @@ func (s *Set) Start(name string, args ...string) (*Child, error) {
 // environment is ours without systemd's notification socket: only the server
 // itself may say READY.
 func environment() []string {
-	var env []string
+	// A lab is short of processors, not of memory.
+	env := []string{"GOGC=250"}
 	for _, e := range os.Environ() {
 		if len(e) < 14 || e[:14] != "NOTIFY_SOCKET=" {
 			env = append(env, e)
