@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -113,6 +114,8 @@ func (b *Belay) startHere(ctx context.Context, p *Process, args, env []string) e
 	program, err := built("BELAY_BIN", "bin/belay")
 	if args[0] == CrashProgram {
 		program, err = built("BELAY_CRASH_BIN", "bin/belay-crash")
+	} else if strings.HasPrefix(args[0], b.Coordinator.Dir) {
+		program = args[0]
 	}
 	if err != nil {
 		return err

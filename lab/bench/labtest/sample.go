@@ -21,6 +21,13 @@ func SampleSeed() (seed uint64, isSample bool) {
 // Some returns the rows of a table. A sample has only n of them, in their order.
 func Some[Row any](n int, rows []Row) []Row { return draw(n, rows) }
 
+// OnePart runs the parts of a test in their order. A sample runs one of them, so each must also work as the first.
+func OnePart(parts ...func()) {
+	for _, part := range draw(1, parts) {
+		part()
+	}
+}
+
 // SomeByName is Some for a table whose rows have names.
 func SomeByName[Name cmp.Ordered, Row any](n int, rows map[Name]Row) map[Name]Row {
 	drawn := map[Name]Row{}
@@ -30,14 +37,19 @@ func SomeByName[Name cmp.Ordered, Row any](n int, rows map[Name]Row) map[Name]Ro
 	return drawn
 }
 
+// Each file draws for itself. Otherwise one seed would give all tests the same datastore.
 func draw[Row any](n int, rows []Row) []Row {
+	_, file, _, _ := runtime.Caller(2)
+	return SomeFor(filepath.Base(file), n, rows)
+}
+
+// SomeFor is Some for a function that several tests share. Each name gets a draw of its own.
+func SomeFor[Row any](name string, n int, rows []Row) []Row {
 	seed, isSample := SampleSeed()
 	if !isSample || n >= len(rows) {
 		return rows
 	}
-	// Each file draws for itself. Otherwise one seed would give all tests the same datastore.
-	_, file, _, _ := runtime.Caller(2)
-	stream := uint64(crc32.ChecksumIEEE([]byte(filepath.Base(file)))) + uint64(len(rows))
+	stream := uint64(crc32.ChecksumIEEE([]byte(name))) + uint64(len(rows))
 	places := rand.New(rand.NewPCG(seed, stream)).Perm(len(rows))[:n]
 	slices.Sort(places)
 	var drawn []Row

@@ -88,9 +88,12 @@ func TestClusterResume(t *testing.T) {
 func TestClusterWithoutResume(t *testing.T) {
 	t.Parallel()
 	x := killedAt(t, 3, "a2.stop", "a3.stop")
-	for _, agent := range x.agents {
-		// Its guard waits until the lease of the coordinator is over.
+	for _, agent := range x.agents[1:] {
+		// Its guard waits until the lease of the coordinator is over. The new version may run meanwhile.
 		labtest.Until(t, 8*time.Minute, agent.Name+" to come back by itself", func() bool {
+			if !isGuardDone(agent) {
+				return false
+			}
 			s, err := k3s.Show(t.Context(), agent)
 			return err == nil && s.ActiveState == "active"
 		})
@@ -169,6 +172,9 @@ func TestBadReleaseOnTheFirstAgent(t *testing.T) {
 func goesBackOnTheFirstAgent(t *testing.T, kind bad.Kind) {
 	x := newBoxOver(t, lab.Options{Agents: 2}, overSSH)
 	x.meets()
+	if kind == bad.KubeletNever {
+		x.hasShortDeadlines()
+	}
 	other, err := k3s.Show(t.Context(), x.agents[1])
 	if err != nil {
 		t.Fatal(err)

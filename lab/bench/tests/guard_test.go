@@ -1,7 +1,10 @@
 package tests
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,6 +13,7 @@ import (
 	"belay.dev/lab/bench/belay"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
+	"belay.dev/lab/bench/node"
 	"belay.dev/lab/bench/oracle"
 )
 
@@ -141,13 +145,25 @@ var (
 	wallOf       = regexp.MustCompile(`"wall":(\d+)`)
 )
 
+// isGuardDone starts no process, because tests ask it for minutes.
+func isGuardDone(n *node.Node) bool {
+	pattern, _ := n.HostPath(belay.NodeState + "/runs/*/journal")
+	journals, _ := filepath.Glob(pattern)
+	return slices.ContainsFunc(journals, func(path string) bool {
+		text, _ := os.ReadFile(path)
+		return strings.Contains(string(text), `"guard-done"`)
+	})
+}
+
 // guarded waits until the guard of the node says that it is done, and gives the
 // time from which the old version could take writes.
 func (x *box) guarded(run string) time.Time {
 	x.t.Helper()
 	var text string
 	labtest.Until(x.t, leaseIsOver, "the guard", func() bool {
-		read, err := x.n.Get(x.t.Context(), belay.NodeState+"/runs/"+run+"/journal")
+		// It asks for minutes, so it starts no process.
+		path, _ := x.n.HostPath(belay.NodeState + "/runs/" + run + "/journal")
+		read, err := os.ReadFile(path)
 		text = string(read)
 		return err == nil && strings.Contains(text, `"guard-done"`)
 	})

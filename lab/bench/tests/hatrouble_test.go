@@ -19,10 +19,13 @@ func TestServersTroubles(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 	x.meets()
-	t.Run("a person stops another server", func(t *testing.T) { x.on(t).personStopsAnother() })
-	t.Run("the coordinator is killed", func(t *testing.T) { x.on(t).killedBetweenServers() })
-	t.Run("a partition and a power cut", func(t *testing.T) { x.on(t).partitionAndPowerCut() })
-	t.Run("a server is left out", func(t *testing.T) { x.on(t).leavesOneOut() })
+	labtest.OnePart(func() {
+		t.Run("a person stops another server", func(t *testing.T) { x.on(t).personStopsAnother() })
+		t.Run("the coordinator is killed", func(t *testing.T) { x.on(t).killedBetweenServers() })
+	}, func() {
+		t.Run("a partition and a power cut", func(t *testing.T) { x.on(t).partitionAndPowerCut() })
+		t.Run("a server is left out", func(t *testing.T) { x.on(t).leavesOneOut() })
+	})
 }
 
 // during begins a command, waits for a record, and does something then. It demands
@@ -93,16 +96,11 @@ func (x *box) secondCoordinator() *belay.Belay {
 // killedAfter kills belay with kill -9 after this record of the command.
 func (x *box) killedAfter(event, step string, args ...string) {
 	x.t.Helper()
-	before, _ := x.b.LastRun(x.t.Context()) // fails as long as there is none
-	p, err := x.b.Start(x.t.Context(), args...)
+	r, err := x.b.RunUntil(x.t.Context(), event+" "+step, args...)
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	x.waitFor(before, event, step, 4*time.Minute)
-	if err := p.Kill(x.t.Context()); err != nil {
-		x.t.Fatal(err)
-	}
-	_, _ = p.Wait()
+	x.check(r, belay.Killed, args...)
 }
 
 // killedBetweenServers takes all servers back, and belay dies while the second one is down.
@@ -126,16 +124,11 @@ func TestServersWithoutCoordinator(t *testing.T) {
 			x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: servers}, overSSH)
 			x.meets()
 			first := x.serversInOrder()[0]
-			p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
-			if err != nil {
-				t.Fatal(err)
-			}
-			x.waitFor("", "outcome", first+".swap", 4*time.Minute)
-			if err := p.Kill(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			_, _ = p.Wait()
+			x.killedAfter("outcome", first+".swap", "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 			labtest.Until(t, 8*time.Minute, first+" to come back by itself", func() bool {
+				if !isGuardDone(x.server(first)) {
+					return false
+				}
 				s, err := k3s.Show(t.Context(), x.server(first))
 				return err == nil && s.ActiveState == "active"
 			})

@@ -66,10 +66,7 @@ func TestTendRemovesSparePods(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
-	labtest.Until(t, 8*time.Minute, "the guard to be done", func() bool {
-		_, err := x.n.Must(t.Context(), "sh", "-c", "grep -q guard-done "+belay.NodeState+"/runs/*/journal")
-		return err == nil
-	})
+	labtest.Until(t, 8*time.Minute, "the guard to be done", func() bool { return isGuardDone(x.n) })
 	x.soonHasAddOns(labtest.From)
 	if pods, err := x.spareDNS(); pods == "" {
 		t.Fatalf("the stopped copy should have brought the pod back: %v", err)
