@@ -261,7 +261,7 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 			y.noClone()
 		})
 	}
-	x.offer(release.Default())
+	// The last bad release is still on offer: a rehearsal speaks only of the binary that it has tried.
 	if r := x.run(1, "upgrade", "--to", labtest.To, "--yes"); !r.Says("belay-rehearsal-failed") {
 		t.Errorf("the rehearsal should block the upgrade: %s", r)
 	}
