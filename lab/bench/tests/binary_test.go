@@ -47,15 +47,10 @@ func (x *box) noCopy() {
 // TestWayBackBinary: killed in the soak and taken back. Every write is there,
 // those that the new version took as well.
 func TestWayBackBinary(t *testing.T) {
-	t.Parallel()
 	need(t, patchFrom, patchTo)
-	newBoxOf(t, patchFrom, lab.Options{}, "").rolledBackByBinary()
-}
-
-func TestWayBackBinaryOnEtcd(t *testing.T) {
-	t.Parallel()
-	need(t, patchFrom, patchTo)
-	newBoxOf(t, patchFrom, lab.Options{Datastore: k3s.Etcd}, "").rolledBackByBinary()
+	inPlaces(t, []place{sqliteLocal, etcdLocal}, func(t *testing.T, p place) {
+		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).rolledBackByBinary()
+	})
 }
 
 func (x *box) rolledBackByBinary() {

@@ -42,10 +42,13 @@ func onEachDatabase(t *testing.T, opt lab.Options, test func(x *box)) {
 // TestServersOnADatabase: a bad release goes back, and a good one reaches two servers and an agent. A client notices neither.
 func TestServersOnADatabase(t *testing.T) {
 	onEachDatabase(t, lab.Options{Servers: 2, Agents: 1}, func(x *box) {
-		x.refusesOn("n1", bad.NoStart)
-		x.allHave(labtest.From)
-		x.upgradesUnnoticed(labtest.To)
-		x.goesBackUnnoticed()
+		labtest.OnePart(func() {
+			x.refusesOn("n1", bad.NoStart)
+			x.allHave(labtest.From)
+		}, func() {
+			x.upgradesUnnoticed(labtest.To)
+			x.goesBackUnnoticed()
+		})
 	})
 }
 
@@ -71,21 +74,23 @@ func TestServersRestoreADatabase(t *testing.T) {
 		seen := x.followed()
 		x.judge(cutOfRestore(taken, x.restoredBy(backup, func(restore []string) { x.run(0, restore...) })), x.report(), false)
 		x.gone(seen)
-
-		x.query("DROP TABLE kine;")
-		x.restoredBy(backup, func(restore []string) { x.run(0, restore...) })
 		x.watcherSeesNextWrite()
 
-		x.query("DROP TABLE kine;")
-		x.restoredBy(backup, func(restore []string) {
-			x.killedAfter("intent", "n1.exchange-rows", restore...)
-			x.run(0, "resume")
-		})
-		x.watcherSeesNextWrite()
-
-		x.restoredBy(backup, x.losesPowerInTheExchange)
-		x.watcherSeesNextWrite()
-		x.refusesWhileAKineRuns(backup)
+		labtest.OnePart(func() {
+			x.query("DROP TABLE kine;")
+			x.restoredBy(backup, func(restore []string) { x.run(0, restore...) })
+			x.watcherSeesNextWrite()
+		}, func() {
+			x.query("DROP TABLE kine;")
+			x.restoredBy(backup, func(restore []string) {
+				x.killedAfter("intent", "n1.exchange-rows", restore...)
+				x.run(0, "resume")
+			})
+			x.watcherSeesNextWrite()
+		}, func() {
+			x.restoredBy(backup, x.losesPowerInTheExchange)
+			x.watcherSeesNextWrite()
+		}, func() { x.refusesWhileAKineRuns(backup) })
 	})
 }
 

@@ -20,13 +20,15 @@ func TestServersUpgrade(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 2}, overSSH)
 	x.meets()
-	x.upgradesUnnoticed(labtest.To)
-	x.goesBackUnnoticed()
-	if release.Real() {
-		return
-	}
-	x.upgradesUnnoticed(labtest.To)
-	x.upgradesUnnoticed("v1.37.1+k3s1") // with another minor version of etcd
+	labtest.OnePart(func() {
+		x.upgradesUnnoticed(labtest.To)
+		x.goesBackUnnoticed()
+	}, func() {
+		x.upgradesUnnoticed(labtest.To)
+		if !release.Real() {
+			x.upgradesUnnoticed("v1.37.1+k3s1") // with another minor version of etcd
+		}
+	})
 }
 
 // upgradesUnnoticed upgrades all nodes, while a client asks 20 times a second and

@@ -50,6 +50,9 @@ func (c badServer) goesBack(t *testing.T) {
 	}
 	x := newBoxOf(t, from, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 	x.meets()
+	if c.kind == bad.KubeletNever {
+		x.hasShortDeadlines()
+	}
 	order := x.serversInOrder()
 	host := order[c.place]
 	x.offer(badReleaseOf(t, bad.Spec{Kind: c.kind, Tag: to, After: 3 * time.Second, Host: host}))

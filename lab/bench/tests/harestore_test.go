@@ -19,14 +19,10 @@ func TestRestoreOfServers(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, Agents: 2}, overSSH)
 	x.meets()
-	for _, restores := range labtest.Some(1, [][]func(){
-		{x.restoresAllServers, x.restoresAfterAKill},
-		{x.restoresWithoutTheDead, x.restoresTheLastServer},
-	}) {
-		for _, restore := range restores {
-			restore()
-		}
-	}
+	labtest.OnePart(x.restoresAllServers, x.restoresAfterAKill, func() {
+		x.restoresWithoutTheDead()
+		x.restoresTheLastServer()
+	})
 }
 
 // restoresAllServers demands what the backup has, and nothing that was written since.

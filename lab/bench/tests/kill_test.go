@@ -17,20 +17,16 @@ import (
 // TestKillAtRecordsOfAnUpgrade: kill -9 right after a record, then `resume`:
 // the target or the old version, nothing lost, nothing done by halves.
 func TestKillAtRecordsOfAnUpgrade(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
-	script, _ := x.scripts()
-	x.killedAndResumed(script, script.places())
-}
-
-// TestKillAtRecordsOfAnUpgradeOverSSH: the coordinator is killed, the node and
-// its helper go on by themselves.
-func TestKillAtRecordsOfAnUpgradeOverSSH(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
-	script, _ := x.scripts()
-	x.killedAndResumed(script, script.named(t, "outcome n1.fence", "intent n1.stage", "intent n1.stop", "outcome n1.stop",
-		"intent n1.swap", "outcome n1.start", "outcome n1.gate", "end"))
+	inPlaces(t, []place{sqliteLocal, sqliteSSH}, func(t *testing.T, p place) {
+		x := newBoxOver(t, lab.Options{}, p.link)
+		script, _ := x.scripts()
+		records := script.places()
+		if p.link == overSSH {
+			records = script.named(t, "outcome n1.fence", "intent n1.stage", "intent n1.stop", "outcome n1.stop",
+				"intent n1.swap", "outcome n1.start", "outcome n1.gate", "end")
+		}
+		x.killedAndResumed(script, records)
+	})
 }
 
 func (x *box) killedAndResumed(script script, places []int) {
@@ -140,17 +136,15 @@ var imaged = lab.Options{DiskMB: 3200}
 
 // TestKillAtRecordsOfAPutBack: the same on the way back.
 func TestKillAtRecordsOfAPutBack(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, imaged)
-	_, script := x.scripts()
-	x.killedOnTheWayBack(script, script.places())
-}
-
-func TestKillAtRecordsOfAPutBackOverSSH(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, imaged, overSSH)
-	_, script := x.scripts()
-	x.killedOnTheWayBack(script, script.named(t, "resumed", "turn", "intent n1.back.put-back", "outcome n1.back.put-back", "intent n1.back.start", "end"))
+	inPlaces(t, []place{sqliteLocal, sqliteSSH}, func(t *testing.T, p place) {
+		x := newBoxOver(t, imaged, p.link)
+		_, script := x.scripts()
+		records := script.places()
+		if p.link == overSSH {
+			records = script.named(t, "resumed", "turn", "intent n1.back.put-back", "outcome n1.back.put-back", "intent n1.back.start", "end")
+		}
+		x.killedOnTheWayBack(script, records)
+	})
 }
 
 func (x *box) killedOnTheWayBack(script script, places []int) {

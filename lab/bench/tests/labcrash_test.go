@@ -112,7 +112,7 @@ func (c *crashTotals) print(t *testing.T, asked []crashRow, seed uint64) {
 	t.Logf("lab crash: %d distinct points × faults covered of %d (%.0f %%); runs: %s", len(distinct), table,
 		100*float64(len(distinct))/float64(table), list(by))
 	t.Logf("lab crash: ended: %s", list(c.ended))
-	if c.good == len(asked) {
+	if c.good == len(asked) && c.good >= 30 { // 3/N is no bound for fewer runs
 		t.Logf("lab crash: no failure in %d runs: at 95 %%, fewer than %.1f %% of such runs fail (3/N)", c.good, 300/float64(c.good))
 	}
 	if len(c.ran) != len(asked) {

@@ -27,6 +27,14 @@ var (
 	places = []place{sqliteLocal, sqliteSSH, etcdLocal, etcdSSH}
 )
 
+// inPlaces runs the same test in each of these places, or in one of them in a sample.
+func inPlaces(t *testing.T, among []place, test func(t *testing.T, p place)) {
+	t.Parallel()
+	for _, p := range labtest.SomeFor(t.Name(), 1, among) {
+		t.Run(p.String(), func(t *testing.T) { test(t, p) })
+	}
+}
+
 // TestMatrix is {SQLite, etcd} × {local, SSH} × {good, every bad release, every
 // lie of a mirror}. Exit code and cause are demanded of every run, and the
 // oracle is exact after each.

@@ -25,6 +25,15 @@ var way = []carries{
 	{"v1.35.9+k3s1", "3.6"}, {"v1.36.5+k3s1", "3.6"}, {"v1.37.1+k3s1", "3.7"},
 }
 
+type hop struct{ from, to carries }
+
+func hopsOfTheWay() (hops []hop) {
+	for i, to := range way[1:] {
+		hops = append(hops, hop{way[i], to})
+	}
+	return hops
+}
+
 // need skips where real releases are given and these are not among them.
 func need(t *testing.T, tags ...string) {
 	t.Helper()
@@ -50,14 +59,16 @@ func TestAlongTheMinors(t *testing.T) {
 }
 
 func alongTheMinors(t *testing.T, datastore k3s.Datastore) {
-	need(t, way[0].tag)
-	x := newBoxOf(t, way[0].tag, lab.Options{Datastore: datastore}, local)
-	x.etcdIs(way[0].etcd)
-	for i, step := range way[1:] {
+	hops := labtest.Some(1, hopsOfTheWay())
+	need(t, hops[0].from.tag)
+	x := newBoxOf(t, hops[0].from.tag, lab.Options{Datastore: datastore}, local)
+	x.etcdIs(hops[0].from.etcd)
+	for _, hop := range hops {
+		step := hop.to
 		done := t.Run(step.tag, func(t *testing.T) {
 			need(t, step.tag)
 			y := x.on(t)
-			y.goesTo(step.tag, way[i].etcd, step.etcd)
+			y.goesTo(step.tag, hop.from.etcd, step.etcd)
 			x.goesOnFrom(y)
 		})
 		if !done {
@@ -109,13 +120,12 @@ func (x *box) etcdIs(minor string) {
 func TestBadReleaseOverAnotherMinorOfEtcd(t *testing.T) {
 	t.Parallel()
 	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: "k3s.service"}
-	for i, step := range way[1:] {
-		if from := way[i]; from.etcd != step.etcd {
-			t.Run(from.etcd+" to "+step.etcd, func(t *testing.T) {
-				t.Parallel()
-				need(t, from.tag, step.tag)
-				dies.goesBackTo(t, etcdLocal, from.tag, step.tag)
-			})
-		}
+	keepsEtcd := func(h hop) bool { return h.from.etcd == h.to.etcd }
+	for _, h := range labtest.Some(1, slices.DeleteFunc(hopsOfTheWay(), keepsEtcd)) {
+		t.Run(h.from.etcd+" to "+h.to.etcd, func(t *testing.T) {
+			t.Parallel()
+			need(t, h.from.tag, h.to.tag)
+			dies.goesBackTo(t, etcdLocal, h.from.tag, h.to.tag)
+		})
 	}
 }

@@ -139,7 +139,7 @@ func (x *box) decidedAlone(row reboot, run string) {
 func TestCommandsInTheFirstMinuteAfterABoot(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
-	for _, row := range []struct {
+	for _, row := range labtest.Some(2, []struct {
 		code int
 		args []string
 	}{
@@ -147,7 +147,7 @@ func TestCommandsInTheFirstMinuteAfterABoot(t *testing.T) {
 		{0, []string{"plan", "--to", labtest.To}},
 		{0, []string{"backup"}},
 		{0, []string{"upgrade", "--to", labtest.To, "--soak", "1s", "--yes"}},
-	} {
+	}) {
 		if err := x.n.Stop(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -159,8 +159,10 @@ func TestCommandsInTheFirstMinuteAfterABoot(t *testing.T) {
 		if strings.Contains(r.Stdout+r.Stderr, "cannot be ruled out") || r.Refusal != "" {
 			t.Errorf("belay %s just after a boot: %s", strings.Join(row.args, " "), clip(r.String(), 3000))
 		}
+		if row.args[0] == "upgrade" {
+			x.soonServes(labtest.To)
+		}
 	}
-	x.soonServes(labtest.To)
 }
 
 // TestRebootOfTheNodeOverSSH: the coordinator sits elsewhere, waits for the

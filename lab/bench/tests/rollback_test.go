@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/belay"
-	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/oracle"
@@ -66,13 +65,13 @@ func (x *box) followed() int64 {
 // TestRollbackOfAKilledRun: kill -9 in the soak, then the command. A client of
 // the new version is told to list again, instead of hanging in silence.
 func TestRollbackOfAKilledRun(t *testing.T) {
-	t.Parallel()
-	newBox(t, lab.Options{}).goesBackWhenKilled()
-}
-
-func TestRollbackOfAKilledRunOnEtcd(t *testing.T) {
-	t.Parallel()
-	newBox(t, lab.Options{Datastore: k3s.Etcd}).goesBackWhenKilled()
+	inPlaces(t, []place{sqliteLocal, etcdLocal, sqliteSSH}, func(t *testing.T, p place) {
+		x := newBoxOver(t, lab.Options{Datastore: p.datastore}, p.link)
+		x.goesBackWhenKilled()
+		if p.link == overSSH {
+			x.disconnected() // the connection of the killed coordinator ends by itself
+		}
+	})
 }
 
 func (x *box) goesBackWhenKilled() {

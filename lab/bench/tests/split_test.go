@@ -37,15 +37,17 @@ func TestServersSplit(t *testing.T) {
 		x.says(1, "belay-split-not-rehearsed", "--accept", "upgrade", "--to", labtest.To, "--yes")
 		accept = []string{"--accept", "belay-split-not-rehearsed=a test@" + time.Now().AddDate(0, 0, 2).Format(time.DateOnly)}
 	}
-	x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
-	x.allHave(labtest.From)
-	x.refusesOn("c1", bad.NoStart, accept...)
-	if !crossesAMinor() {
-		// Within a minor, the servers with only etcd keep the new version.
-		x.goesBackByHand()
-	}
-	x.allHave(labtest.From)
-	x.upgradesUnnoticed(labtest.To, accept...)
+	labtest.OnePart(func() {
+		x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
+		x.allHave(labtest.From)
+	}, func() {
+		x.refusesOn("c1", bad.NoStart, accept...)
+		if !crossesAMinor() {
+			// Within a minor, the servers with only etcd keep the new version.
+			x.goesBackByHand()
+		}
+		x.allHave(labtest.From)
+	}, func() { x.upgradesUnnoticed(labtest.To, accept...) })
 }
 
 func (x *box) goesBackByHand() {

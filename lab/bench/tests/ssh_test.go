@@ -70,15 +70,6 @@ func (x *box) disconnected() {
 	labtest.Until(x.t, 30*time.Second, "the SSH connections to end", func() bool { return x.b.Coordinator.Masters() == "" })
 }
 
-// TestRollbackOfAKilledRunOverSSH: the master of the killed coordinator goes by
-// itself.
-func TestRollbackOfAKilledRunOverSSH(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
-	x.goesBackWhenKilled()
-	x.disconnected()
-}
-
 // TestFewLogins: a firewall with `ufw limit` bans an address at its sixth connection in 30 seconds.
 func TestFewLogins(t *testing.T) {
 	t.Parallel()
