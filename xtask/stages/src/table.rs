@@ -173,7 +173,7 @@ fn long() -> Vec<Stage> {
         cargo_test("--lib -- --ignored like_ansible")
     );
     let unit_bugs = cargo_test(&format!("{WITH_BUGS} --lib --test mutants -- mutants:: a_short_lease"));
-    let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check --disable-fetch advisories
+    let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check advisories
         else echo '--- SKIP: the database of advisories cannot be reached'; fi";
     let stages = vec![
         of_rust("properties", Tests, &properties),
