@@ -1,5 +1,7 @@
 //! Chooses the stages of a call, and adds the builds that they need.
 
+use std::cmp::Reverse;
+
 use crate::lab;
 use crate::run::Outcome;
 use crate::stage::{Lane, Stage, When};
@@ -10,11 +12,12 @@ pub fn by_default(table: &[Stage]) -> Vec<Stage> {
     in_order_of_table(table, table.iter().filter(|stage| stage.when == When::Always).cloned())
 }
 
-/// The builds, then the tests of several servers, then those with agents, then the rest. Nothing else proves what the tests of
-/// clusters do, so an interrupted call should have run them.
+/// The builds, then the tests that run alone, those of several servers, those with agents, and the rest. Nothing else proves what the
+/// tests of clusters do, so an interrupted call should have run them.
 pub fn clusters_first(table: &[Stage], wanted: impl Iterator<Item = Stage>) -> Vec<Stage> {
     let mut chosen = in_order_of_table(table, wanted);
-    chosen.sort_by_key(|it| (it.when != When::Needed, it.lane != Lane::Alone, it.when != When::All || it.weight == 1));
+    let size_of_lab = |it: &Stage| if it.when == When::All && it.weight < it.lane.width() { it.weight } else { 1 };
+    chosen.sort_by_key(|it| (it.when != When::Needed, it.lane != Lane::Alone, Reverse(size_of_lab(it))));
     chosen
 }
 
@@ -97,9 +100,9 @@ mod tests {
     #[test]
     fn the_tests_of_clusters_come_first() {
         let table = table();
-        let wanted = ["TestRebootOfServers", "TestDrain", "rust", "TestAnsible"];
+        let wanted = ["TestSlowLine", "TestRebootOfServers", "TestDrain", "rust", "all-kills", "TestAnsible"];
         let mut chosen = clusters_first(&table, table.iter().filter(|it| wanted.contains(&it.name.as_str())).cloned());
-        assert_eq!(names(&chosen.split_off(chosen.len() - 4)), wanted);
+        assert_eq!(names(&chosen.split_off(chosen.len() - wanted.len())), wanted);
     }
 
     #[test]

@@ -19,10 +19,11 @@ const SCENARIOS: [(When, &str, &str); 8] = [
     (When::Named, "three-servers", "TestServersWithChangedCharts/upgrade_1"),
 ];
 
-/// How the names of tests begin that need the machine for themselves, besides those that ask for `Servers:`. These have several servers
-/// too, or a visitor that must not lose one question.
-const ALONE: [&str; 5] =
-    ["TestServer", "TestBadReleaseOnAServer", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
+/// How the names of tests begin that need the machine for themselves, because their visitor must not lose one question.
+const ALONE: [&str; 4] = ["TestServersWithChangedCharts", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
+
+/// The same for tests with several servers, besides those that ask for `Servers:`. They leave room for one test of one node.
+const SERVERS: [&str; 2] = ["TestServer", "TestBadReleaseOnAServer"];
 
 /// The same for tests with several nodes, besides those that ask for `Agents:`.
 const HEAVY: [&str; 4] = ["TestCluster", "TestBadReleaseOnTheFirstAgent", "TestRings", "TestDrain"];
@@ -94,8 +95,10 @@ pub fn subtest(whole: &Stage, row: &str) -> Stage {
 
 fn stage(Test { name, file, source, reach }: &Test) -> Stage {
     let is_among = |names: &[&str]| names.iter().any(|begin| name.starts_with(begin));
-    let (lane, weight) = if is_among(&ALONE) || source.contains("Servers: ") {
+    let (lane, weight) = if is_among(&ALONE) {
         (Lane::Alone, 1)
+    } else if is_among(&SERVERS) || source.contains("Servers: ") {
+        (Lane::Lab, 3)
     } else if is_among(&HEAVY) || source.contains("Agents: ") {
         (Lane::Lab, 2)
     } else {

@@ -50,7 +50,7 @@ mod tests {
         let stages = [
             Stage::build("build", Lane::Cargo, ""),
             Stage::build("test", Lane::Lab, "").after(&["build"]),
-            Stage::build("servers", Lane::Alone, ""),
+            Stage::build("visitor", Lane::Alone, ""),
             Stage::build("vet", Lane::Go, ""),
         ];
         next(&stages.into_iter().zip(states).collect::<Vec<_>>(), in_order)
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn several_servers_have_the_machine_to_themselves() {
+    fn a_stage_that_runs_alone_has_the_machine_to_itself() {
         let done = Ended(Verdict::Passed);
         assert_eq!(with([done, done, Waiting, Running], false), None);
         assert_eq!(with([done, done, Running, Waiting], false), None);
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_overtakes_several_servers() {
+    fn nothing_overtakes_a_stage_that_runs_alone() {
         assert_eq!(with([Running, Waiting, Waiting, Waiting], false), None);
     }
 

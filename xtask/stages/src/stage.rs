@@ -42,7 +42,7 @@ pub enum Lane {
     Fetch,
     /// Tests on lab nodes. One with a single node needs about half a processor.
     Lab,
-    /// Nothing else runs meanwhile. Three servers keep two processors busy, and a starved etcd looks like a broken one.
+    /// Nothing else runs meanwhile. A starved client would count failures that Belay has not caused.
     Alone,
 }
 
