@@ -69,7 +69,7 @@ func serve(emulated, from string) error {
 	if err != nil {
 		return fmt.Errorf("creating listener: %w", err)
 	}
-	requests := grpc.NewServer(grpc.MaxRecvMsgSize(2<<20), grpc.StreamInterceptor(endWatchesFirst),
+	requests := grpc.NewServer(grpc.MaxRecvMsgSize(2<<20),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}))
 	server.New(backend, "unix", 5*time.Second, emulated).Register(requests)
 	logrus.Infof("Kine available at unix://%s", socket)
