@@ -37,10 +37,10 @@ func SomeByName[Name cmp.Ordered, Row any](n int, rows map[Name]Row) map[Name]Ro
 	return drawn
 }
 
-// Each file draws for itself. Otherwise one seed would give all tests the same datastore.
+// Each call draws for itself. Otherwise two tables of one length would always give the same row.
 func draw[Row any](n int, rows []Row) []Row {
-	_, file, _, _ := runtime.Caller(2)
-	return SomeFor(filepath.Base(file), n, rows)
+	_, file, line, _ := runtime.Caller(2)
+	return SomeFor(filepath.Base(file)+strconv.Itoa(line), n, rows)
 }
 
 // SomeFor is Some for a function that several tests share. Each name gets a draw of its own.

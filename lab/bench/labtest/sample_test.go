@@ -21,3 +21,16 @@ func TestSeedsReachEveryRowAndRepeatTheirChoice(t *testing.T) {
 		t.Errorf("the seeds reach %v, and without one the rows are %v", reached, Some(2, rows))
 	}
 }
+
+func TestSeedsReachEveryPairOfTwoTables(t *testing.T) {
+	pairs := map[[2]int]bool{}
+	for seed := range 50 {
+		t.Setenv("BELAY_LAB_SAMPLE", strconv.Itoa(seed))
+		first := Some(1, []int{0, 1})
+		second := Some(1, []int{0, 1})
+		pairs[[2]int{first[0], second[0]}] = true
+	}
+	if len(pairs) != 4 {
+		t.Errorf("the seeds reach only %v", pairs)
+	}
+}
