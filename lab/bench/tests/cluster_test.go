@@ -88,10 +88,10 @@ func TestClusterResume(t *testing.T) {
 func TestClusterWithoutResume(t *testing.T) {
 	t.Parallel()
 	x := killedAt(t, 3, "a2.stop", "a3.stop")
-	for _, agent := range x.agents[1:] {
-		// Its guard waits until the lease of the coordinator is over. The new version may run meanwhile.
+	for i, agent := range x.agents {
+		// The first has committed. The guards of the others wait until the lease of the coordinator is over.
 		labtest.Until(t, 8*time.Minute, agent.Name+" to come back by itself", func() bool {
-			if !isGuardDone(agent) {
+			if i > 0 && !isGuardDone(agent) {
 				return false
 			}
 			s, err := k3s.Show(t.Context(), agent)

@@ -88,14 +88,17 @@ func TestServersRestoreADatabase(t *testing.T) {
 			})
 			x.watcherSeesNextWrite()
 		}, func() {
+			x.restoredBy(backup, x.killedInTheExchange)
+			x.watcherSeesNextWrite()
+		}, func() {
 			x.restoredBy(backup, x.losesPowerInTheExchange)
 			x.watcherSeesNextWrite()
 		}, func() { x.refusesWhileAKineRuns(backup) })
 	})
 }
 
-// losesPowerInTheExchange holds the exchange up with a lock, and cuts the power of both servers and of the database.
-func (x *box) losesPowerInTheExchange(restore []string) {
+// heldInTheExchange begins a restore, and returns when its exchange of the tables waits for a session that sleeps with a lock.
+func (x *box) heldInTheExchange(restore []string) *belay.Process {
 	ctx, database := x.t.Context(), x.database()
 	before, _ := x.b.LastRun(ctx)
 	p, err := x.b.Start(ctx, restore...)
@@ -111,8 +114,29 @@ func (x *box) losesPowerInTheExchange(restore []string) {
 		waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock';"
 		client = client[:1]
 	}
-	go database.ExecInput(ctx, strings.NewReader(lock), client...) // the power cut ends it
+	go database.ExecInput(ctx, strings.NewReader(lock), client...) // the caller ends it
 	labtest.Until(x.t, 3*time.Minute, "the exchange to wait", func() bool { return x.query(waiting) != "0" })
+	return p
+}
+
+// killedInTheExchange lets the database finish an exchange whose coordinator is gone.
+func (x *box) killedInTheExchange(restore []string) {
+	p := x.heldInTheExchange(restore)
+	if err := p.Kill(x.t.Context()); err != nil {
+		x.t.Fatal(err)
+	}
+	_, _ = p.Wait()
+	if x.datastore == k3s.MariaDB {
+		x.query("KILL " + x.query("SELECT id FROM information_schema.processlist WHERE state = 'User sleep';") + ";")
+	} else {
+		x.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep';")
+	}
+	x.run(0, "resume")
+}
+
+// losesPowerInTheExchange cuts the power of both servers and of the database.
+func (x *box) losesPowerInTheExchange(restore []string) {
+	ctx, database, p := x.t.Context(), x.database(), x.heldInTheExchange(restore)
 	all := append([]*node.Node{database}, x.servers...)
 	together(x.t, all, (*node.Node).PowerCut)
 	if err := p.Kill(ctx); err != nil {
@@ -322,7 +346,8 @@ func (x *box) repeats(look func(ctx context.Context)) (stop func()) {
 // watchProcesses demands that no program that Belay starts has the password in its words or its environment.
 func (x *box) watchProcesses() (stop func()) {
 	return x.repeats(func(ctx context.Context) {
-		list, _ := exec.CommandContext(ctx, "ps", "eww", "-o", "args=", "-C", "belay,belay-helper,psql,mariadb,ssh").Output()
+		// A coordinator that kills itself has a name of its own, which begins with "belay".
+		list, _ := exec.CommandContext(ctx, "sh", "-c", `ps eww -o args= -p "$(pgrep -d, -x 'belay.*|psql|mariadb|ssh')"`).Output()
 		if strings.Contains(string(list), k3s.PlantedSecret) {
 			x.t.Errorf("the process list has the password:\n%s", list)
 		}

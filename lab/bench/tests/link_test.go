@@ -9,8 +9,7 @@ import (
 	"belay.dev/lab/bench/node"
 )
 
-// newBox leaves it to BELAY_LAB_LINK where Belay runs: with "ssh", every test
-// runs with the host as coordinator.
+// newBox leaves it to BELAY_LAB_LINK where Belay runs: with "ssh", the host is the coordinator.
 func newBox(t *testing.T, opt lab.Options) *box {
 	t.Helper()
 	return newBoxOver(t, opt, os.Getenv("BELAY_LAB_LINK"))
