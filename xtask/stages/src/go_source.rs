@@ -4,15 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::inputs::hash;
-
 /// Go calls these without their name in the source. So it may do with every other exported method.
 const UNNAMED_CALLS: [&str; 2] = ["TestMain", "init"];
 
 #[derive(Debug, Default)]
 pub struct Package {
-    functions: BTreeMap<String, String>,
-    /// Types, constants and variables. Every test counts as reaching them.
+    /// Functions, and the constants and variables that are declared alone.
+    named: BTreeMap<String, String>,
+    /// All else, such as types. Every test counts as reaching it.
     common: String,
 }
 
@@ -30,38 +29,36 @@ impl Package {
                     function = name_of(head);
                     tests.extend(function.filter(|name| name.starts_with("Test")).map(str::to_owned));
                 } else if ["const", "var", "type", "//go:"].iter().any(|word| line.starts_with(word)) {
-                    function = None;
+                    function = name_of_value(line);
                 }
             }
-            function.map_or(&mut self.common, |name| self.functions.entry(name.to_owned()).or_default()).push_str(line);
+            function.map_or(&mut self.common, |name| self.named.entry(name.to_owned()).or_default()).push_str(line);
             is_in_string = ends_in_raw_string(line, is_in_string);
         }
         tests
     }
 
-    /// For each test, a hash of its source and of all that it can call.
-    pub fn hashes_of_tests(&self) -> BTreeMap<&str, u64> {
-        let summary = |text| {
-            (hash(&text), words(text).filter(|word| self.functions.contains_key(*word)).collect::<BTreeSet<_>>())
-        };
-        let functions: BTreeMap<_, _> =
-            self.functions.iter().map(|(name, text)| (name.as_str(), summary(text.as_str()))).collect();
-        let (common, always_called) = summary(&self.common);
+    /// For each test, the source of all that it can reach.
+    pub fn reach_of_tests(&self) -> BTreeMap<&str, Vec<&str>> {
+        let names_in = |text| words(text).filter(|word| self.named.contains_key(*word)).collect::<BTreeSet<_>>();
+        let uses: BTreeMap<_, _> =
+            self.named.iter().map(|(name, text)| (name.as_str(), names_in(text.as_str()))).collect();
+        let always_used = names_in(&self.common);
         let of_test = |test| {
-            let mut reached = BTreeSet::from([common]);
-            let mut names: Vec<&str> = always_called.iter().copied().chain([test]).collect();
+            let mut reached = BTreeSet::new();
+            let mut names: Vec<&str> = always_used.iter().copied().chain([test]).collect();
             while let Some(name) = names.pop() {
-                if let Some((_, calls)) = functions.get(name).filter(|(source, _)| reached.insert(*source)) {
-                    names.extend(calls);
+                if reached.insert(name) {
+                    names.extend(uses.get(name).into_iter().flatten());
                 }
             }
-            (test, hash(&reached))
+            (test, reached.into_iter().map(|name| self.source_of(name)).chain([self.common.as_str()]).collect())
         };
-        functions.keys().copied().filter(|name| name.starts_with("Test")).map(of_test).collect()
+        uses.keys().copied().filter(|name| name.starts_with("Test")).map(of_test).collect()
     }
 
     pub fn source_of(&self, function: &str) -> &str {
-        self.functions.get(function).map_or("", String::as_str)
+        self.named.get(function).map_or("", String::as_str)
     }
 }
 
@@ -70,6 +67,12 @@ fn name_of(head: &str) -> Option<&str> {
     let method = head.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map(|(_, rest)| rest);
     let is_exported_method = method.is_some_and(|it| it.starts_with(char::is_uppercase));
     words(method.unwrap_or(head)).next().filter(|name| !is_exported_method && !UNNAMED_CALLS.contains(name))
+}
+
+/// `None` for a group, a type, and a variable that exists only for its side effect.
+fn name_of_value(line: &str) -> Option<&str> {
+    let (name, _) = line.strip_prefix("var ").or(line.strip_prefix("const "))?.split_once(" = ")?;
+    (name != "_" && words(name).eq([name])).then_some(name)
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -96,8 +99,8 @@ mod tests {
 
     const FILE: &str = "package tests\n\nimport (\n\t\"IMPORT\"\n)\n\n// COMMENT\nvar rows = []func(){row}\n\n\
         func TestA(t *testing.T) {\n\tx.helps(\"`\", `\nfunc TestInAString() {\n// STRING\n`) // a `\n}\n\n\
-        func TestB(t *testing.T) { OWN }\n\nfunc (x *box) helps() { deep() }\n\nfunc deep[T any]() { DEEP; deep() }\n\n\
-        const c = CONSTANT\n\nfunc row() { ROW }\n\nfunc (x *box) String() { METHOD }\n\nfunc TestMain() { MAIN }\n";
+        func TestB(t *testing.T) { OWN; rows }\n\nfunc (x *box) helps() { deep() }\n\nfunc deep[T any]() { DEEP; deep() }\n\n\
+        const c, d = 1, CONSTANT\n\nfunc row() { ROW }\n\nfunc (x *box) String() { METHOD }\n\nfunc TestMain() { MAIN }\n";
 
     #[test]
     fn a_change_reaches_the_tests_that_can_run_it() {
@@ -106,13 +109,13 @@ mod tests {
         for (changes, stale) in [
             ("IMPORT COMMENT", ""),
             ("STRING DEEP", "TestA"),
-            ("OWN", "TestB"),
-            ("CONSTANT ROW METHOD MAIN", "TestA TestB"),
+            ("OWN ROW", "TestB"),
+            ("CONSTANT METHOD MAIN", "TestA TestB"),
         ] {
             for word in changes.split(' ') {
                 let mut after = Package::default();
                 let mut tests = after.add_file(&FILE.replace(word, "other"));
-                tests.retain(|test| before.hashes_of_tests()[test.as_str()] != after.hashes_of_tests()[test.as_str()]);
+                tests.retain(|test| before.reach_of_tests()[test.as_str()] != after.reach_of_tests()[test.as_str()]);
                 assert_eq!(tests.join(" "), stale, "{word}");
             }
         }

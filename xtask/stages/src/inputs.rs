@@ -74,7 +74,7 @@ mod tests {
             ("core/plan/src/lib.rs", "rust all-kills TestMatrix TestTutorial"),
             ("Cargo.lock", "rust all-kills TestMatrix TestTutorial"),
             ("lab/dist/server/run.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
-            ("docs/manual/tutorial.md", "rust TestMatrix TestTutorial"),
+            ("docs/manual/tutorial.md", "rust TestTutorial"),
             ("lab/bench/tests/drain_test.go", "rust"),
             ("lab/bench/node/boot.go", &stages.join(" ")),
             ("docs/reliability.md", "rust"),

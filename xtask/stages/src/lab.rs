@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::go_source::Package;
+use crate::inputs::hash;
 use crate::stage::{Lane, Proof, Stage, When};
 
 /// The scenarios, each with its test. The longest come first, so that all end at about the same time. The last two need the
@@ -32,8 +33,8 @@ const HEAVY: [&str; 4] = ["TestCluster", "TestBadReleaseOnTheFirstAgent", "TestR
 const WITHOUT_BELAY: [&str; 9] =
     ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
 
-/// What tests put on their nodes, or type from.
-const READ_BY_TESTS: [&str; 7] =
+/// What tests put on their nodes, or type from. Each counts for the tests whose source names it.
+pub const READ_BY_TESTS: [&str; 7] =
     ["README.md", "ansible/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
 
 /// A test function.
@@ -45,6 +46,7 @@ pub struct Test {
     source: String,
     /// A hash of all that it can call.
     reach: u64,
+    reads: Vec<&'static str>,
 }
 
 /// The builds that only some tests need.
@@ -93,7 +95,7 @@ pub fn subtest(whole: &Stage, row: &str) -> Stage {
     Stage { name: row.to_owned(), proof: Proof::Named(row.to_owned()), command, ..whole.clone() }
 }
 
-fn stage(Test { name, file, source, reach }: &Test) -> Stage {
+fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
     let is_among = |names: &[&str]| names.iter().any(|begin| name.starts_with(begin));
     let (lane, weight) = if is_among(&ALONE) {
         (Lane::Alone, 1)
@@ -109,11 +111,7 @@ fn stage(Test { name, file, source, reach }: &Test) -> Stage {
         source: *reach,
         ..Stage::new(When::All, name, lane, Proof::Named(name.clone()), &command(name))
     };
-    let stage = if WITHOUT_BELAY.contains(&file.as_str()) {
-        stage.reading(&[])
-    } else {
-        stage.reading(&READ_BY_TESTS).after(&["programs"])
-    };
+    let stage = stage.reading(reads).after(if WITHOUT_BELAY.contains(&file.as_str()) { &[] } else { &["programs"] });
     let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&name.as_str())).map(|(need, _)| *need);
     stage.after(&["root", "releases", "lab-tests"]).after(&more.collect::<Vec<_>>())
 }
@@ -138,12 +136,11 @@ pub fn tests(root: &Path) -> Result<Vec<Test>, String> {
             found.extend(names.into_iter().map(|name| (name, file.to_owned())));
         }
     }
-    let hashes = package.hashes_of_tests();
-    let test = |(name, file): (String, String)| Test {
-        source: package.source_of(&name).to_owned(),
-        reach: hashes.get(name.as_str()).copied().unwrap_or_default(),
-        name,
-        file,
+    let reaches = package.reach_of_tests();
+    let test = |(name, file): (String, String)| {
+        let reached = reaches.get(name.as_str()).map(|texts| texts.concat()).unwrap_or_default();
+        let reads = READ_BY_TESTS.into_iter().filter(|path| reached.contains(path.trim_end_matches('/'))).collect();
+        Test { source: package.source_of(&name).to_owned(), reach: hash(&reached), reads, name, file }
     };
     let mut tests: Vec<Test> = found.into_iter().map(test).collect();
     tests.sort();
@@ -185,5 +182,19 @@ mod tests {
         let texts = files.filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok());
         let with_main: usize = texts.map(|text| text.matches("\nfunc Test").count()).sum();
         assert_eq!(tests(&crate::root()).unwrap().len(), with_main - 1);
+    }
+
+    #[test]
+    fn a_page_counts_only_for_the_tests_that_read_it() {
+        let tests = tests(&crate::root()).unwrap();
+        let reads = |name: &str, page| tests.iter().find(|it| it.name == name).unwrap().reads.contains(&page);
+        for (reader, page) in [
+            ("TestTutorial", "docs/manual/"),
+            ("TestPolicyFile", "README.md"),
+            ("TestAlertRules", "docs/monitoring/"),
+            ("TestAnsible", "ansible/"),
+        ] {
+            assert!(reads(reader, page) && !reads("TestServersUpgrade", page), "{page}");
+        }
     }
 }
