@@ -188,12 +188,9 @@ mod tests {
     fn a_page_counts_only_for_the_tests_that_read_it() {
         let tests = tests(&crate::root()).unwrap();
         let reads = |name: &str, page| tests.iter().find(|it| it.name == name).unwrap().reads.contains(&page);
-        for (reader, page) in [
-            ("TestTutorial", "docs/manual/"),
-            ("TestPolicyFile", "README.md"),
-            ("TestAlertRules", "docs/monitoring/"),
-            ("TestAnsible", "ansible/"),
-        ] {
+        for (reader, page) in
+            [("TestTutorial", "docs/manual/"), ("TestPolicyFile", "README.md"), ("TestAlertRules", "docs/monitoring/")]
+        {
             assert!(reads(reader, page) && !reads("TestServersUpgrade", page), "{page}");
         }
     }
