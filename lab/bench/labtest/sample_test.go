@@ -8,10 +8,11 @@ import (
 
 func TestSeedsReachEveryRowAndRepeatTheirChoice(t *testing.T) {
 	rows, reached := []int{1, 2, 3, 4, 5, 6, 7}, map[int]bool{}
+	two := func() []int { return Some(2, rows) }
 	for seed := range 50 {
 		t.Setenv("BELAY_LAB_SAMPLE", strconv.Itoa(seed))
-		drawn := Some(2, rows)
-		if len(drawn) != 2 || drawn[0] >= drawn[1] || !slices.Equal(drawn, Some(2, rows)) {
+		drawn := two()
+		if len(drawn) != 2 || drawn[0] >= drawn[1] || !slices.Equal(drawn, two()) {
 			t.Fatalf("seed %d draws %v", seed, drawn)
 		}
 		reached[drawn[0]], reached[drawn[1]] = true, true
