@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::path::Path;
 use std::process::Command;
 
-use crate::stage::Stage;
+use crate::stage::{Stage, When};
 
 /// The files of the clone with a hash of each, and the variables that change what a test does.
 #[derive(Debug, Default)]
@@ -31,7 +31,9 @@ impl Inputs {
     /// Covers the stage's command and files, and those of its builds. The seed is left out, because every commit has another.
     pub fn fingerprint(&self, stage: &Stage, table: &[Stage]) -> u64 {
         let is_read = |path: &str| path == "dev" || stage.reads.iter().any(|begin| covers(begin, path));
-        let files: Vec<_> = self.files.iter().filter(|(path, _)| is_read(path)).collect();
+        let is_build = stage.when == When::Needed;
+        let files: Vec<_> =
+            self.files.iter().filter(|(path, _)| is_read(path) && !(is_build && is_test(path))).collect();
         let builds = table.iter().filter(|it| stage.needs.contains(&it.name.as_str()));
         let builds: Vec<u64> = builds.map(|build| self.fingerprint(build, table)).collect();
         hash(&(&stage.command, stage.source, files, builds, &self.variables))
@@ -42,6 +44,11 @@ impl Inputs {
 fn covers(begin: &str, path: &str) -> bool {
     let is_lab_test = path.starts_with("lab/bench/tests/") && path.ends_with("_test.go");
     begin.is_empty() || (path.starts_with(begin) && !is_lab_test)
+}
+
+/// No program is made of these files.
+fn is_test(path: &str) -> bool {
+    path.ends_with("_test.go") || (path.contains("/tests/") && Path::new(path).extension().is_some_and(|it| it == "rs"))
 }
 
 /// The commit, with `-dirty` if the clone differs from it.
@@ -76,6 +83,8 @@ mod tests {
             ("lab/dist/server/run.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
             ("docs/manual/tutorial.md", "rust TestTutorial"),
             ("lab/bench/tests/drain_test.go", "rust"),
+            ("lab/bench/labtest/sample_test.go", "rust"),
+            ("edge/sim/tests/clusters/main.rs", "rust"),
             ("lab/bench/node/boot.go", &stages.join(" ")),
             ("docs/reliability.md", "rust"),
             ("dev", &stages.join(" ")),
@@ -97,5 +106,19 @@ mod tests {
         assert_eq!(scenario.source, matrix.source);
         let changed = Stage { source: drain.source, ..matrix.clone() };
         assert_ne!(Inputs::default().fingerprint(matrix, &table), Inputs::default().fingerprint(&changed, &table));
+    }
+
+    #[test]
+    fn a_stage_that_builds_its_own_tests_reads_them() {
+        let table = crate::table::stages(&[]);
+        for (name, path) in
+            [("virtual-machine", "lab/bench/vm/tests/a_test.go"), ("cluster-simulation", "edge/sim/tests/a.rs")]
+        {
+            let stage = table.iter().find(|it| it.name == name).unwrap();
+            let with = |content| {
+                Inputs { files: vec![(path.to_owned(), content)], ..Inputs::default() }.fingerprint(stage, &table)
+            };
+            assert_ne!(with(1), with(2), "{name}");
+        }
     }
 }

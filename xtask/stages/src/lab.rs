@@ -23,7 +23,7 @@ const SCENARIOS: [(When, &str, &str); 8] = [
 /// How the names of tests begin that need the machine for themselves, because their visitor must not lose one question.
 const ALONE: [&str; 4] = ["TestServersWithChangedCharts", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
 
-/// The same for tests with several servers, besides those that ask for `Servers:`. They leave room for one test of one node.
+/// The same for tests with several servers, besides those that ask for `Servers:`. They leave room for one test with agents.
 const SERVERS: [&str; 2] = ["TestServer", "TestBadReleaseOnAServer"];
 
 /// The same for tests with several nodes, besides those that ask for `Agents:`.
@@ -79,7 +79,7 @@ pub fn scenarios(tests: &[Test]) -> Vec<Stage> {
     let scenario = |(when, name, row): (When, &str, &str)| {
         let mut stage = subtest(&stage(tests.iter().find(|it| row.split('/').next() == Some(&it.name))?), row);
         stage.command.insert_str(0, within_a_minor);
-        Some(Stage { when, name: name.to_owned(), weight: stage.lane.width().div_ceil(2), ..stage })
+        Some(Stage { when, name: name.to_owned(), weight: (stage.lane.width() / 2).max(1), ..stage })
     };
     SCENARIOS.into_iter().filter_map(scenario).collect()
 }

@@ -51,7 +51,7 @@ impl Lane {
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Lab => 4,
+            Self::Lab => 5,
             Self::Fetch => 3,
         }
     }

@@ -207,7 +207,7 @@ fn on_the_stand_in() -> Vec<Stage> {
     let layout = |name, layout| killed(name, &format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 20}}"));
     let begun = |name, folder| killed(name, &format!("-released {} -released-in {folder}", size("some", "each")));
     let in_qemu = "go test -C lab/bench -v -vet=off -count=1 -timeout 3h ./vm/tests";
-    let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/"]);
+    let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/", "lab/bench/vm/"]);
     vec![
         layout("all-kills", "plain"),
         layout("kills-linked", "linked"),
