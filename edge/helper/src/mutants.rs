@@ -85,6 +85,7 @@ mod present {
                 root: live.root().attempt(what)?,
                 files: manifest.files.into_iter().collect(),
                 level: "decrypts".into(),
+                origin: None,
             })
         })
     }
