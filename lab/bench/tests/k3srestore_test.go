@@ -49,6 +49,10 @@ func TestK3sOwnRestoreKilled(t *testing.T) {
 		what := bootedInto(t, n, uid)
 		found[what]++
 		t.Logf("killed %s after the rename: %s", delay.Round(time.Millisecond), what)
+		// One harm is the proof. The other points only give the counts.
+		if _, isSample := labtest.SampleSeed(); isSample && found[emptyCluster]+found[startsForEver] > 0 {
+			return
+		}
 	}
 	var parts []string
 	for what, times := range found {
