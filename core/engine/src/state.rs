@@ -33,6 +33,8 @@ pub struct RunState {
     end: Option<EndState>,
     opened: bool,
     resumes: u32,
+    /// Whether the run has ended in the turn of its node, and a human has resumed it.
+    has_left_turn: bool,
     /// Whether a user resumed the run to go back.
     back_requested: bool,
     generation: u64,
@@ -210,6 +212,7 @@ impl RunState {
     /// process runs now.
     fn reset_after_human(&mut self, plan: &Plan) {
         self.end = None;
+        self.has_left_turn = self.has_begun_turn(plan.node());
         // The end had disarmed the guard, so it must be armed again before K3s is stopped. Later in the run
         // the coordinator must not do this: the run may have ended on the node, which then refuses to arm a guard.
         if self.reached(plan) == Reached::Prepared {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use belay_cluster::{Api, ClusterError, Cordon};
-use belay_engine::{Fault, FaultKind};
+use belay_engine::{Event, Fault, FaultKind};
 use belay_facts::{NodePod, NodePods, Span, Workload};
 use belay_plan::{BUDGET_RULE, Goal, Moving, Stay, Step, StepKind, may_leave, refusing_budget, workload_of};
 use belay_vitals::{PodLife, full_name};
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::gates::{network, routes};
 use crate::records::book::Book;
+use crate::records::error::RunError;
 use crate::records::evidence::part_of;
 use crate::session::Session;
 use crate::steps::absence::{is_accepted, obstacle};
@@ -52,6 +53,22 @@ pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Resu
         book.set_activity(&format!("waiting for {waits}"));
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// `belay tend` lifts the cordon of a killed run, so pods may have come to the node before the resume.
+pub async fn drain_again_if_open(session: &mut Session, book: &mut Book) -> Result<Result<(), Fault>, RunError> {
+    let is_resumed = || book.records().iter().any(|record| matches!(record.event, Event::Resumed { .. }));
+    let drain = book.plan().steps().find(|it| it.kind == StepKind::Drain && book.state().proof(&it.id).is_some());
+    let Some(drain) = drain.filter(|_| book.state().turn().is_none() && is_resumed()).cloned() else {
+        return Ok(Ok(()));
+    };
+    // The API may be down because this run has stopped it. That must not hold the run up.
+    let open = async { session.cluster.api().await?.open_nodes().await }.await.unwrap_or_default();
+    if open.len() < 2 || !open.contains(session.node()) {
+        return Ok(Ok(()));
+    }
+    book.record(Event::Note { says: format!("{} is no longer cordoned, so Belay drains it again", session.node()) })?;
+    Ok(take_drain(session, &drain, book).await.map(drop))
 }
 
 /// A cordon that lasts from this step to the gates.

@@ -15,6 +15,7 @@ use crate::session::short_deadlines::shortened_in_tests;
 use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
 use crate::steps::absence::wait_until_node_can_go;
+use crate::steps::drain::drain_again_if_open;
 use crate::steps::gate::first_intent;
 use crate::steps::quorum::ensure_fresh_quorum;
 
@@ -54,7 +55,7 @@ pub async fn take_reboot(
                     Ok(Some(proof)) => return Ok(Ok(proof)),
                     Ok(None) => {
                         let waits_since = Instant::now();
-                        if let Err(fault) = Box::pin(wait_until_node_can_go(session, book)).await {
+                        if let Err(fault) = Box::pin(ensure_prepared(session, book)).await? {
                             return Ok(Err(fault));
                         }
                         // The deadline is for the boot.
@@ -96,6 +97,20 @@ pub async fn skip_if_needless(session: &mut Session, book: &Book) -> Result<Opti
     let is_needless = earlier.iter().flatten().any(|proof| proof.get(NEEDLESS).is_some())
         || !session.asks_for_reboot().await.map_err(|error| link_fault(&error))?;
     Ok(is_needless.then(|| json!({ NEEDLESS: true, "says": "left out, because the node asks for no reboot" })))
+}
+
+async fn ensure_prepared(session: &mut Session, book: &mut Book) -> Result<Result<(), Fault>, RunError> {
+    if let Some(why) = book.state().reason_against_reboot() {
+        return Ok(Err(Fault {
+            kind: FaultKind::Refused,
+            message: format!("{} was not rebooted: {why}", session.node()),
+            hint: Some("to begin anew, type your `belay reboot` again".to_owned()),
+        }));
+    }
+    Ok(match drain_again_if_open(session, book).await? {
+        Ok(()) => wait_until_node_can_go(session, book).await,
+        Err(fault) => Err(fault),
+    })
 }
 
 async fn find_stand(session: &mut Session, step: &Step) -> Result<Stand, Fault> {

@@ -144,6 +144,9 @@ impl Coordinator {
             Act::Take(step) | Act::Confirm(step) => {
                 let goes_back = self.states[plan.node()].turn().is_some();
                 let missing = fence.is_ok().then(|| what_is_missing(cluster, n, plan, step, goes_back)).flatten();
+                let would_reboot = step.kind == StepKind::Reboot && !cluster.nodes[n].has_target;
+                let refusal = self.states[plan.node()].reason_against_reboot().filter(|_| would_reboot);
+                let fence = fence.and(refusal.map_or(Ok(()), |why| fault(FaultKind::Refused, why)));
                 let result = match (fence, missing) {
                     (Err(fault), _) => Err(fault),
                     (_, Some(_)) if has_patience => {
@@ -151,7 +154,7 @@ impl Coordinator {
                         return Ok(());
                     }
                     (_, Some(fault)) => Err(fault),
-                    _ if step.kind == StepKind::Reboot && !cluster.nodes[n].has_target => {
+                    _ if would_reboot => {
                         cluster.reboot(n)?;
                         self.parts[place].waits = Some(act);
                         if plan.ssh.is_none() {

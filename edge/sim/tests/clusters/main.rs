@@ -81,6 +81,14 @@ fn no_drain_or_reboot_leaves_a_cordon_or_takes_two_nodes_away() {
     );
 }
 
+/// In this schedule a1 loses its power right before the request, and is back only after the run has ended.
+#[test]
+fn a_resume_reboots_no_node_whose_cordon_the_end_has_lifted() {
+    let _alone = ALONE.lock();
+    let end = live_through(&Scenario::of_drains(true), Dice::new(1_798_494_217), &mut Plans::default());
+    assert_eq!(end, Ok(Some("reboot unchanged".to_owned())));
+}
+
 #[test]
 fn a_large_cluster_keeps_its_limit_of_agents_away() {
     let _alone = ALONE.lock();

@@ -1,0 +1,74 @@
+package tests
+
+import (
+	"testing"
+	"time"
+
+	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/labtest"
+)
+
+// A cordon does not keep a pod away that names its node.
+const keptOnTheAgent = `{apiVersion: v1, kind: Pod, metadata: {name: kept, labels: {app: kept}},
+  spec: {nodeName: a1, containers: [{name: kept, image: "docker.io/rancher/mirrored-pause:3.6", imagePullPolicy: Never}]}}
+---
+{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: kept}, spec: {minAvailable: 1, selector: {matchLabels: {app: kept}}}}`
+
+var rebootOfTheAgent = []string{"reboot", "--all", "--drain", "--without", "n1", "--soak", "2s", "--yes"}
+
+// TestResumeDrainsAnOpenNodeAgain: a pod comes to the node between the kill and the resume.
+func TestResumeDrainsAnOpenNodeAgain(t *testing.T) {
+	t.Parallel()
+	commands := map[string][]string{"reboot": rebootOfTheAgent, "upgrade": append(shortUpgrade, "--drain")}
+	for name, command := range labtest.SomeByName(1, commands) {
+		t.Run(name, func(t *testing.T) {
+			x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
+			x.meets()
+			bootsAgain(t, x.agents...)
+			x.killedAfter("outcome", "a1.drain", command...)
+			x.expectCordoned("a1")
+			x.kubectl("uncordon", "a1")
+			x.kubectl("cordon", "n1")
+			x.kubectl("create", "deployment", "late", "--image=docker.io/rancher/mirrored-pause:3.6")
+			x.kubectl("rollout", "status", "deployment/late", "--timeout=120s")
+			x.kubectl("uncordon", "n1")
+
+			x.run(0, "resume")
+			if nodes := x.kubectl("get", "pods", "-l", "app=late", "-o", "jsonpath={.items[*].spec.nodeName}"); nodes != "n1" {
+				t.Errorf("the pod is on %q", nodes)
+			}
+			x.expectCordoned("")
+		})
+	}
+}
+
+// TestResumeAfterAnEndRebootsNoNode: the node loses its power while a budget holds its reboot up. The end of the run lifts the cordon.
+func TestResumeAfterAnEndRebootsNoNode(t *testing.T) {
+	t.Parallel()
+	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
+	x.meets()
+	x.hasShortDeadlines()
+	x.killedAfter("outcome", "a1.drain", rebootOfTheAgent...)
+	x.applies(keptOnTheAgent)
+	x.kubectl("wait", "pdb/kept", "--for=jsonpath={.status.currentHealthy}=1", "--timeout=60s")
+	p, err := x.b.Start(t.Context(), "resume")
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.waitFor("", "intent", "a1.reboot", 2*time.Minute)
+	if err := x.agents[0].PowerCut(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.kubectl("delete", "pdb/kept")
+	x.check(x.waited(p), 4, "resume")
+	x.expectCordoned("")
+	if err := x.agents[0].Boot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	wentDown := bootsAgain(t, x.agents...)
+	expectWords(t, x.run(3, "resume").Stdout, "a1 was not rebooted", "the run had ended before the node got the request")
+	if down := wentDown(); down != "" {
+		t.Errorf("down went: %s", down)
+	}
+}
