@@ -13,6 +13,7 @@ use belay_steps::Idempotence;
 use crate::{Command, EndState, Event, Fault, FaultKind, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause};
 
 mod adopt;
+mod after_human;
 mod back;
 mod beyond;
 mod commit;
@@ -205,34 +206,6 @@ impl RunState {
             Event::End { state, .. } => self.end = Some(*state),
         }
         Ok(())
-    }
-
-    /// Continues a run that had needed a human. Failed steps may be tried again, and attempts are counted anew. If a
-    /// gate had said no, the human may have restarted K3s since, so `start` is taken again and reports which K3s
-    /// process runs now.
-    fn reset_after_human(&mut self, plan: &Plan) {
-        self.end = None;
-        self.has_left_turn = self.has_begun_turn(plan.node());
-        // The end had disarmed the guard, so it must be armed again before K3s is stopped. Later in the run
-        // the coordinator must not do this: the run may have ended on the node, which then refuses to arm a guard.
-        if self.reached(plan) == Reached::Prepared {
-            plan.steps().filter(|step| step.kind == StepKind::ArmGuard).for_each(|step| {
-                self.steps.remove(&step.id);
-            });
-        }
-        let forward: Vec<Step> = plan.steps().cloned().collect();
-        let ways = Reached::ALL.into_iter().map(|reached| plan.inverse(reached)).chain([forward]);
-        for way in ways {
-            let failed = |step: &Step| matches!(self.steps.get(&step.id), Some(StepState::Failed { .. }));
-            if way.iter().any(|step| matches!(step.kind, StepKind::Gate | StepKind::Soak) && failed(step)) {
-                way.iter().filter(|step| step.kind == StepKind::Start).for_each(|step| {
-                    self.steps.remove(&step.id);
-                });
-            }
-        }
-        self.tries.retain(|step, _| matches!(self.steps.get(step), Some(StepState::Done { .. })));
-        self.steps.retain(|_, state| matches!(state, StepState::Done { .. }));
-        self.resumes = 0;
     }
 
     /// The next command.

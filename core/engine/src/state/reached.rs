@@ -36,14 +36,6 @@ impl RunState {
         plan.steps().any(|step| step.kind == StepKind::Reboot && self.begun.contains(&step.id))
     }
 
-    /// Why the node must not be asked for its reboot any more. The end of a run lifts the cordon, frees kured's lock and calls the
-    /// hooks, and a resume does not repeat the steps for them.
-    #[must_use]
-    pub fn reason_against_reboot(&self) -> Option<&'static str> {
-        self.has_left_turn
-            .then_some("the run had ended before the node got the request, and that end undid the preparation")
-    }
-
     /// A reboot that was refused has left the node alone, so the run can still end without it.
     pub(super) fn forget_refused_reboot(&mut self, plan: &Plan, id: &str) {
         let is_refused = matches!(self.step(id), StepState::Failed { fault } if fault.kind == FaultKind::Refused);

@@ -1,0 +1,43 @@
+//! What still holds when a human resumes a run that had ended.
+
+use belay_plan::{Plan, Reached, Step, StepKind};
+
+use super::{RunState, StepState};
+
+impl RunState {
+    /// Continues a run that had needed a human. Failed steps may be tried again, and attempts are counted anew. If a
+    /// gate had said no, the human may have restarted K3s since, so `start` is taken again and reports which K3s
+    /// process runs now.
+    pub(super) fn reset_after_human(&mut self, plan: &Plan) {
+        self.end = None;
+        self.has_left_turn = self.has_begun_turn(plan.node());
+        // The end had disarmed the guard, so it must be armed again before K3s is stopped. Later in the run
+        // the coordinator must not do this: the run may have ended on the node, which then refuses to arm a guard.
+        if self.reached(plan) == Reached::Prepared {
+            plan.steps().filter(|step| step.kind == StepKind::ArmGuard).for_each(|step| {
+                self.steps.remove(&step.id);
+            });
+        }
+        let forward: Vec<Step> = plan.steps().cloned().collect();
+        let ways = Reached::ALL.into_iter().map(|reached| plan.inverse(reached)).chain([forward]);
+        for way in ways {
+            let failed = |step: &Step| matches!(self.steps.get(&step.id), Some(StepState::Failed { .. }));
+            if way.iter().any(|step| matches!(step.kind, StepKind::Gate | StepKind::Soak) && failed(step)) {
+                way.iter().filter(|step| step.kind == StepKind::Start).for_each(|step| {
+                    self.steps.remove(&step.id);
+                });
+            }
+        }
+        self.tries.retain(|step, _| matches!(self.steps.get(step), Some(StepState::Done { .. })));
+        self.steps.retain(|_, state| matches!(state, StepState::Done { .. }));
+        self.resumes = 0;
+    }
+
+    /// Why the node must not be asked for its reboot any more. The end of a run lifts the cordon, frees kured's lock and calls the
+    /// hooks, and a resume does not repeat the steps for them.
+    #[must_use]
+    pub fn reason_against_reboot(&self) -> Option<&'static str> {
+        self.has_left_turn
+            .then_some("the run had ended before the node got the request, and that end undid the preparation")
+    }
+}
