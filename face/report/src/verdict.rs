@@ -130,15 +130,19 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
     on_same_nodes(report, next_for_node(report))
 }
 
-/// Adds the options without which a command would act on this machine, or on a node that was left out. A command that takes
-/// a run finds them in its plan.
+/// Adds the options without which a command would act on this machine, on a node that was left out, or without its drain. A command
+/// that takes a run finds them in its plan.
 pub(crate) fn on_same_nodes(report: &Report, next: Vec<String>) -> Vec<String> {
     let node = report.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
     let without: String = report.without.iter().flat_map(|name| [" --without ", name]).collect();
+    let mut steps = report.steps.iter().chain(report.per_node.iter().flat_map(|node| &node.report.steps));
+    let drain = steps.find(|step| step.kind == Some(StepKind::Drain)).and_then(|step| step.deadline);
+    let drain = drain.map(|within| format!(" --drain={within}")).unwrap_or_default();
     let complete = |part: &str| match part.strip_prefix("belay ").map(|rest| rest.split_once(' ').unwrap_or((rest, "")))
     {
         Some(("backup" | "prune" | "restore", "")) => format!("{part}{node}"),
-        Some(("restore" | "plan" | "upgrade", _)) => format!("{part}{node}{without}"),
+        Some(("restore", _)) => format!("{part}{node}{without}"),
+        Some(("plan" | "upgrade", _)) => format!("{part}{node}{without}{drain}"),
         _ => part.to_owned(),
     };
     next.iter().map(|line| line.split('`').map(complete).collect::<Vec<_>>().join("`")).collect()

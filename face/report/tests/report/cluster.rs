@@ -45,6 +45,15 @@ fn text(report: &Report) -> String {
 }
 
 #[test]
+fn the_command_for_the_rest_keeps_the_drain() {
+    let report = report_with(&[story::committed(), on("a1", 500, story::kubelet_no())], |node| {
+        let step = &mut node.report.steps[0];
+        (step.kind, step.deadline) = (Some(StepKind::Drain), Some(Span::seconds(45)));
+    });
+    assert!(text(&report).ends_with("belay upgrade --to v1.36.3+k3s1 --drain=45s\n"), "{:?}", report.next);
+}
+
+#[test]
 fn a_node_that_went_back_decides_sign_headline_and_next() {
     let report = report(&[story::committed(), on("a1", 500, story::kubelet_no())]);
     assert_eq!((report.exit_code, report.result, report.state()), (Some(3), Some("halted"), Some(EndState::Restored)));
