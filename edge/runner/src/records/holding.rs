@@ -3,9 +3,10 @@
 //! [`Holding`] comes from the run's directory or from a node. It only describes the run; whether the new run is refused
 //! is up to the callers.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
-use belay_engine::{Event, Record};
+use belay_engine::{EndState, Event};
 use belay_facts::{Coordinator, Life};
 use belay_node::Held;
 use belay_wire::LaterVersion;
@@ -94,10 +95,8 @@ impl RunDir {
     #[must_use]
     pub fn holding(&self) -> Holding {
         let (by, life) = belay_journal::holder(&self.journal_path());
-        let last = match self.records() {
-            Ok(records) => {
-                records.iter().rev().find_map(event_clause).unwrap_or_else(|| "nothing was done yet".to_owned())
-            }
+        let last = match self.records_of_all() {
+            Ok(records) => last_clause(records.iter().map(|it| (it.node.as_deref(), &it.record.event))),
             Err(error) => error.to_string(),
         };
         let later = match self.ensure_known() {
@@ -113,8 +112,17 @@ impl RunDir {
     }
 }
 
-fn event_clause(record: &Record) -> Option<String> {
-    Some(match &record.event {
+/// The end of one node says nothing of a run that is open on another.
+fn last_clause<'a>(events: impl DoubleEndedIterator<Item = (Option<&'a str>, &'a Event)> + Clone) -> String {
+    let is_final = |event: &Event| matches!(event, Event::End { state, .. } if *state != EndState::NeedsHuman);
+    let ended: BTreeSet<_> = events.clone().filter(|(_, event)| is_final(event)).map(|(node, _)| node).collect();
+    let is_over = events.clone().all(|(node, _)| ended.contains(&node));
+    let mut telling = events.rev().filter(|(node, _)| is_over || !ended.contains(node));
+    telling.find_map(|(_, event)| event_clause(event)).unwrap_or_else(|| "nothing was done yet".to_owned())
+}
+
+fn event_clause(event: &Event) -> Option<String> {
+    Some(match event {
         Event::Intent { step, .. } => format!("{step} begun"),
         Event::Outcome { step, ok: true, .. } => format!("{step} done"),
         Event::Outcome { step, .. } => format!("{step} not done"),
@@ -165,5 +173,15 @@ mod tests {
         let (run, life, last) = ("r1".into(), Life::Elsewhere, "x".into());
         let held = Held { run, generation: 1, by: Some(own), life, last, later: None };
         assert_eq!(Holding::of_node(held).life, Life::Lives);
+    }
+
+    #[test]
+    fn a_run_that_is_open_on_an_agent_is_not_called_committed() {
+        let begun = Event::Intent { step: "a1.drain".into(), attempt: 1 };
+        let [committed, human, restored] = [EndState::Committed, EndState::NeedsHuman, EndState::Restored]
+            .map(|state| Event::End { state, why: String::new() });
+        let events = [(Some("a1"), &begun), (None, &committed), (Some("a1"), &human), (Some("a1"), &restored)];
+        let clauses = [0, 2, 3, 4].map(|count| last_clause(events.into_iter().take(count)));
+        assert_eq!(clauses, ["nothing was done yet", "a1.drain begun", "ended: needs-human", "ended: restored"]);
     }
 }
