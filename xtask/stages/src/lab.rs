@@ -34,7 +34,7 @@ const WITHOUT_BELAY: [&str; 9] =
     ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
 
 /// What tests put on their nodes, or type from. Each counts for the tests whose source names it.
-pub const READ_BY_TESTS: [&str; 7] =
+const READ_BY_TESTS: [&str; 7] =
     ["README.md", "ansible/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
 
 /// A test function.

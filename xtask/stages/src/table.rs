@@ -91,7 +91,7 @@ fn builds() -> Vec<Stage> {
             r#"to=$BELAY_CACHE/package-under-test; rm -rf "$to"
             if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#,
         )
-        .reading(&[RUST, &lab::READ_BY_TESTS].concat()).after(&["programs", "tools"]),
+        .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "hooks/"]].concat()).after(&["programs", "tools"]),
         // Unoptimised, so that it fits into a share. The packages have the optimised programs.
         of_rust(
             "cargo-install",
