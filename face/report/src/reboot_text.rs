@@ -58,7 +58,9 @@ pub(crate) fn verdict(report: &Report) -> Option<String> {
     let cause = report.turn.as_ref().map_or_else(|| end.why.clone(), cause);
     Some(match end.state {
         EndState::Committed => format!("{node} was {done}, and every gate said yes through the soak."),
-        EndState::Unchanged => format!("The run ended early: {cause}. {node} was {done}, and K3s kept running there."),
+        EndState::Unchanged => {
+            format!("The run ended early: {cause}. {node} was {done}, and Belay did not stop K3s there.")
+        }
         EndState::NeedsHuman if is_back(report) => {
             format!("{node} needs a human: it was {done}, and could not be shown to work. Belay cannot undo that.")
         }

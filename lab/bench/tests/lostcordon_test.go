@@ -16,8 +16,8 @@ const keptOnTheAgent = `{apiVersion: v1, kind: Pod, metadata: {name: kept, label
 
 var rebootOfTheAgent = []string{"reboot", "--all", "--drain", "--without", "n1", "--soak", "2s", "--yes"}
 
-// TestResumeDrainsAnOpenNodeAgain: a pod comes to the node between the kill and the resume.
-func TestResumeDrainsAnOpenNodeAgain(t *testing.T) {
+// TestResumeWithoutTheCordon: a pod comes to the node between the kill and the resume. Only a new run, with its drain, goes on.
+func TestResumeWithoutTheCordon(t *testing.T) {
 	t.Parallel()
 	commands := map[string][]string{"reboot": rebootOfTheAgent, "upgrade": append(shortUpgrade, "--drain")}
 	for name, command := range labtest.SomeByName(1, commands) {
@@ -25,6 +25,10 @@ func TestResumeDrainsAnOpenNodeAgain(t *testing.T) {
 			x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
 			x.meets()
 			bootsAgain(t, x.agents...)
+			start := func() string {
+				return labtest.Must(t, x.agents[0], "systemctl", "show", "k3s-agent", "-p", "InvocationID")
+			}
+			before := start()
 			x.killedAfter("outcome", "a1.drain", command...)
 			x.expectCordoned("a1")
 			x.kubectl("uncordon", "a1")
@@ -33,7 +37,11 @@ func TestResumeDrainsAnOpenNodeAgain(t *testing.T) {
 			x.kubectl("rollout", "status", "deployment/late", "--timeout=120s")
 			x.kubectl("uncordon", "n1")
 
-			x.run(0, "resume")
+			expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon")
+			if start() != before {
+				t.Fatal("K3s on a1 was stopped")
+			}
+			x.run(0, command...)
 			if nodes := x.kubectl("get", "pods", "-l", "app=late", "-o", "jsonpath={.items[*].spec.nodeName}"); nodes != "n1" {
 				t.Errorf("the pod is on %q", nodes)
 			}
@@ -67,7 +75,7 @@ func TestResumeAfterAnEndRebootsNoNode(t *testing.T) {
 	}
 
 	wentDown := bootsAgain(t, x.agents...)
-	expectWords(t, x.run(3, "resume").Stdout, "a1 was not rebooted", "the run had ended before the node got the request")
+	expectWords(t, x.run(3, "resume").Stdout, "a1 was not rebooted", "the run had ended before the node got the request", "Belay did not stop K3s")
 	if down := wentDown(); down != "" {
 		t.Errorf("down went: %s", down)
 	}

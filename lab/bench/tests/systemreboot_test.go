@@ -114,7 +114,7 @@ func TestRebootOfOneServer(t *testing.T) {
 
 	x.hasHook("lock", "#!/bin/sh\nk3s kubectl -n kube-system get ds kured -o jsonpath={.metadata.annotations} > /root/lock-$1\n")
 	x.shell("mv /srv/repo /srv/away; echo UPDATE_RETRY_SECONDS=0 > " + hooksDir + "update-apt.conf")
-	expectWords(t, x.run(3, update...).Stdout, "apt could not read its lists", "K3s kept running")
+	expectWords(t, x.run(3, update...).Stdout, "apt could not read its lists", "Belay did not stop K3s")
 	x.shell("mv /srv/away /srv/repo; rm /root/told")
 	if now := bootOf(t, x.n); now != boot {
 		t.Fatal("it has rebooted after a failed update")

@@ -12,17 +12,18 @@ use serde_json::{Value, json};
 
 use crate::gates::{network, routes};
 use crate::records::book::Book;
-use crate::records::error::RunError;
 use crate::records::evidence::part_of;
 use crate::session::Session;
 use crate::steps::absence::{is_accepted, obstacle};
 use crate::steps::gate::expectation;
 use crate::steps::move_dns::may_have_moved_dns;
+use crate::steps::reboot::NEEDLESS;
 use crate::steps::storage::a_few;
 
 const POLL: Duration = Duration::from_secs(1);
 /// How long the end of a run tries to lift the cordon. This is shorter than any lease.
 const LIFT_TIME: Duration = Duration::from_secs(10);
+const NOT_DRAINED: &str = "not drained, because no other node can take pods";
 
 /// A failure leaves K3s as it is, and the end of the run lifts the cordon.
 pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
@@ -55,20 +56,38 @@ pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Resu
     }
 }
 
-/// `belay tend` lifts the cordon of a killed run, so pods may have come to the node before the resume.
-pub async fn drain_again_if_open(session: &mut Session, book: &mut Book) -> Result<Result<(), Fault>, RunError> {
-    let is_resumed = || book.records().iter().any(|record| matches!(record.event, Event::Resumed { .. }));
-    let drain = book.plan().steps().find(|it| it.kind == StepKind::Drain && book.state().proof(&it.id).is_some());
-    let Some(drain) = drain.filter(|_| book.state().turn().is_none() && is_resumed()).cloned() else {
-        return Ok(Ok(()));
+/// `belay tend` lifts the cordon of a killed run, so pods may have come to the node before the resume. A second drain would have
+/// no proof for the gates and no turn among the other drains, so the node stays as it is.
+pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
+    let Some(drain) = drain_of_resumed_run(book) else { return Ok(()) };
+    let (begun, node) = (Instant::now(), session.node().to_owned());
+    let message = loop {
+        match async { session.cluster.api().await?.open_nodes().await }.await {
+            Ok(open) if open.contains(&node) => {
+                break format!("{node} has lost its cordon since its drain, so pods may have come back to it");
+            }
+            Ok(_) => return Ok(()),
+            // An earlier attempt at this step may have stopped the API.
+            Err(_) if step.kind == StepKind::Stop => return Ok(()),
+            Err(error) if begun.elapsed() >= drain.deadline.duration() || book.halt_reason().is_some() => {
+                break format!("Belay could not read whether {node} is still cordoned: {error}");
+            }
+            Err(error) => book.set_activity(&format!("waiting for {error}")),
+        }
+        tokio::time::sleep(POLL).await;
+        session.renew_lease().await?;
     };
-    // The API may be down because this run has stopped it. That must not hold the run up.
-    let open = async { session.cluster.api().await?.open_nodes().await }.await.unwrap_or_default();
-    if open.len() < 2 || !open.contains(session.node()) {
-        return Ok(Ok(()));
-    }
-    book.record(Event::Note { says: format!("{} is no longer cordoned, so Belay drains it again", session.node()) })?;
-    Ok(take_drain(session, &drain, book).await.map(drop))
+    Err(Fault { kind: FaultKind::Refused, message, hint: None })
+}
+
+/// The step `drain`, if it has left the node cordoned, and the run goes forward after a resume.
+fn drain_of_resumed_run(book: &Book) -> Option<&Step> {
+    let drain = book.plan().steps().find(|step| step.kind == StepKind::Drain)?;
+    let proof = book.state().proof(&drain.id)?;
+    let is_left_out = proof.get(NEEDLESS).is_some()
+        || part_of::<String>(proof, "says").is_some_and(|says| says.starts_with(NOT_DRAINED));
+    let is_resumed = book.records().iter().any(|record| matches!(record.event, Event::Resumed { .. }));
+    (is_resumed && !is_left_out && book.state().turn().is_none()).then_some(drain)
 }
 
 /// A cordon that lasts from this step to the gates.
@@ -128,7 +147,7 @@ async fn go_on(
     let is_own = api.cordon(cordon).await?;
     if api.open_nodes().await?.is_empty() {
         api.lift_cordons(|it| it.node == cordon.node).await?;
-        return Ok(Turn::Over("not drained, because no other node can take pods".to_owned()));
+        return Ok(Turn::Over(NOT_DRAINED.to_owned()));
     }
     // No pod is evicted for a reboot that cannot follow. An operator may need the cordon to move its primary away.
     if book.plan().goal == Goal::Reboot

@@ -15,7 +15,7 @@ use crate::session::short_deadlines::shortened_in_tests;
 use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
 use crate::steps::absence::wait_until_node_can_go;
-use crate::steps::drain::drain_again_if_open;
+use crate::steps::drain::ensure_still_drained;
 use crate::steps::gate::first_intent;
 use crate::steps::quorum::ensure_fresh_quorum;
 
@@ -23,7 +23,7 @@ const POLL: Duration = Duration::from_secs(2);
 /// For one answer. A machine that goes down may leave its connection open.
 const ANSWER_TIME: Span = Span::seconds(30);
 /// The field in the proof of `drain` or `reboot` that says that the step was left out.
-const NEEDLESS: &str = "needless";
+pub(super) const NEEDLESS: &str = "needless";
 
 /// How far the reboot of a node is.
 enum Stand {
@@ -55,7 +55,7 @@ pub async fn take_reboot(
                     Ok(Some(proof)) => return Ok(Ok(proof)),
                     Ok(None) => {
                         let waits_since = Instant::now();
-                        if let Err(fault) = Box::pin(ensure_prepared(session, book)).await? {
+                        if let Err(fault) = Box::pin(ensure_prepared(session, step, book)).await {
                             return Ok(Err(fault));
                         }
                         // The deadline is for the boot.
@@ -99,18 +99,16 @@ pub async fn skip_if_needless(session: &mut Session, book: &Book) -> Result<Opti
     Ok(is_needless.then(|| json!({ NEEDLESS: true, "says": "left out, because the node asks for no reboot" })))
 }
 
-async fn ensure_prepared(session: &mut Session, book: &mut Book) -> Result<Result<(), Fault>, RunError> {
+async fn ensure_prepared(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
     if let Some(why) = book.state().reason_against_reboot() {
-        return Ok(Err(Fault {
+        return Err(Fault {
             kind: FaultKind::Refused,
             message: format!("{} was not rebooted: {why}", session.node()),
-            hint: Some("to begin anew, type your `belay reboot` again".to_owned()),
-        }));
+            hint: None,
+        });
     }
-    Ok(match drain_again_if_open(session, book).await? {
-        Ok(()) => wait_until_node_can_go(session, book).await,
-        Err(fault) => Err(fault),
-    })
+    ensure_still_drained(session, step, book).await?;
+    wait_until_node_can_go(session, book).await
 }
 
 async fn find_stand(session: &mut Session, step: &Step) -> Result<Stand, Fault> {

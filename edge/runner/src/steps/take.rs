@@ -20,7 +20,7 @@ use crate::steps::baseline::{begin_canary_ahead, take_baseline};
 use crate::steps::bring_backup::{bring_backup, has_latest_receipt, renew_receipt};
 use crate::steps::copy_backup::copy_backup;
 use crate::steps::disturbed::add_disturbed;
-use crate::steps::drain::{drain_again_if_open, may_be_cordoned, take_drain};
+use crate::steps::drain::{ensure_still_drained, may_be_cordoned, take_drain};
 use crate::steps::gate::{add_sites, expectation, take_gate};
 use crate::steps::helm::wait_for_helm;
 use crate::steps::hooks::take_hooks;
@@ -60,8 +60,8 @@ pub async fn take_step(
     {
         session.watch_dns().await;
     }
-    if matches!(step.kind, StepKind::ArmGuard | StepKind::Stop)
-        && let Err(fault) = Box::pin(drain_again_if_open(session, book)).await?
+    if matches!(step.kind, StepKind::SparePods | StepKind::ArmGuard | StepKind::Stop)
+        && let Err(fault) = Box::pin(ensure_still_drained(session, step, book)).await
     {
         return Ok(Err(fault));
     }
