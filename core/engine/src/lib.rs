@@ -8,6 +8,7 @@ mod accord;
 mod budget;
 mod cluster;
 mod command;
+mod cordon;
 mod dns_probe;
 mod driver;
 mod end;
@@ -32,6 +33,7 @@ pub use cluster::{
     permit,
 };
 pub use command::Command;
+pub use cordon::{NEEDLESS, NOT_DRAINED, drain_to_confirm};
 pub use dns_probe::DnsProbe;
 pub use driver::{Act, Answer, Circumstances, Driver, Finding};
 pub use end::EndState;

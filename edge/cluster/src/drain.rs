@@ -33,6 +33,11 @@ impl Api {
         Ok(nodes.iter().filter(|node| takes_pods(node)).map(Node::name_any).collect())
     }
 
+    /// Whether anybody has cordoned the node.
+    pub async fn is_cordoned(&self, node: &str) -> Result<bool, ClusterError> {
+        Ok(is_cordoned(&self.ask(&format!("reading the node {node}"), self.node_objects().get(node)).await?))
+    }
+
     /// Cordons a node. Returns false, and changes nothing, if somebody else has cordoned it.
     pub async fn cordon(&self, cordon: &Cordon) -> Result<bool, ClusterError> {
         let asking = format!("cordoning {}", cordon.node);

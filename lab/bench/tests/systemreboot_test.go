@@ -160,7 +160,7 @@ func TestNodeStaysDown(t *testing.T) {
 		labtest.Must(t, n, "touch", "/run/reboot-required")
 	}
 	r := x.run(4, "reboot", "--drain", "--soak", "2s", "--yes")
-	expectWords(t, r.Stdout, "a1 is not back from its reboot", "Not begun: a2")
+	expectWords(t, r.Stdout, "a1 is not back after", "Not begun: a2")
 	expectWords(t, x.shell("cat /root/told"), "a1 needs a human: it did not come back")
 	if x.agents[0].Running() || !x.agents[1].Running() {
 		t.Fatal("only a1 should be down")

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use belay_cluster::{Api, ClusterError, Cordon};
-use belay_engine::{Event, Fault, FaultKind};
+use belay_engine::{Fault, FaultKind, NOT_DRAINED, drain_to_confirm};
 use belay_facts::{NodePod, NodePods, Span, Workload};
 use belay_plan::{BUDGET_RULE, Goal, Moving, Stay, Step, StepKind, may_leave, refusing_budget, workload_of};
 use belay_vitals::{PodLife, full_name};
@@ -17,13 +17,11 @@ use crate::session::Session;
 use crate::steps::absence::{is_accepted, obstacle};
 use crate::steps::gate::expectation;
 use crate::steps::move_dns::may_have_moved_dns;
-use crate::steps::reboot::NEEDLESS;
 use crate::steps::storage::a_few;
 
 const POLL: Duration = Duration::from_secs(1);
 /// How long the end of a run tries to lift the cordon. This is shorter than any lease.
 const LIFT_TIME: Duration = Duration::from_secs(10);
-const NOT_DRAINED: &str = "not drained, because no other node can take pods";
 
 /// A failure leaves K3s as it is, and the end of the run lifts the cordon.
 pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
@@ -59,16 +57,16 @@ pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Resu
 /// `belay tend` lifts the cordon of a killed run, so pods may have come to the node before the resume. A second drain would have
 /// no proof for the gates and no turn among the other drains, so the node stays as it is.
 pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
-    let Some(drain) = drain_of_resumed_run(book) else { return Ok(()) };
+    let Some(drain) = drain_to_confirm(book.plan(), book.state(), book.records()) else { return Ok(()) };
     let (begun, node) = (Instant::now(), session.node().to_owned());
     let message = loop {
-        match async { session.cluster.api().await?.open_nodes().await }.await {
-            Ok(open) if open.contains(&node) => {
+        match async { session.cluster.api().await?.is_cordoned(&node).await }.await {
+            Ok(false) => {
                 break format!("{node} has lost its cordon since its drain, so pods may have come back to it");
             }
-            Ok(_) => return Ok(()),
+            Ok(true) => return Ok(()),
             // An earlier attempt at this step may have stopped the API.
-            Err(_) if step.kind == StepKind::Stop => return Ok(()),
+            Err(_) if step.kind == StepKind::Stop && is_going_down(session).await => return Ok(()),
             Err(error) if begun.elapsed() >= drain.deadline.duration() || book.halt_reason().is_some() => {
                 break format!("Belay could not read whether {node} is still cordoned: {error}");
             }
@@ -80,14 +78,11 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Boo
     Err(Fault { kind: FaultKind::Refused, message, hint: None })
 }
 
-/// The step `drain`, if it has left the node cordoned, and the run goes forward after a resume.
-fn drain_of_resumed_run(book: &Book) -> Option<&Step> {
-    let drain = book.plan().steps().find(|step| step.kind == StepKind::Drain)?;
-    let proof = book.state().proof(&drain.id)?;
-    let is_left_out = proof.get(NEEDLESS).is_some()
-        || part_of::<String>(proof, "says").is_some_and(|says| says.starts_with(NOT_DRAINED));
-    let is_resumed = book.records().iter().any(|record| matches!(record.event, Event::Resumed { .. }));
-    (is_resumed && !is_left_out && book.state().turn().is_none()).then_some(drain)
+async fn is_going_down(session: &mut Session) -> bool {
+    session
+        .observe()
+        .await
+        .is_ok_and(|seen| !seen.queued && matches!(seen.active_state.as_str(), "deactivating" | "inactive" | "failed"))
 }
 
 /// A cordon that lasts from this step to the gates.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Fault, FaultKind};
+use belay_engine::{Event, Fault, FaultKind, NEEDLESS};
 use belay_facts::Span;
 use belay_plan::{Step, StepKind};
 use belay_steps::{Op, Reboot, RebootProof};
@@ -22,8 +22,6 @@ use crate::steps::quorum::ensure_fresh_quorum;
 const POLL: Duration = Duration::from_secs(2);
 /// For one answer. A machine that goes down may leave its connection open.
 const ANSWER_TIME: Span = Span::seconds(30);
-/// The field in the proof of `drain` or `reboot` that says that the step was left out.
-pub(super) const NEEDLESS: &str = "needless";
 
 /// How far the reboot of a node is.
 enum Stand {
@@ -74,7 +72,7 @@ pub async fn take_reboot(
         if is_late {
             return Ok(Err(Fault {
                 kind: FaultKind::Human,
-                message: format!("{node} is not back from its reboot after {deadline} ({waits})"),
+                message: format!("{node} is not back after {deadline} ({waits})"),
                 hint: Some(format!(
                     "look at the screen or the console of {node}; its boot menu may offer the earlier kernel"
                 )),
@@ -158,5 +156,5 @@ async fn prove(session: &mut Session, step: &Step, book: &Book) -> Value {
     }
     let since = first_intent(book.records(), &step.id).map(|intent| session.clock.wall().duration_since(intent.at));
     let away = Span::seconds(since.and_then(|since| since.as_secs().try_into().ok()).unwrap_or(0));
-    json!({ "boot-id": session.helper.link.identity().boot_id, "says": format!("back after {away}") })
+    json!({ "boot-id": session.helper.link.identity().boot_id, "says": format!("back {away} after this step began") })
 }
