@@ -64,7 +64,9 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
     let when =
         if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "when the cause is mended, " };
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
-    let go_on =
-        format!("{when}the same command goes on with the rest: {}", on_same_nodes(report, vec![command]).concat());
+    let go_on = format!(
+        "{when}the same command, with all options that you gave it, goes on with the rest: {}",
+        on_same_nodes(report, vec![command]).concat()
+    );
     [next_for_sites(worst), hint, Some(go_on)].into_iter().flatten().collect()
 }

@@ -65,7 +65,7 @@ pub(crate) fn verdict(report: &Report) -> Option<String> {
             format!("{node} needs a human: it was {done}, and could not be shown to work. Belay cannot undo that.")
         }
         EndState::NeedsHuman if step_of(report, StepKind::Reboot).is_some() => {
-            format!("{node} needs a human: it did not come back from its reboot.")
+            format!("{node} needs a human: it did not come back in time.")
         }
         EndState::NeedsHuman => format!("{node} needs a human: it was {done}, and Belay could not end its run."),
         EndState::Restored | EndState::Abandoned => return None,

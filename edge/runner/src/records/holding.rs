@@ -117,7 +117,8 @@ fn last_clause<'a>(events: impl DoubleEndedIterator<Item = (Option<&'a str>, &'a
     let is_final = |event: &Event| matches!(event, Event::End { state, .. } if *state != EndState::NeedsHuman);
     let ended: BTreeSet<_> = events.clone().filter(|(_, event)| is_final(event)).map(|(node, _)| node).collect();
     let is_over = events.clone().all(|(node, _)| ended.contains(&node));
-    let mut telling = events.rev().filter(|(node, _)| is_over || !ended.contains(node));
+    let of_open_nodes = events.clone().rev().filter(|(node, _)| is_over || !ended.contains(node));
+    let mut telling = of_open_nodes.chain(events.rev().filter(|(_, event)| !matches!(event, Event::End { .. })));
     telling.find_map(|(_, event)| event_clause(event)).unwrap_or_else(|| "nothing was done yet".to_owned())
 }
 
@@ -183,5 +184,16 @@ mod tests {
         let events = [(Some("a1"), &begun), (None, &committed), (Some("a1"), &human), (Some("a1"), &restored)];
         let clauses = [0, 2, 3, 4].map(|count| last_clause(events.into_iter().take(count)));
         assert_eq!(clauses, ["nothing was done yet", "a1.drain begun", "ended: needs-human", "ended: restored"]);
+    }
+
+    #[test]
+    fn between_two_nodes_the_last_step_of_the_first_is_named() {
+        let (waits, begun) =
+            (Event::Note { says: String::new() }, Event::Intent { step: "n1.commit".into(), attempt: 1 });
+        let committed = Event::End { state: EndState::Committed, why: String::new() };
+        assert_eq!(
+            last_clause([(Some("a1"), &waits), (None, &begun), (None, &committed)].into_iter()),
+            "n1.commit begun"
+        );
     }
 }
