@@ -50,6 +50,9 @@ fn tally(report: &Report) -> String {
     }
 }
 
+/// A command follows these words, and ends the sentence.
+pub(crate) const BEFORE_COMMAND: &str = "goes on with the rest: ";
+
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
     let Some(worst) = report.worst_node().map(|node| &node.report) else { return Vec::new() };
@@ -65,7 +68,7 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
         if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "when the cause is mended, " };
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
     let go_on = format!(
-        "{when}the same command, with all options that you gave it, goes on with the rest: {}",
+        "{when}the same command, with all options that you gave it, {BEFORE_COMMAND}{}",
         on_same_nodes(report, vec![command]).concat()
     );
     [next_for_sites(worst), hint, Some(go_on)].into_iter().flatten().collect()

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::advisories_text::{advisories_text, in_effect};
 use crate::changes_text::changes_text;
+use crate::cluster_verdict::BEFORE_COMMAND;
 use crate::dns_text::dns_sentence;
 use crate::model::{GateReport, Lost, PortReport, Report, StepOutcome, StepReport, TurnReport};
 use crate::posture_text::posture_text;
@@ -343,6 +344,7 @@ fn next_steps(report: &Report, style: Style) -> String {
         // A command that is broken over two lines cannot be copied.
         let command = report.lost.as_ref().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
         let command = command.filter(|it| !it.is_empty() && step.ends_with(it));
+        let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
         let words = style.wrap(step.trim_end_matches(command.unwrap_or("\n")), style.width.saturating_sub(8));
         for (index, line) in words.into_iter().chain(command.map(|it| style.plain(it))).enumerate() {
             out.push_str(&format!("  {}{line}\n", if index == 0 { label } else { "      " }));

@@ -64,7 +64,7 @@ fn a_node_that_went_back_decides_sign_headline_and_next() {
     let text = text(&report);
     assert!(text.contains(&format!("↩ {verdict} Took 9 min 35 s. API gap 8.1 s.")), "{text}");
     assert!(text.contains("✗ a1 gate kubelet: no."), "{text}");
-    assert!(text.ends_with("goes on with the rest: belay upgrade --to v1.36.3+k3s1\n"), "{text}");
+    assert!(text.ends_with("goes on with the rest:\n        belay upgrade --to v1.36.3+k3s1\n"), "{text}");
     let markdown = belay_report::markdown(&report);
     assert!(markdown.contains("· halted ·") && markdown.contains("| a1.gate | failed |"), "{markdown}");
     let junit = belay_report::junit(&report);
