@@ -25,10 +25,7 @@ func TestResumeWithoutTheCordon(t *testing.T) {
 			x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
 			x.meets()
 			bootsAgain(t, x.agents...)
-			start := func() string {
-				return labtest.Must(t, x.agents[0], "systemctl", "show", "k3s-agent", "-p", "InvocationID")
-			}
-			before := start()
+			before := x.startOfTheAgent()
 			x.killedAfter("outcome", "a1.drain", command...)
 			x.expectCordoned("a1")
 			x.kubectl("uncordon", "a1")
@@ -38,7 +35,7 @@ func TestResumeWithoutTheCordon(t *testing.T) {
 			x.kubectl("uncordon", "n1")
 
 			expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon")
-			if start() != before {
+			if x.startOfTheAgent() != before {
 				t.Fatal("K3s on a1 was stopped")
 			}
 			x.run(0, command...)
@@ -48,6 +45,25 @@ func TestResumeWithoutTheCordon(t *testing.T) {
 			x.expectCordoned("")
 		})
 	}
+}
+
+// TestResumeAtTheStopWithoutTheCordon: a taint of Kubernetes, as on a node under pressure, is no cordon.
+func TestResumeAtTheStopWithoutTheCordon(t *testing.T) {
+	t.Parallel()
+	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
+	x.meets()
+	before := x.startOfTheAgent()
+	x.killedAfter("outcome", "a1.arm-guard", append(shortUpgrade, "--drain")...)
+	x.kubectl("taint", "node", "a1", "node.kubernetes.io/lab:PreferNoSchedule")
+	x.kubectl("uncordon", "a1")
+	expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon")
+	if x.startOfTheAgent() != before {
+		t.Error("K3s on a1 was stopped")
+	}
+}
+
+func (x *box) startOfTheAgent() string {
+	return labtest.Must(x.t, x.agents[0], "systemctl", "show", "k3s-agent", "-p", "InvocationID")
 }
 
 // TestResumeAfterAnEndRebootsNoNode: the node loses its power while a budget holds its reboot up. The end of the run lifts the cordon.

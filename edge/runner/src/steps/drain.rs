@@ -65,7 +65,7 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Boo
                 break format!("{node} has lost its cordon since its drain, so pods may have come back to it");
             }
             Ok(true) => return Ok(()),
-            // An earlier attempt at this step may have stopped the API.
+            // The stop can do no more harm, and the API may have gone with it.
             Err(_) if step.kind == StepKind::Stop && is_going_down(session).await => return Ok(()),
             Err(error) if begun.elapsed() >= drain.deadline.duration() || book.halt_reason().is_some() => {
                 break format!("Belay could not read whether {node} is still cordoned: {error}");
