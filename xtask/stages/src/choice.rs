@@ -16,7 +16,8 @@ pub fn by_default(table: &[Stage]) -> Vec<Stage> {
 /// tests of clusters do, so an interrupted call should have run them.
 pub fn clusters_first(table: &[Stage], wanted: impl Iterator<Item = Stage>) -> Vec<Stage> {
     let mut chosen = in_order_of_table(table, wanted);
-    let size_of_lab = |it: &Stage| if it.when == When::All && it.weight < it.lane.width() { it.weight } else { 1 };
+    let is_cluster = |it: &Stage| it.when == When::All && (Lane::ONE_NODE + 1..it.lane.width()).contains(&it.weight);
+    let size_of_lab = |it: &Stage| if is_cluster(it) { it.weight } else { 0 };
     chosen.sort_by_key(|it| (it.when != When::Needed, it.lane != Lane::Alone, Reverse(size_of_lab(it))));
     chosen
 }

@@ -23,7 +23,7 @@ const SCENARIOS: [(When, &str, &str); 8] = [
 /// How the names of tests begin that need the machine for themselves, because their visitor must not lose one question.
 const ALONE: [&str; 4] = ["TestServersWithChangedCharts", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
 
-/// The same for tests with several servers, besides those that ask for `Servers:`. They leave room for one test with agents.
+/// The same for tests with several servers, besides those that ask for `Servers:`. Only one of them runs at a time.
 const SERVERS: [&str; 2] = ["TestServer", "TestBadReleaseOnAServer"];
 
 /// The same for tests with several nodes, besides those that ask for `Agents:`.
@@ -100,11 +100,11 @@ fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
     let (lane, weight) = if is_among(&ALONE) {
         (Lane::Alone, 1)
     } else if is_among(&SERVERS) || source.contains("Servers: ") {
-        (Lane::Lab, 3)
+        (Lane::Lab, 7)
     } else if is_among(&HEAVY) || source.contains("Agents: ") {
-        (Lane::Lab, 2)
+        (Lane::Lab, 3)
     } else {
-        (Lane::Lab, 1)
+        (Lane::Lab, Lane::ONE_NODE)
     };
     let stage = Stage {
         weight,

@@ -40,18 +40,21 @@ pub enum Lane {
     Go,
     /// Downloads, which need no processor.
     Fetch,
-    /// Tests on lab nodes. One with a single node needs about half a processor.
+    /// Tests on lab nodes. One with a single node needs about a third of a processor.
     Lab,
     /// Nothing else runs meanwhile. A starved client would count failures that Belay has not caused.
     Alone,
 }
 
 impl Lane {
+    /// How many places of the lab a test with a single node takes.
+    pub const ONE_NODE: usize = 2;
+
     /// How many places it has.
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Lab => 5,
+            Self::Lab => 13,
             Self::Fetch => 3,
         }
     }
