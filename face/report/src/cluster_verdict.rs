@@ -3,7 +3,7 @@
 use belay_engine::EndState;
 use belay_plan::Goal;
 
-use crate::model::{NodeReport, Report};
+use crate::model::{NodeReport, Report, TurnReport};
 use crate::verdict::{cause, next_for_node, next_for_sites, not_well_yet, on_same_nodes};
 use crate::{count, names, reboot_text};
 
@@ -28,7 +28,9 @@ fn about_node(node: &NodeReport) -> Option<String> {
     let back = not_well_yet(own).map_or_else(String::new, |wrong| format!(", but the cluster is {wrong}"));
     Some(match node.result {
         Some(EndState::Committed) => return None,
-        Some(EndState::Restored) if node.is_at_fault() => {
+        Some(EndState::Restored)
+            if node.is_at_fault() && !own.turn.as_ref().is_some_and(TurnReport::is_before_start) =>
+        {
             format!("{} failed on {name}: {cause}. {name} is back on {}{back}.", node.to, node.from)
         }
         Some(EndState::Restored) => format!("{name} went back: {cause}. It runs {}{back}.", node.from),

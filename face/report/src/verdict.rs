@@ -31,7 +31,7 @@ pub(crate) fn verdict(report: &Report) -> String {
             format!("{node} is back on {from}, as asked. The cluster is {}.", as_it_was(report))
         }
         // The release was not at fault, or was not tested yet.
-        EndState::Restored if turn.is_some_and(TurnReport::is_without_fault) => {
+        EndState::Restored if turn.is_some_and(|turn| turn.is_without_fault() || turn.is_before_start()) => {
             let cause = turn.map_or_else(String::new, cause);
             format!("{node} is back on {from}: {cause}. The cluster is {}.", as_it_was(report))
         }

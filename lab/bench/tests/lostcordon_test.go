@@ -56,7 +56,7 @@ func TestResumeAtTheStopWithoutTheCordon(t *testing.T) {
 	x.killedAfter("outcome", "a1.arm-guard", append(shortUpgrade, "--drain")...)
 	x.kubectl("taint", "node", "a1", "node.kubernetes.io/lab:PreferNoSchedule")
 	x.kubectl("uncordon", "a1")
-	expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon")
+	expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon", "a1 went back: the step a1.stop failed")
 	if x.startOfTheAgent() != before {
 		t.Error("K3s on a1 was stopped")
 	}

@@ -45,6 +45,20 @@ fn text(report: &Report) -> String {
 }
 
 #[test]
+fn a_release_that_never_ran_is_not_blamed() {
+    let report = report(&[story::committed(), on("a1", 500, story::refused_at_the_stop())]);
+    assert_eq!(
+        report.verdict,
+        "a1 went back: the step a1.stop failed. It runs v1.35.4+k3s1. 1 of 2 nodes run v1.36.3+k3s1."
+    );
+    let alone = story::refused_at_the_stop();
+    assert_eq!(
+        Report::from_journal(&alone.plan, &alone.records, None, None, &[]).verdict,
+        "n1 is back on v1.35.4+k3s1: the step n1.stop failed. The cluster is as it was."
+    );
+}
+
+#[test]
 fn the_command_for_the_rest_keeps_the_drain() {
     let report = report_with(&[story::committed(), on("a1", 500, story::kubelet_no())], |node| {
         let step = &mut node.report.steps[0];

@@ -137,6 +137,20 @@ pub fn resumed() -> Story {
     story
 }
 
+pub fn refused_at_the_stop() -> Story {
+    let mut story = Story::begin();
+    story.forward(StepKind::Stop);
+    let refused = fault(FaultKind::Refused, "the cordon is gone", None);
+    story.fails("n1.stop", 60, refused.clone());
+    story.turn(Reached::Stopped, Some("n1.stop"), "n1.stop: the cordon is gone", Some(refused));
+    story.done("n1.back.swap-back", 200);
+    story.done("n1.back.start", 25);
+    story.gates_yes("n1.back.gate", 11_800);
+    story.done("n1.back.release", 120);
+    story.end(EndState::Restored, "n1.stop: the cordon is gone");
+    story
+}
+
 /// The new version never becomes ready, so there is one long outage until the old version runs again.
 pub fn never_ready() -> Story {
     let mut story = Story::begin();
