@@ -5,7 +5,7 @@ groups:
         expr: belay_run{state="restored"} == 1 and on (instance) time() - belay_last_event_timestamp_seconds < 86400
         labels: {severity: warning}
         annotations:
-          summary: "The run to {{ $labels.to }} failed on {{ $labels.instance }}, which runs {{ $labels.from }} again"
+          summary: "The run to {{ $labels.to }} went back on {{ $labels.instance }}, which runs {{ $labels.from }} again"
           description: "See why: belay report {{ $labels.run }}"
       - alert: K3sUpgradeNeedsHuman
         expr: belay_run{state="needs-human"} == 1

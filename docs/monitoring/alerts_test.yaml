@@ -21,7 +21,7 @@ tests:
         alertname: K3sUpgradeWentBack
         exp_alerts:
           - exp_labels: {instance: back, run: r1, from: v1, to: v2, state: restored, severity: warning}
-            exp_annotations: {summary: "The run to v2 failed on back, which runs v1 again", description: "See why: belay report r1"}
+            exp_annotations: {summary: "The run to v2 went back on back, which runs v1 again", description: "See why: belay report r1"}
       - eval_time: 20m
         alertname: K3sUpgradeNeedsHuman
         exp_alerts:
