@@ -8,8 +8,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -69,8 +71,23 @@ func (b *Belay) Journal(ctx context.Context, run string) (Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ReadJournal(text)
+	if last := lastRead.Load(); last != nil && bytes.Equal(last.text, text) {
+		return slices.Clone(last.records), nil
+	}
+	records, err := ReadJournal(text)
+	if err == nil {
+		lastRead.Store(&readJournal{text, slices.Clone(records)})
+	}
+	return records, err
 }
+
+type readJournal struct {
+	text    []byte
+	records Journal
+}
+
+// lastRead spares a test that waits for a record from parsing the same journal again and again.
+var lastRead atomic.Pointer[readJournal]
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

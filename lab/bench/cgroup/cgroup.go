@@ -146,6 +146,12 @@ func (g Group) Procs() []int {
 	return pids
 }
 
+// Has says whether a process is in the group or below it.
+func (g Group) Has(pid int) bool {
+	groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	return strings.Contains(strings.ReplaceAll(string(groups), "\n", "/"), "/"+g.Name+"/")
+}
+
 // Kill sends SIGKILL to everything in the group until nothing is left.
 func (g Group) Kill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -121,19 +122,19 @@ func Kubectl(ctx context.Context, n *node.Node, args ...string) (string, error) 
 // Ready is the Node's Ready condition, which a kubelet that never came leaves
 // True for about 40 s.
 func Ready(ctx context.Context, n *node.Node) bool {
-	out, err := Kubectl(ctx, n, "get", "node", n.Name, "--request-timeout=5s",
-		"-o", `jsonpath={.status.conditions[?(@.type=="Ready")].status}`)
-	return err == nil && strings.TrimSpace(out) == "True"
+	type condition struct{ Type, Status string }
+	var object struct {
+		Status struct{ Conditions []condition }
+	}
+	err := Get(ctx, n, "/api/v1/nodes/"+n.Name, &object)
+	return err == nil && slices.Contains(object.Status.Conditions, condition{"Ready", "True"})
 }
 
 // LeaseRenewed is when the node's kubelet last renewed its lease.
 func LeaseRenewed(ctx context.Context, n *node.Node) (time.Time, error) {
-	out, err := Kubectl(ctx, n, "get", "lease", n.Name, "-n", "kube-node-lease", "--request-timeout=5s",
-		"-o", "jsonpath={.spec.renewTime}")
-	if err != nil {
-		return time.Time{}, err
-	}
-	return time.Parse(time.RFC3339Nano, strings.TrimSpace(out))
+	var lease struct{ Spec struct{ RenewTime time.Time } }
+	err := Get(ctx, n, "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/"+n.Name, &lease)
+	return lease.Spec.RenewTime, err
 }
 
 // Readyz is the body of /readyz?verbose, or an error while it is not ok.
@@ -171,7 +172,7 @@ func poll(ctx context.Context, what string, ok func() bool) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("waited for %s: %w", what, ctx.Err())
-		case <-time.After(time.Second): // each question starts a kubectl
+		case <-time.After(time.Second): // each question starts a process
 		}
 	}
 }

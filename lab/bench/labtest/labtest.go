@@ -191,6 +191,6 @@ func Until(t testing.TB, limit time.Duration, what string, ok func() bool) {
 			t.Fatalf("waited %s for %s", limit, what)
 		}
 		// A question that starts kubectl must not take the processor from what it waits for.
-		time.Sleep(min(max(4*time.Since(asked), 100*time.Millisecond), time.Second))
+		time.Sleep(min(max(8*time.Since(asked), 100*time.Millisecond), time.Second))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -137,16 +138,27 @@ func (n *Node) Running() bool {
 // that is number 1 in a process namespace directly below ours. Pods have
 // namespaces too, but deeper ones.
 func (n *Node) Leader() (int, error) {
-	for _, pid := range n.group.Procs() {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		if err != nil {
-			continue
+	if pid, ok := leaders.Load(n.group.Name); ok && n.isLeader(pid.(int)) {
+		// One that is ending looks the same until its namespace is empty, but has no root any more.
+		if _, err := os.Readlink(fmt.Sprintf("/proc/%d/root", pid)); err == nil {
+			return pid.(int), nil
 		}
-		if !strings.Contains(string(b), "\nState:\tZ") && nsPid(string(b)) == "1" {
+	}
+	for _, pid := range n.group.Procs() {
+		if n.isLeader(pid) {
+			leaders.Store(n.group.Name, pid)
 			return pid, nil
 		}
 	}
 	return 0, ErrNotRunning
+}
+
+// leaders has the last answer for each group. Tests ask many times a second, and a search reads every group of the node.
+var leaders sync.Map
+
+func (n *Node) isLeader(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return err == nil && !strings.Contains(string(status), "\nState:\tZ") && nsPid(string(status)) == "1" && n.group.Has(pid)
 }
 
 // nsPid is the process's number in the one namespace below the host's, or

@@ -86,6 +86,9 @@ func (n *Node) makeDisk(ctx context.Context) error {
 	if err := n.nameControllers(); err != nil {
 		return err
 	}
+	if err := n.spareProcessors(); err != nil {
+		return err
+	}
 	if n.SecondMB > 0 {
 		if out, err := mortal(ctx, "mkfs.ext4", "-q", "-m", "0", n.second(), strconv.Itoa(n.SecondMB)+"M"); err != nil {
 			return fmt.Errorf("mkfs.ext4: %w\n%s", err, out)
@@ -236,13 +239,15 @@ func until(ctx context.Context, limit time.Duration, what string, ok func() bool
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
+		asked := time.Now()
 		if ok() {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("waited for %s: %w", what, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
+		// A question that starts a process must leave the processor to what it waits for.
+		case <-time.After(min(max(6*time.Since(asked), 20*time.Millisecond), 300*time.Millisecond)):
 		}
 	}
 }

@@ -29,8 +29,10 @@ func HardwareAddress(ipv4 string) string {
 // rules, no extra links and no connections left, and neither has the node.
 func (n *Node) plug(ctx context.Context) error {
 	ns, host := n.Netns(), n.Link()
-	if err := ip(ctx, "netns add "+ns); err != nil {
-		return err
+	// The node gets a small table of connections. The helper reads it ten times a second, and the host's has 250,000 entries.
+	const add = `echo 1024 2>/dev/null >/proc/sys/net/ipv4/tcp_child_ehash_entries; exec ip netns add "$0"`
+	if out, err := mortal(ctx, "unshare", "--net", "sh", "-c", add, ns); err != nil {
+		return fmt.Errorf("ip netns add %s: %w: %s", ns, err, out)
 	}
 	return ip(ctx,
 		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", host, HardwareAddress(n.Address), ns),

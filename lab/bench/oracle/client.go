@@ -15,7 +15,14 @@ import (
 )
 
 // Cluster is how to reach the API: the kubeconfig of the node, copied out.
-type Cluster struct{ config *rest.Config }
+type Cluster struct {
+	config *rest.Config
+	// SharesProcessors has its writers slow down after their first answers. Other labs need the time.
+	SharesProcessors bool
+}
+
+// slowInterval is their pace then.
+const slowInterval = 400 * time.Millisecond
 
 // Connect reads a kubeconfig. It sends nothing yet.
 func Connect(kubeconfig []byte) (*Cluster, error) {
@@ -25,7 +32,7 @@ func Connect(kubeconfig []byte) (*Cluster, error) {
 	}
 	config.QPS, config.Burst = 200, 400 // an inventory is many lists
 	config.UserAgent = "belay-lab-oracle"
-	return &Cluster{config}, nil
+	return &Cluster{config: config}, nil
 }
 
 // direct is a client without any of client-go's retries: an attempt that the

@@ -15,6 +15,8 @@ import (
 const (
 	// rate is how often the client with several servers asks: reads and writes in turn.
 	rate = 50 * time.Millisecond
+	// quickRequests have that rate in every case.
+	quickRequests = 200
 	// answerLimit is how long it goes from server to server for one answer.
 	answerLimit = 10 * time.Second
 	// tryLimit is how long it waits for one of them.
@@ -76,6 +78,9 @@ func StartFailover(ctx context.Context, servers []*Cluster) (*Failover, error) {
 				return
 			case <-tick.C:
 				f.asking.Go(func() { f.request(number) })
+				if number == quickRequests && servers[0].SharesProcessors {
+					tick.Reset(slowInterval)
+				}
 			}
 		}
 	})

@@ -20,6 +20,8 @@ var Namespaces = []string{"oracle-a", "oracle-b", "oracle-c"}
 const (
 	interval = 100 * time.Millisecond // 10 Hz
 	patience = time.Second
+	// quickWrites keep that pace in every case, at the beginning and after each outage.
+	quickWrites = 30
 )
 
 // Writer is a client that lives through the run: it creates, updates and
@@ -105,13 +107,21 @@ func (w *Writer) makeNamespaces(ctx context.Context) error {
 func (w *Writer) run(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for {
+	for inARow := 0; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 			if err := w.write(); err != nil {
 				return fmt.Errorf("the writer's own log: %w", err)
+			}
+			if inARow++; !w.answered {
+				inARow = 0
+			}
+			if inARow == 1 {
+				tick.Reset(interval)
+			} else if inARow == quickWrites && w.cluster.SharesProcessors {
+				tick.Reset(slowInterval)
 			}
 		}
 	}
