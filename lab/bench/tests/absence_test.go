@@ -37,7 +37,7 @@ func (x *box) pinPods() {
 		x.t.Fatal(err)
 	}
 	labtest.Until(x.t, 30*time.Second, "the pods to be taken", func() bool {
-		_, err := k3s.Kubectl(x.t.Context(), x.n, "apply", "-f", "/root/guests.yaml")
+		_, err := k3s.Kubectl(x.t.Context(), x.n, "apply", "--validate=false", "-f", "/root/guests.yaml")
 		return err == nil
 	})
 	for _, n := range x.nodes() {

@@ -65,6 +65,7 @@ func TestAgentsJoin(t *testing.T) {
 		renewed, err := k3s.LeaseRenewed(t.Context(), a2)
 		return err == nil && renewed.After(back)
 	})
+	showsFaults(t, a2)
 }
 
 func waitForAll(t *testing.T, agents []*node.Node) {
@@ -83,7 +84,7 @@ func placePod(t *testing.T, server *node.Node) {
 	}
 	// The default ServiceAccount comes a moment after the first Node.
 	labtest.Until(t, 30*time.Second, "the pod to be taken", func() bool {
-		_, err := k3s.Kubectl(t.Context(), server, "apply", "-f", "/root/guest.yaml")
+		_, err := k3s.Kubectl(t.Context(), server, "apply", "--validate=false", "-f", "/root/guest.yaml")
 		return err == nil
 	})
 	labtest.Must(t, server, "k3s", "kubectl", "wait", "pod/guest", "--for=condition=Ready", "--timeout=60s")
@@ -100,12 +101,9 @@ func podOf(t *testing.T, server *node.Node, field string) string {
 	return labtest.Must(t, server, "k3s", "kubectl", "get", "pod", "guest", "-o", "jsonpath="+field)
 }
 
-// TestBadReleasesOnAnAgent shows each fault that an agent can have, while the
+// showsFaults shows each fault that an agent can have, while the
 // server is well.
-func TestBadReleasesOnAnAgent(t *testing.T) {
-	t.Parallel()
-	_, agents := labtest.Cluster(t, labtest.From, lab.Options{Agents: 1})
-	agent := agents[0]
+func showsFaults(t *testing.T, agent *node.Node) {
 	good, err := release.Default().Binary(labtest.From)
 	if err != nil {
 		t.Fatal(err)

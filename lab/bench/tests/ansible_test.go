@@ -64,7 +64,7 @@ func (c *control) upgradesOnce(broken bad.Spec, cause string) {
 		t.Errorf("--check has changed files:\n%s\nwere:\n%s", after, before)
 	}
 
-	c.offer(badReleaseOf(t, broken))
+	c.offerBad(broken)
 	c.wants(labtest.To)
 	failed := c.shell(2, c.play)
 	expectWords(t, failed, "failed=1", cause, "Next, on ")

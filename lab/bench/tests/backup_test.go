@@ -12,10 +12,10 @@ import (
 )
 
 // TestBackupAndPrune: a backup alone leaves K3s as it is and a copy elsewhere;
-// prune removes what an upgrade left, and never the last good backup.
+// prune removes what an upgrade left, and never the last good backup. The same upgrade serves the tests of messages and posture.
 func TestBackupAndPrune(t *testing.T) {
 	t.Parallel()
-	x := newBox(t, lab.Options{})
+	x := newBoxOver(t, lab.Options{}, local)
 	life := x.life()
 	r := x.run(0, "backup", "--backup-to", "/root/elsewhere")
 	if x.life() != life {
@@ -28,7 +28,8 @@ func TestBackupAndPrune(t *testing.T) {
 		test -z "$(find `+copied+` -type f -perm /077)"
 		cmp `+copied+`/datastore/state.db `+belay.NodeState+`/backups/`+first+`/datastore/state.db`)
 
-	x.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
+	x.configuresAPort()
+	blamesNoGoodRelease(t, x.upgradesAndTells())
 	x.serves(labtest.To)
 	run, err := x.b.LastRun(t.Context())
 	if err != nil {

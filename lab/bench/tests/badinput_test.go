@@ -162,11 +162,10 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// TestCtrlCTwice: the second one leaves the run where it is, exit 130, and says
+// isInterruptedTwice: the second one leaves the run where it is, exit 130, and says
 // how to go on. Whatever else is begun meanwhile is refused.
-func TestCtrlCTwice(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
+func (x *box) isInterruptedTwice() {
+	t := x.t
 	x.witness()
 	p := x.soaking()
 	x.followed()

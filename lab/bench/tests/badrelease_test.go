@@ -22,11 +22,16 @@ import (
 // badReleaseOf makes one.
 func badReleaseOf(t *testing.T, spec bad.Spec) release.Dir {
 	t.Helper()
+	return badReleaseIn(t, t.TempDir(), spec)
+}
+
+func badReleaseIn(t *testing.T, folder string, spec bad.Spec) release.Dir {
+	t.Helper()
 	good, err := release.Default().Binary(spec.Tag)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := release.Dir(t.TempDir())
+	dir := release.Dir(folder)
 	if err := bad.Make(spec, good, dir); err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +117,7 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 		x.hasShortDeadlines()
 	}
 	row.spec.Tag = to
-	x.offer(badReleaseOf(t, row.spec))
+	x.offerBad(row.spec)
 	cluster := clusterUID(t, x.n)
 	x.witness()
 	if row.gate == "identity" {

@@ -44,12 +44,12 @@ func (x *box) noCopy() {
 	}
 }
 
-// TestWayBackBinary: killed in the soak and taken back. Every write is there,
-// those that the new version took as well.
+// TestWayBackBinary: whoever goes back, every write is there, those that the new version took as well.
 func TestWayBackBinary(t *testing.T) {
 	need(t, patchFrom, patchTo)
 	inPlaces(t, []place{sqliteLocal, etcdLocal}, func(t *testing.T, p place) {
-		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).rolledBackByBinary()
+		ways := labtest.Some(1, []func(*box){(*box).rolledBackByBinary, (*box).swapsBackAtTheBoot})
+		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).inTurn(append(ways, (*box).swapsBackByItself)...)
 	})
 }
 
@@ -76,13 +76,10 @@ func (x *box) rolledBackByBinary() {
 	x.judge(oracle.Cut{}, r.Report, false)
 }
 
-// TestWayBackBinaryByItself: a release that never gets ready, though clients
+// swapsBackByItself: a release that never gets ready, though clients
 // that do not ask may write; what they wrote stays.
-func TestWayBackBinaryByItself(t *testing.T) {
-	t.Parallel()
-	need(t, patchFrom, patchTo)
-	x := newBoxOf(t, patchFrom, lab.Options{}, "")
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.NeverReady, Tag: patchTo}))
+func (x *box) swapsBackByItself() {
+	x.offerBad(bad.Spec{Kind: bad.NeverReady, Tag: patchTo})
 	x.hasShortDeadlines()
 	x.witness()
 	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "5s", "--yes", "--way-back", "binary")
@@ -93,13 +90,11 @@ func TestWayBackBinaryByItself(t *testing.T) {
 	x.judge(oracle.Cut{}, r.Report, false)
 }
 
-// TestPowerCutOfBinary: the node was told to go back and dies before anything
+// swapsBackAtTheBoot: the node was told to go back and dies before anything
 // was done. The boot swaps the binary back, though the new version has run and
 // K3s on it has written; `resume` asks the gates.
-func TestPowerCutOfBinary(t *testing.T) {
-	t.Parallel()
-	need(t, patchFrom, patchTo)
-	x := newBoxOf(t, patchFrom, lab.Options{}, "")
+func (x *box) swapsBackAtTheBoot() {
+	t := x.t
 	x.needCrash()
 	x.witness()
 	p := x.soakingTo(patchTo, "--way-back", "binary")
@@ -119,7 +114,7 @@ func TestPowerCutOfBinary(t *testing.T) {
 	if err := k3s.Wait(t.Context(), x.n); err != nil {
 		t.Fatalf("K3s did not come up by itself: %v\n%s\n%s", err, x.story0(), x.guardLog())
 	}
-	x.serves(patchFrom)
+	x.soonServes(patchFrom)
 	r := x.run(0, "resume")
 	x.wentBackBy(r.Report, "binary", "started")
 	x.serves(patchFrom)
@@ -141,7 +136,7 @@ func TestKeepFollowsBinary(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.settle()
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second, Newer: true, Tag: patchTo}))
+	x.offerBad(bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second, Newer: true, Tag: patchTo})
 	x.witness()
 	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "60s", "--yes", "--way-back", "binary")
 	x.wentBackBy(r.Report, "keep", "started", "swapped-back")

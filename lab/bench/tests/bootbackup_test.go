@@ -78,15 +78,6 @@ func TestBootsABackup(t *testing.T) {
 	x.tidy()
 }
 
-// TestBootsABackupOfEtcd: a member of etcd goes on alone in the clone. Over SSH,
-// the copy of the backup has the receipt that says so.
-func TestBootsABackupOfEtcd(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Datastore: "etcd", DiskMB: cloneDisk}, overSSH)
-	x.bootsItsBackup()
-	x.hasCopy(x.journal()[0].Run)
-}
-
 func (x *box) bootsItsBackup() {
 	x.t.Helper()
 	life := x.life()

@@ -83,13 +83,11 @@ func newBoxOf(t *testing.T, tag string, opt lab.Options, link string) *box {
 	}
 	x := &box{t: t, n: n, servers: servers, agents: agents, b: b, datastore: opt.Datastore, dir: t.TempDir(), c: connect(t, n)}
 	x.offer(release.Default())
-	if err := n.PutString(t.Context(), "/root/workload.yaml", 0o600, workload); err != nil {
-		t.Fatal(err)
-	}
-	x.kubectl("apply", "-f", "/root/workload.yaml")
+	objects := workload
 	for _, ns := range oracle.Namespaces {
-		x.kubectl("create", "namespace", ns)
+		objects += "---\n{apiVersion: v1, kind: Namespace, metadata: {name: " + ns + "}}\n"
 	}
+	x.applies(objects)
 	x.settle()
 	t.Cleanup(x.dismiss)
 	return x
@@ -100,8 +98,9 @@ func newBoxOf(t *testing.T, tag string, opt lab.Options, link string) *box {
 func (x *box) settle() {
 	x.t.Helper()
 	labtest.Until(x.t, 60*time.Second, "the workload to be ready", func() bool {
-		out, err := k3s.Kubectl(x.t.Context(), x.n, "get", "deployment", "till", "-n", "shop", "-o", "jsonpath={.status.readyReplicas}")
-		return err == nil && out == "2"
+		var till struct{ Status struct{ ReadyReplicas int } }
+		err := k3s.Get(x.t.Context(), x.n, "/apis/apps/v1/namespaces/shop/deployments/till", &till)
+		return err == nil && till.Status.ReadyReplicas == 2
 	})
 	var last oracle.Inventory
 	labtest.Until(x.t, 60*time.Second, "the cluster to come to rest", func() bool {
@@ -199,6 +198,7 @@ func (x *box) witness() {
 func (x *box) startWriter() {
 	x.t.Helper()
 	x.logs++
+	_, x.c.SharesProcessors = labtest.SampleSeed()
 	x.log = filepath.Join(x.dir, fmt.Sprintf("writes-%d-%d", time.Now().UnixNano(), x.logs))
 	var err error
 	after := 0

@@ -99,10 +99,9 @@ func (x *box) untilSoak() {
 	})
 }
 
-// TestAReportThatCannotBeWritten: the exit code is that of the run.
-func TestAReportThatCannotBeWritten(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
+// cannotWriteItsReport: the exit code is that of the run.
+func (x *box) cannotWriteItsReport() {
+	t := x.t
 	p := x.soaking()
 	run, err := x.b.LastRun(t.Context())
 	if err != nil {
@@ -122,11 +121,10 @@ func TestAReportThatCannotBeWritten(t *testing.T) {
 // upgrade needs about as much. The rest is room for them to grow.
 const fillableDisk = 2000
 
-// TestDiskFullDuringBackup: the room that was there when the plan was made is
+// fillsUpInTheBackup: the room that was there when the plan was made is
 // gone before the backup. K3s is not touched.
-func TestDiskFullDuringBackup(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{DiskMB: fillableDisk})
+func (x *box) fillsUpInTheBackup() {
+	t := x.t
 	x.needCrash()
 	before := take(t, x.c)
 	life := x.life()
@@ -158,11 +156,12 @@ func TestDiskFullDuringBackup(t *testing.T) {
 	}
 }
 
-// TestDiskFullDuringKeep: the room that was reserved for the copy is taken
+// fillsUpInTheKeep: the room that was reserved for the copy is taken
 // away while Belay is dead. K3s must not stay down for it.
-func TestDiskFullDuringKeep(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{DiskMB: fillableDisk})
+func (x *box) fillsUpInTheKeep() {
+	t := x.t
+	// A real kubelet remembers the full disk of the part before.
+	x.kubectl("wait", "node/n1", "--for=condition=DiskPressure=false", "--timeout=10m")
 	x.needCrash()
 	script, _ := x.scripts()
 	x.witness()
@@ -188,4 +187,10 @@ func TestDiskFullDuringKeep(t *testing.T) {
 		t.Errorf("half a copy is left: %s", left)
 	}
 	x.judge(oracle.Cut{}, r.Report, false)
+}
+
+// TestDiskFull: before the stop, and after it.
+func TestDiskFull(t *testing.T) {
+	t.Parallel()
+	newBox(t, lab.Options{DiskMB: fillableDisk}).inTurn((*box).fillsUpInTheBackup, (*box).fillsUpInTheKeep)
 }

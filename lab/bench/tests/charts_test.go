@@ -34,7 +34,7 @@ func (x *box) begin(chart string) {
 	if err := x.n.PutString(x.t.Context(), "/root/"+chart+".yaml", 0o600, chartJob(chart)); err != nil {
 		x.t.Fatal(err)
 	}
-	x.kubectl("apply", "-f", "/root/"+chart+".yaml")
+	x.kubectl("apply", "--validate=false", "-f", "/root/"+chart+".yaml")
 	labtest.Until(x.t, 60*time.Second, "the job of "+chart+" to fail", func() bool { return x.failed(chart, 1) })
 }
 

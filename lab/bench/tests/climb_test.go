@@ -10,11 +10,16 @@ import (
 )
 
 // TestSeveralMinors: one command goes over four minors, in a run for each, and a
-// restore leads back to the state before the second one.
+// restore leads back to the state before the second one. A sample has the last two.
 func TestSeveralMinors(t *testing.T) {
 	t.Parallel()
-	const first, second, to = "v1.33.13+k3s1", "v1.34.12+k3s1", "v1.37.1+k3s1"
-	need(t, first, second, "v1.35.9+k3s1", "v1.36.5+k3s1", to)
+	const to = "v1.37.1+k3s1"
+	rungs := []string{"v1.33.13+k3s1", "v1.34.12+k3s1", "v1.35.9+k3s1", "v1.36.5+k3s1", to}
+	if _, isSample := labtest.SampleSeed(); isSample {
+		rungs = rungs[2:]
+	}
+	first, second := rungs[0], rungs[1]
+	need(t, rungs...)
 	x := newBoxOf(t, first, lab.Options{}, local)
 	x.witness()
 	r := x.run(0, "upgrade", "--to", to, "--soak", "2s", "--yes")
@@ -29,8 +34,8 @@ func TestSeveralMinors(t *testing.T) {
 	x.run(0, "restore", run, "--soak", "2s", "--discard-writes-since", x.since("restore", run))
 	x.serves(second)
 	x.tidy()
-	if got := labtest.Must(t, x.n, "sh", "-c", "ls /var/lib/belay/runs | wc -l"); got != "5" {
-		t.Errorf("there should be four upgrades and a restore: %s runs", got)
+	if got := len(x.runs()); got != len(rungs) {
+		t.Errorf("there should be %d upgrades and a restore: %d runs", len(rungs)-1, got)
 	}
 }
 

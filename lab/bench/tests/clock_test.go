@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"belay.dev/lab/bench/belay"
 	"belay.dev/lab/bench/clock"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
@@ -45,16 +46,16 @@ func TestClockSetBack(t *testing.T) {
 		y := x.on(t)
 		set(0)
 		y.witness()
-		p, err := y.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "60s", "--yes")
-		if err != nil {
-			t.Fatal(err)
-		}
-		y.waitFor("", "intent", "n1.soak", 150*time.Second)
-		set(-45 * time.Second)
-		r, err := p.Wait()
-		if err != nil {
-			t.Fatal(err)
-		}
+		var r belay.Result
+		y.logsInSeldom(func() {
+			p, err := y.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "60s", "--yes")
+			if err != nil {
+				t.Fatal(err)
+			}
+			y.waitFor("", "intent", "n1.soak", 150*time.Second)
+			set(-45 * time.Second)
+			r = y.waited(p)
+		})
 		set(0)
 		y.check(r, 0, "upgrade", "(clock set back)")
 		if r.Report.State() != "committed" {

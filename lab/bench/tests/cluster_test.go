@@ -18,11 +18,16 @@ import (
 // TestClusterUpgrade: one command upgrades a server and then its agents, and
 // another one takes all of them back, while witnesses outside of Belay look on.
 func TestClusterUpgrade(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Agents: 3}, overSSH)
-	r := x.run(1, "upgrade", "--to", labtest.To, "--yes")
-	if !strings.Contains(r.Refusal, "3 of 4 nodes") || !r.Says("ssh-keygen -lf") {
-		t.Errorf("no host key of an agent is known yet: %s", r)
+	inPlaces(t, []place{sqliteSSH, sqliteLocal}, upgradesACluster)
+}
+
+func upgradesACluster(t *testing.T, p place) {
+	x := newBoxOver(t, lab.Options{Agents: 3}, p.link)
+	if p.link == overSSH {
+		r := x.run(1, "upgrade", "--to", labtest.To, "--yes")
+		if !strings.Contains(r.Refusal, "3 of 4 nodes") || !r.Says("ssh-keygen -lf") {
+			t.Errorf("no host key of an agent is known yet: %s", r)
+		}
 	}
 	x.meets()
 	x.upgradesAll()
@@ -32,15 +37,6 @@ func TestClusterUpgrade(t *testing.T) {
 	x.run(0, "rollback", run, "--soak", "5s", "--discard-writes-since", x.since("rollback", run))
 	x.allRun(labtest.From, labtest.From)
 	x.tidy()
-}
-
-// TestClusterUpgradeFromTheServer: belay runs on the server, and reaches only
-// the agents over SSH.
-func TestClusterUpgradeFromTheServer(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Agents: 3}, "")
-	x.meets()
-	x.upgradesAll()
 }
 
 // meets lets the machine on which belay runs know the host keys of the other nodes.
@@ -74,11 +70,16 @@ func (x *box) upgradesAll() {
 	x.judge(oracle.Cut{}, r.Report, true)
 }
 
-// TestClusterResume: belay is killed while two agents are down, and a resume
-// ends like an undisturbed run.
+// TestClusterResume: belay is killed while an agent is down. A rollback takes that one back, and the server, which has committed,
+// stays. Then it is killed while two agents are down, and a resume ends like an undisturbed run.
 func TestClusterResume(t *testing.T) {
 	t.Parallel()
-	x := killedAt(t, 3, "a2.stop", "a3.stop")
+	x := newBoxOver(t, lab.Options{Agents: 3}, overSSH)
+	x.meets()
+	x.killedAt("a1.stop")
+	x.run(3, "rollback")
+	x.allRun(labtest.To, labtest.From)
+	x.killedAt("a2.stop", "a3.stop")
 	x.run(0, "resume")
 	x.allRun(labtest.To, labtest.To)
 }
@@ -87,7 +88,9 @@ func TestClusterResume(t *testing.T) {
 // itself back, and is well with one of the two versions.
 func TestClusterWithoutResume(t *testing.T) {
 	t.Parallel()
-	x := killedAt(t, 3, "a2.stop", "a3.stop")
+	x := newBoxOver(t, lab.Options{Agents: 3}, overSSH)
+	x.meets()
+	x.killedAt("a2.stop", "a3.stop")
 	for i, agent := range x.agents {
 		// The first has committed. The guards of the others wait until the lease of the coordinator is over.
 		labtest.Until(t, 8*time.Minute, agent.Name+" to come back by itself", func() bool {
@@ -108,15 +111,6 @@ func TestClusterWithoutResume(t *testing.T) {
 	x.allRun(labtest.To, labtest.To)
 }
 
-// TestClusterRollbackOfAKilledRun: the agents go back, and the server, which has
-// committed, stays.
-func TestClusterRollbackOfAKilledRun(t *testing.T) {
-	t.Parallel()
-	x := killedAt(t, 2, "a1.stop")
-	x.run(3, "rollback")
-	x.allRun(labtest.To, labtest.From)
-}
-
 func (x *box) allRun(server, agents string) {
 	x.t.Helper()
 	x.serves(server)
@@ -129,10 +123,8 @@ func (x *box) allRun(server, agents string) {
 
 // killedAt begins an upgrade of a server with agents, and kills belay when all of
 // these steps are done.
-func killedAt(t *testing.T, agents int, steps ...string) *box {
-	t.Helper()
-	x := newBoxOver(t, lab.Options{Agents: agents}, overSSH)
-	x.meets()
+func (x *box) killedAt(steps ...string) {
+	t := x.t
 	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "5s", "--at-once", "2", "--yes")
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +146,6 @@ func killedAt(t *testing.T, agents int, steps ...string) *box {
 		t.Fatal(err)
 	}
 	_, _ = p.Wait()
-	return x
 }
 
 // TestBadReleaseOnTheFirstAgent: the agent that goes first gets its old version
@@ -208,5 +199,13 @@ func goesBackOnTheFirstAgent(t *testing.T, kind bad.Kind) {
 
 func kubeletOf(x *box, name string) string {
 	x.t.Helper()
-	return x.kubectl("get", "node", name, "-o", "jsonpath={.status.nodeInfo.kubeletVersion}")
+	var object struct {
+		Status struct {
+			NodeInfo struct{ KubeletVersion string }
+		}
+	}
+	labtest.Until(x.t, 30*time.Second, "the API to show "+name, func() bool {
+		return k3s.Get(x.t.Context(), x.n, "/api/v1/nodes/"+name, &object) == nil
+	})
+	return object.Status.NodeInfo.KubeletVersion
 }

@@ -3,7 +3,10 @@ package tests
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,8 +42,16 @@ func onEachDatabase(t *testing.T, opt lab.Options, test func(x *box)) {
 	}
 }
 
-// TestServersOnADatabase: a bad release goes back, and a good one reaches two servers and an agent. A client notices neither.
+// TestServersOnADatabase: a client notices no upgrade, whichever database the servers share.
 func TestServersOnADatabase(t *testing.T) {
+	kinds := map[string]func(*testing.T){"kine": upgradesOnKine, "etcd": upgradesOnExternalEtcd}
+	for name, test := range labtest.SomeByName(1, kinds) {
+		t.Run(name, test)
+	}
+}
+
+// upgradesOnKine: a bad release goes back, and a good one reaches two servers and an agent.
+func upgradesOnKine(t *testing.T) {
 	onEachDatabase(t, lab.Options{Servers: 2, Agents: 1}, func(x *box) {
 		labtest.OnePart(func() {
 			x.refusesOn("n1", bad.NoStart)
@@ -55,7 +66,7 @@ func TestServersOnADatabase(t *testing.T) {
 // refusesOn offers a release that is bad on one server, and demands that a client is served all the time.
 func (x *box) refusesOn(server string, kind bad.Kind, more ...string) {
 	x.t.Helper()
-	x.offer(badReleaseOf(x.t, bad.Spec{Kind: kind, Tag: labtest.To, Host: server}))
+	x.offerBad(bad.Spec{Kind: kind, Tag: labtest.To, Host: server})
 	client := x.steadyClient()
 	r := x.run(3, append([]string{"upgrade", "--to", labtest.To, "--soak", "2s", "--yes"}, more...)...)
 	if !strings.Contains(r.Report.Verdict, server+" is back on "+labtest.From) {
@@ -239,7 +250,7 @@ func TestDatabaseInTrouble(t *testing.T) {
 // cloneStaysAway rehearses, and looks in the network of the clone for sockets to the ports of the databases.
 func (x *box) cloneStaysAway() {
 	x.t.Helper()
-	const ofClone = `for pid in $(cat $(find /sys/fs/cgroup -path '*/belay-clone.service/cgroup.procs') /dev/null); do
+	const ofClone = `for pid in $(cat $(find /sys/fs/cgroup -name belay-clone.service -printf '%p/cgroup.procs' -quit) /dev/null); do
 		echo clone; grep -c -E ' [0-9A-F]+:(1538|0CEA) ' /proc/$pid/net/tcp; grep -l -a "$0" /proc/$pid/environ; done; true`
 	var seen []string
 	stop := x.repeats(func(ctx context.Context) {
@@ -273,11 +284,13 @@ func (x *box) databaseGoesInTheBackup(service string, upgrade []string) {
 	if err := x.datastore.AddRows(ctx, x.database(), 20000); err != nil {
 		x.t.Fatal(err)
 	}
+	before, _ := x.b.LastRun(ctx)
 	p, err := x.b.Start(ctx, upgrade...)
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	x.shell(`timeout 240 sh -c 'until [ -n "$(find ` + belay.NodeState + `/backups -path "*.partial/datastore/state.db" -size +1M)" ] && pkill -STOP -x "psql|mariadb"; do :; done'`)
+	x.waitFor(before, "intent", "n1.stage", 4*time.Minute)
+	x.shell(`timeout 240 sh -c 'until [ -n "$(find ` + belay.NodeState + `/backups -path "*.partial/datastore/state.db" -size +1M)" ] && pkill -STOP -x "psql|mariadb"; do sleep 0.02; done'`)
 	labtest.Must(x.t, x.database(), "sh", "-c", `systemctl kill -s KILL "$0"; systemctl stop "$0"; true`, service)
 	x.shell("pkill -CONT -x 'psql|mariadb'")
 	r, err := p.Wait()
@@ -295,9 +308,8 @@ func (x *box) databaseGoesInTheBackup(service string, upgrade []string) {
 	}
 }
 
-// TestServersOnExternalEtcd: two servers are upgraded behind a proven snapshot, whose restore Belay leaves to people.
-func TestServersOnExternalEtcd(t *testing.T) {
-	t.Parallel()
+// upgradesOnExternalEtcd: two servers are upgraded behind a proven snapshot, whose restore Belay leaves to people.
+func upgradesOnExternalEtcd(t *testing.T) {
 	x := newBoxOver(t, lab.Options{Datastore: k3s.ExternalEtcd, Servers: 2}, overSSH)
 	x.meets()
 	x.upgradesUnnoticed(labtest.To)
@@ -345,11 +357,19 @@ func (x *box) repeats(look func(ctx context.Context)) (stop func()) {
 
 // watchProcesses demands that no program that Belay starts has the password in its words or its environment.
 func (x *box) watchProcesses() (stop func()) {
-	return x.repeats(func(ctx context.Context) {
-		// A coordinator that kills itself has a name of its own, which begins with "belay".
-		list, _ := exec.CommandContext(ctx, "sh", "-c", `ps eww -o args= -p "$(pgrep -d, -x 'belay.*|psql|mariadb|ssh')"`).Output()
-		if strings.Contains(string(list), k3s.PlantedSecret) {
-			x.t.Errorf("the process list has the password:\n%s", list)
+	// A coordinator that kills itself has a name of its own, which begins with "belay".
+	ours := regexp.MustCompile(`^(belay.*|psql|mariadb|ssh)\n`)
+	return x.repeats(func(context.Context) {
+		processes, _ := filepath.Glob("/proc/[0-9]*")
+		for _, process := range processes {
+			if name, _ := os.ReadFile(process + "/comm"); !ours.Match(name) {
+				continue
+			}
+			for _, part := range []string{"/cmdline", "/environ"} {
+				if text, _ := os.ReadFile(process + part); strings.Contains(string(text), k3s.PlantedSecret) {
+					x.t.Errorf("the process list has the password: %q", text)
+				}
+			}
 		}
 	})
 }

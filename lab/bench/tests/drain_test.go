@@ -39,12 +39,24 @@ func (x *box) webAllows(unavailable int) {
 
 // cordoned names the nodes, or the error while the API is away.
 func (x *box) cordoned() string {
-	nodes, err := k3s.Kubectl(x.t.Context(), x.n, "get", "nodes", "--field-selector=spec.unschedulable=true",
-		"-o", "jsonpath={.items[*].metadata.name}")
+	nodes, err := x.names("/api/v1/nodes?fieldSelector=spec.unschedulable=true")
 	if err != nil {
 		return err.Error()
 	}
 	return nodes
+}
+
+// names lists the objects at a path of the API, with blanks between them.
+func (x *box) names(path string) (string, error) {
+	var list struct {
+		Items []struct{ Metadata struct{ Name string } }
+	}
+	err := k3s.Get(x.t.Context(), x.n, path, &list)
+	var names []string
+	for _, item := range list.Items {
+		names = append(names, item.Metadata.Name)
+	}
+	return strings.Join(names, " "), err
 }
 
 func (x *box) expectCordoned(nodes string) {

@@ -63,7 +63,8 @@ func TestEtcdComesBack(t *testing.T) {
 			t.Errorf("%s: member %s instead of %s", what, now, name)
 		}
 	}
-	labtest.Must(t, n, "systemctl", "restart", "k3s")
+	takesSnapshots(t, n)
+	etcdAloneAnswers(t, n)
 	again("a restart")
 	if err := n.PowerCut(t.Context()); err != nil {
 		t.Fatal(err)
@@ -79,11 +80,9 @@ func TestEtcdComesBack(t *testing.T) {
 	labtest.Must(t, n, "test", "!", "-e", k3s.DataDir+"/server/db/state.db")
 }
 
-// TestEtcdAloneAnswers: with every other component off, etcd and its gateway
+// etcdAloneAnswers: with every other component off, etcd and its gateway
 // are up, which is how a datastore is worked on while no client may write.
-func TestEtcdAloneAnswers(t *testing.T) {
-	t.Parallel()
-	n := labtest.K3s(t, labtest.From, lab.Options{Datastore: k3s.Etcd})
+func etcdAloneAnswers(t *testing.T, n *node.Node) {
 	if err := k3s.Stop(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}

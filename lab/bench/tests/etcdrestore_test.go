@@ -29,11 +29,9 @@ func save(t *testing.T, n *node.Node, name string, more ...string) string {
 	return found[1]
 }
 
-// TestEtcdSnapshots: names, trailing hash, list, prune by prefix, delete; a
+// takesSnapshots: names, trailing hash, list, prune by prefix, delete; a
 // client of the running server.
-func TestEtcdSnapshots(t *testing.T) {
-	t.Parallel()
-	n := labtest.K3s(t, labtest.From, lab.Options{Datastore: k3s.Etcd})
+func takesSnapshots(t *testing.T, n *node.Node) {
 	first := save(t, n, "belay-x")
 	if !regexp.MustCompile(`^belay-x-` + n.Name + `-\d{10}$`).MatchString(first) {
 		t.Errorf("the snapshot is called %s", first)

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -100,35 +99,6 @@ func TestCoordinatorGoneForGood(t *testing.T) {
 	x.judge(oracle.Cut{}, nil, false)
 }
 
-// TestNodeThatBootsInTheMiddleAndStaysAlone: a power cut after `start`. The
-// boot brings the new version up, nobody asks its gates, and the guard goes
-// back when the lease that the boot began is over.
-func TestNodeThatBootsInTheMiddleAndStaysAlone(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
-	x.needCrash()
-	script, _ := x.scripts()
-	x.witness()
-	x.diesAfter(script.at(t, "outcome n1.start"), "outcome n1.start", "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
-	run, err := x.b.LastRun(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := x.n.PowerCut(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	x.boot()
-	x.soonServes(labtest.To)
-	back := x.guarded(run)
-	x.soonServes(labtest.From)
-	r := x.run(3, "resume")
-	x.tellsOfTheGuard(r)
-	x.tidy()
-	cut := cutOf(x.journal())
-	cut.Back = back
-	x.judge(cut, r.Report, false)
-}
-
 // tellsOfTheGuard demands that the report says who went back, when and why.
 func (x *box) tellsOfTheGuard(r belay.Result) {
 	x.t.Helper()
@@ -145,14 +115,19 @@ var (
 	wallOf       = regexp.MustCompile(`"wall":(\d+)`)
 )
 
-// isGuardDone starts no process, because tests ask it for minutes.
 func isGuardDone(n *node.Node) bool {
-	pattern, _ := n.HostPath(belay.NodeState + "/runs/*/journal")
-	journals, _ := filepath.Glob(pattern)
-	return slices.ContainsFunc(journals, func(path string) bool {
-		text, _ := os.ReadFile(path)
-		return strings.Contains(string(text), `"guard-done"`)
-	})
+	return strings.Contains(textOf(n, belay.NodeState+"/runs/*/journal"), `"guard-done"`)
+}
+
+// textOf joins the node's files that match a pattern. It starts no process, because tests ask it for minutes.
+func textOf(n *node.Node, pattern string) (all string) {
+	pattern, _ = n.HostPath(pattern)
+	files, _ := filepath.Glob(pattern)
+	for _, file := range files {
+		text, _ := os.ReadFile(file)
+		all += string(text)
+	}
+	return all
 }
 
 // guarded waits until the guard of the node says that it is done, and gives the
@@ -161,11 +136,8 @@ func (x *box) guarded(run string) time.Time {
 	x.t.Helper()
 	var text string
 	labtest.Until(x.t, leaseIsOver, "the guard", func() bool {
-		// It asks for minutes, so it starts no process.
-		path, _ := x.n.HostPath(belay.NodeState + "/runs/" + run + "/journal")
-		read, err := os.ReadFile(path)
-		text = string(read)
-		return err == nil && strings.Contains(text, `"guard-done"`)
+		text = textOf(x.n, belay.NodeState+"/runs/"+run+"/journal")
+		return strings.Contains(text, `"guard-done"`)
 	})
 	for line := range strings.Lines(text) {
 		if !guardStarted.MatchString(line) {

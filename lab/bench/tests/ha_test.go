@@ -105,3 +105,10 @@ func (x *box) allHave(tag string) {
 		}
 	}
 }
+
+// TestServersFromOneOfThem: Belay runs on one of three servers.
+func TestServersFromOneOfThem(t *testing.T) {
+	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, DiskMB: cloneDisk}, local)
+	x.meets()
+	x.inTurn((*box).rehearsesAsOneOfThree, (*box).rebootsAllServers, (*box).upgradesAllByPolicy)
+}

@@ -35,10 +35,15 @@ func TestBadReleaseOnAServer(t *testing.T) {
 		{"middle", bad.KubeletNever, 1, false, 3},
 		{"last", bad.DiesAfter, 2, false, 3},
 		{"last-new-etcd", bad.KubeletNever, 2, true, 4},
+		{name: "alone", kind: bad.EmptyDatastore},
 	}) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			c.goesBack(t)
+			if c.kind == bad.EmptyDatastore {
+				comesUpAlone(t)
+			} else {
+				c.goesBack(t)
+			}
 		})
 	}
 }
@@ -55,7 +60,7 @@ func (c badServer) goesBack(t *testing.T) {
 	}
 	order := x.serversInOrder()
 	host := order[c.place]
-	x.offer(badReleaseOf(t, bad.Spec{Kind: c.kind, Tag: to, After: 3 * time.Second, Host: host}))
+	x.offerBad(bad.Spec{Kind: c.kind, Tag: to, After: 3 * time.Second, Host: host})
 	client := x.steadyClient()
 	stop := k3s.WatchAbsence(x.nodes())
 	r := x.run(c.code, "upgrade", "--to", to, "--soak", "10s", "--yes")
@@ -81,10 +86,9 @@ func (c badServer) goesBack(t *testing.T) {
 	x.allHave(to)
 }
 
-// TestServerThatComesUpAlone: the new version loses its datastore on one server and
+// comesUpAlone: the new version loses its datastore on one server and
 // is ready and healthy, in a cluster of its own. Nobody else is touched.
-func TestServerThatComesUpAlone(t *testing.T) {
-	t.Parallel()
+func comesUpAlone(t *testing.T) {
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 	x.meets()
 	// n1 has no `server:` in its configuration, so it asks nobody. It is not to be the last one.
@@ -95,7 +99,7 @@ func TestServerThatComesUpAlone(t *testing.T) {
 		}
 	}
 	order := x.serversInOrder()
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.EmptyDatastore, Tag: labtest.To, Host: "n1"}))
+	x.offerBad(bad.Spec{Kind: bad.EmptyDatastore, Tag: labtest.To, Host: "n1"})
 	client := x.steadyClientOf(func(name string) bool { return name != "n1" })
 	r := x.run(4, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	t.Logf("verdict: %s", r.Report.Verdict)
@@ -145,6 +149,7 @@ func (x *box) steadyClientOf(which func(name string) bool) *oracle.Failover {
 			all = append(all, connect(x.t, n))
 		}
 	}
+	_, all[0].SharesProcessors = labtest.SampleSeed()
 	client, err := oracle.StartFailover(x.t.Context(), all)
 	if err != nil {
 		x.t.Fatal(err)

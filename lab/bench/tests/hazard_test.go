@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -51,10 +52,13 @@ func TestRestoreHazard(t *testing.T) {
 				x := newBoxOver(t, opt, local)
 				x.needCrash()
 				h := &hazard{box: x, totals: &totals, uid: clusterUID(t, x.n)}
-				h.puttingBack()
-				h.points("put-back")
-				h.restoring()
-				h.points("restore")
+				labtest.OnePart(func() {
+					h.puttingBack()
+					h.points("put-back")
+				}, func() {
+					h.restoring()
+					h.points("restore")
+				})
 			})
 		}
 	})
@@ -93,7 +97,7 @@ func (h *hazardTotals) print(t *testing.T) {
 	t.Logf("restore hazard: %d kill points, %d booted into the cluster that was to come; empty clusters and hangs: %d",
 		h.points, h.good, h.points-h.good)
 	t.Logf("restore hazard: %d states of the disk at the kill: %s", len(parts), strings.Join(parts, "; "))
-	if want := 2 * len(labtest.Some(1, datastores)) * len(labtest.Some(1, hazardNumbers())); h.points != want {
+	if want := len(labtest.Some(1, []string{"put-back", "restore"})) * len(labtest.Some(1, datastores)) * len(labtest.Some(1, hazardNumbers())); h.points != want {
 		t.Errorf("%d kill points of %d were made", h.points, want)
 	}
 	half := 0
@@ -279,12 +283,14 @@ func (h *hazard) puttingBack() {
 // or little exchanged. It is a rollback after the commit.
 func (h *hazard) restoring() {
 	t := h.t
-	h.resetOff("put-back")
-	h.up()
-	if state := h.box.run(0, "resume").Report.State(); state != "restored" {
-		t.Fatalf("the put-back ended %q\n%s", state, h.story0())
+	if slices.Contains(h.n.Saves(), "put-back") {
+		h.resetOff("put-back")
+		h.up()
+		if state := h.box.run(0, "resume").Report.State(); state != "restored" {
+			t.Fatalf("the put-back ended %q\n%s", state, h.story0())
+		}
+		h.offer(release.Default())
 	}
-	h.offer(release.Default())
 	h.witness()
 	upgrade := h.box.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes").Report.Run
 	h.followed()
@@ -356,7 +362,7 @@ func (h *hazard) up() {
 	if uid := clusterUID(t, h.n); uid != h.uid {
 		t.Fatalf("another cluster: kube-system is %s, was %s\n%s", uid, h.uid, h.guardLog())
 	}
-	h.serves(labtest.From)
+	h.soonServes(labtest.From)
 	h.c = connect(t, h.n)
 	h.settle()
 }

@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -27,11 +28,10 @@ func (x *box) shell(script string) string {
 	return labtest.Must(x.t, x.n, "sh", "-ec", script)
 }
 
-// TestHooks: a hook that is unsafe, fails or hangs leaves K3s its process. One
+// hasFaultyHooks: a hook that is unsafe, fails or hangs leaves K3s its process. One
 // that outlives Belay is waited for, and runs once.
-func TestHooks(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, local)
+func (x *box) hasFaultyHooks() {
+	t := x.t
 	life := x.life()
 	x.hasHook("10-log", "#!/bin/sh\necho \"$1 $HOOK_OUTCOME $WORD\" >> /root/calls; cat > /root/input; echo logged $1\n")
 	x.shell("echo WORD=set > " + hooksDir + "10-log.conf")
@@ -54,7 +54,7 @@ func TestHooks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	labtest.Until(t, 3*time.Minute, "the hook to wait", func() bool { return x.shell("grep -sc app /root/calls || true") == "1" })
+	labtest.Until(t, 3*time.Minute, "the hook to wait", func() bool { return strings.Contains(textOf(x.n, "/root/calls"), "app") })
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -68,17 +68,17 @@ func TestHooks(t *testing.T) {
 	expectWords(t, r.Stdout, "20-app on n1, before the stop: the till is closed", "10-log on n1, after the run: logged after")
 }
 
-// TestPowerCutInAHook: a node that returns to a snapshot meets the same state, so
+// losesPowerInAHook: a node that returns to a snapshot meets the same state, so
 // the upgrade must not go on.
-func TestPowerCutInAHook(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, local)
-	x.hasHook("app", "#!/bin/sh\necho $1 $HOOK_OUTCOME >> /root/calls; sync; [ $1 = after ] || exec sleep infinity\n")
+func (x *box) losesPowerInAHook() {
+	t := x.t
+	defer x.shell("rm -f /root/calls " + hooksDir + "app")
+	x.hasHook("app", "#!/bin/sh\necho $1 $HOOK_OUTCOME >> /root/calls; [ $1 = after ] || exec sleep infinity\n")
 	p, err := x.b.Start(t.Context(), shortUpgrade...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	labtest.Until(t, 3*time.Minute, "the hook to run", func() bool { return x.shell("test ! -s /root/calls || { sync; echo yes; }") == "yes" })
+	labtest.Until(t, 3*time.Minute, "the hook to run", func() bool { return textOf(x.n, "/root/calls") != "" })
 	if err := x.n.PowerCut(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -90,4 +90,10 @@ func TestPowerCutInAHook(t *testing.T) {
 	if calls := x.shell("cat /root/calls"); calls != "before\nafter unchanged" {
 		t.Errorf("the calls were:\n%s", calls)
 	}
+}
+
+// TestHooks: whatever happens to a hook, K3s stays well.
+func TestHooks(t *testing.T) {
+	t.Parallel()
+	newBoxOver(t, lab.Options{}, local).inTurn((*box).losesPowerInAHook, (*box).hasFaultyHooks)
 }

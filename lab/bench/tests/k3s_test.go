@@ -37,10 +37,8 @@ func take(t *testing.T, c *oracle.Cluster) oracle.Inventory {
 	return inv
 }
 
-// TestTheInstallIsTheInstallers compares with what install.sh leaves.
-func TestTheInstallIsTheInstallers(t *testing.T) {
-	t.Parallel()
-	n := labtest.K3s(t, labtest.From, lab.Options{})
+// isInstalledAsByTheScript compares with what install.sh leaves.
+func isInstalledAsByTheScript(t *testing.T, n *node.Node) {
 	got := labtest.Must(t, n, "sh", "-c", `cd /usr/local/bin; stat -c '%a %n' k3s /etc/systemd/system/k3s.service.env /etc/rancher/k3s/config.yaml
 		for l in kubectl crictl ctr; do readlink $l; done; systemctl is-enabled k3s; systemctl is-active k3s`)
 	if want := "755 k3s\n600 /etc/systemd/system/k3s.service.env\n644 /etc/rancher/k3s/config.yaml\nk3s\nk3s\nk3s\nenabled\nactive"; got != want {
@@ -66,6 +64,7 @@ func TestTheInstallIsTheInstallers(t *testing.T) {
 func TestTheOracleAcceptsRestarts(t *testing.T) {
 	t.Parallel()
 	n := labtest.K3s(t, labtest.From, lab.Options{})
+	isInstalledAsByTheScript(t, n)
 	c := connect(t, n)
 	log := filepath.Join(t.TempDir(), "writes")
 	w, err := oracle.StartWriter(t.Context(), c, log, 1)

@@ -33,11 +33,11 @@ func (x *box) killedAndResumed(script script, places []int) {
 	t := x.t
 	x.needCrash()
 	x.before = take(t, x.c)
-	x.save("base")
-	for _, record := range labtest.Some(1, places) {
+	rows := labtest.Some(1, places)
+	fresh := x.eachFromHere(len(rows))
+	for _, record := range rows {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
-			y := x.on(t)
-			y.reset("base")
+			y := fresh(t)
 			y.witness()
 			y.diesAfter(record, script[record-1], "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
 			y.resumed(script[record-1] == "end")
@@ -113,9 +113,8 @@ func (x *box) once(j belay.Journal) {
 	}
 }
 
-// soakSaved brings the box into the soak of an upgrade, kills Belay there and
-// saves the disk: the state from which ways back begin.
-func (x *box) soakSaved() {
+// killedInTheSoak leaves the state from which ways back begin.
+func (x *box) killedInTheSoak() {
 	x.t.Helper()
 	x.witness()
 	p := x.soaking()
@@ -126,7 +125,6 @@ func (x *box) soakSaved() {
 	x.end(10 * time.Second)
 	x.hush()
 	x.dismiss()
-	x.save("soak")
 }
 
 // imaged is a disk that is saved as an image: Belay knows its directories by
@@ -150,11 +148,12 @@ func TestKillAtRecordsOfAPutBack(t *testing.T) {
 func (x *box) killedOnTheWayBack(script script, places []int) {
 	t := x.t
 	x.needCrash()
-	x.soakSaved()
-	for _, record := range labtest.Some(1, places) {
+	x.killedInTheSoak()
+	rows := labtest.Some(1, places)
+	fresh := x.eachFromHere(len(rows))
+	for _, record := range rows {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
-			y := x.on(t)
-			y.reset("soak")
+			y := fresh(t)
 			y.witness()
 			y.followed()
 			y.dieOnTheWayBack(script, record)
@@ -194,11 +193,18 @@ func TestPowerCutAtRecordsOfAPutBack(t *testing.T) {
 	x := newBox(t, imaged)
 	x.needCrash()
 	_, script := x.scripts()
-	x.soakSaved()
-	for _, record := range labtest.Some(1, script.places()) {
+	x.killedInTheSoak()
+	records := labtest.Some(1, script.places())
+	// In the middle of the exchange itself no record is written. The marker is there from before the first exchange until after the last.
+	delays := []time.Duration{0}
+	for d := 2 * time.Millisecond; d < 80*time.Millisecond; d += 4 * time.Millisecond {
+		delays = append(delays, d)
+	}
+	delays = labtest.Some(0, delays) // a sample has such a moment in TestPowerCutInAPutBack
+	fresh := x.eachFromHere(len(records) + len(delays))
+	for _, record := range records {
 		t.Run(fmt.Sprintf("%02d %s", record, script[record-1]), func(t *testing.T) {
-			y := x.on(t)
-			y.reset("soak")
+			y := fresh(t)
 			y.witness()
 			y.followed()
 			y.dieOnTheWayBack(script, record)
@@ -206,16 +212,9 @@ func TestPowerCutAtRecordsOfAPutBack(t *testing.T) {
 			y.cutAndBooted(record >= script.at(t, "measured"), script[record-1] == "end")
 		})
 	}
-	// And in the middle of the exchange itself, where no record is written:
-	// the marker is there from before the first exchange until after the last.
-	delays := []time.Duration{0}
-	for d := 2 * time.Millisecond; d < 80*time.Millisecond; d += 4 * time.Millisecond {
-		delays = append(delays, d)
-	}
-	for _, delay := range labtest.Some(1, delays) {
+	for _, delay := range delays {
 		t.Run(fmt.Sprintf("marker and %s", delay), func(t *testing.T) {
-			y := x.on(t)
-			y.reset("soak")
+			y := fresh(t)
 			y.witness()
 			y.followed()
 			p, err := y.b.Start(t.Context(), "rollback")
@@ -252,7 +251,7 @@ func (x *box) cutAndBooted(old, over bool) {
 		x.finishedBy("rollback")
 		return
 	}
-	x.serves(labtest.From)
+	x.soonServes(labtest.From)
 	cut := cutOf(x.journal())
 	if cut.Back.IsZero() || back.Before(cut.Back) {
 		cut.Back = back

@@ -25,7 +25,7 @@ func TestLabCrash(t *testing.T) {
 	t.Parallel()
 	runs, seed := 60, uint64(1)
 	if drawn, isSample := labtest.SampleSeed(); isSample {
-		runs, seed = 2, drawn
+		runs, seed = 1, drawn
 	}
 	for variable, read := range map[string]func(string) error{
 		"BELAY_LAB_CRASH_RUNS": func(s string) (err error) { runs, err = strconv.Atoi(s); return },

@@ -47,11 +47,9 @@ func TestResumeWithoutTheCordon(t *testing.T) {
 	}
 }
 
-// TestResumeAtTheStopWithoutTheCordon: a taint of Kubernetes, as on a node under pressure, is no cordon.
-func TestResumeAtTheStopWithoutTheCordon(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
-	x.meets()
+// losesTheCordonAtTheStop: a taint of Kubernetes, as on a node under pressure, is no cordon.
+func (x *box) losesTheCordonAtTheStop() {
+	t := x.t
 	before := x.startOfTheAgent()
 	x.killedAfter("outcome", "a1.arm-guard", append(shortUpgrade, "--drain")...)
 	x.kubectl("taint", "node", "a1", "node.kubernetes.io/lab:PreferNoSchedule")
@@ -66,11 +64,9 @@ func (x *box) startOfTheAgent() string {
 	return labtest.Must(x.t, x.agents[0], "systemctl", "show", "k3s-agent", "-p", "InvocationID")
 }
 
-// TestResumeAfterAnEndRebootsNoNode: the node loses its power while a budget holds its reboot up. The end of the run lifts the cordon.
-func TestResumeAfterAnEndRebootsNoNode(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
-	x.meets()
+// rebootsNoNodeAfterAnEnd: the node loses its power while a budget holds its reboot up. The end of the run lifts the cordon.
+func (x *box) rebootsNoNodeAfterAnEnd() {
+	t := x.t
 	x.hasShortDeadlines()
 	x.killedAfter("outcome", "a1.drain", rebootOfTheAgent...)
 	x.applies(keptOnTheAgent)
@@ -95,4 +91,14 @@ func TestResumeAfterAnEndRebootsNoNode(t *testing.T) {
 	if down := wentDown(); down != "" {
 		t.Errorf("down went: %s", down)
 	}
+	x.kubectl("delete", "pod/kept", "--ignore-not-found", "--force")
+	waitForAll(t, x.agents)
+}
+
+// TestAgentIsNotStopped: each time something speaks against it.
+func TestAgentIsNotStopped(t *testing.T) {
+	t.Parallel()
+	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
+	x.meets()
+	x.inTurn((*box).refusesAnAgentThatCouldNotStart, (*box).rebootsNoNodeAfterAnEnd, (*box).losesTheCordonAtTheStop)
 }

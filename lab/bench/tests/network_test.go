@@ -36,7 +36,7 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 	if err := x.n.PutString(t.Context(), "/root/listener.yaml", 0o600, listener); err != nil {
 		t.Fatal(err)
 	}
-	x.kubectl("apply", "-f", "/root/listener.yaml")
+	x.kubectl("apply", "--validate=false", "-f", "/root/listener.yaml")
 	x.kubectl("wait", "--for=condition=Ready", "pod/listener", "-n", "shop", "--timeout=60s")
 	address := x.kubectl("get", "pod", "listener", "-n", "shop", "-o", "jsonpath={.status.podIP}")
 

@@ -15,7 +15,7 @@ import (
 const noise = `noisy.go "Failed to be quiet"`
 
 // TestErrorsThatTheOldVersionNeverLogged: the new version works, and the report
-// names what it complains about.
+// names what it complains about. In ten upgrades within one Kubernetes, nothing else counts as new.
 func TestErrorsThatTheOldVersionNeverLogged(t *testing.T) {
 	t.Parallel()
 	// Both have the same Kubernetes, so that only the noise is new.
@@ -24,15 +24,16 @@ func TestErrorsThatTheOldVersionNeverLogged(t *testing.T) {
 		from, to = labtest.From, labtest.To
 	}
 	x := newBoxOf(t, from, lab.Options{}, os.Getenv("BELAY_LAB_LINK"))
-	good, err := release.Default().Binary(to)
-	if err != nil {
-		t.Fatal(err)
+	rounds := len(labtest.Some(1, make([]struct{}, 10)))
+	fresh := x.eachFromHere(rounds)
+	for range rounds {
+		t.Run("upgrade", func(t *testing.T) { fresh(t).namesOnlyTheNoise(to) })
 	}
-	dir := release.Dir(t.TempDir())
-	if err := bad.Make(bad.Spec{Kind: bad.Noisy, Tag: to}, good, dir); err != nil {
-		t.Fatal(err)
-	}
-	x.offer(dir)
+}
+
+func (x *box) namesOnlyTheNoise(to string) {
+	t := x.t
+	x.offerBad(bad.Spec{Kind: bad.Noisy, Tag: to})
 	r := x.run(0, "upgrade", "--to", to, "--soak", "20s", "--yes")
 	if r.Report.Changes == nil {
 		t.Fatal("the report does not say what changed")
@@ -53,25 +54,5 @@ func TestErrorsThatTheOldVersionNeverLogged(t *testing.T) {
 	}
 	for _, c := range r.Report.Changes.Compared {
 		t.Logf("%s: %v, now %v", c.What, c.Before, c.Now)
-	}
-}
-
-// TestQuietUpgrades: ten upgrades within one Kubernetes, after which nothing
-// new goes on.
-func TestQuietUpgrades(t *testing.T) {
-	t.Parallel()
-	if release.Real() {
-		t.Skip("needs two releases with one Kubernetes")
-	}
-	x := newBoxOf(t, labtest.To, lab.Options{}, "")
-	x.save("before")
-	for n := range labtest.Some(1, make([]struct{}, 10)) {
-		x.reset("before")
-		r := x.run(0, "upgrade", "--to", "v1.36.3+k3s2", "--soak", "20s", "--yes")
-		for _, e := range r.Report.Changes.NewErrors {
-			if e.StillComing {
-				t.Errorf("upgrade %d: %s: %d ×, still coming", n+1, e.Kind, e.Count)
-			}
-		}
 	}
 }

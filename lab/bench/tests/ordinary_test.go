@@ -42,6 +42,7 @@ var ordinaryServers = []ordinary{
 		does: `mv /etc/systemd/system/k3s.service /opt/k3s.service; systemctl enable --quiet /opt/k3s.service`},
 	{name: "systemd takes it for up before it is",
 		does: `mkdir -p /etc/systemd/system/k3s.service.d; printf '[Service]\nType=exec\n' > /etc/systemd/system/k3s.service.d/type.conf`},
+	{name: "K3s has its own log, so READY means nothing", does: "echo 'log: /var/log/k3s.log' >>" + k3s.Config},
 	{name: "a shell starts K3s, and asks for its name",
 		does: started(`/bin/sh -c 'exec /usr/local/bin/k3s server --node-label=where=$$(hostname)'`)},
 	{name: "the flags are in a variable, the data elsewhere",
@@ -68,11 +69,11 @@ func (x *box) runsVersion(tag string) {
 func TestOrdinaryServers(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
-	x.save("base")
-	for _, row := range labtest.Some(1, ordinaryServers) {
+	rows := labtest.Some(1, ordinaryServers)
+	fresh := x.eachFromHere(len(rows))
+	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
-			y := x.on(t)
-			y.reset("base")
+			y := fresh(t)
 			if err := k3s.Stop(t.Context(), y.n); err != nil {
 				t.Fatal(err)
 			}
@@ -88,11 +89,16 @@ func TestOrdinaryServers(t *testing.T) {
 			}
 			r := y.end(180 * time.Second)
 			y.check(r, 3, "upgrade", "(halted)")
+			expectWords(t, r.Report.State(), "restored")
 			y.runsVersion(labtest.From)
 			y.judge(cutOf(y.journal()), r.Report, false)
 			y.witness()
-			y.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
+			expectWords(t, y.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes").Report.State(), "committed")
 			y.runsVersion(labtest.To)
+			if !strings.Contains(row.does, elsewhere) {
+				y.serves(labtest.To)
+				y.tidy()
+			}
 		})
 	}
 }

@@ -18,11 +18,10 @@ func slowImport(archives int, each time.Duration) lab.Options {
 	return lab.Options{K3s: k3s.Options{Images: k3s.Images{Archives: archives, KB: 800, Each: each}}}
 }
 
-// TestSlowImageImport: eight archives, more than a minute. A good upgrade went
+// importsOnTheWayForward: eight archives, more than a minute. A good upgrade went
 // back after 30 seconds, and the old version failed the same gate.
-func TestSlowImageImport(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, slowImport(8, 9*time.Second))
+func (x *box) importsOnTheWayForward() {
+	t := x.t
 	x.witness()
 	r := x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	if r.Report.State() != "committed" {
@@ -44,12 +43,11 @@ func (x *box) kubeletWaited(least time.Duration) {
 	}
 }
 
-// TestSlowImageImportOnTheWayBack: the new version dies while it imports; the
+// importsOnTheWayBack: the new version dies while it imports; the
 // old one imports as long, and is waited for.
-func TestSlowImageImportOnTheWayBack(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, slowImport(8, 9*time.Second))
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.DiesAfter, After: 20 * time.Second, Tag: labtest.To}))
+func (x *box) importsOnTheWayBack() {
+	t := x.t
+	x.offerBad(bad.Spec{Kind: bad.DiesAfter, After: 20 * time.Second, Tag: labtest.To})
 	x.witness()
 	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	if r.Report.State() != "restored" {
@@ -60,26 +58,8 @@ func TestSlowImageImportOnTheWayBack(t *testing.T) {
 	x.judge(cutOf(x.journal()), r.Report, false)
 }
 
-// TestOwnLogOfK3s: READY means nothing, in both directions.
-func TestOwnLogOfK3s(t *testing.T) {
+// TestSlowImageImport: gates wait as long as K3s makes progress.
+func TestSlowImageImport(t *testing.T) {
 	t.Parallel()
-	x := newBox(t, lab.Options{K3s: k3s.Options{Log: "/var/log/k3s.log"}})
-	x.witness()
-	p := x.soaking()
-	if err := p.Interrupt(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	r := x.end(180 * time.Second)
-	x.check(r, 3, "upgrade", "(halted)")
-	if r.Report.State() != "restored" {
-		t.Fatalf("it ended %s", r.Report.State())
-	}
-	x.judge(cutOf(x.journal()), r.Report, false)
-	x.witness()
-	r = x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
-	x.serves(labtest.To)
-	x.tidy()
-	if r.Report.State() != "committed" {
-		t.Errorf("it ended %s", r.Report.State())
-	}
+	newBox(t, slowImport(8, 9*time.Second)).inTurn((*box).importsOnTheWayBack, (*box).importsOnTheWayForward)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/belay"
-	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/oracle"
@@ -109,10 +108,9 @@ func TestPolicyWithApprovers(t *testing.T) {
 	}
 }
 
-// TestServersFollowAPolicy: one of three servers upgrades all of them, itself too.
-func TestServersFollowAPolicy(t *testing.T) {
-	u := newUnattended(t, labtest.From, lab.Options{Servers: 3, Datastore: k3s.Etcd})
-	u.meets()
+// upgradesAllByPolicy: one of three servers upgrades all of them, itself too.
+func (x *box) upgradesAllByPolicy() {
+	u := x.withoutPeople()
 	u.follows("version: " + labtest.To)
 	u.passes(0, "up-to-date")
 	u.allHave(labtest.To)

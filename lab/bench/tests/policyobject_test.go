@@ -44,7 +44,7 @@ func TestPolicyObject(t *testing.T) {
 	u.isJudged("Invalid", status.FailedStatus, "Degraded")
 
 	u.applies(policyWith("channel: stable", "minimumAge: 0s"))
-	u.offer(badReleaseOf(t, bad.Spec{Kind: bad.NoStart, Tag: labtest.To}))
+	u.offerBad(bad.Spec{Kind: bad.NoStart, Tag: labtest.To})
 	u.needsAHuman()
 	u.passes(0, "went-back", labtest.To)
 	life := u.life()

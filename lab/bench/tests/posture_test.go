@@ -1,7 +1,6 @@
 package tests
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -24,15 +23,13 @@ var postureHoles = []struct {
 	{bad.Anonymous, "the API lets anonymous requests in", "belay-posture-api-anonymous"},
 }
 
-// TestPostureTakesAReleaseBack: each hole is named with the option that accepts
+// takesAHoleBack: each hole is named with the option that accepts
 // it, and the old version is back.
-func TestPostureTakesAReleaseBack(t *testing.T) {
-	t.Parallel()
+func (x *box) takesAHoleBack() {
 	for _, hole := range labtest.Some(1, postureHoles) {
-		t.Run(string(hole.kind), func(t *testing.T) {
-			t.Parallel()
-			x := newBoxOver(t, lab.Options{}, os.Getenv("BELAY_LAB_LINK"))
-			x.offer(badReleaseOf(t, bad.Spec{Kind: hole.kind, Tag: labtest.To}))
+		x.t.Run(string(hole.kind), func(t *testing.T) {
+			x := x.on(t)
+			x.offerBad(bad.Spec{Kind: hole.kind, Tag: labtest.To})
 			r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes").Report
 			if r.State() != "restored" || r.Turn == nil {
 				t.Fatalf("it ended as %q", r.State())
@@ -49,12 +46,11 @@ func TestPostureTakesAReleaseBack(t *testing.T) {
 	}
 }
 
-// TestPostureAccepted: a hole that the user accepts by name stays, and the
+// acceptsAHole: a hole that the user accepts by name stays, and the
 // report shows it.
-func TestPostureAccepted(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, os.Getenv("BELAY_LAB_LINK"))
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.OpensPort, Tag: labtest.To}))
+func (x *box) acceptsAHole() {
+	t := x.t
+	x.offerBad(bad.Spec{Kind: bad.OpensPort, Tag: labtest.To})
 	accept := "belay-posture-port-10255=a firewall is in front@" + time.Now().AddDate(0, 0, 7).Format(time.DateOnly)
 	r := x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--accept", accept, "--yes").Report
 	worse := onlyPosture(t, r).Worse
@@ -66,14 +62,14 @@ func TestPostureAccepted(t *testing.T) {
 	}
 }
 
-// TestPostureOfAGoodRelease: a good release is not blamed for the port that the
-// user's new configuration opens, and the API's flags are read at both times.
-func TestPostureOfAGoodRelease(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, os.Getenv("BELAY_LAB_LINK"))
-	labtest.Must(t, x.n, "sh", "-ec", `mkdir -p /etc/rancher/k3s/config.yaml.d
+func (x *box) configuresAPort() {
+	x.shell(`mkdir -p /etc/rancher/k3s/config.yaml.d
 echo 'kubelet-arg+: [read-only-port=10255]' > /etc/rancher/k3s/config.yaml.d/90-port.yaml`)
-	posture := onlyPosture(t, x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes").Report)
+}
+
+// blamesNoGoodRelease is for the port that the user's new configuration opens. The API's flags are read at both times.
+func blamesNoGoodRelease(t *testing.T, r *belay.Report) {
+	posture := onlyPosture(t, r)
 	if !slices.Contains(posture.Worse, belay.PostureChange{Control: "port-10255", Effect: "configured"}) {
 		t.Errorf("the report does not show the configured port: %+v", posture.Worse)
 	}
@@ -89,11 +85,10 @@ echo 'kubelet-arg+: [read-only-port=10255]' > /etc/rancher/k3s/config.yaml.d/90-
 	}
 }
 
-// TestPostureInARehearsal: a clone shows the anonymous API beforehand.
-func TestPostureInARehearsal(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk}, local)
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.Anonymous, Tag: labtest.To}))
+// rehearsesAHole: a clone shows the anonymous API beforehand.
+func (x *box) rehearsesAHole() {
+	t := x.t
+	x.offerBad(bad.Spec{Kind: bad.Anonymous, Tag: labtest.To})
 	r := x.run(1, "rehearse", "--to", labtest.To, "--soak", "1s").Report
 	if !strings.Contains(r.Verdict, "would go back") || !strings.Contains(r.Verdict, "anonymous") {
 		t.Errorf("the verdict: %s", r.Verdict)
@@ -116,4 +111,10 @@ func (x *box) hasReadOnlyPort() bool {
 	x.t.Helper()
 	found := labtest.Must(x.t, x.n, "sh", "-c", `cat /proc/net/tcp* | grep -E ':280F [0-9A-F]+:0000 0A '; true`)
 	return strings.TrimSpace(found) != ""
+}
+
+// TestPosture: releases that work, and leave the cluster more open.
+func TestPosture(t *testing.T) {
+	t.Parallel()
+	newBox(t, lab.Options{DiskMB: cloneDisk}).inTurn((*box).takesAHoleBack, (*box).rehearsesAHole, (*box).acceptsAHole)
 }

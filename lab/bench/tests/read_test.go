@@ -4,37 +4,24 @@ import (
 	"encoding/json"
 	"encoding/xml"
 	"strings"
-	"testing"
-	"time"
 
 	"belay.dev/lab/bench/belay"
-	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 )
 
-// TestARunIsWatchedAndRead: what other terminals and a CI see of a run, while
-// it goes on and afterwards. None of them needs more than the run's directory.
-func TestARunIsWatchedAndRead(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
-	p := x.soaking()
-	run, err := x.b.LastRun(t.Context())
+// watchesTheRun is another terminal, while a run goes on.
+func (x *box) watchesTheRun() *belay.Process {
+	watch, err := x.b.Start(x.t.Context(), "watch")
 	if err != nil {
-		t.Fatal(err)
+		x.t.Fatal(err)
 	}
-	w, err := x.b.Start(t.Context(), "watch")
-	if err != nil {
-		t.Fatal(err)
-	}
-	x.run(0, "journal", "verify", run)
-	if err := p.Interrupt(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	x.check(x.end(120*time.Second), 3, "upgrade", "(Ctrl-C)")
-	seen, err := w.Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	x.run(0, "journal", "verify", x.journal().Last().Run)
+	return watch
+}
+
+// readsTheRun: what that terminal and a CI see of a run that went back. Neither needs more than the run's directory.
+func (x *box) readsTheRun(run string, seen belay.Result) {
+	t := x.t
 	x.check(seen, 3, "watch")
 	if seen.Report.State() != "restored" || seen.Report.Run != run {
 		t.Errorf("watch ends with another run or state: %s", clip(seen.Stdout, 1000))

@@ -28,7 +28,8 @@ func newBoxLikeFlatcar(t *testing.T, link string) *box {
 	return x
 }
 
-// TestReadOnlyUsrLocal: the node goes back alone after a power cut, and the next upgrade commits.
+// TestReadOnlyUsrLocal: the power fails after `start`. The boot brings the new version up, nobody asks its gates, and the guard goes
+// back when the lease that the boot began is over. The next upgrade commits.
 func TestReadOnlyUsrLocal(t *testing.T) {
 	t.Parallel()
 	x := newBoxLikeFlatcar(t, local)
@@ -42,9 +43,12 @@ func TestReadOnlyUsrLocal(t *testing.T) {
 	}
 	x.boot()
 	x.types("test ! -w /usr/local")
+	x.soonServes(labtest.To)
 	back := x.guarded(run)
 	x.soonServes(labtest.From)
 	r := x.run(3, "resume")
+	x.tellsOfTheGuard(r)
+	x.tidy()
 	cut := cutOf(x.journal())
 	cut.Back = back
 	x.judge(cut, r.Report, false)
@@ -68,12 +72,12 @@ func TestReadOnlyUsrLocalOverSSH(t *testing.T) {
 	x.lostNoWrite()
 }
 
-// TestReadOnlyUnits: as on NixOS. What needs no unit works, and the rest is refused before a run opens.
-func TestReadOnlyUnits(t *testing.T) {
-	t.Parallel()
+// hasReadOnlyUnits: as on NixOS. What needs no unit works, and the rest is refused before a run opens.
+func (x *box) hasReadOnlyUnits() {
+	t := x.t
 	const units = "/etc/systemd/system"
-	x := newBoxOver(t, lab.Options{}, local)
 	x.types("mount --bind -o ro " + units + " " + units)
+	defer x.types("umount " + units)
 	life := x.life()
 	x.lives()
 	x.run(0, "check", "--to", labtest.To)

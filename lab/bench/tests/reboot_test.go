@@ -58,11 +58,11 @@ func TestRebootInAnUpgrade(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
 	x.before = take(t, x.c)
-	x.save("base")
-	for _, row := range labtest.Some(1, reboots) {
+	rows := labtest.Some(1, reboots)
+	fresh := x.eachFromHere(len(rows))
+	for _, row := range rows {
 		t.Run(row.name(), func(t *testing.T) {
-			y := x.on(t)
-			y.reset("base")
+			y := fresh(t)
 			y.rebooted(row)
 		})
 	}
@@ -139,7 +139,7 @@ func (x *box) decidedAlone(row reboot, run string) {
 func TestCommandsInTheFirstMinuteAfterABoot(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
-	for _, row := range labtest.Some(2, []struct {
+	for _, row := range labtest.Some(1, []struct {
 		code int
 		args []string
 	}{

@@ -107,7 +107,7 @@ func TestRehearsal(t *testing.T) {
 	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk, Debian13: canHaveDebian13()}, local)
 	x.applies(webhooks)
 	places, arrived := x.baits()
-	x.offer(badReleaseOf(t, bad.Spec{Kind: bad.ReachesOut, Tag: labtest.To, Key: strings.Join(places, ",")}))
+	x.offerBad(bad.Spec{Kind: bad.ReachesOut, Tag: labtest.To, Key: strings.Join(places, ",")})
 	checks := x.asks(
 		`{name: till, object: {apiVersion: apps/v1, kind: Deployment, namespace: shop, name: till}, expr: "spec.replicas == 2"}`,
 		`{name: writes, clone: true, command: [k3s, kubectl, label, namespace, shop, rehearsed=yes, --overwrite]}`,
@@ -197,7 +197,7 @@ func (x *box) baits() ([]string, *atomic.Int32) {
 }
 
 // TestRehearsalOfEtcd: over SSH, to the next build of a release. The
-// server is also drilled.
+// server is also drilled, and boots a backup.
 func TestRehearsalOfEtcd(t *testing.T) {
 	t.Parallel()
 	from, to := labtest.To, "v1.36.3+k3s2"
@@ -205,6 +205,8 @@ func TestRehearsalOfEtcd(t *testing.T) {
 		from, to = labtest.From, labtest.To
 	}
 	x := newBoxOf(t, from, lab.Options{Datastore: k3s.Etcd, DiskMB: cloneDisk}, overSSH)
+	x.bootsItsBackup()
+	x.hasCopy(x.journal()[0].Run) // with the receipt that says so
 	x.hasAWidget()
 	x.applies(withoutPods)
 	life := x.life()
@@ -218,9 +220,8 @@ func TestRehearsalOfEtcd(t *testing.T) {
 	x.tidy()
 }
 
-// TestServersRehearse: one of three members goes on alone in the clone.
-func TestServersRehearse(t *testing.T) {
-	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, DiskMB: cloneDisk}, local)
+// rehearsesAsOneOfThree: one of three members goes on alone in the clone.
+func (x *box) rehearsesAsOneOfThree() {
 	x.rehearsalHolds("rehearse", "--to", labtest.To, "--soak", "1s")
 }
 
@@ -248,7 +249,7 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 		t.Run(string(row.spec.Kind), func(t *testing.T) {
 			y := x.on(t)
 			row.spec.Tag = labtest.To
-			y.offer(badReleaseOf(x.t, row.spec)) // it stays mounted as long as the node runs
+			y.offerBad(row.spec)
 			args := []string{"rehearse", "--to", labtest.To}
 			if row.check != "" {
 				args = append(args, "--checks", y.asks(row.check))
@@ -305,7 +306,7 @@ func (x *box) rehearsesUntil(pattern string, args ...string) (p *belay.Process, 
 	}
 	wanted := regexp.MustCompile(pattern)
 	labtest.Until(x.t, cloneTime, pattern+" in the journal", func() bool {
-		journal := labtest.Must(x.t, x.n, "sh", "-c", "cat "+belay.State+"/rehearsals/runs/*/journal 2>/dev/null; true")
+		journal := textOf(x.n, belay.State+"/rehearsals/runs/*/journal")
 		if found = wanted.FindString(journal); found == "" && strings.Contains(journal, `"ev":"end"`) {
 			x.t.Fatalf("the rehearsal ended before %s:\n%s", pattern, journal)
 		}

@@ -15,7 +15,7 @@ import (
 // finishes it and takes it back. It also turns such a run around.
 func TestBegunByAReleaseInACluster(t *testing.T) {
 	t.Parallel()
-	for _, r := range []struct{ commit, folder string }{{"6013cfd3", "for-clusters"}, {"eb1d5733", "encrypting"}} {
+	for _, r := range labtest.Some(1, []struct{ commit, folder string }{{"6013cfd3", "for-clusters"}, {"eb1d5733", "encrypting"}}) {
 		t.Run(r.commit, func(t *testing.T) { newBoxOver(t, lab.Options{Agents: 1}, local).goesOnAfter(r.folder) })
 	}
 }

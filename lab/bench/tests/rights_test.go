@@ -6,20 +6,17 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"testing"
 
 	"belay.dev/lab/bench/k3s"
-	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 )
 
 const fewRights = "/root/belay-check.kubeconfig"
 
-// TestCheckWithFewRights: with the published role a check says what it says to the cluster's administrator; without it, and
+// checksWithFewRights: with the published role a check says what it says to the cluster's administrator; without it, and
 // without root, what it could not read is unknown and named.
-func TestCheckWithFewRights(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
+func (x *box) checksWithFewRights() {
+	t := x.t
 	token := x.grant()
 	whole, few := x.findings(), x.findings("--kubeconfig", fewRights)
 	if !slices.Equal(whole, few) {
@@ -62,7 +59,7 @@ func (x *box) grant() string {
 		}
 	}
 	put("/root/belay-check.yaml", strings.ReplaceAll(string(role), "NODE", x.n.Name))
-	x.kubectl("apply", "-f", "/root/belay-check.yaml")
+	x.kubectl("apply", "--validate=false", "-f", "/root/belay-check.yaml")
 	token := strings.TrimSpace(x.kubectl("--namespace", "belay", "create", "token", "belay-check", "--duration", "1h"))
 	ca := labtest.Must(x.t, x.n, "cat", k3s.DataDir+"/server/tls/server-ca.crt")
 	put(fewRights, fmt.Sprintf(`apiVersion: v1

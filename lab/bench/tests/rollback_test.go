@@ -118,14 +118,14 @@ func (x *box) gone(revisions ...int64) {
 	}
 }
 
-// TestCtrlCGoesBack: once, in the soak. The upgrade that was asked for did not
+// isInterruptedOnce: once, in the soak. The upgrade that was asked for did not
 // happen, so the exit code is that of a way back by itself.
-func TestCtrlCGoesBack(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
+func (x *box) isInterruptedOnce() {
+	t := x.t
 	x.witness()
 	p := x.soaking()
 	x.followed()
+	watch := x.watchesTheRun()
 	if err := p.Interrupt(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -139,4 +139,11 @@ func TestCtrlCGoesBack(t *testing.T) {
 	if v := x.judge(cutOf(x.journal()), r.Report, false); v.Lost == 0 {
 		t.Error("the oracle saw no write of the abandoned version")
 	}
+	x.readsTheRun(r.Report.Run, x.waited(watch))
+}
+
+// TestCtrlC: each time in the soak.
+func TestCtrlC(t *testing.T) {
+	t.Parallel()
+	newBox(t, lab.Options{}).inTurn((*box).isInterruptedOnce, (*box).isInterruptedTwice, (*box).cannotWriteItsReport)
 }

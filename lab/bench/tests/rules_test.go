@@ -119,11 +119,10 @@ var harms = []harm{
 	},
 }
 
-// TestRulesOnANode: rules see on a living node what their fixtures say, and
+// findsEachHarm: rules see on a living node what their fixtures say, and
 // nothing of it before and after.
-func TestRulesOnANode(t *testing.T) {
-	t.Parallel()
-	x := newBox(t, lab.Options{})
+func (x *box) findsEachHarm() {
+	t := x.t
 	for path, text := range map[string]string{"/root/harm.yaml": dropIn, "/root/objects.yaml": objects} {
 		if err := x.n.PutString(t.Context(), path, 0o600, text); err != nil {
 			t.Fatal(err)
@@ -185,4 +184,10 @@ func (x *box) findings(args ...string) []finding {
 		x.t.Fatalf("check %v: not one finding: %s", args, clip(r.String(), 2000))
 	}
 	return found.Findings
+}
+
+// TestChecksOnANode: none of these restarts K3s.
+func TestChecksOnANode(t *testing.T) {
+	t.Parallel()
+	newBoxOver(t, lab.Options{}, local).inTurn((*box).checksWithFewRights, (*box).hasReadOnlyUnits, (*box).findsEachHarm)
 }

@@ -113,10 +113,9 @@ func chained(journal string) string {
 	return whole
 }
 
-// TestSecondWitness: a mirror has replaced the binary together with its sum.
-func TestSecondWitness(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
+// asksASecondWitness: a mirror has replaced the binary together with its sum.
+func (x *box) asksASecondWitness() {
+	t := x.t
 	dir, honest := t.TempDir(), string(release.Default())
 	at := func(name string) string { return filepath.Join(dir, name) }
 	digest := onHost(t, dir, `mkdir -p "mirror/$2"; cd "mirror/$2"; cp "$1/$2/k3s" .; echo >> k3s
@@ -124,7 +123,7 @@ func TestSecondWitness(t *testing.T) {
 	x.b.Mirror = at("mirror")
 	plan := []string{"plan", labtest.To, "--witness", honest, "-o", at("plan.yaml")}
 	x.saysNo("contradicts", plan...)
-	if cached := onHost(t, dir, `find "$1" -name 'k3s*' 2>/dev/null; true`, x.b.Coordinator.Dir); cached != "" {
+	if cached := onHost(t, dir, `find "$1" -name backups -prune -o -name 'k3s*' -print 2>/dev/null; true`, x.b.Coordinator.Dir); cached != "" {
 		t.Errorf("downloaded all the same: %s", cached)
 	}
 	x.run(0, append(plan, "--sha256", digest)...)

@@ -26,7 +26,7 @@ func (x *box) soonServes(tag string) {
 
 func (x *box) kubeletVersion() string {
 	x.t.Helper()
-	return x.kubectl("get", "node", x.n.Name, "-o", "jsonpath={.status.nodeInfo.kubeletVersion}")
+	return kubeletOf(x, x.n.Name)
 }
 
 // servesFrom is serves for a release of another directory.
@@ -50,8 +50,12 @@ func (x *box) servesFrom(releases release.Dir, tag string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := labtest.Must(t, x.n, "sh", "-c", `sha256sum "$(command -v k3s)"`); !strings.HasPrefix(got, sum) {
-		t.Errorf("the binary is %s, not the %s of %s", got, sum, tag)
+	installed, err := x.n.HostPath(x.shell(`readlink -f "$(command -v k3s)"`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := release.SHA256(installed); got != sum {
+		t.Errorf("the binary is %s, not the %s of %s: %v", got, sum, tag, err)
 	}
 	// What runs lies in data/<hash>, and it is the one that data/current names.
 	exe := labtest.Must(t, x.n, "sh", "-ec", `readlink /proc/$(systemctl show -p MainPID --value k3s)/exe

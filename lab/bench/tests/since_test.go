@@ -35,7 +35,7 @@ func TestWorseSinceTheUpgrade(t *testing.T) {
 	if err := x.n.PutString(t.Context(), "/root/web.yaml", 0o600, fragile); err != nil {
 		t.Fatal(err)
 	}
-	x.kubectl("apply", "-f", "/root/web.yaml")
+	x.kubectl("apply", "--validate=false", "-f", "/root/web.yaml")
 	x.kubectl("rollout", "status", "-n", "shop", "deployment/web", "--timeout=60s")
 	x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes", "--follow-up", "45s,50s")
 	calm, err := x.b.Run(t.Context(), "check", "--since")

@@ -93,9 +93,9 @@ func (x *box) publishes(i *ingress) {
 			x.t.Fatal(err)
 		}
 	}
-	x.kubectl("apply", "-f", "/root/1-sites.yaml")
+	x.kubectl("apply", "--validate=false", "-f", "/root/1-sites.yaml")
 	x.kubectl("wait", "--for=condition=Established", "crd/ingressroutes.traefik.io", "--timeout=30s")
-	x.kubectl("apply", "-f", "/root/2-traefik.yaml")
+	x.kubectl("apply", "--validate=false", "-f", "/root/2-traefik.yaml")
 	x.kubectl("patch", "service", "traefik", "-n", "kube-system", "--subresource=status", "--type=merge", "-p",
 		fmt.Sprintf(`{"status": {"loadBalancer": {"ingress": [{"ip": %q}]}}}`, x.n.Address))
 }

@@ -45,7 +45,8 @@ func TestKillInTheExchangeOfDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	labtest.Until(t, 3*time.Minute, "the exchange to begin", func() bool {
-		return x.kubectl("get", "pods", "-n", "kube-system", "-l", "upgrade.belay/former-hash", "-o", "name") != ""
+		pods, _ := x.names("/api/v1/namespaces/kube-system/pods?labelSelector=upgrade.belay/former-hash")
+		return pods != ""
 	})
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)

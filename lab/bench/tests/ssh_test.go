@@ -70,26 +70,24 @@ func (x *box) disconnected() {
 	labtest.Until(x.t, 30*time.Second, "the SSH connections to end", func() bool { return x.b.Coordinator.Masters() == "" })
 }
 
-// TestFewLogins: a firewall with `ufw limit` bans an address at its sixth connection in 30 seconds.
-func TestFewLogins(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
+// logsInSeldom: a firewall with `ufw limit` bans an address at its sixth connection in 30 seconds.
+func (x *box) logsInSeldom(upgrade func()) {
 	logins := func() int {
-		return strings.Count(labtest.Must(t, x.n, "sh", "-c", "journalctl --sync; journalctl -t sshd -o cat"), "Accepted publickey")
+		return strings.Count(x.shell("journalctl --sync; journalctl -t sshd -o cat"), "Accepted publickey")
 	}
+	x.disconnected()
 	before := logins()
-	x.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
+	upgrade()
 	if made := logins() - before; made < 1 || made > 5 {
-		t.Errorf("the upgrade logged in %d times", made)
+		x.t.Errorf("the upgrade logged in %d times", made)
 	}
 	x.disconnected()
 }
 
-// TestSSHRefuses: who answers is known, and who we are there as well, before
+// refusesLogins: who answers is known, and who we are there as well, before
 // anything is sent or changed.
-func TestSSHRefuses(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
+func (x *box) refusesLogins() {
+	t := x.t
 	c := x.b.Coordinator
 	known, err := os.ReadFile(c.KnownHosts())
 	if err != nil {
@@ -100,6 +98,7 @@ func TestSSHRefuses(t *testing.T) {
 	labtest.Must(t, x.n, "sh", "-c", login)
 	other := "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ4mQkFvRWJvLFk5fuLr3mIrJ7pGmO3F2m7gVnAQkzWf other\n"
 	root := c.To
+	defer func() { c.To = root }()
 	for _, refused := range []struct{ name, known, to, says, hint string }{
 		{"host key unknown", "", root, "is not known", "ssh-keygen -lf"},
 		{"host key changed", x.n.Address + " " + other, root, "has changed", "ssh-keygen -R"},
@@ -158,17 +157,17 @@ func TestSSHRefuses(t *testing.T) {
 	})
 }
 
-// TestResumeAfterACutConnection: what was cut off for good goes on where it was
+// resumesAfterACut: what was cut off for good goes on where it was
 // left, and ends as if nothing had been.
-func TestResumeAfterACutConnection(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
+func (x *box) resumesAfterACut() {
+	t := x.t
 	x.witness()
+	before, _ := x.b.LastRun(t.Context()) // fails as long as there is none
 	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "30s", "--yes")
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.waitFor("", "intent", "n1.soak", 150*time.Second)
+	x.waitFor(before, "intent", "n1.soak", 150*time.Second)
 	labtest.Must(t, x.n, "sh", "-c", "systemctl stop ssh; pkill -KILL -x sshd || true")
 	r, err := p.Wait()
 	if err != nil {
@@ -190,12 +189,11 @@ func TestResumeAfterACutConnection(t *testing.T) {
 	x.disconnected()
 }
 
-// TestConnectionCutInARun: the connection goes in the middle of a step. Belay
+// rollsBackAfterACut: the connection goes in the middle of a step. Belay
 // comes back by itself when it can; when it cannot for long, `resume` does. In
 // neither case is it taken for an outage of the API.
-func TestConnectionCutInARun(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, overSSH)
+func (x *box) rollsBackAfterACut() {
+	t := x.t
 	x.witness()
 	x.soaking()
 	cut := func() { labtest.Must(t, x.n, "sh", "-c", "pkill -KILL -f '^sshd: root' || true") }
@@ -231,4 +229,16 @@ func TestConnectionCutInARun(t *testing.T) {
 		}
 	}
 	t.Errorf("no outage names the lost connection: %s", fmt.Sprint(r.Report.API.Outages))
+}
+
+// TestConnectionCutInARun: a lost connection is neither an outage nor a no.
+func TestConnectionCutInARun(t *testing.T) {
+	t.Parallel()
+	newBoxOver(t, lab.Options{}, overSSH).inTurn((*box).rollsBackAfterACut, (*box).resumesAfterACut)
+}
+
+// TestSSHRefuses: Belay trusts neither an unknown host nor a mirror alone.
+func TestSSHRefuses(t *testing.T) {
+	t.Parallel()
+	newBoxOver(t, lab.Options{}, overSSH).inTurn((*box).refusesLogins, (*box).asksASecondWitness)
 }

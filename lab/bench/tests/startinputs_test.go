@@ -4,16 +4,13 @@ import (
 	"testing"
 
 	"belay.dev/lab/bench/k3s"
-	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 )
 
-// TestAnAgentThatCouldNotStartAgainIsRefused: a running agent has lost what it
+// refusesAnAgentThatCouldNotStart: a running agent has lost what it
 // reads only at a start. Belay says what it is, and stops neither node.
-func TestAnAgentThatCouldNotStartAgainIsRefused(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
-	x.meets()
+func (x *box) refusesAnAgentThatCouldNotStart() {
+	t := x.t
 	agent := x.agents[0]
 	env := k3s.UnitOf(agent) + ".env"
 	const password = "/etc/rancher/node/password"
@@ -22,6 +19,8 @@ func TestAnAgentThatCouldNotStartAgainIsRefused(t *testing.T) {
 		return x.life() + ", " + labtest.Must(t, agent, "systemctl", "show", "-p", "MainPID", "-p", "InvocationID", k3s.Service(agent))
 	}
 	before := lives()
+	mend := "cp -p /root/k3s-agent.service.env " + env + "; cp -p /root/password " + password
+	defer labtest.Must(t, agent, "sh", "-ec", mend)
 	for _, c := range []struct{ name, harm, says string }{
 		{"token file", "echo K3S_TOKEN_FILE=/root/gone >>" + env, "/root/gone, which"},
 		{"password", "rm " + password, "belay-agent-password-gone"},
@@ -30,7 +29,7 @@ func TestAnAgentThatCouldNotStartAgainIsRefused(t *testing.T) {
 		{"a silent server", "echo K3S_URL=https://127.0.0.1:9 >>" + env, "no server answers"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			labtest.Must(t, agent, "sh", "-ec", "cp -p /root/k3s-agent.service.env "+env+"; cp -p /root/password "+password+"; "+c.harm)
+			labtest.Must(t, agent, "sh", "-ec", mend+"; "+c.harm)
 			if r := x.on(t).run(1, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes"); !r.Says(c.says) {
 				t.Errorf("the refusal should say %q: %s", c.says, r)
 			}

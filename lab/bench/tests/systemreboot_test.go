@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/belay"
-	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/node"
@@ -79,8 +78,8 @@ func (x *box) rebootsItself(args ...string) belay.Result {
 	x.check(r, left, args...)
 	expectWords(x.t, r.Stdout+r.Stderr, "n1 reboots now", "belay watch")
 	labtest.Until(x.t, 8*time.Minute, "the run to end by itself", func() bool {
-		_, err := x.n.Must(x.t.Context(), "sh", "-c", "test -s $(ls -dt "+belay.RunDir("*")+" | head -1)/report.json")
-		return err == nil
+		run, err := x.b.LastRun(x.t.Context())
+		return err == nil && textOf(x.n, belay.RunDir(run)+"/report.json") != ""
 	})
 	return x.run(0, "report")
 }
@@ -136,10 +135,9 @@ func TestRebootOfOneServer(t *testing.T) {
 	x.tidy()
 }
 
-// TestRebootOfServers: the command is typed on one of three, and a client that knows all does not notice.
-func TestRebootOfServers(t *testing.T) {
-	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3}, local)
-	x.meets()
+// rebootsAllServers: the command is typed on one of three, and a client that knows all does not notice.
+func (x *box) rebootsAllServers() {
+	t := x.t
 	client, wentDown := x.steadyClient(), bootsAgain(t, x.servers...)
 	expectWords(t, x.rebootsItself("reboot", "--all", "--soak", "5s", "--yes").Stdout, "has finished 3 of 3 nodes")
 	x.expectServed(client)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"belay.dev/lab/bench/lab"
+	"belay.dev/lab/bench/belay"
 	"belay.dev/lab/bench/labtest"
 )
 
@@ -73,11 +73,10 @@ func (in *inbox) of(path string) (found []told) {
 	return found
 }
 
-// TestTellsPeople: the end of a run is told, a server that never answers
+// upgradesAndTells: the end of a run is told, a server that never answers
 // changes nothing, and the address stays a secret.
-func TestTellsPeople(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{}, "node")
+func (x *box) upgradesAndTells() *belay.Report {
+	t := x.t
 	in := x.tells()
 	if r := x.run(1, "notify"); !r.Says("no answer within") {
 		t.Errorf("belay notify: %s", r)
@@ -102,6 +101,7 @@ func TestTellsPeople(t *testing.T) {
 	if found := labtest.Must(t, x.n, "sh", "-c", `grep -rl `+token+` /var/lib/belay; journalctl --no-pager | grep `+token+`; true`); found != "" {
 		t.Errorf("the secret got into %s", found)
 	}
+	return r.Report
 }
 
 // waitForEvent waits until the webhook has heard of an event.

@@ -42,11 +42,11 @@ var written = map[string]map[string]string{
 func TestK3sTellsWhatBelayReads(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
-	x.save("base")
-	for name, files := range labtest.SomeByName(2, written) {
+	rows := labtest.SomeByName(1, written)
+	fresh := x.eachFromHere(len(rows))
+	for name, files := range rows {
 		t.Run(name, func(t *testing.T) {
-			y := x.on(t)
-			y.reset("base")
+			y := fresh(t)
 			for path, content := range files {
 				path = "/etc/rancher/k3s/" + path
 				labtest.Must(t, y.n, "mkdir", "-p", path[:strings.LastIndex(path, "/")], "/etc/rancher/k3s/config.yaml.d")

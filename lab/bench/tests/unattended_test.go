@@ -37,7 +37,13 @@ type outlook struct {
 
 func newUnattended(t *testing.T, from string, opt lab.Options) *unattended {
 	t.Helper()
-	u := &unattended{box: newBoxOf(t, from, opt, local), today: time.Now().UTC().Truncate(24 * time.Hour)}
+	return newBoxOf(t, from, opt, local).withoutPeople()
+}
+
+func (x *box) withoutPeople() *unattended {
+	t := x.t
+	t.Helper()
+	u := &unattended{box: x, today: time.Now().UTC().Truncate(24 * time.Hour)}
 	wall, err := clock.New(t.Context(), t.TempDir())
 	if err == nil {
 		err = u.n.PutFile(t.Context(), wall.Library(), "/root/clock.so", 0o755)

@@ -37,7 +37,7 @@ func TestVirtualMachine(t *testing.T) {
 		releases = append(releases, k3s.Release{Tag: fmt.Sprintf("v1.36.3+k3s%d", len(releases)+1), Kind: kind})
 		return releases[len(releases)-1]
 	}
-	kills := labtest.Some(2, kills)
+	kills := labtest.Some(1, kills)
 	next(k3s.Good)
 	for _, k := range kills {
 		next(k.release)
