@@ -4,20 +4,20 @@ use std::cmp::Reverse;
 
 use crate::lab;
 use crate::run::Outcome;
-use crate::stage::{Lane, Stage, When};
+use crate::stage::{Lane, Proof, Stage, When};
 use crate::verdict::Verdict;
 
 /// The stages of `./dev test`.
 pub fn by_default(table: &[Stage]) -> Vec<Stage> {
-    in_order_of_table(table, table.iter().filter(|stage| stage.when == When::Always).cloned())
+    in_order_of_table(table, table.iter().filter(|stage| matches!(stage.when, When::Always | When::Quick)).cloned())
 }
 
-/// The builds, then the tests that run alone, those of several servers, those with agents, and the rest. Nothing else proves what the
-/// tests of clusters do, so an interrupted call should have run them.
+/// The builds, then the tests that run alone, the virtual machine, those of several servers, those with agents, and the rest.
+/// Nothing else proves what the tests of clusters do, so an interrupted call should have run them.
 pub fn clusters_first(table: &[Stage], wanted: impl Iterator<Item = Stage>) -> Vec<Stage> {
     let mut chosen = in_order_of_table(table, wanted);
-    let is_cluster = |it: &Stage| it.when == When::All && (Lane::ONE_NODE + 1..it.lane.width()).contains(&it.weight);
-    let size_of_lab = |it: &Stage| if is_cluster(it) { it.weight } else { 0 };
+    // The stand-in keeps the processors busy while the last labs only wait.
+    let size_of_lab = |it: &Stage| if it.lane == Lane::Lab && it.proof != Proof::Schedules { it.weight } else { 0 };
     chosen.sort_by_key(|it| (it.when != When::Needed, it.lane != Lane::Alone, Reverse(size_of_lab(it))));
     chosen
 }
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn the_tests_of_clusters_come_first() {
         let table = table();
-        let wanted = ["TestSlowLine", "TestRebootOfServers", "TestDrain", "rust", "all-kills", "TestAnsible"];
+        let wanted = ["TestSlowLine", "TestRestoreOfServers", "TestDrain", "TestAnsible", "rust", "all-kills"];
         let mut chosen = clusters_first(&table, table.iter().filter(|it| wanted.contains(&it.name.as_str())).cloned());
         assert_eq!(names(&chosen.split_off(chosen.len() - wanted.len())), wanted);
     }

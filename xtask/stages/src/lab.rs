@@ -10,12 +10,12 @@ use crate::stage::{Lane, Proof, Stage, When};
 /// The scenarios, each with its test. The longest come first, so that all end at about the same time. The last two need the
 /// machine for themselves, which takes too long before a commit, so `.ci/run` names them.
 const SCENARIOS: [(When, &str, &str); 8] = [
-    (When::Always, "upgrade", "TestMatrix/sqlite_local/good/rollback_after_the_commit"),
-    (When::Always, "rehearsal", "TestRehearsal"),
-    (When::Always, "power-cut", "TestPowerCutInAPutBack"),
-    (When::Always, "policy", "TestPolicyFile"),
-    (When::Always, "way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
-    (When::Always, "etcd-over-ssh", "TestMatrix/etcd_ssh/empty-datastore"),
+    (When::Quick, "upgrade", "TestMatrix/sqlite_local/good/rollback_after_the_commit"),
+    (When::Quick, "rehearsal", "TestRehearsal"),
+    (When::Quick, "power-cut", "TestPowerCutInAPutBack"),
+    (When::Quick, "policy", "TestPolicyFile"),
+    (When::Quick, "way-back", "TestMatrix/sqlite_local/dies-after,_from_refuses-newer"),
+    (When::Quick, "etcd-over-ssh", "TestMatrix/etcd_ssh/empty-datastore"),
     (When::Named, "add-ons", "TestSlowLine"),
     (When::Named, "three-servers", "TestServersWithChangedCharts/upgrade_1"),
 ];
@@ -23,7 +23,7 @@ const SCENARIOS: [(When, &str, &str); 8] = [
 /// How the names of tests begin that need the machine for themselves, because their visitor must not lose one question.
 const ALONE: [&str; 4] = ["TestServersWithChangedCharts", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
 
-/// The same for tests with several servers, besides those that ask for `Servers:`. Only one of them runs at a time.
+/// The same for tests with several servers, besides those that ask for `Servers:`. At most two of them run at a time.
 const SERVERS: [&str; 2] = ["TestServer", "TestBadReleaseOnAServer"];
 
 /// The same for tests with several nodes, besides those that ask for `Agents:`.
@@ -50,7 +50,8 @@ pub struct Test {
 }
 
 /// The builds that only some tests need.
-const ALSO_NEEDED: [(&str, &[&str]); 10] = [
+const ALSO_NEEDED: [(&str, &[&str]); 11] = [
+    ("root-with-databases", &["TestDatabaseInTrouble", "TestServersOnADatabase", "TestServersRestoreADatabase"]),
     ("released-encrypting", &["TestBegunByAReleaseInACluster"]),
     ("root-of-debian-13", &["TestRehearsal"]),
     ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
@@ -79,7 +80,8 @@ pub fn scenarios(tests: &[Test]) -> Vec<Stage> {
     let scenario = |(when, name, row): (When, &str, &str)| {
         let mut stage = subtest(&stage(tests.iter().find(|it| row.split('/').next() == Some(&it.name))?), row);
         stage.command.insert_str(0, within_a_minor);
-        Some(Stage { when, name: name.to_owned(), weight: (stage.lane.width() / 2).max(1), ..stage })
+        let weight = if stage.lane == Lane::Lab { stage.lane.width() / 2 } else { stage.weight };
+        Some(Stage { when, name: name.to_owned(), weight, ..stage })
     };
     SCENARIOS.into_iter().filter_map(scenario).collect()
 }
@@ -98,9 +100,9 @@ pub fn subtest(whole: &Stage, row: &str) -> Stage {
 fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
     let is_among = |names: &[&str]| names.iter().any(|begin| name.starts_with(begin));
     let (lane, weight) = if is_among(&ALONE) {
-        (Lane::Alone, 1)
+        (Lane::Alone, if is_among(&SERVERS) { Lane::Alone.width() } else { 1 })
     } else if is_among(&SERVERS) || source.contains("Servers: ") {
-        (Lane::Lab, 7)
+        (Lane::Lab, 5)
     } else if is_among(&HEAVY) || source.contains("Agents: ") {
         (Lane::Lab, 3)
     } else {

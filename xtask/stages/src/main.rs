@@ -64,6 +64,7 @@ fn list(stage: &Stage) {
     let when = match stage.when {
         When::Needed => "build",
         When::Always => "always",
+        When::Quick => "default",
         When::Named => "by name",
         When::All => "--all",
     };

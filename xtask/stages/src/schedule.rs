@@ -20,25 +20,29 @@ pub enum Next {
 /// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
 pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
     let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage);
-    if running().any(|it| it.lane == Lane::Alone) {
-        return None;
-    }
+    let mut is_alone_next = false;
     for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
         let needs = || stages.iter().filter(|(it, _)| stage.needs.contains(&it.name.as_str())).map(|(_, state)| *state);
         if needs().any(|state| matches!(state, State::Ended(verdict) if verdict != Verdict::Passed)) {
             return Some(Next::GiveUp(place));
         }
-        let rivals = running().filter(|it| it.lane == stage.lane || stage.lane == Lane::Alone);
-        let has_room = rivals.map(|it| it.weight).sum::<usize>() + stage.weight <= stage.lane.width();
+        let taken: usize = running().filter(|it| it.lane == stage.lane).map(|it| it.weight).sum();
+        let mut other_lanes = running().map(|it| it.lane).chain(is_alone_next.then_some(Lane::Alone));
+        let has_room = taken + stage.weight <= stage.lane.width() && other_lanes.all(|it| go_together(it, stage.lane));
         if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
             return Some(Next::Begin(place));
         }
-        // Later stages would keep the machine busy until all of them have ended.
-        if in_order || stage.lane == Lane::Alone {
+        if in_order {
             break;
         }
+        // Later stages would keep the machine busy until all of them have ended.
+        is_alone_next |= stage.lane == Lane::Alone;
     }
     None
+}
+
+fn go_together(one: Lane, other: Lane) -> bool {
+    one == other || [one, other].contains(&Lane::Spare) || ![one, other].contains(&Lane::Alone)
 }
 
 #[cfg(test)]
@@ -80,6 +84,14 @@ mod tests {
     #[test]
     fn nothing_overtakes_a_stage_that_runs_alone() {
         assert_eq!(with([Running, Waiting, Waiting, Waiting], false), None);
+    }
+
+    #[test]
+    fn only_spare_work_goes_on_beside_a_stage_that_runs_alone() {
+        let of = |lane, state| (Stage::build("", lane, ""), state);
+        let stages = [of(Lane::Alone, Running), of(Lane::Lab, Waiting), of(Lane::Spare, Waiting)];
+        assert_eq!(next(&stages, false), Some(Next::Begin(2)));
+        assert_eq!(next(&[of(Lane::Spare, Running), of(Lane::Alone, Waiting)], false), Some(Next::Begin(1)));
     }
 
     #[test]

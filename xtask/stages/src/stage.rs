@@ -24,8 +24,10 @@ pub struct Stage {
 pub enum When {
     /// Only if another stage needs it.
     Needed,
-    /// `./dev test`
+    /// `./dev test` and `./dev test --all`
     Always,
+    /// `./dev test`. `--all` has the same test with other seeds, rows or releases.
+    Quick,
     /// Only `./dev test NAME`. `--all` has it already, as one row of a larger test.
     Named,
     /// `./dev test --all`, and in its turn `./dev test --share`.
@@ -42,7 +44,9 @@ pub enum Lane {
     Fetch,
     /// Tests on lab nodes. One with a single node needs about a third of a processor.
     Lab,
-    /// Nothing else runs meanwhile. A starved client would count failures that Belay has not caused.
+    /// Tests that only compute. They have no deadline, and take the time that others leave.
+    Spare,
+    /// No other lane but `Spare` runs meanwhile. A starved client would count failures that Belay has not caused.
     Alone,
 }
 
@@ -53,9 +57,9 @@ impl Lane {
     /// How many places it has.
     pub fn width(self) -> usize {
         match self {
-            Self::Cargo | Self::Go | Self::Alone => 1,
-            Self::Lab => 13,
-            Self::Fetch => 3,
+            Self::Cargo | Self::Go | Self::Spare => 1,
+            Self::Lab => 14,
+            Self::Fetch | Self::Alone => 3,
         }
     }
 }

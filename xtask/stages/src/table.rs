@@ -1,14 +1,18 @@
 //! The table of stages. In each lane they begin in this order.
 
 use crate::lab;
-use crate::stage::Lane::{Cargo, Fetch, Go, Lab};
+use crate::stage::Lane::{Cargo, Fetch, Go, Lab, Spare};
 use crate::stage::Proof::{Check, Schedules, Tests};
 use crate::stage::Stage;
-use crate::stage::When::{All, Always};
+use crate::stage::When::{All, Always, Quick};
 
 /// Every call of cargo names these. With another selection it would build the dependencies again.
 const ONE_BUILD: &str = "--locked --workspace --features belay/crash-points,belay-helper/crash-points";
 const WITH_BUGS: &str = "--features belay/mutants,belay-helper/mutants,belay-sim/mutants";
+const TEST_WITH_BUGS: &str = "cargo test --locked -p belay-helper -p belay-plan --lib --test mutants \
+    --features belay-helper/crash-points,belay-helper/mutants,belay-plan/mutants";
+/// One optimised build serves the simulator and the models.
+const OPTIMISED_TEST: &str = "cargo test --locked --release -p belay-sim -p belay-engine --features belay-sim/mutants";
 /// The first Kubernetes, and the tags that need no other.
 const ONE_MINOR: &str = "v1.36.2+k3s1 v1.36.3+k3s1 v1.36.3+k3s2 v1.36.40+k3s1";
 const TWO_MINORS: &str = "v1.35.4+k3s1 v1.36.5+k3s1 v1.37.40+k3s1 v1.38.0+k3s1";
@@ -61,6 +65,7 @@ fn builds() -> Vec<Stage> {
         of_rust("tools", &install("under-test", "", ["belay-sim", "xtask"])),
         of_bench("root", Fetch, "go run -C lab/bench ./cmd/root"),
         of_bench("root-of-debian-13", Fetch, "go run -C lab/bench ./cmd/root -debian-13").after(&["root"]),
+        of_bench("root-with-databases", Fetch, "go run -C lab/bench ./cmd/root -databases").after(&["root"]),
         releases("releases", ONE_MINOR),
         of_bench("lab", Go, r#"go build -C lab/bench -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
         of_bench("real-releases", Fetch, r#""$BIN/demo" --real --fetch"#).after(&["lab"]),
@@ -82,7 +87,10 @@ fn builds() -> Vec<Stage> {
         of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
         of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
         of_rust("released-encrypting", "xtask/scripts/build-released eb1d5733 released/encrypting"),
-        of_rust("simulator", "cargo build --locked --release -p belay-sim --features mutants"),
+        of_rust("simulator", &format!("{OPTIMISED_TEST} --test clusters --test engine --no-run")),
+        of_rust("rust-tests", &cargo_test("--lib --bins --tests --no-run")),
+        of_rust("tests-with-bugs", &format!("{TEST_WITH_BUGS} --no-run")),
+        of_rust("fuzz-programs", "xtask/scripts/fuzz --build"),
         of_rust("optimised-programs", "./dev build"),
         of_rust("packages", "./dev dist"),
         // The optimised packages take longer to build than all other tests take to run.
@@ -137,49 +145,54 @@ fn quick() -> Vec<Stage> {
     vec![
         Stage::new(Always, "format", Fetch, Check, format),
         Stage::new(Always, "layers", Cargo, Check, layers).after(&["tools"]),
-        Stage::new(Always, "rust", Cargo, Tests, &cargo_test("--no-fail-fast --lib --bins --tests")),
+        Stage::new(Quick, "rust", Cargo, Tests, &cargo_test("--no-fail-fast --lib --bins --tests")),
         Stage::new(Always, "clippy", Cargo, Check, clippy),
         Stage::new(Always, "configurations", Cargo, Tests, &configurations).after(&["releases"]),
         Stage::new(
-            Always,
+            Quick,
             "simulation",
             Cargo,
             Schedules,
             r#""$BIN/under-test/belay-sim" --schedules 1000 --seed "$BELAY_SEED""#,
         )
         .after(&["tools"]),
-        Stage::new(Always, "power-cuts", Cargo, Tests, &power_cuts("5")),
+        Stage::new(Quick, "power-cuts", Cargo, Tests, &power_cuts("5")),
         Stage::new(Always, "network-share", Cargo, Tests, &cargo_test("--lib -- --ignored copy_backup::tests")),
         Stage::new(Always, "go", Go, Tests, &go_units),
         Stage::new(Always, "vet", Go, Check, "go vet -C lab/bench ./..."),
-        Stage::new(Always, "kills", Go, Schedules, &kills("-single -limit 15")).after(&["programs", "stub"]),
+        Stage::new(Quick, "kills", Go, Schedules, &kills("-single -limit 15")).after(&["programs", "stub"]),
     ]
 }
 
 fn long() -> Vec<Stage> {
     let of_rust = |name, proof, command: &str| Stage::new(All, name, Cargo, proof, command).reading(RUST);
+    let optimised =
+        |name, proof, command: &str| Stage { lane: Spare, ..of_rust(name, proof, command) }.after(&["simulator"]);
     let simulate = |name, proof, options: &str| {
-        of_rust(name, proof, &format!(r#""$CARGO_TARGET_DIR/release/belay-sim" {options}"#)).after(&["simulator"])
+        optimised(name, proof, &format!(r#""$CARGO_TARGET_DIR/release/belay-sim" {options}"#))
     };
-    let model = "cargo test --locked --release -p belay-engine --test engine -- --ignored --nocapture --test-threads 1";
+    let model = format!("{OPTIMISED_TEST} --test engine -- --ignored --nocapture --test-threads 1");
     let clusters = format!(
-        "BELAY_SCHEDULES={} BELAY_AGENTS={} cargo test --locked --release -p belay-sim --features mutants --test clusters -- --nocapture",
+        "BELAY_SCHEDULES={} BELAY_AGENTS={} {OPTIMISED_TEST} --test clusters -- --nocapture",
         size("2000", "20000"),
         size("100", "500")
     );
-    let properties = format!(r#"PROPTEST_RNG_SEED=$BELAY_SEED {}"#, cargo_test("--lib --bins --tests"));
+    let properties = format!(r#"PROPTEST_RNG_SEED=$BELAY_SEED {}"#, cargo_test("--no-fail-fast --lib --bins --tests"));
     let inventories = format!(
-        "PATH=$BELAY_CACHE/ansible/bin:$PATH PROPTEST_RNG_SEED=$BELAY_SEED {}",
+        "PATH=$BELAY_CACHE/ansible/bin:$PATH PROPTEST_RNG_SEED=$BELAY_SEED PROPTEST_CASES={} {}",
+        size("20", "200"),
         cargo_test("--lib -- --ignored like_ansible")
     );
-    let unit_bugs = cargo_test(&format!("{WITH_BUGS} --lib --test mutants -- mutants:: a_short_lease"));
+    let unit_bugs = format!("xtask/scripts/in-memory {TEST_WITH_BUGS} -- mutants:: a_short_lease");
     let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check advisories
         else echo '--- SKIP: the database of advisories cannot be reached'; fi";
     let stages = vec![
-        of_rust("properties", Tests, &properties),
+        Stage::new(All, "properties", Cargo, Tests, &properties).after(&["rust-tests"]),
         Stage::new(All, "licences", Cargo, Check, "cargo deny check bans licenses sources").after(&["cargo-deny"]),
         Stage::new(All, "advisories", Cargo, Check, advisories).after(&["cargo-deny"]),
-        of_rust("fuzz-targets", Check, "xtask/scripts/fuzz --seeds").reading(&[RUST, &["fuzz/"]].concat()),
+        of_rust("fuzz-targets", Check, "xtask/scripts/fuzz --seeds")
+            .reading(&[RUST, &["fuzz/"]].concat())
+            .after(&["fuzz-programs"]),
         Stage::new(All, "ansible-lints", Go, Check, "xtask/scripts/ansible-lints").after(&["ansible"]),
         of_rust("inventories", Tests, &inventories).after(&["ansible"]),
         simulate(
@@ -188,10 +201,10 @@ fn long() -> Vec<Stage> {
             &format!(r#"--schedules {} --seed "$BELAY_SEED""#, size("10000", "50000")),
         ),
         simulate("bugs-in-the-simulation", Check, "--mutants --schedules 20000"),
-        of_rust("cluster-simulation", Tests, &clusters),
-        of_rust("bugs-in-units", Tests, &unit_bugs),
-        of_rust("model", Tests, model),
-        of_rust("many-power-cuts", Tests, &power_cuts(&size("15", "60"))),
+        optimised("cluster-simulation", Tests, &clusters),
+        of_rust("bugs-in-units", Tests, &unit_bugs).after(&["tests-with-bugs"]),
+        optimised("model", Tests, &model),
+        of_rust("many-power-cuts", Tests, &power_cuts(&size("8", "60"))),
     ];
     [stages, on_the_stand_in()].concat()
 }
@@ -199,12 +212,14 @@ fn long() -> Vec<Stage> {
 /// The real programs on the quick stand-in for K3s.
 fn on_the_stand_in() -> Vec<Stage> {
     let stub = &["programs", "stub"];
-    // Their many servers fill the processors, and would starve a lab beside them.
+    // Two of these stages fill the processors.
     let killed = |name, options: &str| Stage {
-        weight: Lab.width(),
-        ..Stage::new(All, name, Lab, Schedules, &kills(options)).reading(&[]).after(stub)
+        weight: Lab.width() / 2,
+        ..Stage::new(All, name, Lab, Schedules, &kills(&format!("-parallel {} {options}", size("3", "6"))))
+            .reading(&[])
+            .after(stub)
     };
-    let layout = |name, layout| killed(name, &format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 20}}"));
+    let layout = |name, layout| killed(name, &format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 8}}"));
     let begun = |name, folder| killed(name, &format!("-released {} -released-in {folder}", size("some", "each")));
     let in_qemu = "go test -C lab/bench -v -vet=off -count=1 -timeout 3h ./vm/tests";
     let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/", "lab/bench/vm/"]);
@@ -214,14 +229,14 @@ fn on_the_stand_in() -> Vec<Stage> {
         layout("kills-mounted", "mounted"),
         layout("kills-endpoint", "endpoint"),
         killed("needs-a-human", "-traps"),
-        killed("faults-in-backups", "-backups ${BELAY_LAB_SAMPLE:+-limit 20}"),
+        killed("faults-in-backups", "-backups ${BELAY_LAB_SAMPLE:+-limit 8}"),
         begun("begun-by-6c6a90c", "released").after(&["released-programs"]),
         begun("begun-by-6013cfd3", "released/for-clusters").after(&["released-for-clusters"]),
         begun("begun-by-eb1d5733", "released/encrypting").after(&["released-encrypting"]),
         killed("backups-of-6c6a90c", "-backups-of released").after(&["released-programs"]),
         killed("backups-of-6013cfd3", "-backups-of released/for-clusters").after(&["released-for-clusters"]),
         killed("backups-of-eb1d5733", "-backups-of released/encrypting").after(&["released-encrypting"]),
-        Stage { weight: 5, ..machine }.after(stub).after(&["qemu-and-kernels"]),
+        Stage { weight: 6, ..machine }.after(stub).after(&["qemu-and-kernels"]),
     ]
 }
 

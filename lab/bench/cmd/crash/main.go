@@ -56,6 +56,11 @@ func run() (bool, error) {
 	if *released != "" {
 		goals = crash.OfReleased
 	}
+	if *released == "some" && *names == "" {
+		// The first one is the upgrade over SQLite, which most users have.
+		others := rand.New(rand.NewPCG(*seed, 1)).Perm(len(goals) - 1)
+		goals = []crash.Goal{goals[0], goals[1+others[0]], goals[1+others[1]]}
+	}
 	if *names != "" {
 		of := goals
 		goals = nil

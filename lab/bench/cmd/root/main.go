@@ -13,10 +13,14 @@ import (
 func main() {
 	newer := flag.Bool("debian-13", false, "also make the root with Debian 13")
 	kernels := flag.Bool("kernels", false, "also make the root of the virtual machine")
+	databases := flag.Bool("databases", false, "also make the root with database servers")
 	flag.Parse()
 	ensure := root.Ensure
 	if *newer {
 		ensure = root.EnsureDebian13
+	}
+	if *databases {
+		ensure = root.EnsureWithDatabases
 	}
 	if *kernels {
 		ensure = root.EnsureWithKernels

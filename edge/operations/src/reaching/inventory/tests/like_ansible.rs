@@ -85,7 +85,7 @@ fn variables(groups: &Groups) -> BTreeMap<String, variables::Variables> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 60, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { max_shrink_iters: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     #[ignore = "needs ansible-inventory; type: ./dev test inventories"]
