@@ -92,29 +92,43 @@ pub(crate) fn hashes(data: &Path) -> Vec<String> {
 pub(crate) fn hash_named_in(binary: &Path, data: &Path) -> Result<Option<String>, Fault> {
     let known = hashes(data);
     let bytes = fs::read(binary).attempt(|| format!("{} could not be read", binary.display()))?;
-    let mut run: Vec<u8> = Vec::new();
-    let mut found: Vec<String> = Vec::new();
-    for &byte in bytes.iter().chain([&0]) {
-        if byte.is_ascii_hexdigit() {
-            run.push(byte);
-            continue;
-        }
-        if run.len() == 64 {
-            let name = String::from_utf8_lossy(&run).into_owned();
-            if known.contains(&name) && !found.contains(&name) {
-                found.push(name);
-            }
-        }
-        run.clear();
-    }
-    match found.as_slice() {
-        [one] => Ok(Some(one.clone())),
-        _ => Ok(None),
-    }
+    let named = hashes_in(&bytes);
+    let mut found = known.into_iter().filter(|name| named.contains(&name.as_bytes()));
+    Ok(found.next().filter(|_| found.next().is_none()))
+}
+
+/// Every run of exactly 64 hex digits. Each covers a multiple of 64, so the search skips most of a program's 100 MB.
+fn hashes_in(bytes: &[u8]) -> Vec<&[u8]> {
+    const LENGTH: usize = 64;
+    let run_at = |place| {
+        let (before, after) =
+            bytes.split_at_checked(place).filter(|it| it.1.first().is_some_and(u8::is_ascii_hexdigit))?;
+        let back = before.iter().rev().take(LENGTH).take_while(|byte| byte.is_ascii_hexdigit()).count();
+        let ahead = after.iter().take(LENGTH + 1).take_while(|byte| byte.is_ascii_hexdigit()).count();
+        bytes.get(place - back..place + ahead).filter(|run| run.len() == LENGTH)
+    };
+    (0..bytes.len()).step_by(LENGTH).filter_map(run_at).collect()
 }
 
 /// Makes everything on the file system of `path` durable.
 pub(crate) fn sync_file_system(path: &Path) -> Result<(), Fault> {
     let what = || format!("the file system of {} could not be synced", path.display());
     rustix::fs::syncfs(&File::open(path).attempt(what)?).attempt(what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::hashes_in;
+
+    #[test]
+    fn a_hash_is_found_at_every_place_and_no_other_run_is() {
+        for (place, length) in (0..130).flat_map(|place| [63, 64, 65, 128, 200].map(|length| (place, length))) {
+            let run = "a".repeat(length);
+            let wanted = if length == 64 { vec![run.as_bytes()] } else { vec![] };
+            for end in ["", ".tar"] {
+                let text = format!("{}{run}{end}", "/".repeat(place));
+                assert_eq!(hashes_in(text.as_bytes()), wanted, "{text}");
+            }
+        }
+    }
 }
