@@ -28,57 +28,44 @@ fn setting(name: &str, usual: u64) -> u64 {
     std::env::var(name).map_or(usual, |value| value.parse().unwrap())
 }
 
-#[test]
-fn no_schedule_loses_the_quorum_or_a_write() {
+/// Lives through the schedules with faults that are asked for. Some ends are rare, so it goes on until it has seen each
+/// of `expected`. Fewer schedules than usual only repeat a failure, and expect nothing.
+fn explore(expected: &[&str], live: impl Fn(u64, &mut Plans) -> Result<Option<String>, String>) {
+    const USUAL: u64 = 150;
     let _alone = ALONE.lock();
     let (mut plans, mut ends) = (Plans::default(), BTreeMap::<String, u64>::new());
-    let (mut seed, schedules) = (setting("BELAY_SEED", 1), setting("BELAY_SCHEDULES", 150));
-    while ends.values().sum::<u64>() < schedules {
+    let (first, schedules) = (setting("BELAY_SEED", 1), setting("BELAY_SCHEDULES", USUAL));
+    for seed in first..first + 30 * schedules {
         match live(seed, &mut plans) {
             Ok(end) => end.into_iter().for_each(|end| *ends.entry(end).or_default() += 1),
             Err(broken) => panic!("{broken}\nTo repeat it: BELAY_SEED={seed} BELAY_SCHEDULES=1"),
         }
-        seed += 1;
+        let lived: u64 = ends.values().sum();
+        if lived >= schedules && (schedules < USUAL || expected.iter().all(|end| ends.contains_key(*end))) {
+            return println!("{lived} schedules with faults: {ends:#?}");
+        }
     }
-    println!("{schedules} schedules with faults: {ends:#?}");
-    for end in ["upgrade committed", "upgrade in waves halted", "rollback committed", "restore committed"]
-        .into_iter()
-        .filter(|_| schedules >= 150)
-    {
-        assert!(ends.contains_key(end), "no {end}");
-    }
+    panic!("{schedules} runs should end as {expected:?}, and these ended: {ends:?}");
+}
+
+#[test]
+fn no_schedule_loses_the_quorum_or_a_write() {
+    explore(&["upgrade committed", "upgrade in waves halted", "rollback committed", "restore committed"], live);
 }
 
 #[test]
 fn no_kine_runs_while_the_rows_of_a_database_are_exchanged() {
-    let _alone = ALONE.lock();
-    let (mut plans, mut ends, first) = (Plans::default(), BTreeMap::<String, u64>::new(), setting("BELAY_SEED", 1));
-    for seed in first..first + setting("BELAY_SCHEDULES", 150) {
+    explore(&["restore committed"], |seed, plans| {
         let mut dice = Dice::new(seed);
-        let end = live_through(&Scenario::of_database(1 + dice.place(3)), dice, &mut plans);
-        let end = end.unwrap_or_else(|broken| panic!("{broken}\nTo repeat it: BELAY_SEED={seed} BELAY_SCHEDULES=1"));
-        *ends.entry(end.unwrap_or_else(|| "no fault".to_owned())).or_default() += 1;
-    }
-    println!("{ends:#?}");
-    assert!(ends.contains_key("restore committed") || ends.values().sum::<u64>() < 150, "{ends:?}");
+        live_through(&Scenario::of_database(1 + dice.place(3)), dice, plans)
+    });
 }
 
 #[test]
 fn no_drain_or_reboot_leaves_a_cordon_or_takes_two_nodes_away() {
-    let _alone = ALONE.lock();
-    let (mut plans, mut ends, first) = (Plans::default(), BTreeMap::<String, u64>::new(), setting("BELAY_SEED", 1));
-    let schedules = setting("BELAY_SCHEDULES", 150);
-    for seed in first..first + schedules {
-        let end = live_through(&Scenario::of_drains(!seed.is_multiple_of(3)), Dice::new(seed), &mut plans);
-        let end = end.unwrap_or_else(|broken| panic!("{broken}\nTo repeat it: BELAY_SEED={seed} BELAY_SCHEDULES=1"));
-        *ends.entry(end.unwrap_or_else(|| "no fault".to_owned())).or_default() += 1;
-    }
-    println!("{ends:#?}");
-    assert!(
-        schedules < 150
-            || ["reboot committed", "reboot halted", "drained upgrade halted"].iter().all(|it| ends.contains_key(*it)),
-        "{ends:?}"
-    );
+    explore(&["reboot committed", "reboot halted", "drained upgrade halted"], |seed, plans| {
+        live_through(&Scenario::of_drains(!seed.is_multiple_of(3)), Dice::new(seed), plans)
+    });
 }
 
 /// In this schedule a1 loses its power right before the request, and is back only after the run has ended.
