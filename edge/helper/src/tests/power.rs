@@ -115,10 +115,10 @@ fn after_any_power_cut_the_node_comes_home() {
         let points = recorded.events.len() + 1;
         let total = points * Unsynced::ALL.len();
         let mut chance = Chance(seed);
-        let mut covered = BTreeSet::new();
+        let (first, mut covered) = (chance.below(total), BTreeSet::new());
         for turn in 0..each {
             // Visit all cases before any is repeated: walk with a step that has no common factor with their number.
-            let index = (chance.below(if turn == 0 { total } else { 1 }) + turn * stride(total)) % total;
+            let index = (first + turn * stride(total)) % total;
             let (point, unsynced) = (index / Unsynced::ALL.len(), Unsynced::ALL[index % Unsynced::ALL.len()]);
             covered.insert((point, unsynced));
             let own = chance.next();
