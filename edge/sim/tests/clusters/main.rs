@@ -30,6 +30,7 @@ fn setting(name: &str, usual: u64) -> u64 {
 
 /// Lives through the schedules with faults that are asked for. Some ends are rare, so it goes on until it has seen each
 /// of `expected`. Fewer schedules than usual only repeat a failure, and expect nothing.
+#[expect(clippy::print_stdout, reason = "the counts are the figures of docs/reliability.md")]
 fn explore(expected: &[&str], live: impl Fn(u64, &mut Plans) -> Result<Option<String>, String>) {
     const USUAL: u64 = 150;
     let _alone = ALONE.lock();
