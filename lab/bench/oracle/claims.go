@@ -28,8 +28,8 @@ type report struct {
 	Belay, Cluster, Goal, From, To, Verdict, Result string
 
 	Nodes, Next []string
-	PerNode     []nodeResult                  `json:"per-node"`
-	LeftOpen    []struct{ What, Name string } `json:"left-open"`
+	PerNode     []nodeResult `json:"per-node"`
+	LeftOpen    []openThing  `json:"left-open"`
 	AddOns      []struct {
 		Workload string
 		Images   []string

@@ -88,17 +88,22 @@ func (r report) advisesNothing() bool {
 	return len(r.Next) == 0 || slices.ContainsFunc(r.Next, func(next string) bool { return strings.HasPrefix(next, "nothing") })
 }
 
+type openThing struct{ What, Name, Says string }
+
 // leftOpen demands that a reader of only the summary learns of it too.
 func (h *hearing) leftOpen() {
 	open := h.said.LeftOpen
-	if len(open) > 0 != strings.Contains(h.said.Verdict, "Left open:") {
+	// After a way back, the verdict's own sentence names the first thing.
+	isUntold := func(it openThing) bool { return it.Says == "" || !strings.Contains(h.said.Verdict, it.Says) }
+	hasList := strings.Contains(h.said.Verdict, "Left open:")
+	if hasList && len(open) == 0 || !hasList && slices.ContainsFunc(open, isUntold) {
 		h.refute("verdict: %q, and left open are %v", h.said.Verdict, open)
 	}
 	if len(open) > 0 && h.said.advisesNothing() {
 		h.refute("next: \"nothing\", and left open are %v", open)
 	}
 	for name, n := range h.After.Nodes {
-		isNamed := slices.Contains(open, struct{ What, Name string }{"node", name})
+		isNamed := slices.ContainsFunc(open, func(it openThing) bool { return it.What == "node" && it.Name == name })
 		if h.said.hasUpgraded() && n.KubeletVersion != h.said.To && !isNamed {
 			h.refute("left open: the report does not say that %s still runs %s", name, n.KubeletVersion)
 		}

@@ -26,7 +26,7 @@ const (
 
 // leftOpen is the true report of an upgrade in which Traefik stayed.
 var leftOpen = strings.NewReplacer(
-	`, and every gate said yes."`, `. Left open: Traefik.", "left-open": [{"what": "add-on", "name": "traefik"}]`,
+	`, and every gate said yes."`, `. Left open: Traefik.", "left-open": [{"what": "add-on", "name": "traefik", "says": "Traefik"}]`,
 	"nothing.", "look after Traefik.", "3.7.8", "3.7.4", `[{"id": "MENDED"}], "leaves": [`, `[], "leaves": [{"id": "MENDED"}, `,
 ).Replace(committed)
 
@@ -56,7 +56,7 @@ func TestJudgeOfReports(t *testing.T) {
 	back := func() *Sight { return sightOf(oldTag, "3.7.4") }
 	chart := func(c SeenChart) func(*Sight) { return func(s *Sight) { s.Charts["traefik"] = c } }
 	rehearsed := plant(restored, `"upgrade", "nodes": ["n1"]`, `"rehearse", "nodes": ["clone"]`)
-	silent := plant(leftOpen, ` Left open: Traefik.", "left-open": [{"what": "add-on", "name": "traefik"}]`, `"`)
+	silent := plant(leftOpen, ` Left open: Traefik.", "left-open": [{"what": "add-on", "name": "traefik", "says": "Traefik"}]`, `"`)
 
 	for _, row := range []struct {
 		name, report string
@@ -67,6 +67,7 @@ func TestJudgeOfReports(t *testing.T) {
 		{"a true way back", restored, back(), ""},
 		{"a true rehearsal", rehearsed, back(), ""},
 		{"an add-on that is left open", leftOpen, stayed(), ""},
+		{"the verdict names it without a list", plant(leftOpen, "Left open:", "Not well yet:"), stayed(), ""},
 		{"a pinned add-on", silent, with(stayed(), chart(SeenChart{Status: "deployed", Pinned: true})), ""},
 
 		{"another cluster", plant(committed, "c1", "c2"), arrived(), "about c2"},
