@@ -100,10 +100,12 @@ fn builds() -> Vec<Stage> {
             if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#,
         )
         .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "hooks/"]].concat()).after(&["programs", "tools"]),
-        // Unoptimised, so that it fits into a share. The packages have the optimised programs.
+        // Unoptimised, so that it fits into a share. The packages have the optimised programs. Cargo takes the crates of one checkout
+        // for those of another, so this build has a directory of its own, and keeps only the libraries there.
         of_rust(
             "cargo-install",
-            r#"rm -rf "$BELAY_CACHE/installed"; clone=$PWD; cd /
+            r#"export CARGO_TARGET_DIR=$BELAY_CACHE/target-of-install
+            rm -rf "$BELAY_CACHE/installed" "$CARGO_TARGET_DIR"/debug/.fingerprint/belay*; clone=$PWD; cd /
             cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),
         of_bench("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/bench ./cmd/root -kernels")
