@@ -5,9 +5,13 @@ package tests
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -173,7 +177,7 @@ func TestKilledUpLeavesNothing(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	name := l.Name + "k"
-	before := bridges(t)
+	before := linksWithoutLab(t)
 	for _, ms := range []int{5, 20, 50, 80, 120, 160, 200, 250, 300, 400, 500, 700, 1000} {
 		cmd := exec.Command(command, "up", "--bare", "--lab", name, "--disk", "120")
 		if err := cmd.Start(); err != nil {
@@ -186,9 +190,10 @@ func TestKilledUpLeavesNothing(t *testing.T) {
 			t.Fatalf("down after a kill at %d ms: %v", ms, err)
 		}
 		labtest.NothingLeft(t, name)
-		if links := bridges(t); links != before {
-			t.Fatalf("kill at %d ms: bridges %q, were %q", ms, links, before)
-		}
+		// The kernel removes the port of a node a moment after its namespace.
+		labtest.Until(t, 30*time.Second, fmt.Sprintf("no link without a lab after a kill at %d ms", ms), func() bool {
+			return !slices.ContainsFunc(linksWithoutLab(t), func(link string) bool { return !slices.Contains(before, link) })
+		})
 		if _, err := os.Stat(filepath.Join(cache.Labs(), name)); err == nil {
 			t.Fatalf("kill at %d ms: the lab's folder is left", ms)
 		}
@@ -241,19 +246,29 @@ func TestTheNodeSeesTheMirror(t *testing.T) {
 }
 
 // bridges are the bench's links on the host, those without an owner too.
-func bridges(t *testing.T) string {
+// linksWithoutLab lists the bench's bridges and their ports, unless a lab has their number. Other tests have labs meanwhile.
+func linksWithoutLab(t *testing.T) []string {
 	t.Helper()
-	out, err := exec.Command("ip", "-br", "link").Output()
+	links, err := net.Interfaces()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var names []string
-	for _, line := range strings.Split(string(out), "\n") {
-		if strings.HasPrefix(line, "blab") {
-			names = append(names, strings.Fields(line)[0])
+	isTaken := map[int]bool{}
+	files, _ := filepath.Glob(filepath.Join(cache.Labs(), "*", "network.json"))
+	for _, file := range files {
+		var network struct{ Number int }
+		if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &network) == nil {
+			isTaken[network.Number] = true
 		}
 	}
-	return strings.Join(names, " ")
+	var names []string
+	for _, link := range links {
+		var number int
+		if _, err := fmt.Sscanf(link.Name, "blab%d", &number); err == nil && !isTaken[number] {
+			names = append(names, link.Name)
+		}
+	}
+	return names
 }
 
 func grep(text, word string) string {
