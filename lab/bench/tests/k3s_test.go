@@ -3,6 +3,7 @@ package tests
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,12 +29,21 @@ func connect(t *testing.T, n *node.Node) *oracle.Cluster {
 	return c
 }
 
-func take(t *testing.T, c *oracle.Cluster) oracle.Inventory {
+// take lists all objects. A node is Ready before the controllers of a new cluster have given each namespace its account, and these
+// would count as changes later.
+func take(t *testing.T, c *oracle.Cluster) (inv oracle.Inventory) {
 	t.Helper()
-	inv, err := oracle.Take(t.Context(), c)
-	if err != nil {
-		t.Fatal(err)
+	namespaces := append([]string{"default", "kube-system", "kube-public", "kube-node-lease"}, oracle.Namespaces...)
+	lacksAccount := func(name string) bool {
+		return inv["namespaces "+name] != nil && inv["serviceaccounts "+name+"/default"] == nil
 	}
+	labtest.Until(t, 2*time.Minute, "the account of each namespace", func() bool {
+		var err error
+		if inv, err = oracle.Take(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		return !slices.ContainsFunc(namespaces, lacksAccount)
+	})
 	return inv
 }
 
