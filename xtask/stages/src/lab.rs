@@ -102,9 +102,9 @@ fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
     let (lane, weight) = if is_among(&ALONE) {
         (Lane::Alone, if is_among(&SERVERS) { Lane::Alone.width() } else { 1 })
     } else if is_among(&SERVERS) || source.contains("Servers: ") {
-        (Lane::Lab, 5)
+        (Lane::Lab, 13)
     } else if is_among(&HEAVY) || source.contains("Agents: ") {
-        (Lane::Lab, 3)
+        (Lane::Lab, 6)
     } else {
         (Lane::Lab, Lane::ONE_NODE)
     };

@@ -52,13 +52,13 @@ pub enum Lane {
 
 impl Lane {
     /// How many places of the lab a test with a single node takes.
-    pub const ONE_NODE: usize = 2;
+    pub const ONE_NODE: usize = 5;
 
     /// How many places it has.
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Spare => 1,
-            Self::Lab => 14,
+            Self::Lab => 38,
             Self::Fetch | Self::Alone => 3,
         }
     }

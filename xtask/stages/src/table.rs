@@ -238,7 +238,7 @@ fn on_the_stand_in() -> Vec<Stage> {
         killed("backups-of-6c6a90c", "-backups-of released").after(&["released-programs"]),
         killed("backups-of-6013cfd3", "-backups-of released/for-clusters").after(&["released-for-clusters"]),
         killed("backups-of-eb1d5733", "-backups-of released/encrypting").after(&["released-encrypting"]),
-        Stage { weight: 6, ..machine }.after(stub).after(&["qemu-and-kernels"]),
+        Stage { weight: 18, ..machine }.after(stub).after(&["qemu-and-kernels"]),
     ]
 }
 
