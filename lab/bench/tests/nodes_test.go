@@ -245,7 +245,6 @@ func TestTheNodeSeesTheMirror(t *testing.T) {
 	}
 }
 
-// bridges are the bench's links on the host, those without an owner too.
 // linksWithoutLab lists the bench's bridges and their ports, unless a lab has their number. Other tests have labs meanwhile.
 func linksWithoutLab(t *testing.T) []string {
 	t.Helper()
