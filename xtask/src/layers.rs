@@ -18,7 +18,7 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 26] = [
     // Reads the YAML files of users.
     ("belay-written", &[]),
     // Declares the steps, for the planner, the engine, the runner and the helper.
-    ("belay-steps", &["belay-facts"]),
+    ("belay-steps", &["belay-facts", "belay-posture", "belay-vitals"]),
     // Names the errors in logs, for the helper, the runner and the report.
     ("belay-vitals", &["belay-facts"]),
     // Compares the security posture of a node at two times. The helper fills its readings.
@@ -27,11 +27,11 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 26] = [
     ("belay-charts", &["belay-facts"]),
     ("belay-checks", &["belay-facts", "belay-charts"]),
     ("belay-plan", &["belay-facts", "belay-checks", "belay-steps", "belay-written"]),
-    ("belay-engine", &["belay-facts", "belay-checks", "belay-plan", "belay-steps", "belay-vitals"]),
+    ("belay-engine", &["belay-facts", "belay-posture", "belay-checks", "belay-plan", "belay-steps", "belay-vitals"]),
     // Compares what a clone serves, and reads the result of a rehearsal from its journal.
     ("belay-rehearsal", &["belay-facts", "belay-engine", "belay-plan", "belay-vitals"]),
     // Reads the policy for upgrades that nobody types, and what earlier runs mean for the next one.
-    ("belay-policy", &["belay-facts", "belay-checks", "belay-engine", "belay-plan", "belay-written"]),
+    ("belay-policy", &["belay-facts", "belay-steps", "belay-checks", "belay-engine", "belay-plan", "belay-written"]),
     ("belay-wire", &[]),
     ("belay-journal", &[]),
     ("belay-cluster", &[]),

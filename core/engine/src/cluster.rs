@@ -103,7 +103,7 @@ fn is_line_busy(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
 pub fn is_turn_near(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
     let mut earlier = plan.order.iter().flat_map(|group| &group.nodes).rev().skip_while(|name| *name != node).skip(1);
     let Some(last) = earlier.next().and_then(|name| plan.node(name)) else { return false };
-    let has_started = |state: &RunState| state.proof(&format!("{}.{}", last.node(), StepKind::Start)).is_some();
+    let has_started = |state: &RunState| state.is_done(&format!("{}.{}", last.node(), StepKind::Start));
     last.way_back.class == WayClass::Swap && states.get(last.node()).is_some_and(has_started)
 }
 
@@ -111,7 +111,7 @@ pub fn is_turn_near(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool
 fn comes_after_others(plan: &ClusterPlan, states: &NodeStates, own: &Plan) -> bool {
     let lacks = |node: &Plan, kind| {
         has_step(node, kind)
-            && states.get(node.node()).is_none_or(|state| state.proof(&format!("{}.{kind}", node.node())).is_none())
+            && states.get(node.node()).is_none_or(|state| !state.is_done(&format!("{}.{kind}", node.node())))
     };
     let mut others = plan.nodes.iter().filter(|other| other.is_restored_together() && other.node() != own.node());
     if has_step(own, StepKind::ExchangeRows) {
@@ -167,7 +167,7 @@ impl WaysBack {
                 // The gates of a way back may need a pod on the very node that waits, so its start frees the place.
                 let is_over = state.end().is_some()
                     || state.turn().is_some_and(|(reached, _)| *reached == Reached::Prepared)
-                    || state.proof(&format!("{name}.back.{}", StepKind::Start)).is_some();
+                    || state.is_done(&format!("{name}.back.{}", StepKind::Start));
                 state.has_begun_turn(name) && !is_over && self.has_place(name, state)
             })
         };
@@ -185,7 +185,7 @@ impl WaysBack {
 /// Whether the new version is up on the node, and only its soak is left.
 #[must_use]
 pub fn has_passed_gates(node: &str, state: &RunState) -> bool {
-    state.proof(&format!("{node}.{}", StepKind::Gate)).is_some()
+    state.is_done(&format!("{node}.{}", StepKind::Gate))
 }
 
 /// Whether this node must go on, whoever asks it to go back: it is restored together with a server that has given up its data. If
@@ -261,11 +261,11 @@ fn why_stopped(plan: &Plan, state: &RunState) -> Option<String> {
 
 /// Whether everything is done that does not touch K3s: the node is fenced, and holds a verified binary.
 fn is_prepared(plan: &Plan, state: &RunState) -> bool {
-    plan.steps().take_while(|step| !ends_preparation(step.kind)).all(|step| state.proof(&step.id).is_some())
+    plan.steps().take_while(|step| !ends_preparation(step.kind)).all(|step| state.is_done(&step.id))
 }
 
 fn is_stopped(plan: &Plan, state: &RunState) -> bool {
-    plan.steps().any(|step| step.kind == StepKind::Stop && state.proof(&step.id).is_some())
+    plan.steps().any(|step| step.kind == StepKind::Stop && state.is_done(&step.id))
 }
 
 /// Whether a node may have to wait for others before this step.

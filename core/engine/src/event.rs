@@ -1,5 +1,6 @@
 use belay_facts::{Digest, K3sVersion, Span};
 use belay_plan::Reached;
+use belay_steps::Impact;
 use belay_vitals::Load;
 use serde::{Deserialize, Serialize};
 
@@ -121,4 +122,30 @@ pub struct TurnCause {
     pub why: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,
+}
+
+impl Record {
+    /// What a step that has ended with this record says of the applications.
+    #[must_use]
+    pub fn impact(&self) -> Option<Impact> {
+        let Event::Outcome { ok: true, proof, .. } = &self.event else { return None };
+        Impact::deserialize(proof).ok()
+    }
+}
+
+/// The record that announced a step for the first time.
+#[must_use]
+pub fn first_intent<'a>(records: &'a [Record], id: &str) -> Option<&'a Record> {
+    records.iter().find(|record| matches!(&record.event, Event::Intent { step, .. } if step == id))
+}
+
+/// When a step was first known to be done.
+#[must_use]
+pub fn done_at(records: &[Record], id: &str) -> Option<jiff::Timestamp> {
+    let found = records.iter().find(|record| match &record.event {
+        Event::Outcome { step, ok, .. } => *ok && step == id,
+        Event::Probed { step, state, .. } => *state == ProbeState::Done && step == id,
+        _ => false,
+    });
+    found.map(|record| record.at)
 }

@@ -1,3 +1,4 @@
+use belay_steps::stored::UnreadableProof;
 use serde::{Deserialize, Serialize};
 
 /// Why a step failed. The message is a sentence that says what Belay tried on which object and why it failed.
@@ -37,6 +38,34 @@ pub enum FaultKind {
     Channel,
     /// Only a human can decide.
     Human,
+}
+
+impl Fault {
+    #[must_use]
+    pub fn new(kind: FaultKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), hint: None }
+    }
+
+    #[must_use]
+    pub fn refused(message: impl Into<String>) -> Self {
+        Self::new(FaultKind::Refused, message)
+    }
+
+    #[must_use]
+    pub fn failed(message: impl Into<String>) -> Self {
+        Self::new(FaultKind::Failed, message)
+    }
+
+    #[must_use]
+    pub fn with_hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+}
+
+impl From<UnreadableProof> for Fault {
+    fn from(unreadable: UnreadableProof) -> Self {
+        Self::new(FaultKind::Inconclusive, unreadable.to_string())
+    }
 }
 
 impl FaultKind {

@@ -13,40 +13,39 @@ mod dns_probe;
 mod driver;
 mod end;
 mod event;
+mod expectation;
 mod fault;
 mod follow_ups;
-mod gate;
 mod halt;
-mod left_open;
 mod node_probe;
+mod outage;
 mod patience;
 mod quorum;
-mod site;
 mod state;
 mod status;
 mod unknown;
 
 pub use accord::Accord;
+pub use belay_steps::{GateAnswer, LeftOpen, OpenKind, Site, SiteAnswer, Verdict, WatchedSite};
 pub use budget::{MAX_RESUMES, MAX_TRIES};
 pub use cluster::{
     ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_etcd_ahead, has_passed_gates, is_turn_near, must_finish,
     permit,
 };
 pub use command::Command;
-pub use cordon::{NEEDLESS, NOT_DRAINED, drain_to_confirm};
+pub use cordon::drain_to_confirm;
 pub use dns_probe::DnsProbe;
 pub use driver::{Act, Answer, Circumstances, Driver, Finding};
 pub use end::EndState;
-pub use event::{Event, ProbeState, Record, TurnCause};
+pub use event::{Event, ProbeState, Record, TurnCause, done_at, first_intent};
+pub use expectation::{Expectation, Proofs};
 pub use fault::{Fault, FaultKind};
 pub use follow_ups::{FollowUp, FollowUps};
-pub use gate::{GateAnswer, Outage, Verdict};
 pub use halt::Halt;
-pub use left_open::{LeftOpen, OpenKind};
 pub use node_probe::NodeProbe;
+pub use outage::Outage;
 pub use patience::{Patience, WaitingIsPointless};
 pub use quorum::{Peer, keeps_api, keeps_quorum};
-pub use site::{Site, SiteAnswer, WatchedSite};
 pub use state::{IllegalEvent, NodeTale, RunState, StepState};
 pub use status::{Advice, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
 pub use unknown::Unknown;

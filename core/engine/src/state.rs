@@ -19,6 +19,7 @@ mod beyond;
 mod commit;
 mod down;
 mod onward;
+mod proofs;
 mod reached;
 
 pub use adopt::NodeTale;
@@ -318,15 +319,6 @@ impl RunState {
     #[must_use]
     pub fn step(&self, id: &str) -> &StepState {
         self.steps.get(id).unwrap_or(&StepState::Pending)
-    }
-
-    /// The proof of a step, if it is done.
-    #[must_use]
-    pub fn proof(&self, id: &str) -> Option<&serde_json::Value> {
-        match self.step(id) {
-            StepState::Done { proof } => Some(proof),
-            _ => None,
-        }
     }
 
     /// How often a step was begun.

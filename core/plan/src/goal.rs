@@ -1,4 +1,5 @@
 use belay_facts::{Mutant, WayClass, mutated};
+use belay_steps::Run;
 use serde::{Deserialize, Serialize};
 
 use crate::StepKind;
@@ -38,52 +39,23 @@ impl Goal {
     /// those that are `wanted`.
     #[must_use]
     pub fn steps(self, way_back: WayClass, wanted: &[StepKind]) -> Vec<StepKind> {
-        let all = match self {
+        let run = match self {
             // A node without data of its own goes back like it went forward: it only gets another binary.
-            Self::Upgrade | Self::Restore if way_back == WayClass::Swap => belay_steps::UPGRADE_WITHOUT_DATA,
-            Self::Upgrade | Self::Restore if way_back.is_of_member() => belay_steps::UPGRADE_OF_MEMBER,
-            Self::Upgrade => belay_steps::UPGRADE,
-            Self::Restore if way_back == WayClass::Aside => belay_steps::RESTORE_ASIDE,
-            Self::Restore => belay_steps::RESTORE,
-            Self::Backup => belay_steps::BACKUP,
-            Self::Rehearse => belay_steps::REHEARSAL,
-            Self::Drill => belay_steps::DRILL,
-            Self::Reboot => belay_steps::REBOOT,
+            Self::Upgrade | Self::Restore if way_back == WayClass::Swap => Run::BinaryOnly,
+            Self::Upgrade | Self::Restore if way_back.is_of_member() => Run::Member,
+            Self::Upgrade => Run::Upgrade,
+            Self::Restore if way_back == WayClass::Aside => Run::RestoreAside,
+            Self::Restore => Run::Restore,
+            Self::Backup => Run::Backup,
+            Self::Rehearse => Run::Rehearsal,
+            Self::Drill => Run::Drill,
+            Self::Reboot => Run::Reboot,
         };
-        let is_optional = |kind: &StepKind| match kind {
-            StepKind::Backup | StepKind::ProveBackup => {
-                matches!(way_back, WayClass::Aside | WayClass::Swap | WayClass::External)
-            }
-            StepKind::Quorum => !way_back.is_of_member(),
-            _ => OPTIONAL.contains(kind),
-        };
-        let mut kinds: Vec<StepKind> =
-            all.iter().copied().filter(|kind| !is_optional(kind) || wanted.contains(kind)).collect();
+        let mut kinds = run.steps(way_back, wanted);
         apply_mutants(&mut kinds);
         kinds
     }
 }
-
-/// The steps that a plan has only if the user wants them, or the cluster's add-ons or storage or database need them.
-const OPTIONAL: [StepKind; 14] = {
-    use StepKind::*;
-    [
-        ReceiveBackup,
-        Images,
-        Kured,
-        Storage,
-        SparePods,
-        Hooks,
-        Update,
-        Drain,
-        BootBackup,
-        CopyBackup,
-        Stay,
-        LoadRows,
-        Hold,
-        ExchangeRows,
-    ]
-};
 
 /// Swaps two steps in test builds in which such a bug is switched on.
 fn apply_mutants(kinds: &mut [StepKind]) {

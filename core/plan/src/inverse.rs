@@ -1,8 +1,9 @@
 //! The way back of a plan: which steps lead back from which point.
 
 use belay_facts::{Undo, WayClass};
+use belay_steps::Asked;
 
-use crate::{GateName, Goal, Plan, Step, StepKind};
+use crate::{Goal, Plan, Step, StepKind};
 
 /// How far a run has gone on its node when it turns back. This determines the steps of the way back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -64,13 +65,7 @@ impl Plan {
                 let Some(like) = like else { continue };
                 let mut step = Step::new(node, reached.prefix(), kind, like.deadline);
                 if kind == Gate {
-                    // The gates of the way forward, except the probe. `invocation` checks less here, because this run
-                    // may not know the directory from which the old binary runs.
-                    // Whether the applications are well decides about the new version only. If they stay ill, another
-                    // version than the old one would not help.
-                    // The old version may also be the less secure one.
-                    let other = [GateName::Probe, GateName::Checks, GateName::Posture];
-                    step.gates = like.gates.iter().copied().filter(|gate| !other.contains(gate)).collect();
+                    step.gates = like.gates.iter().copied().filter(|gate| gate.is(Asked::WayBack)).collect();
                     step.not_asked = like.not_asked.clone();
                 }
                 steps.push(step);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use belay_checks::{Acceptance, Finding};
 use belay_facts::{BackupReason, DatastoreKind, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
-use belay_steps::Sizes;
+use belay_steps::{Asked, Sizes};
 
 use crate::draft::{Draft, only_node};
 use crate::lease::set_lease;
@@ -263,16 +263,9 @@ impl Measures {
             .map(|kind| {
                 let mut step = Step::new(node, "", kind, self.deadline(kind));
                 let asks = |gate: &GateName| match kind {
-                    // These gates compare the time after the stop with the time before, so they cannot be asked yet.
-                    StepKind::Baseline => !matches!(
-                        gate,
-                        GateName::Probe | GateName::Workloads | GateName::AddOns | GateName::Charts | GateName::Peers
-                    ),
-                    // These take longer than all other gates, so the soak waits for them.
-                    StepKind::Gate => !gate.is_slow(),
-                    // A new canary pod in every round of a soak would cause load and prove nothing more.
-                    // What happens to other servers during a soak says nothing about this one.
-                    StepKind::Soak => !matches!(gate, GateName::CanaryPod | GateName::Datastore | GateName::Peers),
+                    StepKind::Baseline => gate.is(Asked::Baseline),
+                    StepKind::Gate => gate.is(Asked::Gate),
+                    StepKind::Soak => gate.is(Asked::Soak),
                     _ => false,
                 };
                 step.gates = gates.iter().copied().filter(asks).collect();

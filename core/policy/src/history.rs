@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
-    ClusterEnd, EndState, FaultKind, FollowUps, Halt, LeftOpen, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
+    ClusterEnd, EndState, FaultKind, FollowUps, Halt, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
 };
 use belay_facts::{BackupReason, Digest, K3sVersion};
-use belay_plan::{ClusterPlan, Goal, Reached, StepKind};
+use belay_plan::{ClusterPlan, Goal, Reached};
+use belay_steps::Soak;
 use jiff::Timestamp;
 
 use crate::{Allowance, Switch};
@@ -72,9 +73,11 @@ impl PastRun {
         let binaries = committed.flat_map(|(node, _)| &node.artifacts).map(|it| (it.arch.clone(), it.sha256)).collect();
         let is_regular = plan.nodes.iter().any(|node| node.reason == Some(BackupReason::Regular));
         let in_order = plan.order.iter().flat_map(|group| &group.nodes);
-        let open = in_order
-            .rev()
-            .find_map(|node| LeftOpen::listed_in(states.get(node)?.proof(&format!("{node}.{}", StepKind::Soak))?));
+        let has_add_ons = in_order.rev().find_map(|node| match states.get(node)?.proof::<Soak>(node) {
+            Ok(proof) => Some(proof?.impact.left_open?.iter().all(|it| it.what != OpenKind::AddOn)),
+            // A proof that cannot be read vouches for nothing.
+            Err(_) => Some(false),
+        });
         let (id, to) = (plan.id.clone(), plan.to.clone());
         Some(Self {
             id,
@@ -88,7 +91,7 @@ impl PastRun {
             allowance,
             binaries,
             is_regular,
-            has_add_ons: open.map(|open| open.iter().all(|it| it.what != OpenKind::AddOn)),
+            has_add_ons,
             aftermath,
         })
     }

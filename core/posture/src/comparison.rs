@@ -136,9 +136,6 @@ impl fmt::Display for Change {
 }
 
 impl Comparison {
-    /// Its name in the evidence of the gate, and in the proof of the soak.
-    pub const FIELD: &str = "posture";
-
     /// The changes that take the release back.
     pub fn going_back(&self) -> impl Iterator<Item = &Change> {
         self.worse.iter().filter(|change| change.effect == Effect::GoesBack)

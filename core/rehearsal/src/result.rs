@@ -4,6 +4,7 @@ use belay_engine::{EndState, Event, Fault, FaultKind, Record, RunState, StepStat
 use belay_facts::{ComparedObjects, Facts, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
 use belay_plan::{CLONE, Goal, Plan, Reached, Step, StepKind};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// What the runner has seen on a clone so far. It adds this to the proofs of steps, and the last one counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,13 +19,23 @@ pub struct Seen {
     pub notes: Vec<String>,
 }
 
+#[derive(Serialize, Deserialize)]
+struct ProofOnClone {
+    seen: Seen,
+    #[serde(flatten)]
+    proof: Value,
+}
+
 impl Seen {
-    /// Its name in a proof.
-    pub const FIELD: &str = "seen";
+    /// The proof of a step with this added.
+    #[must_use]
+    pub fn added_to(&self, proof: Value) -> Value {
+        serde_json::json!(ProofOnClone { seen: self.clone(), proof })
+    }
 
     fn last_in(records: &[Record]) -> Self {
         let last = records.iter().rev().find_map(|record| match &record.event {
-            Event::Outcome { proof, .. } => Self::deserialize(proof.get(Self::FIELD)?).ok(),
+            Event::Outcome { proof, .. } => ProofOnClone::deserialize(proof).ok().map(|it| it.seen),
             _ => None,
         });
         last.unwrap_or_default()
@@ -76,7 +87,7 @@ fn outcome(plan: &Plan, state: &RunState, end: EndState, why: &str) -> (Rehearsa
         let outcome = if is_of_target { RehearsalOutcome::Failed } else { RehearsalOutcome::NotTried };
         return (outcome, fault.message.clone());
     }
-    let went_all_the_way = plan.steps().all(|step| step.kind == StepKind::Stay || state.proof(&step.id).is_some());
+    let went_all_the_way = plan.steps().all(|step| step.kind == StepKind::Stay || state.is_done(&step.id));
     match (went_all_the_way, end) {
         (true, EndState::Restored) => (RehearsalOutcome::Held, String::new()),
         (true, _) => {

@@ -1,13 +1,16 @@
 //! `backup`
 
-use belay_facts::{BackupReason, Digest, Span};
+use belay_facts::{BackupReason, Digest, Span, WayClass};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// For disasters, such as a lost disk. A run goes back with the copy that `keep` makes.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Backup,
+    applies: Applies {
+        runs: &[Run::Upgrade, Run::Member, Run::Restore, Run::RestoreAside, Run::Reboot, Run::Backup],
+        is_optional: |class| matches!(class, WayClass::Aside | WayClass::Swap | WayClass::External),
+    },
     precondition: "K3s is not rotating the keys of its secrets encryption",
     effect: "copies datastore, token, `tls`, `cred`, configuration, unit and old binary while K3s runs; all backups with that binary share one file",
     proof: "path and size of the backup; its datastore holds the revision that the API had confirmed",
@@ -27,15 +30,6 @@ pub struct Backup {
     pub seen: u64,
     #[serde(default, skip_serializing_if = "BackupReason::is_unknown")]
     pub reason: BackupReason,
-}
-
-impl NodeStep for Backup {
-    const KIND: StepKind = StepKind::Backup;
-    type Proof = BackedUp;
-
-    fn journalled(proof: &BackedUp) -> Proof {
-        Proof::BackedUp(proof.clone())
-    }
 }
 
 /// Evidence that a backup is stored.

@@ -1,12 +1,16 @@
 //! `baseline`
 
-use belay_facts::Span;
+use std::collections::BTreeSet;
 
-use crate::{Declaration, Idempotence, StepKind};
+use belay_facts::{Span, Workload};
+use belay_vitals::{Counted, PodLife};
+use serde::{Deserialize, Serialize};
+
+use crate::{Applies, Declaration, Evidence, GateAnswer, GateName, Idempotence, Run};
 
 /// Asks the gates before the change. If one says no already, its answer after the change would prove nothing.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Baseline,
+    applies: Applies::always(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot, Run::Rehearsal, Run::Drill]),
     precondition: "none",
     effect: "creates and deletes a canary pod; repeats `images` if one of them has gone",
     proof: "the answer of every gate before the stop, and the state of the workloads",
@@ -17,3 +21,74 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[],
 };
+
+pub struct Baseline;
+
+/// How the cluster was before the stop. A clone has only the answers.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct BaselineProof {
+    pub answers: Vec<GateAnswer>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workloads: Option<Vec<Workload>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsettled: Option<Unsettled>,
+    /// The pods of the node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pods: Option<Vec<PodLife>>,
+    /// The kinds of errors that the old version has logged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known_errors: Option<BTreeSet<String>>,
+    /// Only a server counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub counted: Option<Counted>,
+}
+
+impl BaselineProof {
+    /// A part of what a gate has noted. `None` if that gate has not answered.
+    ///
+    /// # Errors
+    /// If it has answered, and that part is missing or cannot be read.
+    pub fn evidence<T>(&self, gate: GateName, part: fn(Evidence) -> Option<T>) -> Result<Option<T>, String> {
+        let Some(answer) = self.answers.iter().find(|answer| answer.name == gate) else { return Ok(None) };
+        let evidence = Evidence::deserialize(&answer.evidence).map_err(|error| format!("gate {gate}: {error}"))?;
+        part(evidence).map(Some).ok_or_else(|| format!("it lacks what gate {gate} has noted"))
+    }
+}
+
+/// What was wrong or unfinished before the stop already. The gates do not blame the new version for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Unsettled {
+    pub rollouts: BTreeSet<String>,
+    /// The charts that Helm had not installed, or whose controller did not work.
+    pub charts: BTreeSet<String>,
+    /// The pods that could not start.
+    pub pods: BTreeSet<String>,
+}
+
+impl Unsettled {
+    /// What was unsettled at every one of these times.
+    pub fn of_all(times: impl Iterator<Item = Self>) -> Self {
+        let both = |one: Self, other: Self| Self {
+            rollouts: &one.rollouts & &other.rollouts,
+            charts: &one.charts & &other.charts,
+            pods: &one.pods & &other.pods,
+        };
+        times.reduce(both).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chart_that_failed_between_the_turns_of_two_servers_has_no_excuse() {
+        let unwell = |charts: &[&str]| Unsettled {
+            charts: charts.iter().map(|it| (*it).to_owned()).collect(),
+            ..Unsettled::default()
+        };
+        assert_eq!(Unsettled::of_all([unwell(&["old"]), unwell(&["old", "traefik"])].into_iter()), unwell(&["old"]));
+    }
+}

@@ -3,12 +3,12 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Only in plans for which the user wants it. A backup can be whole and still not start, for example because a file that
 /// its configuration names is missing. That must show now, and not on the day on which somebody needs the backup.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::BootBackup,
+    applies: Applies::if_wanted(&[Run::Backup]),
     precondition: "the backup of this run has its receipt, and the node has memory and disk for a second K3s",
     effect: "starts the K3s in the backup on a copy of its data, without a kubelet, without network and without access to the live data; removes this clone again",
     proof: "the API server of the clone was ready, and the clone wrote to the data of the backup; the level of the receipt becomes `boots`",
@@ -26,15 +26,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks for a start of the K3s in the backup, isolated from everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootBackup;
-
-impl NodeStep for BootBackup {
-    const KIND: StepKind = StepKind::BootBackup;
-    type Proof = BootProof;
-
-    fn journalled(proof: &BootProof) -> Proof {
-        Proof::Booted(proof.clone())
-    }
-}
 
 /// Evidence that K3s starts with a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

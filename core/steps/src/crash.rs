@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, StepKind};
 
 /// Leaves the data of a clone as a version leaves them that dies while it starts.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Crash,
+    applies: Applies::always(&[Run::Drill]),
     precondition: "the node is a clone, and this run has made its stopped copy",
     effect: "starts K3s, and kills it as soon as it has written to its datastore",
     proof: "the datastore differs from the stopped copy, and K3s is down",
@@ -22,15 +22,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks a clone to kill its K3s in the middle of a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Crash;
-
-impl NodeStep for Crash {
-    const KIND: StepKind = StepKind::Crash;
-    type Proof = CrashProof;
-
-    fn journalled(proof: &CrashProof) -> Proof {
-        Proof::Crashed(proof.clone())
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashProof {

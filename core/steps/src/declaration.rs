@@ -4,12 +4,12 @@ use belay_facts::Span;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Given, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Given, Op, Proof, Shown, Sizes, StepKind};
 
 /// What a step needs, does and proves, and how it is undone. The texts are cells of the table in `docs/steps.md`.
 #[derive(Clone, Copy, Debug)]
 pub struct Declaration {
-    pub kind: StepKind,
+    pub applies: Applies,
     /// What must be true. The node checks it again just before the effect.
     pub precondition: &'static str,
     pub effect: &'static str,
@@ -37,10 +37,17 @@ pub enum Idempotence {
     ProbeThenDo,
 }
 
+/// A step, by which its proof is looked up.
+pub trait StepType {
+    const KIND: StepKind;
+    /// What the coordinator's journal records.
+    type Proof: Serialize + DeserializeOwned;
+}
+
 /// The request for a step that a helper takes on its node.
 pub trait NodeStep {
     const KIND: StepKind;
-    /// The evidence in the helper's answer, which the coordinator records in its journal.
+    /// The evidence in the helper's answer.
     type Proof: Clone + Serialize + DeserializeOwned;
 
     /// The proof in the form that the node's own journal records.
@@ -88,9 +95,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_declares_itself() {
+    fn every_kind_is_written_by_its_name() {
         for kind in StepKind::ALL {
-            assert_eq!(kind.declaration().kind, *kind);
             assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
         }
     }

@@ -1,12 +1,13 @@
 //! `drain`
 
 use belay_facts::Span;
+use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 /// It comes before `arm-guard`, so a drain that fails leaves K3s as it is.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Drain,
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot]),
     precondition: "another node can take pods; otherwise the step does nothing",
     effect: "cordons the node in the name of the run, and evicts the pods that can move, as their budgets allow",
     proof: "these pods are gone, and their successors are ready or have no node",
@@ -17,3 +18,59 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::text("says", "{}")],
 };
+
+pub struct Drain;
+
+/// How the proof of a drain begins that has lifted its cordon again. Released journals have no other mark for that, so these words
+/// are a format.
+pub const NOT_DRAINED: &str = "not drained, because no other node can take pods";
+
+/// The proof of `drain` and `spare-pods`, which move pods.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct MoveProof {
+    pub says: String,
+    /// The step was left out, because the node needs no reboot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needless: bool,
+    /// The addresses that the node no longer reaches since the pods have moved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unreached: Option<Vec<String>>,
+    /// The same for sites.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent: Option<Vec<String>>,
+    /// How many spare pods of CoreDNS are ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balancers: Option<usize>,
+}
+
+impl MoveProof {
+    #[must_use]
+    pub fn saying(says: &str) -> Self {
+        Self { says: says.to_owned(), ..Self::default() }
+    }
+
+    #[must_use]
+    pub fn leaves_cordon(&self) -> bool {
+        !self.needless && !self.says.starts_with(NOT_DRAINED)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_drain_that_was_left_out_has_no_cordon() {
+        let proofs = [
+            json!({ "says": "0 pods have left the node" }),
+            json!({ "says": "not drained, because no other node can take pods; the gates leave out a site" }),
+            json!({ "needless": true, "says": "left out" }),
+        ];
+        assert_eq!(proofs.map(|it| MoveProof::deserialize(it).unwrap().leaves_cordon()), [true, false, false]);
+    }
+}

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, StepKind};
 
 /// The point of no return of a restore to an external database.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::ExchangeRows,
+    applies: Applies::if_wanted(&[Run::RestoreAside]),
     precondition: "every server is held down, no kine is connected, and the new table still has all rows",
     effect: "gives kine's table the loaded rows and a higher revision, and keeps its present rows in another table, all in one atomic step",
     proof: "the table with the earlier rows exists, the new one is gone, and kine's has the revision",
@@ -21,15 +21,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks for the exchange of kine's rows with the loaded ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExchangeRows;
-
-impl NodeStep for ExchangeRows {
-    const KIND: StepKind = StepKind::ExchangeRows;
-    type Proof = RowsProof;
-
-    fn journalled(proof: &RowsProof) -> Proof {
-        Proof::RowsExchanged(proof.clone())
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowsProof {

@@ -3,11 +3,11 @@
 use belay_facts::{Digest, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// Takes the node for this run and installs the units with which a put-back survives a power cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Fence,
+    applies: Applies::always(Run::ALL),
     precondition: "no other run holds the node, and the node has seen no newer generation of this run",
     effect: "takes the node for this run: stores the generation, installs interlock and boot unit, reserves disk space",
     proof: "generation, boot id, path of the interlock",
@@ -26,15 +26,6 @@ pub struct Fence {
     pub plan: Digest,
     /// Bytes to reserve for the stopped copy.
     pub reserve: u64,
-}
-
-impl NodeStep for Fence {
-    const KIND: StepKind = StepKind::Fence;
-    type Proof = FenceProof;
-
-    fn journalled(proof: &FenceProof) -> Proof {
-        Proof::Fenced(proof.clone())
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,12 +1,21 @@
 //! `gate`
 
 use belay_facts::Span;
+use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, StepKind};
+use crate::{Applies, Declaration, GateAnswer, Idempotence, Impact, Run};
 
 /// Asks the gates about the new version. Identity comes first: if it says no, Belay stops K3s before it can do harm.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Gate,
+    applies: Applies::always(&[
+        Run::Upgrade,
+        Run::BinaryOnly,
+        Run::Member,
+        Run::Restore,
+        Run::RestoreAside,
+        Run::Reboot,
+        Run::Rehearsal,
+    ]),
     precondition: "this run has started K3s",
     effect: "none, except that it creates and deletes a canary pod and a ConfigMap",
     proof: "a verdict with evidence for each gate",
@@ -17,3 +26,13 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[],
 };
+
+pub struct Gate;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct GateProof {
+    pub answers: Vec<GateAnswer>,
+    #[serde(flatten)]
+    pub impact: Impact,
+}

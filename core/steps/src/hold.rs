@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run};
 
 /// A kine has its revision in memory, so none may run while the rows are exchanged, not even after a boot.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Hold,
+    applies: Applies::if_wanted(&[Run::RestoreAside]),
     precondition: "K3s is stopped. The server that has loaded the rows comes last",
     effect: "sets the marker that keeps K3s down",
     proof: "the marker; on the last server, the database says that no kine is connected",
@@ -22,15 +22,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks the node to keep K3s down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold;
-
-impl NodeStep for Hold {
-    const KIND: StepKind = StepKind::Hold;
-    type Proof = HoldProof;
-
-    fn journalled(proof: &HoldProof) -> Proof {
-        Proof::Held(proof.clone())
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldProof {

@@ -2,11 +2,11 @@
 
 use belay_facts::HookFacts;
 
-use crate::{Declaration, Idempotence, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 /// The node remembers how each hook has ended, so a repeated step starts only those that it lacks.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Hooks,
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot]),
     precondition: "each hook has the digest in the plan, and only root can change it",
     effect: "runs the programs in `/etc/belay/hooks.d` with `before`, each in a unit of its own",
     proof: "each has ended with 0",
@@ -17,3 +17,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::text("says", "{}")],
 };
+
+pub struct Hooks;

@@ -3,11 +3,11 @@
 use belay_facts::{Digest, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// K3s ends the old pod of an add-on before it pulls the image of the new one. So the images must be there before.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Images,
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member]),
     precondition: "the disk stays below the level at which the kubelet deletes unused images, unless that is accepted",
     effect: "imports the release's air-gap archive, or pulls the images of its add-ons through the node's registries",
     proof: "the container runtime lists every image, except those that the proof leaves to the kubelet",
@@ -42,15 +42,6 @@ pub struct Images {
 impl Images {
     /// The rule about a disk from which the kubelet deletes unused images.
     pub const FULL_DISK: &str = "belay-image-disk-full";
-}
-
-impl NodeStep for Images {
-    const KIND: StepKind = StepKind::Images;
-    type Proof = ImagesProof;
-
-    fn journalled(proof: &ImagesProof) -> Proof {
-        Proof::Pulled(proof.clone())
-    }
 }
 
 /// The air-gap archive of a release.

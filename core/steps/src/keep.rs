@@ -3,11 +3,11 @@
 use belay_facts::{DataLink, Digest, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Makes the copy with which a run goes back. It contains every acknowledged write.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Keep,
+    applies: Applies::always(&[Run::Upgrade, Run::Restore, Run::Rehearsal, Run::Drill]),
     precondition: "K3s is stopped, and neither K3s nor the node has started since `stop`",
     effect: "copies `server/`, and a datastore that lies elsewhere, each to a place beside the original",
     proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy; it holds the revision that the API had confirmed",
@@ -25,15 +25,6 @@ pub struct Keep {
     /// The highest revision that the API had confirmed before the stop. The copy must hold it.
     #[serde(default, skip_serializing_if = "crate::put_back::is_zero")]
     pub seen: u64,
-}
-
-impl NodeStep for Keep {
-    const KIND: StepKind = StepKind::Keep;
-    type Proof = KeepProof;
-
-    fn journalled(proof: &KeepProof) -> Proof {
-        Proof::Kept(proof.clone())
-    }
 }
 
 /// Size, time and content of the datastore's files. If two marks are equal, nobody wrote in between.

@@ -2,13 +2,13 @@
 
 use belay_facts::Span;
 
-use crate::{Declaration, Idempotence, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 pub const KURED_TIME: Span = Span::seconds(30 * 60);
 
 /// Each node renews the lock at its turn, and the last one to end gives it back.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Kured,
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot]),
     precondition: "kured is rebooting no node",
     effect: "takes kured's lock, so that kured reboots no node during the run",
     proof: "the lock names the run",
@@ -19,3 +19,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::text("says", "{}")],
 };
+
+pub struct Kured;

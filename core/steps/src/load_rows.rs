@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Comes while K3s still runs, so that missing rights or a full database change nothing.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::LoadRows,
+    applies: Applies::if_wanted(&[Run::RestoreAside]),
     precondition: "`rebuild` has proven the backup",
     effect: "writes the rows of the backup into a new table beside kine's, in the external database",
     proof: "the table, read back to its end, has the same rows as the backup",
@@ -22,15 +22,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks for the rows of the backup in a new table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadRows;
-
-impl NodeStep for LoadRows {
-    const KIND: StepKind = StepKind::LoadRows;
-    type Proof = LoadProof;
-
-    fn journalled(proof: &LoadProof) -> Proof {
-        Proof::Loaded(proof.clone())
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadProof {

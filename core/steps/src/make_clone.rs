@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, StepKind};
 
 /// Begins a rehearsal or a drill. All later steps of the run act on the clone.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::MakeClone,
+    applies: Applies::always(&[Run::Rehearsal, Run::Drill]),
     precondition: "no run is open on the machine, and it has memory and disk for a second K3s",
     effect: "takes a backup or receives a copy of one, proves it, and starts its K3s as `boot-backup` does",
     proof: "the API server of the clone was ready",
@@ -31,15 +31,6 @@ pub struct MakeClone {
     pub lifetime: Span,
     /// Whether the clone needs room for a second version.
     pub upgrades: bool,
-}
-
-impl NodeStep for MakeClone {
-    const KIND: StepKind = StepKind::MakeClone;
-    type Proof = CloneProof;
-
-    fn journalled(proof: &CloneProof) -> Proof {
-        Proof::Cloned(proof.clone())
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

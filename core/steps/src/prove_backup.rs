@@ -3,11 +3,11 @@
 use belay_facts::{BackupOrigin, DatastoreKind, Digest, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{CopyProof, Declaration, Idempotence, Op, Shown, Sizes};
 
 /// Makes the receipt. No step that changes a datastore begins without one.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::ProveBackup,
+    applies: crate::backup::DECLARATION.applies,
     precondition: "this run has stored a backup",
     effect: "none: it only reads the stored backup",
     proof: "the receipt: integrity, revision, number of keys and root hash of the stored copy",
@@ -27,15 +27,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks for a proof that the stored backup can be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProveBackup;
-
-impl NodeStep for ProveBackup {
-    const KIND: StepKind = StepKind::ProveBackup;
-    type Proof = BackupReceipt;
-
-    fn journalled(proof: &BackupReceipt) -> Proof {
-        Proof::Proven(proof.clone())
-    }
-}
 
 /// The receipt: evidence that a backup can be read back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,4 +51,13 @@ pub struct BackupReceipt {
     /// `None` in the backups of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<BackupOrigin>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ProvenBackup {
+    #[serde(flatten)]
+    pub receipt: BackupReceipt,
+    /// The coordinator's copy, if the node is another machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyProof>,
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use belay_facts::{Author, DataLink, Digest, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
 
 /// The way back of class `keep`. Each part is done only if it is missing, so the boot unit can finish it after a power
 /// cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::PutBack,
+    applies: Applies::ON_THE_WAY_BACK,
     precondition: "K3s is stopped, the configuration has the token of the stopped copy, and that copy is no older than the backup",
     effect: "exchanges `server/` and binary with the stopped copy and the old binary; raises the revision",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
@@ -27,15 +27,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 pub struct PutBack {
     /// The highest revision that the coordinator has seen.
     pub seen: u64,
-}
-
-impl NodeStep for PutBack {
-    const KIND: StepKind = StepKind::PutBack;
-    type Proof = PutBackProof;
-
-    fn journalled(proof: &PutBackProof) -> Proof {
-        Proof::PutBack(PutBackSummary::of(proof))
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,10 +102,9 @@ pub enum Change {
     CameAndWent,
 }
 
-impl PutBackSummary {
-    #[must_use]
-    pub fn of(proof: &PutBackProof) -> Self {
-        Self { server_inode: proof.server_inode, abandoned: proof.abandoned.clone(), took_ms: proof.took.as_millis() }
+impl From<PutBackProof> for PutBackSummary {
+    fn from(proof: PutBackProof) -> Self {
+        Self { server_inode: proof.server_inode, abandoned: proof.abandoned, took_ms: proof.took.as_millis() }
     }
 }
 

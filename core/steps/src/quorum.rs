@@ -1,13 +1,15 @@
 //! `quorum`
 
 use belay_facts::Span;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::{Declaration, Idempotence, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run};
 
 /// Asks every other server, on that server itself, whether etcd and the API go on without this one. It is the last question before
 /// the stop, and K3s has not been touched when the answer is no.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Quorum,
+    applies: Applies { runs: &[Run::Member, Run::Reboot], is_optional: |class| !class.is_of_member() },
     precondition: "none",
     effect: "none",
     proof: "what etcd says of itself on every other server, or that another API is ready, at most 2 s before the stop",
@@ -18,3 +20,14 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[],
 };
+
+pub struct Quorum;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct QuorumProof {
+    pub says: String,
+    /// What each member of etcd has said of itself. It is only shown.
+    #[serde(flatten)]
+    pub members: Value,
+}

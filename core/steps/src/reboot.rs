@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// The node remembers in which boot it was asked, so a repeated step never reboots it twice.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Reboot,
+    applies: Applies::always(&[Run::Reboot]),
     precondition: "the node still asks for a reboot, unless the plan takes all nodes; K3s is enabled, and has what it needs to start again; one of several servers has a fresh quorum",
     effect: "reboots the machine through systemd, and waits until it is back and K3s has started",
     proof: "another boot id, and how long the node was away",
@@ -23,18 +23,21 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reboot;
 
-impl NodeStep for Reboot {
-    const KIND: StepKind = StepKind::Reboot;
-    type Proof = RebootProof;
-
-    fn journalled(proof: &RebootProof) -> Proof {
-        Proof::Rebooting(proof.clone())
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct RebootProof {
     /// The id of the boot that ends.
     pub ending_boot: String,
+}
+
+/// What the coordinator has seen after the node's answer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Rebooted {
+    pub says: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needless: bool,
+    /// The id of the new boot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub boot_id: Option<String>,
 }

@@ -3,11 +3,11 @@
 use belay_facts::{CopyKind, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Apart, DatastoreMark, Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Apart, Applies, DatastoreMark, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Prepares the earlier state and reads it back while K3s still runs, so that the outage only has to cover an exchange.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Rebuild,
+    applies: Applies::always(&[Run::Restore, Run::RestoreAside]),
     precondition: "the stopped copy or backup that is to be restored still matches its proof, and its datastore is of the kind that the plan names",
     effect: "makes a `server/` of the earlier state beside the live one; writes unit and configuration if they are missing",
     proof: "inode of the new directory; size, time, digest and revision of its datastore",
@@ -55,15 +55,6 @@ impl Together {
     #[must_use]
     pub fn is_own_backup(&self) -> bool {
         self.own == self.backup_of
-    }
-}
-
-impl NodeStep for Rebuild {
-    const KIND: StepKind = StepKind::Rebuild;
-    type Proof = RebuildProof;
-
-    fn journalled(proof: &RebuildProof) -> Proof {
-        Proof::Rebuilt(proof.clone())
     }
 }
 

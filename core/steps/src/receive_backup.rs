@@ -2,11 +2,11 @@
 
 use belay_facts::Span;
 
-use crate::{Declaration, Idempotence, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown, Sizes};
 
 /// Servers that are restored together must all begin with the same datastore.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::ReceiveBackup,
+    applies: Applies::if_wanted(&[Run::RestoreAside]),
     precondition: "the first server has the backup that is to be restored",
     effect: "copies that backup to this server; on the way it touches no disk of the coordinator",
     proof: "path of the copy; the server has proven it as `prove-backup` does",
@@ -17,3 +17,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::bytes("bytes", "{}"), Shown::text("path", "in {}")],
 };
+
+pub struct ReceiveBackup;

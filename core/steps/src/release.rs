@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Shown};
 
 /// Ends every way back.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Release,
+    applies: Applies::ON_THE_WAY_BACK,
     precondition: "every earlier step of the way back is done",
     effect: "removes interlock, boot unit, guard, reserved space and slot",
     proof: "paths of what stays on the node",
@@ -24,15 +24,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 pub struct Release {
     /// Keep the old binary and the stopped copy, so that a later run can go back.
     pub keep_way_back: bool,
-}
-
-impl NodeStep for Release {
-    const KIND: StepKind = StepKind::Release;
-    type Proof = ReleaseProof;
-
-    fn journalled(proof: &ReleaseProof) -> Proof {
-        Proof::Released(proof.clone())
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,11 +3,11 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, PutBackProof, PutBackSummary, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Does the same as `put-back` in the other direction. The boot unit finishes it after a power cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Restore,
+    applies: Applies::always(&[Run::Restore, Run::RestoreAside]),
     precondition: "K3s is stopped, the datastore is as `keep` saw it, and slot and rebuilt directory are unchanged",
     effect: "exchanges `server/` and binary with the rebuilt directory and the slot; raises the revision",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
@@ -24,13 +24,4 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 pub struct Restore {
     /// The highest revision that the coordinator has seen.
     pub seen: u64,
-}
-
-impl NodeStep for Restore {
-    const KIND: StepKind = StepKind::Restore;
-    type Proof = PutBackProof;
-
-    fn journalled(proof: &PutBackProof) -> Proof {
-        Proof::Restored(PutBackSummary::of(proof))
-    }
 }

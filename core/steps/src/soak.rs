@@ -1,12 +1,22 @@
 //! `soak`
 
 use belay_facts::Span;
+use belay_vitals::{Counted, PodLife};
+use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, StepKind};
+use crate::{Applies, Declaration, Idempotence, Impact, Run};
 
 /// Watches the new version for a while, because some releases fail only after they were ready.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Soak,
+    applies: Applies::always(&[
+        Run::Upgrade,
+        Run::BinaryOnly,
+        Run::Member,
+        Run::Restore,
+        Run::RestoreAside,
+        Run::Reboot,
+        Run::Rehearsal,
+    ]),
     precondition: "every gate said yes",
     effect: "takes the spare DNS pod out of the Service",
     proof: "the gates kept saying yes",
@@ -17,3 +27,52 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[],
 };
+
+pub struct Soak;
+
+/// `counted`, `pods` and `k3s` are for the comparison hours later.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SoakProof {
+    pub rounds: u64,
+    pub soaked: Span,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub counted: Option<Counted>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pods: Option<Vec<PodLife>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub k3s: Option<K3sLife>,
+    #[serde(flatten)]
+    pub impact: Impact,
+}
+
+/// How often systemd has started K3s again by itself, since a boot or a start by hand.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct K3sLife {
+    pub boot: String,
+    pub restarts: u32,
+}
+
+impl K3sLife {
+    /// How often that happened after `earlier`.
+    #[must_use]
+    pub fn since(&self, earlier: Option<&Self>) -> u32 {
+        // After a boot or a start by hand, systemd counts from 0.
+        let same = earlier.filter(|earlier| earlier.boot == self.boot && earlier.restarts <= self.restarts);
+        self.restarts - same.map_or(0, |earlier| earlier.restarts)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_restarts_after_the_run_count() {
+        let life = |boot: &str, restarts| K3sLife { boot: boot.into(), restarts };
+        assert_eq!(life("b", 3).since(Some(&life("b", 1))), 2);
+        assert_eq!(life("b", 1).since(Some(&life("b", 3))), 1, "somebody has started it by hand meanwhile");
+        assert_eq!(life("c", 1).since(Some(&life("b", 1))), 1, "the machine has booted");
+        assert_eq!(life("b", 2).since(None), 2);
+    }
+}

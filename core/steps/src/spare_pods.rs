@@ -2,12 +2,12 @@
 
 use belay_facts::Span;
 
-use crate::{Declaration, Idempotence, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 /// K3s ends the only pod of CoreDNS, and that of a load balancer on each node, before it starts the new one. Spare pods
 /// stand in meanwhile. A pod that does not start is no failure, because an upgrade without them is no worse than one by hand.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::SparePods,
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::Member, Run::Reboot]),
     precondition: "before a reboot: budgets and replicas allow the loss of the node",
     effect: "starts a second CoreDNS pod, and an idle pod beside each pod of a load balancer; each has a deadline of its own. \
              If the release replaces CoreDNS, its pod is exchanged for one that answers for 5 s after it is ended. \
@@ -20,3 +20,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::text("says", "{}")],
 };
+
+pub struct SparePods;

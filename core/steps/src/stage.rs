@@ -3,11 +3,18 @@
 use belay_facts::{Digest, K3sVersion, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Verifies the new binary on the node before anything runs it, and extracts it now, so that the outage is shorter.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Stage,
+    applies: Applies::always(&[
+        Run::Upgrade,
+        Run::BinaryOnly,
+        Run::Member,
+        Run::Restore,
+        Run::RestoreAside,
+        Run::Rehearsal,
+    ]),
     precondition: "this run has fenced the node; if the node has approvers, one of them has approved the binary",
     effect: "puts the new binary into a slot beside the installed one and extracts its programs",
     proof: "digest read back on the node; `--version` prints the tag; the files match `.sha256sums` in `data/<hash>`",
@@ -16,7 +23,12 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     deadline: "120 s + slow disk, for 5 × the binary",
     lasts: |sizes| Span::seconds(120) + Sizes::slow_write_time(sizes.binary.saturating_mul(5)),
     request: |given| Some(Op::Stage(Stage { artifact: given.artifact.clone()?, have: given.artifact_on_node.clone() })),
-    shows: &[Shown::text("version", "{}"), Shown::digest("digest", "{}"), Shown::text("approver", "approved by {}"), Shown::text("slot", "in {}")],
+    shows: &[
+        Shown::text("version", "{}"),
+        Shown::digest("digest", "{}"),
+        Shown::text("approver", "approved by {}"),
+        Shown::text("slot", "in {}"),
+    ],
 };
 
 /// Asks the node to put a binary into a slot and to verify it.
@@ -25,15 +37,6 @@ pub struct Stage {
     pub artifact: ArtifactSpec,
     /// Path of the binary on the node. If `None`, its bytes follow the request, and an empty frame ends them.
     pub have: Option<String>,
-}
-
-impl NodeStep for Stage {
-    const KIND: StepKind = StepKind::Stage;
-    type Proof = StageProof;
-
-    fn journalled(proof: &StageProof) -> Proof {
-        Proof::Staged(proof.clone())
-    }
 }
 
 /// The binary to stage.

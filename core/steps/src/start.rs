@@ -3,11 +3,18 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Starts K3s and waits for READY=1. Whether the node is well is for the gates to say.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Start,
+    applies: Applies::always(&[
+        Run::Upgrade,
+        Run::BinaryOnly,
+        Run::Member,
+        Run::Restore,
+        Run::RestoreAside,
+        Run::Rehearsal,
+    ]),
     precondition: "the marker is gone, and the expected binary is at its path",
     effect: "starts the K3s unit",
     proof: "READY=1 from K3s, its InvocationID, how long the start took",
@@ -25,15 +32,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks the node to start the unit and to wait for READY=1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start;
-
-impl NodeStep for Start {
-    const KIND: StepKind = StepKind::Start;
-    type Proof = StartProof;
-
-    fn journalled(proof: &StartProof) -> Proof {
-        Proof::Started(proof.clone())
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

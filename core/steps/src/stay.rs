@@ -2,11 +2,11 @@
 
 use belay_facts::Span;
 
-use crate::{Declaration, Idempotence, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run};
 
 /// Only in rehearsals for which the user wants it: the clone is a staging API meanwhile.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Stay,
+    applies: Applies::if_wanted(&[Run::Rehearsal]),
     precondition: "every gate said yes to the new version on the clone",
     effect: "names a kubeconfig for the clone, and waits for Ctrl-C",
     proof: "none",
@@ -17,3 +17,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[],
 };
+
+pub struct Stay;

@@ -3,11 +3,19 @@
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// Stops K3s without SIGKILL. From here on Belay does not halt before K3s runs again.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Stop,
+    applies: Applies::always(&[
+        Run::Upgrade,
+        Run::BinaryOnly,
+        Run::Member,
+        Run::Restore,
+        Run::RestoreAside,
+        Run::Rehearsal,
+        Run::Drill,
+    ]),
     precondition: "the node has a verified slot and a receipt; the fence holds; before an upgrade, K3s has what it needs to start again",
     effect: "stops the K3s unit; containers keep running",
     proof: "the unit is inactive and has no queued job, no K3s process runs, its ports are free, the datastore is unlocked",
@@ -22,15 +30,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks the node to stop the unit and to prove that no part of K3s still runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stop;
-
-impl NodeStep for Stop {
-    const KIND: StepKind = StepKind::Stop;
-    type Proof = StopProof;
-
-    fn journalled(proof: &StopProof) -> Proof {
-        Proof::Stopped(proof.clone())
-    }
-}
 
 /// Evidence that K3s is down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,14 +2,14 @@
 
 use belay_facts::Span;
 
-use crate::{Declaration, Idempotence, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 /// Longhorn may begin a rebuild only after ten minutes.
 pub const STORAGE_TIME: Span = Span::seconds(30 * 60);
 
 /// Waits until storage has recovered from the turn of the last node.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Storage,
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot]),
     precondition: "none",
     effect: "none",
     proof: "every volume and database that was healthy before the run is healthy now",
@@ -20,3 +20,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::text("says", "{}")],
 };
+
+pub struct Storage;

@@ -3,11 +3,11 @@
 use belay_facts::{Digest, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Exchanges the binaries atomically: at any moment, a complete and verified file is at the path.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Swap,
+    applies: Applies::always(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Rehearsal]),
     precondition: "K3s is stopped, the datastore is as `keep` saw it, and the slot still has its digest",
     effect: "exchanges binary and slot while the marker keeps K3s down; then adjusts the links under `data/`",
     proof: "digest of the file at the binary's path",
@@ -22,15 +22,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks for an exchange of the binary with the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Swap;
-
-impl NodeStep for Swap {
-    const KIND: StepKind = StepKind::Swap;
-    type Proof = SwapProof;
-
-    fn journalled(proof: &SwapProof) -> Proof {
-        Proof::Swapped(proof.clone())
-    }
-}
 
 /// Evidence that the binaries were exchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

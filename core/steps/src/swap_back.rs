@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Declaration, Idempotence, NodeStep, Op, Proof, Shown, StepKind, SwapProof};
+use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
 
 /// Takes only the binary back. The data stay, because the new version never ran or because the plan's class is `binary`
 /// (ADR 0009).
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::SwapBack,
+    applies: Applies::ON_THE_WAY_BACK,
     precondition: "K3s is stopped, and the new version never ran; with class `binary` it may have run",
     effect: "puts the old binary back at its path; removes the stopped copy, except with class `binary`; sets aside manifests that only the new version has",
     proof: "digest of the file at the binary's path",
@@ -22,12 +22,3 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 /// Asks for the undo of `swap`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwapBack;
-
-impl NodeStep for SwapBack {
-    const KIND: StepKind = StepKind::SwapBack;
-    type Proof = SwapProof;
-
-    fn journalled(proof: &SwapProof) -> Proof {
-        Proof::SwappedBack(proof.clone())
-    }
-}

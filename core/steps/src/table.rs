@@ -1,14 +1,41 @@
 //! The macro behind the list of steps in `lib.rs`. It generates `StepKind`, `Op` and `Proof`, so that no step can be
 //! missing in one of them.
 
-macro_rules! steps {
-    ($($kind:ident $name:literal $file:ident $(=> $proof:ident($recorded:ident) $recorded_as:literal)?,)*) => {
-        $(mod $file;)*
+macro_rules! first_type {
+    ($first:ident $($second:ident)?) => {
+        $first
+    };
+}
 
-        $($(
-            #[doc = concat!("The request for `", $name, "` and its proof, ", stringify!($proof), ".")]
+macro_rules! steps {
+    ($(
+        $kind:ident $name:literal $file:ident: $journalled:ty $([$coordinator:ident])?
+        $(=> $proof:ident($answered:ident $(as $recorded:ident)?) $recorded_as:literal)?,
+    )*) => {
+        $(
+            mod $file;
             pub use $file::*;
-        )?)*
+
+            impl StepType for $kind {
+                const KIND: StepKind = StepKind::$kind;
+                type Proof = $journalled;
+            }
+
+            $(impl NodeStep for $kind {
+                const KIND: StepKind = StepKind::$kind;
+                type Proof = $answered;
+
+                fn journalled(proof: &$answered) -> Proof {
+                    Proof::$proof(proof.clone().into())
+                }
+            })?
+        )*
+
+        /// The steps that have work in the coordinator. For the others it only sends the request.
+        #[derive(Clone, Copy, Debug)]
+        pub enum CoordinatorStep {
+            $($(#[doc = stringify!($coordinator)] $kind,)?)*
+        }
 
         /// The kinds of steps, on the way forward and on the way back.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
@@ -32,6 +59,17 @@ macro_rules! steps {
             pub const fn declaration(self) -> &'static Declaration {
                 match self {
                     $(Self::$kind => &$file::DECLARATION,)*
+                }
+            }
+
+            #[must_use]
+            pub const fn in_coordinator(self) -> Option<CoordinatorStep> {
+                match self {
+                    $($(Self::$kind => {
+                        _ = stringify!($coordinator);
+                        Some(CoordinatorStep::$kind)
+                    })?)*
+                    _ => None,
                 }
             }
 
@@ -98,7 +136,7 @@ macro_rules! steps {
         pub enum Proof {
             $($(
                 #[serde(rename = $recorded_as)]
-                $proof($recorded),
+                $proof(first_type!($($recorded)? $answered)),
             )?)*
         }
     };

@@ -2,11 +2,11 @@
 
 use belay_facts::HookFacts;
 
-use crate::{Declaration, Idempotence, Shown, StepKind};
+use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 /// The node remembers how each hook has ended. One that a power cut has interrupted begins again.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    kind: StepKind::Update,
+    applies: Applies::if_wanted(&[Run::Reboot]),
     precondition: "as `hooks`",
     effect: "runs the hooks that update the system's packages",
     proof: "each has ended with 0",
@@ -17,3 +17,5 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |_| None,
     shows: &[Shown::text("says", "{}")],
 };
+
+pub struct Update;

@@ -4,51 +4,30 @@
 //! it is settled, as long as the node makes progress, and journals the verdict. Silence makes a verdict inconclusive,
 //! never no.
 
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Fault, FaultKind, GateAnswer, LeftOpen, Verdict, WaitingIsPointless};
-use belay_facts::{Digest, K3sVersion, Span, Workload};
-use belay_plan::{ADD_ON_STAYS, GateName, OwnCheck, Step};
-use belay_posture::Reading;
+use belay_engine::{Event, Expectation, Fault, FaultKind, GateAnswer, LeftOpen, Verdict, WaitingIsPointless};
+use belay_facts::Span;
+use belay_plan::{GateName, Step};
+use belay_steps::Evidence;
 use serde_json::Value;
 
+use self::cause::record_failed_gate;
+use self::waiting::Waiting;
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::Session;
-use crate::sites::watch::KnownSite;
 
-mod add_ons;
-mod canary_pod;
 mod cause;
-mod charts;
-mod checks;
-mod datastore;
-mod dns;
 mod earlier_version;
-mod identity;
-mod invocation;
-mod kubelet;
-pub(crate) mod network;
-mod objects;
-mod peers;
-pub(crate) mod posture;
-mod probe;
-mod readyz;
-pub(crate) mod routes;
 mod servers;
 mod soak;
-pub(crate) mod unsettled;
-pub(crate) mod waiting;
-pub(crate) mod workloads;
+mod waiting;
 
-use cause::record_failed_gate;
-pub use earlier_version::{left_add_ons_unwell, wait_for_applications};
+pub use earlier_version::wait_for_applications;
 pub use soak::soak;
-use unsettled::Unsettled;
-use waiting::Waiting;
 
 /// How often a question is repeated during the first seconds. Most answers come then, and the run waits for the
 /// slowest.
@@ -57,53 +36,6 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 const FIRST_PERIOD: Duration = Duration::from_secs(5);
 /// How often it is repeated after that, so that the questions do not slow a small server down.
 const LATER_INTERVAL: Duration = Duration::from_millis(500);
-
-/// What the gates compare the node and its cluster with.
-#[derive(Clone, Debug)]
-pub struct Expectation {
-    /// The version that should serve.
-    pub version: K3sVersion,
-    /// When the step `start` began, by this machine's calendar. The old kubelet was proven gone by then, so the new one
-    /// renewed any lease that is younger. `None` before the stop.
-    pub start_begun: Option<jiff::Timestamp>,
-    /// The same on the boot clock, because the calendar may have been set since. `None` if this machine has booted
-    /// since.
-    pub start_begun_since_boot: Option<Span>,
-    /// Whether the node has booted since the start. K3s was then started again, and the gates judge that start.
-    pub rebooted: bool,
-    /// When systemd called K3s ready.
-    pub ready: Option<jiff::Timestamp>,
-    /// systemd's invocation ID of the K3s that the run started. It must run on until the commit.
-    pub invocation: Option<String>,
-    /// The directory below `data/` that the running executable must be in.
-    pub data_hash: Option<String>,
-    /// The digest of the running executable.
-    pub executable: Option<Digest>,
-    /// Whether the run goes back, so that `version` is the old one.
-    pub goes_back: bool,
-    /// The same, or the run is a rollback or a restore. An add-on that does not arrive is then only noted.
-    pub is_earlier: bool,
-    /// The workloads from before the stop.
-    pub workloads: Vec<Workload>,
-    pub unsettled: Unsettled,
-    /// The sites that answered before the stop.
-    pub sites: Vec<KnownSite>,
-    /// The names of the addresses in the cluster that the node reached before the stop.
-    pub reached: BTreeSet<String>,
-    /// The checks of the user's applications, from the plan.
-    pub own_checks: Vec<OwnCheck>,
-    /// The security posture before the stop; `None` while that is being read.
-    pub posture: Option<Reading>,
-    /// The names of the risks that the user had accepted when the run began.
-    pub accepted: Vec<String>,
-}
-
-impl Expectation {
-    /// Whether the run goes on if this add-on stays as it is.
-    fn lets_stay(&self, add_on: &str) -> bool {
-        self.is_earlier || self.accepted.iter().any(|name| name.strip_prefix(ADD_ON_STAYS) == Some(add_on))
-    }
-}
 
 /// The answer of a gate that was asked once.
 pub enum Answer {
@@ -130,7 +62,10 @@ pub enum Answer {
 impl Answer {
     /// A yes with what stays open.
     fn yes_except(says: &str, open: &[LeftOpen]) -> Self {
-        Self::Yes { says: says.to_owned(), evidence: serde_json::json!({ LeftOpen::FIELD: open }) }
+        Self::Yes {
+            says: says.to_owned(),
+            evidence: serde_json::json!(Evidence { left_open: Some(open.to_vec()), ..Evidence::default() }),
+        }
     }
 
     fn not_yet(says: impl std::fmt::Display) -> Self {
@@ -140,46 +75,32 @@ impl Answer {
 
 type PendingAnswer<'a> = Pin<Box<dyn Future<Output = Answer> + Send + 'a>>;
 
-fn ask_once<'a>(gate: GateName, session: &'a mut Session, expected: &'a Expectation) -> PendingAnswer<'a> {
-    match gate {
-        GateName::Identity => Box::pin(identity::ask(session)),
-        GateName::Invocation => Box::pin(invocation::ask(session, expected)),
-        GateName::Readyz => Box::pin(readyz::ask(session)),
-        GateName::Kubelet => Box::pin(kubelet::ask(session, expected)),
-        GateName::Peers => Box::pin(peers::ask(session)),
-        GateName::Datastore => Box::pin(datastore::ask(session)),
-        GateName::CanaryPod => Box::pin(canary_pod::ask(session, expected)),
-        GateName::Objects => Box::pin(objects::ask(session)),
-        GateName::Posture => Box::pin(posture::ask(session, expected)),
-        GateName::Dns => Box::pin(dns::ask(session)),
-        GateName::Network => Box::pin(network::ask(session, expected)),
-        GateName::Workloads => Box::pin(workloads::ask(session, expected)),
-        GateName::AddOns if expected.is_earlier => Box::pin(add_ons::ask_with_charts(session, expected)),
-        GateName::AddOns => Box::pin(add_ons::ask(session, expected)),
-        GateName::Charts => Box::pin(charts::ask(session, expected)),
-        GateName::Routes => Box::pin(routes::ask(session, expected)),
-        GateName::Checks => Box::pin(checks::ask(session, expected)),
-        GateName::Probe => Box::pin(probe::ask(session)),
-    }
+/// Each gate of the table has a file with a function `ask`.
+macro_rules! gate_files {
+    ($($(#[$doc:meta])* $gate:ident $name:literal $file:ident $asked:tt,)*) => {
+        $(pub(crate) mod $file;)*
+
+        fn ask_once<'a>(gate: GateName, session: &'a mut Session, expected: &'a Expectation) -> PendingAnswer<'a> {
+            match gate {
+                $(GateName::$gate => Box::pin($file::ask(session, expected)),)*
+            }
+        }
+    };
 }
 
-/// Asks the gates of a step in order, each until it says yes. The proof is the list of answers.
+belay_steps::with_gates!(gate_files);
+
+/// Asks the gates of a step in order, each until it says yes.
 pub async fn ask_all(
     session: &mut Session,
     step: &Step,
     expected: &Expectation,
     book: &mut Book,
-) -> Result<Result<Value, Fault>, RunError> {
+) -> Taken<Vec<GateAnswer>> {
     let mut waiting = Waiting::begin(session, step.deadline);
     let mut answers = Vec::new();
     for &gate in &step.gates {
-        let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
-            Ok(answer) => answer,
-            Err(fault) => return Ok(Err(fault)),
-        };
-        if answer.verdict != Verdict::Yes {
-            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
-        }
+        let answer = ask_until_yes(session, (step, gate), expected, book, &mut waiting).await?;
         book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
         answers.push(answer);
         // It is the right cluster, so the canary pod may start now. It comes up while the next gates are asked.
@@ -187,7 +108,22 @@ pub async fn ask_all(
             let _ = session.begin_canary(expected.start_begun.is_some()).await;
         }
     }
-    Ok(Ok(serde_json::json!({ "answers": answers })))
+    Ok(answers)
+}
+
+/// Any other verdict is journalled, and fails the step.
+async fn ask_until_yes(
+    session: &mut Session,
+    (step, gate): (&Step, GateName),
+    expected: &Expectation,
+    book: &mut Book,
+    waiting: &mut Waiting,
+) -> Taken<GateAnswer> {
+    let answer = ask_until_settled(session, (step, gate), expected, book, waiting).await?;
+    if answer.verdict != Verdict::Yes {
+        return Err(record_failed_gate(session, (step, expected), answer, book).await?.into());
+    }
+    Ok(answer)
 }
 
 /// The one rule for a gate that says "not yet", in every step: it waits as long as there is progress. Returns the verdict
@@ -261,7 +197,7 @@ async fn ask_until_settled(
         }
         if let Some(why) = book.forward_halt_reason() {
             let message = format!("gate {gate} was not waited for: {why}");
-            return Err(Fault { kind: FaultKind::Refused, message, hint: None });
+            return Err(Fault::refused(message));
         }
         tokio::time::sleep(retry_delay(asked.elapsed())).await;
     }
@@ -272,7 +208,7 @@ async fn ensure_node_stays_up(session: &mut Session, gate: GateName) -> Result<(
     match session.under_way().await {
         Ok(seen) if seen.shuts_down => {
             let message = format!("{} shuts down; gate {gate} is asked again after the boot", session.node());
-            Err(Fault { kind: FaultKind::Channel, message, hint: None })
+            Err(Fault::new(FaultKind::Channel, message))
         }
         Err(_) if session.helper.link.is_broken() => Err(connection_lost(session, gate)),
         _ => Ok(()),
@@ -288,7 +224,7 @@ fn retry_delay(since_first: Duration) -> Duration {
 /// connection.
 fn connection_lost(session: &Session, gate: GateName) -> Fault {
     let message = format!("the connection to {} was lost while gate {gate} was asked", session.lost_node());
-    Fault { kind: FaultKind::Channel, message, hint: None }
+    Fault::new(FaultKind::Channel, message)
 }
 
 /// The no of the gate `invocation`, if the step has that gate and the started K3s runs no more. It settles every other

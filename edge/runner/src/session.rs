@@ -61,6 +61,8 @@ pub struct Session {
     pub plan: Digest,
     /// What `stage` puts on the node; `None` if the plan stages nothing.
     pub artifact: Option<Artifact>,
+    /// That binary in the coordinator's cache. The archive of images lies beside it.
+    pub artifact_path: PathBuf,
     /// What the upgrade does to K3s' add-ons.
     pub add_ons: Option<AddOns>,
     /// What a restore brings back. Its binary is on the node already.
@@ -146,6 +148,7 @@ impl Session {
             run: plan.id.clone(),
             plan: plan.digest,
             artifact,
+            artifact_path: PathBuf::new(),
             add_ons: plan.add_ons.clone(),
             restore: plan.restore.clone(),
             own_checks: None,

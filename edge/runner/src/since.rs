@@ -3,79 +3,55 @@
 //! The journal of the run has what its steps `baseline` and `soak` saw. This reads the same things again. It judges nothing: the
 //! rules do.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use belay_cluster::Api;
-use belay_engine::{Event, Record};
-use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Workload};
+use belay_engine::{Event, Record, RunState, done_at};
+use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span};
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, Plan, StepKind};
 use belay_posture::{Reading, compare_services};
-use belay_vitals::{Counted, PodLife, find_worse, new_errors, restarts_since};
-use belay_wire::{Observation, Reply, Request};
+use belay_steps::stored::UnreadableProof;
+use belay_steps::{Baseline, BaselineProof, K3sLife, KnownSite, Soak, SoakProof};
+use belay_vitals::{Counted, find_worse, new_errors, restarts_since};
+use belay_wire::{Reply, Request};
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::facts::admin_api::open_api;
 use crate::facts::gather::Gathered;
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
-use crate::records::evidence::{evidence_of, part_of};
 use crate::records::run_dir::RunDir;
 use crate::session::ServerNode;
 use crate::sites::doors::{doors_of, site_client};
-use crate::sites::watch::KnownSite;
 
 /// How long a node may take to tell the state of K3s.
 const OBSERVE: Span = Span::seconds(45);
 /// When a site that does not answer is asked again. It may have been a hiccup.
 const SECOND_LOOK: Duration = Duration::from_secs(5);
 
-/// How often systemd has started K3s again by itself, since a boot or a start by hand.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct K3sLife {
-    boot: String,
-    restarts: u32,
-}
-
-impl K3sLife {
-    pub(crate) fn of(seen: &Observation) -> Self {
-        Self { boot: seen.boot_id.clone(), restarts: seen.restarts }
-    }
-
-    /// How often that happened after `earlier`.
-    fn since(&self, earlier: Option<&Self>) -> u32 {
-        // After a boot or a start by hand, systemd counts from 0.
-        let same = earlier.filter(|earlier| earlier.boot == self.boot && earlier.restarts <= self.restarts);
-        self.restarts - same.map_or(0, |earlier| earlier.restarts)
-    }
-}
-
 /// What the journal of a run says about one node.
 struct Earlier {
     plan: Plan,
-    baseline: Value,
+    baseline: BaselineProof,
     /// When `baseline` was done.
     begun: Timestamp,
-    soak: Value,
+    soak: SoakProof,
+    sites: Vec<KnownSite>,
+    posture: Option<Reading>,
 }
 
 impl Earlier {
-    /// `None` if the run has not kept what a comparison needs.
-    fn read(plan: Plan, records: &[Record]) -> Option<Self> {
-        let done = |kind: StepKind| {
-            let id = format!("{}.{kind}", plan.node());
-            records.iter().rev().find_map(|record| match &record.event {
-                Event::Outcome { step, ok: true, proof, .. } | Event::Probed { step, proof, .. } if *step == id => {
-                    Some((proof.clone(), record.at))
-                }
-                _ => None,
-            })
-        };
-        let ((baseline, begun), (soak, _)) = (done(StepKind::Baseline)?, done(StepKind::Soak)?);
-        Some(Self { plan, baseline, begun, soak })
+    /// `None` if the run has not come so far on this node.
+    fn read(plan: Plan, records: &[Record]) -> Result<Option<Self>, RunError> {
+        let (run, step) = (plan.id.clone(), format!("{}.{}", plan.node(), StepKind::Baseline));
+        let state = RunState::replay(&plan, records).map_err(|source| RunError::Story { run, source })?;
+        let proofs = state.proof::<Baseline>(plan.node())?.zip(state.proof::<Soak>(plan.node())?);
+        let Some(((baseline, soak), begun)) = proofs.zip(done_at(records, &step)) else { return Ok(None) };
+        let unreadable = |why| UnreadableProof { step: step.clone(), why };
+        let sites = baseline.evidence(GateName::Routes, |it| it.sites).map_err(unreadable)?.unwrap_or_default();
+        let posture = baseline.evidence(GateName::Posture, |it| it.reading).map_err(unreadable)?;
+        Ok(Some(Self { plan, baseline, begun, soak, sites, posture }))
     }
 }
 
@@ -93,7 +69,7 @@ pub async fn gather_since(
     let mut earlier = Vec::new();
     let cluster = run.cluster_plan()?;
     for (records, plan) in run.records_by_node(&cluster)?.into_iter().zip(cluster.nodes) {
-        earlier.extend(Earlier::read(plan, &records));
+        earlier.extend(Earlier::read(plan, &records)?);
     }
     let records = run.records_of_all()?;
     let ended = records.last().map_or(Timestamp::UNIX_EPOCH, |last| last.record.at);
@@ -145,8 +121,7 @@ pub async fn publish_worse(run: &str, nodes: &[ServerNode], worse: Option<u64>) 
 
 /// Asks for the sites that answered before the run.
 async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
-    let of_node = |one: &Earlier| evidence_of::<Vec<KnownSite>>(&one.baseline, GateName::Routes, "sites");
-    let known = earlier.iter().map(of_node).find(|sites| !sites.is_empty()).unwrap_or_default();
+    let known = earlier.iter().map(|one| one.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
     let mut lost = Vec::new();
     if !known.is_empty() {
         let Ok(client) = site_client(link, doors_of(&known)).await else { return };
@@ -166,15 +141,15 @@ async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
 
 async fn add_workloads(api: &Api, earlier: &[Earlier], since: &mut Since) {
     // Only a server lists the workloads of the whole cluster.
-    let before = earlier.iter().find(|one| one.baseline.get("counted").is_some());
-    let before = before.and_then(|one| part_of::<Vec<Workload>>(&one.baseline, "workloads"));
+    let before = earlier.iter().find(|one| one.baseline.counted.is_some());
+    let before = before.and_then(|one| one.baseline.workloads.as_ref());
     if let (Some(before), Ok(now)) = (before, api.workloads().await) {
-        since.lost_workloads = Some(find_worse(false, &before, &now));
+        since.lost_workloads = Some(find_worse(false, before, &now));
     }
 }
 
 async fn add_services(api: &Api, earlier: &[Earlier], since: &mut Since, notes: &mut Vec<String>) {
-    let readings = earlier.iter().map(|one| (one, evidence_of::<Reading>(&one.baseline, GateName::Posture, "reading")));
+    let readings = earlier.iter().filter_map(|one| Some((one, one.posture.as_ref()?)));
     let Some((first, before)) = readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(one, _)| one.begun)
     else {
         return;
@@ -183,16 +158,15 @@ async fn add_services(api: &Api, earlier: &[Earlier], since: &mut Since, notes: 
     let now = api.add_on_services().await;
     notes.extend(now.is_none().then(|| "the Services of the add-ons".to_owned()));
     since.wider_services =
-        compare_services(&before, now.as_ref(), &accepted).going_back().map(|it| it.says.clone()).collect();
+        compare_services(before, now.as_ref(), &accepted).going_back().map(|it| it.says.clone()).collect();
 }
 
 async fn add_pods(api: &Api, earlier: &[Earlier], passed: Span, since: &mut Since) {
     let mut restarted = Vec::new();
     for one in earlier {
-        let seen = |proof| part_of::<Vec<PodLife>>(proof, "pods");
-        let Some((before, after)) = seen(&one.baseline).zip(seen(&one.soak)) else { continue };
+        let (Some(before), Some(after)) = (&one.baseline.pods, &one.soak.pods) else { continue };
         let Ok(now) = api.pod_lives(one.plan.node()).await else { return };
-        restarted.extend(restarts_since((&before, one.begun), &after, (&now, passed)));
+        restarted.extend(restarts_since((before, one.begun), after, (&now, passed)));
     }
     since.pod_restarts = Some(restarted);
 }
@@ -200,10 +174,9 @@ async fn add_pods(api: &Api, earlier: &[Earlier], passed: Span, since: &mut Sinc
 async fn add_latencies(api: &Api, server: &ServerNode, earlier: &[Earlier], since: &mut Since) {
     // Each server counts for itself.
     let Some(one) = earlier.iter().find(|one| one.plan.node() == server.name) else { return };
-    let counted = |proof| part_of::<Counted>(proof, "counted");
-    let (before, after) = (counted(&one.baseline), counted(&one.soak));
-    if let (Some(before), Some(after), Ok(metrics)) = (before, after, api.metrics().await) {
-        since.latencies = Some(before.compare_latencies(&after, &Counted::parse(&metrics)));
+
+    if let (Some(before), Some(after), Ok(metrics)) = (&one.baseline.counted, &one.soak.counted, api.metrics().await) {
+        since.latencies = Some(before.compare_latencies(after, &Counted::parse(&metrics)));
     }
 }
 
@@ -223,10 +196,10 @@ async fn add_nodes(
             Ok(answer) => answer,
             Err(error) => return notes.push(error.to_string()),
         };
-        let count = life.since(part_of(&one.soak, "k3s").as_ref());
+        let count = life.since(one.soak.k3s.as_ref());
         restarts.extend((count > 0).then(|| K3sRestarts { node: node.clone(), count }));
-        if let Some(known) = part_of::<BTreeSet<String>>(&one.baseline, "known-errors") {
-            let new = new_errors(&log, &known, None).into_iter();
+        if let Some(known) = &one.baseline.known_errors {
+            let new = new_errors(&log, known, None).into_iter();
             errors.extend(new.map(|new| NewErrorSince { node: node.clone(), kind: new.kind, count: new.count }));
         }
     }
@@ -246,21 +219,7 @@ async fn ask_node(
     let (unit, data_dir) = (touched.unit.clone(), touched.data_dir.clone());
     let log = link.recent_log(&unit, &data_dir, passed).await?;
     match link.call(&Request::Observe { unit, data_dir, digest: false }, what, OBSERVE, |_| {}).await? {
-        Reply::Observation(seen) => Ok((K3sLife::of(&seen), log)),
+        Reply::Observation(seen) => Ok((K3sLife { boot: seen.boot_id, restarts: seen.restarts }, log)),
         _ => Err(confused()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_restarts_after_the_run_count() {
-        let life = |boot: &str, restarts| K3sLife { boot: boot.into(), restarts };
-        assert_eq!(life("b", 3).since(Some(&life("b", 1))), 2);
-        assert_eq!(life("b", 1).since(Some(&life("b", 3))), 1, "somebody has started it by hand meanwhile");
-        assert_eq!(life("c", 1).since(Some(&life("b", 1))), 1, "the machine has booted");
-        assert_eq!(life("b", 2).since(None), 2);
     }
 }

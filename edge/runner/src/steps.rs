@@ -1,24 +1,125 @@
 //! Takes each step of a plan: through the helper on the node, or in the coordinator itself.
 
-pub(crate) mod absence;
+use belay_engine::{Fault, Finding, ProbeState};
+use belay_plan::{Step, StepKind};
+use belay_steps::{CoordinatorStep, StepType};
+use belay_wire::{Reply, StepProbe, Way};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::records::book::Book;
+use crate::records::step_error::Taken;
+use crate::session::{Session, link_fault};
+use crate::steps::on_node::{node_request, take_on_node, unexpected_reply};
+
+mod absence;
+mod arm_guard;
 pub(crate) mod baseline;
-pub(crate) mod bring_backup;
-pub(crate) mod copy_backup;
-pub(crate) mod disturbed;
-pub(crate) mod drain;
+mod bring_backup;
+mod copy_backup;
+mod disturbed;
+mod drain;
 mod encrypt_backup;
-pub(crate) mod gate;
+mod gate;
 mod helm;
-pub(crate) mod hooks;
-pub(crate) mod images;
-pub(crate) mod kured;
-pub(crate) mod move_dns;
-pub(crate) mod node_events;
+mod hooks;
+mod images;
+mod kured;
+mod move_dns;
 pub(crate) mod on_clone;
-pub(crate) mod quorum;
+mod on_node;
+mod quorum;
 mod reboot;
-pub(crate) mod receive_backup;
-pub(crate) mod spare_pods;
+mod receive_backup;
+mod spare_pods;
+mod start;
+mod stop;
 mod storage;
-pub(crate) mod take;
-pub(crate) mod vitals;
+mod vitals;
+mod wait;
+
+/// The work of a step in the coordinator. `belay-steps` declares when the step applies, and its request, proof and undo.
+trait Take: StepType {
+    /// Whether the node's word does not finish the step. A resume then takes all of it again.
+    const ENDS_HERE: bool = false;
+
+    /// The journal has the intent already.
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Self::Proof>;
+
+    /// What the coordinator has yet to do, although the node has done its part.
+    fn missing_here(_: &Session) -> Option<&'static str> {
+        None
+    }
+
+    /// Removes what the step may have left, and returns notes for the journal. The end of every run calls it, also if the
+    /// step has not begun, and again after a kill.
+    async fn clean_up(_: &mut Session, _: &Book) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+macro_rules! coordinator_steps {
+    ($($kind:ident)*) => {
+        /// Takes one step, and returns its proof for the journal.
+        pub async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Value> {
+            // While K3s is down, no time is left for questions.
+            if !book.state().may_be_down(book.plan()) {
+                session.read_load().await;
+            }
+            let taken = match step.kind.in_coordinator() {
+                $(Some(CoordinatorStep::$kind) => take_boxed(|| belay_steps::$kind::take(session, step, book)).await,)*
+                None => take_on_node(session, step, book).await,
+            };
+            // The user's checks must not be asked while K3s is down.
+            session.own_checks = None;
+            taken
+        }
+
+        /// Gets the proof of a step that the node has found done.
+        pub async fn confirm(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Value> {
+            match step.kind {
+                $(StepKind::$kind if belay_steps::$kind::ENDS_HERE => take(session, step, book).await,)*
+                _ => take_on_node(session, step, book).await,
+            }
+        }
+
+        fn missing_here(session: &Session, kind: StepKind) -> Option<&'static str> {
+            match kind.in_coordinator()? {
+                $(CoordinatorStep::$kind => belay_steps::$kind::missing_here(session),)*
+            }
+        }
+
+        pub async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
+            [$(belay_steps::$kind::clean_up(session, book).await),*].concat()
+        }
+    };
+}
+
+// They clean up in this order. CoreDNS may have no other node to return to, so the cordon ends first. kured may reboot a
+// node as soon as it has its lock, so that comes last.
+coordinator_steps! {
+    Drain SparePods ArmGuard Hooks
+    ReceiveBackup Stage Images ProveBackup BootBackup CopyBackup Storage Baseline Update Quorum Stop Start Reboot Gate Soak Stay
+    Kured
+}
+
+/// An unoptimised caller would have room for the futures of all steps on its stack.
+async fn take_boxed<P: Serialize, F: Future<Output = Taken<P>>>(take: impl FnOnce() -> F) -> Taken<Value> {
+    Ok(json!(Box::pin(take()).await?))
+}
+
+/// Finds out whether a step was done whose outcome is unknown. This changes nothing.
+pub async fn probe(session: &mut Session, step: &Step) -> Result<Finding, Fault> {
+    let Some(op) = node_request(session, step, 0) else {
+        return Ok((ProbeState::NotDone, Value::Null, "asking again is harmless".to_owned()));
+    };
+    match session.request_step(step, Way::Probe, op, |_| {}).await.map_err(|error| link_fault(&error))? {
+        Reply::Probe(StepProbe::Done { proof }) => Ok(match missing_here(session, step.kind) {
+            Some(what) => (ProbeState::Partial, Value::Null, what.to_owned()),
+            None => (ProbeState::Done, proof, "the effect is there".to_owned()),
+        }),
+        Reply::Probe(StepProbe::NotDone) => Ok((ProbeState::NotDone, Value::Null, "nothing of it is there".to_owned())),
+        Reply::Probe(StepProbe::Partial { what }) => Ok((ProbeState::Partial, Value::Null, what)),
+        other => Err(unexpected_reply(session, step, &other)),
+    }
+}

@@ -112,3 +112,20 @@ fn every_run_of_a_released_version_can_be_read() {
     };
     assert_eq!((version("facts").as_str(), version("facts-after").as_str()), ("v1.35.4+k3s1", "v1.36.3+k3s1"));
 }
+
+#[test]
+fn the_gates_can_read_the_proofs_of_every_released_version() {
+    for commit in ["6c6a90c", "6013cfd3", "eb1d5733"] {
+        let (samples, mut soaks) = (format!("{}/tests/samples/{commit}", env!("CARGO_MANIFEST_DIR")), 0);
+        for dir in StateDir::new(samples).runs().unwrap() {
+            let states = dir.states().unwrap();
+            for plan in &dir.cluster_plan().unwrap().nodes {
+                let state = &states[plan.node()];
+                belay_engine::Proofs::read(plan, state, &[]).unwrap();
+                state.proof::<belay_steps::ProveBackup>(plan.node()).unwrap();
+                soaks += usize::from(state.proof::<belay_steps::Soak>(plan.node()).unwrap().is_some());
+            }
+        }
+        assert!(soaks > 0, "{commit}");
+    }
+}

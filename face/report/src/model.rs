@@ -32,8 +32,8 @@ mod turn;
 mod unmeasured;
 
 pub use api::{ApiGap, Direction, OutageReport, PortReport};
+pub use belay_steps::Disturbed;
 pub use client_gap::ClientGap;
-pub use disturbed::Disturbed;
 pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};

@@ -1,5 +1,5 @@
 use belay_facts::Span;
-use belay_steps::{Show, StepKind};
+use belay_steps::{Show, StepKind, stored};
 use serde_json::Value;
 
 use crate::quantity::short_digest;
@@ -10,7 +10,7 @@ use crate::{count, duration, size};
 #[must_use]
 pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
     let parts = kind.declaration().shows.iter().map(|shown| {
-        let value = proof.get(shown.field)?;
+        let value = stored::shown(shown, proof)?;
         let words = match shown.show {
             Show::Text => value.as_str().map(str::to_owned),
             Show::Number => value.as_u64().map(|number| number.to_string()),
@@ -18,8 +18,7 @@ pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
             Show::Bytes => value.as_u64().map(size),
             Show::SomeBytes => value.as_u64().filter(|bytes| *bytes > 0).map(size),
             Show::Span => value.as_str().and_then(|text| text.parse::<Span>().ok()).map(duration),
-            // An empty list of a datastore that could not be read says nothing.
-            Show::Objects if proof.get("lost-complete") == Some(&Value::Bool(false)) && value.get(0).is_none() => None,
+
             Show::Objects => value.as_array().map(|objects| count(objects.len(), "object", "objects")),
             Show::Leftovers => value.as_array().and_then(|paths| kept_files(paths)),
         };

@@ -2,6 +2,7 @@
 
 use belay_engine::EndState;
 use belay_plan::{Plan, StepKind, USUAL_BOOT};
+use belay_steps::Reboot;
 
 use crate::model::{Report, StepOutcome, StepReport};
 use crate::quantity::planned_duration;
@@ -42,7 +43,7 @@ fn step_of(report: &Report, kind: StepKind) -> Option<&StepReport> {
 
 /// What the run of one node has done to its system, such as `updated and rebooted`.
 pub(crate) fn what_was_done(report: &Report) -> &'static str {
-    let has_rebooted = step_of(report, StepKind::Reboot).and_then(|step| step.proof()?.get("boot-id")).is_some();
+    let has_rebooted = report.steps.iter().find_map(|step| step.proof_of::<Reboot>()?.boot_id).is_some();
     match (step_of(report, StepKind::Update).map(|step| step.state == StepOutcome::Done), has_rebooted) {
         (Some(true), true) => "updated and rebooted",
         (Some(true), false) => "updated without a reboot",

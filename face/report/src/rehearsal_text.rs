@@ -3,6 +3,7 @@
 use belay_checks::Severity;
 use belay_facts::{Facts, K3sVersion, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
 use belay_plan::{LastDrill, StepKind};
+use belay_steps::Start;
 
 use crate::posture_text::directed;
 use crate::{Mark, Report, Style, date_and_time, duration, size};
@@ -116,7 +117,7 @@ fn add_list(rows: &mut Vec<(&'static str, String)>, label: &'static str, list: &
 /// How long the new version took to start in an upgrade, and in its rehearsal.
 pub(crate) fn both_starts(report: &Report) -> Option<String> {
     let start = report.steps.iter().find(|step| step.kind == Some(StepKind::Start) && !step.back)?;
-    let real: Span = start.proof()?.get("took")?.as_str()?.parse().ok()?;
+    let real = start.proof_of::<Start>()?.took;
     Some(format!(
         "{} was ready after {}, and after {} in the rehearsal.",
         report.to,

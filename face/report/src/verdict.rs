@@ -3,6 +3,8 @@
 use belay_engine::{EndState, Verdict};
 use belay_facts::DatastoreKind;
 use belay_plan::{Goal, Reached, StepKind, WayClass, etcd_restore_commands};
+use belay_steps::{ExchangeRows, Impact, Keep, ProveBackup, Swap};
+use serde::Deserialize as _;
 
 use crate::model::{Report, StepOutcome, StepReport, TurnReport};
 use crate::{count, reboot_text};
@@ -72,8 +74,8 @@ pub(crate) fn not_well_yet(report: &Report) -> Option<String> {
         return Some(format!("not well yet: {first} is still away{others}"));
     }
     let back = report.steps.iter().filter(|step| step.back);
-    let unfinished = back.filter_map(|step| step.proof()?.get("unfinished")?.as_str()).next_back();
-    Some(format!("not well yet: {}", unfinished.or(report.left_open.first().map(|it| it.says.as_str()))?))
+    let unfinished = back.filter_map(|step| Impact::deserialize(step.proof()?).ok()?.unfinished).next_back();
+    Some(format!("not well yet: {}", unfinished.or(report.left_open.first().map(|it| it.says.clone()))?))
 }
 
 /// Completes "the cluster is …" for a run that went back.
@@ -167,8 +169,8 @@ fn next_for_external_datastore(report: &Report) -> Option<String> {
         let is_of_use = matches!(report.state(), Some(EndState::Committed | EndState::NeedsHuman));
         return is_of_use.then(|| format!("if you ever need the backup: {commands}."));
     }
-    let exchange = report.steps.iter().find(|step| step.kind == Some(StepKind::ExchangeRows))?;
-    let table = exchange.proof()?.get("before")?.as_str().filter(|_| report.state() == Some(EndState::Committed))?;
+    let table = report.steps.iter().find_map(StepReport::proof_of::<ExchangeRows>).map(|proof| proof.before);
+    let table = table.filter(|_| report.state() == Some(EndState::Committed))?;
     Some(format!("when all is well, remove the table of the earlier rows: `DROP TABLE {table};`"))
 }
 
@@ -294,7 +296,7 @@ fn repair(report: &Report) -> Vec<String> {
         }
         None => format!("{abandon}other runs can start."),
     });
-    let kept: Vec<&str> = report.steps.iter().filter_map(kept_for_way_back).collect();
+    let kept: Vec<String> = report.steps.iter().filter_map(kept_for_way_back).collect();
     if !kept.is_empty() {
         next.push(format!("keep these until K3s works again: {}.", kept.join(", ")));
     }
@@ -310,13 +312,9 @@ fn backup_to_restore(report: &Report) -> Option<&str> {
 
 /// The path of a file that a step left on the node and that a repair may need: the backup, the stopped copy or the
 /// other binary.
-fn kept_for_way_back(step: &StepReport) -> Option<&str> {
-    let field = match step.kind? {
-        StepKind::ProveBackup | StepKind::Keep => "path",
-        StepKind::Swap => "slot",
-        _ => return None,
-    };
-    step.proof()?.get(field)?.as_str()
+fn kept_for_way_back(step: &StepReport) -> Option<String> {
+    let backup = step.proof_of::<ProveBackup>().map(|proof| proof.receipt.path);
+    backup.or_else(|| Some(step.proof_of::<Keep>()?.path)).or_else(|| Some(step.proof_of::<Swap>()?.slot))
 }
 
 /// Whether K3s was stopped and has not been started successfully since.

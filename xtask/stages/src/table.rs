@@ -142,7 +142,9 @@ fn quick() -> Vec<Stage> {
         "{}; cd lab/bench; go list ./... | grep -v '/tests$' | xargs go test -v -vet=off -count=1",
         in_dist("test", "-v -vet=off -count=1 ./face/...")
     );
-    let format = "cargo fmt --check; gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*";
+    // `cargo fmt` does not find the modules that a macro declares.
+    let format = "cargo fmt --check; rustfmt --check --edition 2024 core/steps/src/*.rs edge/runner/src/gates/*.rs
+        gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*";
     let layers = r#"for task in layers writes; do "$BIN/under-test/xtask" $task; done"#;
     vec![
         Stage::new(Always, "format", Fetch, Check, format),

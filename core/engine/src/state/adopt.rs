@@ -97,7 +97,7 @@ impl RunState {
     pub fn undo_to_adopt(&self, plan: &Plan, released: bool) -> Option<Step> {
         let (reached, _) = self.turn.as_ref()?;
         let way = plan.inverse(*reached);
-        let is_open = |step: &Step| self.proof(&step.id).is_none();
+        let is_open = |step: &Step| !self.is_done(&step.id);
         let start_is_open = released && way.iter().any(|step| step.kind == StepKind::Start && is_open(step));
         let is_undo = |step: &Step| matches!(step.kind, StepKind::PutBack | StepKind::SwapBack);
         way.into_iter().find(is_undo).filter(|step| start_is_open || is_open(step))
@@ -113,12 +113,12 @@ impl RunState {
         let start = way.iter().filter(|step| released && step.kind == StepKind::Start).map(|step| (step, Value::Null));
         let mut events = Vec::new();
         // If a step has used up its attempts, a human must look first, even if the step is done.
-        let is_used_up = |step: &&Step| self.proof(&step.id).is_none() && self.tries(&step.id) >= MAX_TRIES;
+        let is_used_up = |step: &&Step| !self.is_done(&step.id) && self.tries(&step.id) >= MAX_TRIES;
         if way.iter().take_while(|step| step.id != undo.id).chain([undo]).any(|step| is_used_up(&step)) {
             return events;
         }
         for (step, proof) in done.chain([(undo, proof.clone())]).chain(start) {
-            if self.proof(&step.id).is_some() {
+            if self.is_done(&step.id) {
                 continue;
             }
             if *self.step(&step.id) != StepState::Intended {

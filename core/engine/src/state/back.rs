@@ -47,7 +47,7 @@ impl RunState {
     /// an administrator may have done so. The run then counts as `Started`, so that the stopped copy can be put back next.
     /// The steps before `swap-back` count as done, because K3s is stopped.
     pub(super) fn note_if_new_version_ran(&mut self, plan: &Plan, step: &str) {
-        let ran = self.proof(step).and_then(|proof| proof.get("new-ran")?.as_bool()).unwrap_or(false);
+        let ran = self.stored_proof(step).is_some_and(belay_steps::stored::has_new_version_run);
         let is_swap_back = || plan.any_step(step).is_some_and(|step| step.kind == StepKind::SwapBack);
         let Some((reached @ Reached::Stopped, _)) = &mut self.turn else { return };
         if !ran || !is_swap_back() || !plan.has_second_way_back_from(Reached::Started) {

@@ -9,7 +9,7 @@ impl RunState {
     #[must_use]
     pub fn has_stop_ahead(&self, plan: &Plan) -> bool {
         let is_ahead = |step: &Step| match step.kind {
-            StepKind::Stop => self.proof(&step.id).is_none(),
+            StepKind::Stop => !self.is_done(&step.id),
             StepKind::Reboot => !self.has_begun(&step.id),
             _ => false,
         };

@@ -265,7 +265,7 @@ fn play_and_watch(plan: &ClusterPlan, choices: &[u8], mut watch: impl FnMut(&Nod
             for other in &plan.nodes {
                 let state = &states[other.node()];
                 let staged = format!("{}.stage", other.node());
-                assert!(state.proof(&staged).is_some(), "{node} stops while {} is not prepared", other.node());
+                assert!(state.is_done(&staged), "{node} stops while {} is not prepared", other.node());
             }
             let before = plan.order.iter().take_while(|group| !group.nodes.contains(&node));
             for other in before.flat_map(|group| &group.nodes) {
@@ -283,7 +283,7 @@ fn play_and_watch(plan: &ClusterPlan, choices: &[u8], mut watch: impl FnMut(&Nod
         }
         if taken == Some(StepKind::Restore) {
             let servers = plan.nodes.iter().filter(|plan| plan.is_restored_together());
-            let stopped = |other: &Plan| states[other.node()].proof(&format!("{}.stop", other.node())).is_some();
+            let stopped = |other: &Plan| states[other.node()].is_done(&format!("{}.stop", other.node()));
             assert!(servers.into_iter().all(stopped), "{node} gives up its data while another server still serves");
         }
         let down = runs.iter().filter(|run| run.is_down).count();
@@ -332,7 +332,7 @@ fn four_nodes_are_staged_at_a_time() {
         let (_, end) = play_and_watch(&plan, choices, |states| {
             let stages = |(node, state): &(&String, &RunState)| {
                 let step = format!("{node}.stage");
-                state.has_begun(&step) && state.proof(&step).is_none() && state.end().is_none()
+                state.has_begun(&step) && !state.is_done(&step) && state.end().is_none()
             };
             most = most.max(states.iter().filter(stages).count());
         });
@@ -348,7 +348,7 @@ fn four_nodes_are_staged_at_a_time() {
 fn a_turn_is_near_when_the_agent_before_has_started_and_never_after_a_server() {
     let plan = made();
     play_and_watch(&plan, &[], |states| {
-        let has_started = |node: &str| states[node].proof(&format!("{node}.start")).is_some();
+        let has_started = |node: &str| states[node].is_done(&format!("{node}.start"));
         let near = ["n1", "a1", "a2", "a3"].map(|node| is_turn_near(&plan, states, node));
         assert_eq!(near, [false, false, has_started("a1"), has_started("a2")]);
     });
@@ -386,7 +386,7 @@ proptest! {
         let plan = made_reboot();
         let (states, _) = play(&plan, &choices);
         for (node, state) in &states {
-            let is_done = |step| state.proof(&format!("{node}.{step}")).is_some();
+            let is_done = |step| state.is_done(&format!("{node}.{step}"));
             let wanted = match (is_done("reboot"), is_done("gate")) {
                 (false, _) => EndState::Unchanged,
                 (true, false) => EndState::NeedsHuman,

@@ -9,6 +9,7 @@
 )]
 
 mod cluster;
+mod expectation;
 mod model;
 mod protocol;
 mod put_back_elsewhere;

@@ -52,7 +52,7 @@ impl<'a> OpenRun<'a> {
             assert!(!matches!(event, Event::Probed { state: ProbeState::NotDone, .. }));
             self.record(event);
         }
-        (turns, self.state.proof(&undo.id).and_then(|proof| proof.get("lost").cloned()))
+        (turns, self.state.stored_proof(&undo.id).and_then(|proof| proof.get("lost").cloned()))
     }
 }
 

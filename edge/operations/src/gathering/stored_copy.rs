@@ -2,9 +2,10 @@
 
 use belay_engine::{ClusterEnd, EndState};
 use belay_facts::{BackupOrigin, BackupReason, CopyKind, Digest, KnownBackup, Retention, choose_backups};
-use belay_plan::{GoingBack, StepKind};
+use belay_plan::GoingBack;
 use belay_report::date_and_time;
 use belay_runner::{Identities, StoredCopy};
+use belay_steps::Backup;
 
 use crate::context::Context;
 use crate::error::Error;
@@ -121,8 +122,8 @@ fn read_identities(file: &std::path::Path) -> Result<Identities, Error> {
 /// The digests of the manifests of the backups that a run has made, one for each server.
 fn journalled_manifests(context: &Context, run: &str) -> Vec<Digest> {
     let states = context.state.find(Some(run)).and_then(|dir| dir.states()).unwrap_or_default();
-    let proofs = states.iter().filter_map(|(node, state)| state.proof(&format!("{node}.{}", StepKind::Backup)));
-    proofs.filter_map(|proof| proof.get("manifest")?.as_str()?.parse().ok()).collect()
+    // The proofs of Belay 0.1 have no manifest.
+    states.iter().filter_map(|(node, state)| Some(state.proof::<Backup>(node).ok()??.manifest)).collect()
 }
 
 /// Finds the binary that a run has left on each of these nodes.

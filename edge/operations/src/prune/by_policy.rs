@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use belay_engine::{EndState, RunState};
 use belay_facts::{BackupOrigin, BackupReason, Destination, K3sVersion, KnownBackup, Retention, choose_backups};
-use belay_plan::{Goal, Plan, StepKind};
+use belay_plan::{Goal, Plan};
 use belay_runner::{RunDir, folder_of_copies, name_of_copy};
-use serde::Deserialize as _;
+use belay_steps::ProveBackup;
 
 use super::{Item, cached_files};
 use crate::context::Context;
@@ -169,15 +169,15 @@ impl NodeRun {
     }
 
     fn backup(&self, is_pinned: bool) -> Option<KnownBackup> {
-        let receipt = self.state.proof(&format!("{}.{}", self.plan.node(), StepKind::ProveBackup))?;
-        let order = receipt.get("taken-at-unix")?.as_u64()?;
+        let receipt = self.state.proof::<ProveBackup>(self.plan.node()).ok()??.receipt;
+        let order = receipt.taken_at_unix;
         let by_plan = || BackupOrigin {
             reason: self.plan.backup_reason(),
             cluster: self.plan.cluster.id.clone(),
             order,
             unconfirmed: false,
         };
-        let origin = receipt.get("origin").and_then(|it| BackupOrigin::deserialize(it).ok()).unwrap_or_else(by_plan);
+        let origin = receipt.origin.unwrap_or_else(by_plan);
         Some(KnownBackup {
             run: self.plan.id.clone(),
             taken_at: jiff::Timestamp::from_second(order.cast_signed()).ok()?,

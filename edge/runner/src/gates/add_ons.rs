@@ -9,17 +9,15 @@ use belay_cluster::{ClusterError, Rollout};
 use belay_engine::{LeftOpen, OpenKind};
 use belay_facts::{AddOn, ImageName, Workload};
 use belay_plan::{CHART_JOBS, DNS_DEPLOYMENT, Replaced};
+use belay_steps::{Evidence, Unsettled};
 use belay_vitals::full_name;
 use serde_json::json;
 
-use super::unsettled::Unsettled;
 use super::{Answer, Expectation, charts, servers};
 use crate::session::Session;
 
 /// How long the gate waits for an add-on that may stay as it is.
 const BEGINS_WITHIN: Duration = Duration::from_secs(60);
-/// The field of the evidence that names an add-on which did not arrive.
-pub(super) const STAYS: &str = "add-on";
 
 /// An add-on whose workload does not have the expected image.
 struct Missing {
@@ -28,20 +26,19 @@ struct Missing {
     runs: ImageName,
 }
 
+/// For an earlier version it asks this gate and `charts` as one, because each may have to wait for the other.
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
-    judge(session, expected).await.unwrap_or_else(Answer::not_yet)
-}
-
-/// Asks this gate and `charts` as one, because each may have to wait for the other.
-pub async fn ask_with_charts(session: &mut Session, expected: &Expectation) -> Answer {
+    if !expected.is_earlier {
+        return judge(session, expected).await.unwrap_or_else(Answer::not_yet);
+    }
     let of_charts = match charts::ask(session, expected).await {
-        Answer::Yes { evidence, .. } => LeftOpen::listed_in(&evidence),
+        Answer::Yes { evidence, .. } => Evidence::shown_in(&evidence).left_open,
         waits => return waits,
     };
-    match ask(session, expected).await {
+    match judge(session, expected).await.unwrap_or_else(Answer::not_yet) {
         Answer::Yes { says, evidence } => Answer::yes_except(
             &says,
-            &[LeftOpen::listed_in(&evidence), of_charts].map(Option::unwrap_or_default).concat(),
+            &[Evidence::shown_in(&evidence).left_open, of_charts].map(Option::unwrap_or_default).concat(),
         ),
         waits => waits,
     }
@@ -88,7 +85,8 @@ fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: 
     // With a third image the add-on was replaced, though not as the release's list says.
     let stays = |it: &&Missing| it.runs.tag() == tag_of(&it.add_on.from) && !may_stay(it.add_on.name());
     if let Some(it) = due().filter(runs).find(stays) {
-        return Answer::NotYet { says: it.left_open().says, evidence: json!({ STAYS: it.add_on.name() }) };
+        let evidence = Evidence { add_on: Some(it.add_on.name().to_owned()), ..Evidence::default() };
+        return Answer::NotYet { says: it.left_open().says, evidence: json!(evidence) };
     }
     if let Some(it) = due().next().filter(|_| !is_late) {
         return Answer::Working { says: format!("K3s has not replaced {}", it.add_on.workload), late: false };
@@ -181,11 +179,11 @@ mod tests {
             [Missing { add_on, runs: ImageName::parse(runs).unwrap() }]
         };
         let open = |answer| match answer {
-            Answer::Yes { evidence, .. } => LeftOpen::listed_in(&evidence).unwrap().remove(0).says,
+            Answer::Yes { evidence, .. } => Evidence::shown_in(&evidence).left_open.unwrap().remove(0).says,
             _ => panic!("no yes"),
         };
         assert!(
-            matches!(judge_missing(&traefik("t:1"), |_| false, true, true), Answer::NotYet { evidence, .. } if evidence[STAYS] == "traefik")
+            matches!(judge_missing(&traefik("t:1"), |_| false, true, true), Answer::NotYet { evidence, .. } if evidence["add-on"] == "traefik")
         );
         assert!(matches!(judge_missing(&traefik("t:1"), |_| true, true, false), Answer::Working { late: false, .. }));
         assert_eq!(open(judge_missing(&traefik("t:1"), |name| name == "traefik", true, true)), "traefik runs 1, not 2");

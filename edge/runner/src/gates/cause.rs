@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
 use belay_plan::{ADD_ON_STAYS, GateName, Step};
+use belay_steps::Evidence;
 use belay_vitals::Stuck;
 
 use super::Expectation;
@@ -32,9 +33,9 @@ pub async fn record_failed_gate(
     let (unit, containerd) = session.last_log_lines(5).await;
     let stop = if answer.says.ends_with(['.', '!', '?']) { "" } else { "." };
     let mut message = format!("gate {}: {}{stop}", answer.name, answer.says);
-    let no_lease = answer.evidence.get("lease-renewed").is_some_and(|renewed| renewed == false);
+    let evidence = Evidence::shown_in(&answer.evidence);
     if answer.name == Kubelet
-        && no_lease
+        && evidence.lease_renewed == Some(false)
         && let Some(line) = containerd.last()
     {
         message.push_str(&format!(" The last line of containerd's log: {}", shorten(line)));
@@ -49,17 +50,17 @@ pub async fn record_failed_gate(
     }
     let hint = match (answer.name, stuck) {
         (_, Some((pod, why))) => Some(why.advice(&pod)),
-        (Charts | AddOns, None) => {
-            answer.evidence.get(super::add_ons::STAYS).and_then(|name| name.as_str()).map(|name| {
-                let mend = if answer.name == Charts {
-                    "choose another release, mend your values for the chart"
-                } else {
-                    "remove what sets its image"
-                };
-                format!("{mend}, or go on without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
-            })
+        (Charts | AddOns, None) => evidence.add_on.map(|name| {
+            let mend = if answer.name == Charts {
+                "choose another release, mend your values for the chart"
+            } else {
+                "remove what sets its image"
+            };
+            format!("{mend}, or go on without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
+        }),
+        (GateName::Posture, None) => {
+            evidence.posture.map(|it| format!("choose another release, or accept the change: {}", it.accept_options()))
         }
-        (GateName::Posture, None) => super::posture::hint(&answer.evidence),
         (Checks, None) => Some("mend the application, or leave the check out: --skip-check NAME".to_owned()),
         _ => None,
     };

@@ -9,19 +9,18 @@
 use std::time::{Duration, Instant};
 
 use belay_cluster::{Api, ChartState, ClusterError};
-use belay_engine::{Event, LeftOpen, OpenKind};
+use belay_engine::{LeftOpen, OpenKind};
 use belay_facts::{ChartJob, NodeFacts};
+use belay_steps::Evidence;
 use serde_json::json;
 
-use super::add_ons::STAYS;
+use self::standing::{Seen, Standing};
 use super::cause::shorten;
 use super::{Answer, Expectation, servers};
 use crate::records::book::Book;
 use crate::session::Session;
 
 mod standing;
-
-use standing::{Seen, Standing};
 
 /// How long the API may take to send the log of a job.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
@@ -66,10 +65,9 @@ async fn ask_cluster(session: &mut Session, expected: &Expectation) -> Result<An
             Standing::Wrong(says) => (says, true),
         };
         if is_fault && !may_fail && !expected.lets_stay(add_on_of(job)) {
-            return Ok(Answer::No {
-                says,
-                evidence: json!({ "before": seen.before, "now": seen.jobs, STAYS: add_on_of(job) }),
-            });
+            let details = json!({ "before": seen.before, "now": seen.jobs });
+            let evidence = Evidence { add_on: Some(add_on_of(job).to_owned()), details, ..Evidence::default() };
+            return Ok(Answer::No { says, evidence: json!(evidence) });
         }
         let what = if seen.is_of_k3s(job) { OpenKind::AddOn } else { OpenKind::Chart };
         let next = format!("read the log of that job: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
@@ -123,12 +121,12 @@ fn add_on_of(job: &str) -> &str {
 pub(super) async fn repeat_skipped_job(session: &mut Session, book: &mut Book) {
     let Some(chart) = session.cluster.since_start.to_repeat.take() else { return };
     let says = format!("{}. Belay deletes the job, and so has K3s run it again", standing::describe_skipped(&chart));
-    if book.record(Event::Note { says }).is_err() || book.journal_error().is_some() {
+    if book.note(says).is_err() || book.journal_error().is_some() {
         return;
     }
     session.cluster.since_start.note_repeat(&chart, Instant::now());
     if let Err(error) = async { session.cluster.api().await?.delete_ended_job(&chart).await }.await {
         // An error of the journal comes again with the next record.
-        let _ = book.record(Event::Note { says: error.to_string() });
+        let _ = book.note(error.to_string());
     }
 }

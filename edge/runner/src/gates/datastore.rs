@@ -1,11 +1,11 @@
 use belay_facts::{DatastoreKind, EtcdFacts};
 use serde_json::json;
 
-use super::Answer;
+use super::{Answer, Expectation};
 use crate::session::Session;
 
 /// Can the API read back what it has written, and is etcd healthy?
-pub async fn ask(session: &mut Session) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     let etcd = match session.helper.target.datastore {
         DatastoreKind::Etcd => match session.observe().await {
             Ok(seen) => match etcd_problem(seen.etcd.as_ref()) {

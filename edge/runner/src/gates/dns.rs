@@ -2,14 +2,14 @@ use belay_facts::Span;
 use belay_wire::{Reply, Request};
 use serde_json::json;
 
-use super::Answer;
+use super::{Answer, Expectation};
 use crate::session::Session;
 
 const TIMEOUT: Span = Span::seconds(3);
 
 /// Does the cluster's DNS answer on the node? The helper asks the address of the service, so this tests kube-proxy as
 /// well.
-pub async fn ask(session: &mut Session) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     let Some((server, name)) = session.dns_question() else { return Answer::not_yet("the cluster has no DNS service") };
     let request = Request::Resolve { server: server.clone(), name: name.clone(), within: TIMEOUT };
     match session.ask_helper(&request, "ask the cluster's DNS", TIMEOUT + Span::seconds(15)).await {

@@ -1,35 +1,25 @@
 //! Waits for the add-ons and the sites after a way back, a rollback or a restore. Neither can fail the step, because no other
 //! version is left to try.
 
-use belay_engine::{Event, Fault, GateAnswer, LeftOpen, OpenKind, Verdict};
+use belay_engine::{GateAnswer, LeftOpen, OpenKind, Verdict};
 use belay_plan::{GateName, Goal, Step};
 use belay_posture::Change;
-use serde_json::{Map, Value, json};
+use belay_steps::{Evidence, Impact};
 
 use super::soak::PROGRESS_LIMIT;
 use super::waiting::Waiting;
 use super::{Expectation, ask_until_settled, ended_invocation, record_failed_gate};
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::Session;
-
-/// The field in the proof that names the add-ons which did not get well.
-const UNFINISHED: &str = "unfinished";
-
-/// Whether the run has left an add-on of the earlier version that is not well.
-pub fn left_add_ons_unwell(book: &Book) -> bool {
-    book.records()
-        .iter()
-        .any(|record| matches!(&record.event, Event::Outcome { proof, .. } if proof.get(UNFINISHED).is_some()))
-}
 
 /// Adds to the proof of the step what has not come back.
 pub async fn wait_for_applications(
     session: &mut Session,
     (step, expected): (&Step, &Expectation),
     book: &mut Book,
-    proof: &mut Map<String, Value>,
-) -> Result<Result<(), Fault>, RunError> {
+    proof: &mut Impact,
+) -> Taken<()> {
     let plan = book.plan();
     let is_planned = |gate| plan.steps().any(|step| step.gates.contains(&gate));
     let has_add_ons = is_planned(GateName::AddOns) || plan.goal == Goal::Restore && plan.has_api();
@@ -37,22 +27,19 @@ pub async fn wait_for_applications(
         [(GateName::AddOns, has_add_ons), (GateName::Routes, expected.goes_back && is_planned(GateName::Routes))];
     let (mut waiting, mut open) = (Waiting::begin(session, PROGRESS_LIMIT), Vec::new());
     for (gate, _) in gates.into_iter().filter(|(_, is_asked)| *is_asked) {
-        let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
-            Ok(answer) => answer,
-            Err(fault) => return Ok(Err(fault)),
-        };
+        let answer = ask_until_settled(session, (step, gate), expected, book, &mut waiting).await?;
         if answer.verdict == Verdict::Yes {
-            open.extend(LeftOpen::listed_in(&answer.evidence).unwrap_or_default());
+            open.extend(Evidence::shown_in(&answer.evidence).left_open.unwrap_or_default());
         } else if ended_invocation(session, step, expected).await.is_some() {
             // The old K3s itself has ended meanwhile, so the step has failed after all.
             let answer = GateAnswer { name: GateName::Invocation, ..answer };
-            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
+            return Err(record_failed_gate(session, (step, expected), answer, book).await?.into());
         } else if gate == GateName::AddOns {
-            proof.insert(UNFINISHED.to_owned(), json!(answer.says));
+            proof.unfinished = Some(answer.says.clone());
             let next = "look at the add-ons: k3s kubectl -n kube-system get pods".to_owned();
             open.push(LeftOpen { what: OpenKind::AddOn, name: LeftOpen::ROLLOUTS.to_owned(), says: answer.says, next });
         } else {
-            book.record(Event::Note { says: format!("the old version is back, but {}", answer.says) })?;
+            book.note(format!("the old version is back, but {}", answer.says))?;
         }
     }
     for Change { control, says, .. } in super::posture::wider_services(session, expected).await {
@@ -61,8 +48,8 @@ pub async fn wait_for_applications(
         open.push(LeftOpen { what: OpenKind::Control, name: control, says, next });
     }
     for LeftOpen { says, .. } in &open {
-        book.record(Event::Note { says: format!("the old version is back, but {says}") })?;
+        book.note(format!("the old version is back, but {says}"))?;
     }
-    proof.extend(has_add_ons.then(|| (LeftOpen::FIELD.to_owned(), json!(open))));
-    Ok(Ok(()))
+    proof.left_open = has_add_ons.then_some(open).or(proof.left_open.take());
+    Ok(())
 }

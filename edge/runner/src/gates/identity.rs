@@ -1,12 +1,12 @@
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::Answer;
+use super::{Answer, Expectation};
 use crate::session::Session;
 
 /// Is it still the same cluster? This gate comes first: after an interrupted restore K3s starts an empty cluster, which
 /// is ready and healthy in every other way.
-pub async fn ask(session: &mut Session) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     let Some(before) = session.cluster.before.cluster.clone() else {
         return Answer::not_yet("the facts before the run name no cluster");
     };

@@ -113,7 +113,7 @@ mod tests {
             posture: None,
             goes_back: false,
             is_earlier: false,
-            unsettled: super::super::Unsettled::default(),
+            unsettled: belay_steps::Unsettled::default(),
             version: "v1.36.3+k3s1".parse().unwrap(),
             start_begun: Some(at(wall)),
             start_begun_since_boot: since_boot,

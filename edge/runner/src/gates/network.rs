@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use belay_cluster::NetworkTarget;
 use belay_facts::Span;
+use belay_steps::Evidence;
 use belay_wire::{Reply, Request};
 use serde_json::json;
 
@@ -28,7 +29,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
             Ok((mut reached, _)) => {
                 reached.extend(kubelets.into_iter().filter(|(_, why)| why.is_none()).map(|(name, _)| name));
                 let says = format!("{} reaches {} of the cluster's addresses", session.node(), reached.len());
-                Answer::Yes { says, evidence: json!({ "reached": reached }) }
+                Answer::Yes { says, evidence: json!(Evidence { reached: Some(reached), ..Evidence::default() }) }
             }
             Err(why) => Answer::not_yet(why),
         };

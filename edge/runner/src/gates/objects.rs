@@ -4,6 +4,7 @@ use belay_facts::Span;
 use belay_rehearsal::{compare, not_restored};
 use serde_json::json;
 
+use super::Expectation;
 use crate::gates::Answer;
 use crate::session::Session;
 use crate::session::clone::Phase;
@@ -14,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 const NAMED: usize = 3;
 
 /// Does the clone serve every object that its old version served? After the way back: is each of them as before?
-pub async fn ask(session: &mut Session) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     let begun = Instant::now();
     let census = match async { session.cluster.api().await?.census().await }.await {
         Ok(census) => census,

@@ -2,12 +2,12 @@ use belay_engine::Peer;
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::Answer;
+use super::{Answer, Expectation};
 use crate::session::Session;
 
 /// Is this server still one of several? A server can come up alone, ready and healthy, in a cluster of its own. Then the
 /// others belong to another cluster of etcd, or other nodes are not heard of any more.
-pub async fn ask(session: &mut Session) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     if !session.has_etcd() {
         return ask_without_etcd(session).await;
     }

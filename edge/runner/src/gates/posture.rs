@@ -1,13 +1,12 @@
 use std::time::Duration;
 
-use belay_posture::{Change, Comparison, compare, compare_services};
-use serde_json::{Value, json};
+use belay_posture::{Change, compare, compare_services};
+use belay_steps::Evidence;
+use serde_json::json;
 
 use super::{Answer, Expectation};
 use crate::session::Session;
 
-/// The field of the evidence that has the reading from before the stop.
-pub(crate) const READING: &str = "reading";
 /// A no needs a second reading after this time, because a port may be open only for a moment.
 const SECOND_LOOK: Duration = Duration::from_secs(1);
 
@@ -21,10 +20,10 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         };
         let Some(before) = &expected.posture else {
             let says = format!("{} settings are noted for the comparison", now.values.len());
-            return Answer::Yes { says, evidence: json!({ READING: now }) };
+            return Answer::Yes { says, evidence: json!(Evidence { reading: Some(now), ..Evidence::default() }) };
         };
         let comparison = compare(before, &now, &expected.accepted);
-        let evidence = json!({ Comparison::FIELD: comparison });
+        let evidence = json!(Evidence { posture: Some(comparison.clone()), ..Evidence::default() });
         match comparison.cause() {
             None => return Answer::Yes { says: format!("Security controls: {}", comparison.summary()), evidence },
             Some(_) if !is_confirmed => is_confirmed = true,
@@ -36,12 +35,6 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         }
         tokio::time::sleep(SECOND_LOOK).await;
     }
-}
-
-/// What to do about a no with this evidence.
-pub(super) fn hint(evidence: &Value) -> Option<String> {
-    let comparison: Comparison = serde_json::from_value(evidence.get(Comparison::FIELD)?.clone()).ok()?;
-    Some(format!("choose another release, or accept the change: {}", comparison.accept_options()))
 }
 
 /// The Services that are exposed more widely than before, and not accepted. This reads little, so the soak asks in every round.

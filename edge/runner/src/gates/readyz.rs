@@ -1,11 +1,11 @@
 use serde_json::json;
 
-use super::Answer;
+use super::{Answer, Expectation};
 use crate::session::Session;
 
 /// Does `/readyz?verbose` of this server say ok? The session asks as the administrator, because K3s refuses anonymous
 /// requests with status 401.
-pub async fn ask(session: &mut Session) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     let api = match session.cluster.api().await {
         Ok(api) => api,
         Err(error) => return Answer::not_yet(error),

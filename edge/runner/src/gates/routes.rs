@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use belay_cluster::{Door, Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
+use belay_steps::{Evidence, KnownSite};
 use serde_json::json;
 
 use super::{Answer, Expectation};
 use crate::session::Session;
 use crate::sites::doors::{nearest_addresses, site_client};
-use crate::sites::watch::KnownSite;
 
 pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     if expected.start_begun.is_none() {
@@ -36,12 +36,12 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
-    let failing: Vec<&WatchedSite> = reports.iter().filter(counts).filter(|site| site.is_worse()).collect();
+    let failing: Vec<WatchedSite> = reports.iter().filter(counts).filter(|site| site.is_worse()).cloned().collect();
     if failing.is_empty() {
         return Answer::Yes { says: format!("{} sites answer as before", expected.sites.len()), evidence: json!({}) };
     }
     let says = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
-    Answer::NotYet { says, evidence: json!({ "lost": failing }) }
+    Answer::NotYet { says, evidence: json!(Evidence { lost: Some(failing), ..Evidence::default() }) }
 }
 
 /// The addresses of the sites that answered at the baseline, and that keep failing for some seconds now.
@@ -78,12 +78,16 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
             0 => "the cluster publishes no site",
             _ => "no site is watched, because no Service of an ingress controller has a web port",
         };
-        return Answer::Yes { says: says.to_owned(), evidence: json!({ "sites": [] }) };
+        return Answer::Yes {
+            says: says.to_owned(),
+            evidence: json!(Evidence { sites: Some(Vec::new()), ..Evidence::default() }),
+        };
     }
     match ask_twice(session, &candidates).await {
         Ok((known, failing)) => {
             let says = describe_baseline(&candidates, &known);
-            let evidence = json!({ "sites": known, "failing": failing, "places": published.places.len() });
+            let details = json!({ "failing": failing, "places": published.places.len() });
+            let evidence = json!(Evidence { sites: Some(known.clone()), details, ..Evidence::default() });
             match session.watch_sites(known).await {
                 Ok(()) => Answer::Yes { says, evidence },
                 Err(error) => Answer::not_yet(error),

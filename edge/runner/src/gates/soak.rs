@@ -6,19 +6,18 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Fault, FaultKind, GateAnswer, LeftOpen, Verdict};
+use belay_engine::{Fault, FaultKind, GateAnswer, LeftOpen, Verdict};
 use belay_facts::Span;
 use belay_plan::{GateName, Step};
 use belay_posture::Comparison;
-use serde_json::{Map, Value, json};
+use belay_steps::{Evidence, Impact, SoakProof};
 
 use super::waiting::Waiting;
 use super::{
-    Answer, Expectation, ask_once, ask_until_settled, connection_lost, ensure_node_stays_up, give_up,
-    record_failed_gate,
+    Answer, Expectation, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up, give_up, record_failed_gate,
 };
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::Session;
 
 /// How long there may be no progress while a gate does not say yes. It is the same time as in the step `gate`.
@@ -28,17 +27,10 @@ const MAX_REFUSALS: u32 = 30;
 
 /// Repeats the gates for the length of the soak, and until the work is done that the new version began. One "no" ends
 /// the soak; one slow answer does not.
-pub async fn soak(
-    session: &mut Session,
-    step: &Step,
-    expected: &Expectation,
-    book: &mut Book,
-) -> Result<Result<Value, Fault>, RunError> {
+pub async fn soak(session: &mut Session, step: &Step, expected: &Expectation, book: &mut Book) -> Taken<SoakProof> {
     let length = step.length.unwrap_or(Span::ZERO);
     let mut expected = expected.clone();
-    if let Err(fault) = all_say_yes(session, step, &expected, book).await? {
-        return Ok(Err(fault));
-    }
+    all_say_yes(session, step, &expected, book).await?;
     // If the node has booted since the start, K3s runs with another invocation ID. From now on that one must run on.
     if expected.invocation.is_none()
         && let Ok(seen) = session.observe().await
@@ -50,16 +42,13 @@ pub async fn soak(
     let mut pending = Pending::default();
     let (mut late_noted, mut refusals) = (false, 0);
     loop {
-        let working = match ask_round(session, (step, began), &expected, book, &mut pending).await? {
-            Ok(working) => working,
-            Err(fault) => return Ok(Err(fault)),
-        };
+        let working = ask_round(session, (step, began), &expected, book, &mut pending).await?;
         if let Some(Working { says, late: true }) = &working
             && !late_noted
         {
             late_noted = true;
             let says = format!("after {} s of soak {says}: look after it", began.elapsed().as_secs());
-            book.record(Event::Note { says })?;
+            book.note(says)?;
         }
         let working = working.filter(|working| !working.late);
         rounds += 1;
@@ -68,28 +57,24 @@ pub async fn soak(
             // The spare pod may have answered for a new CoreDNS that does not, so one more round follows without it.
             match session.retire_spare_dns().await {
                 Ok(false) => {
-                    let mut proof =
-                        Map::from_iter([("rounds".to_owned(), json!(rounds)), ("soaked".to_owned(), json!(passed))]);
-                    proof.extend(pending.left_open.map(|open| (LeftOpen::FIELD.to_owned(), json!(open))));
-                    if expected.is_earlier
-                        && let Err(fault) =
-                            super::wait_for_applications(session, (step, &expected), book, &mut proof).await?
-                    {
-                        return Ok(Err(fault));
+                    let mut impact = Impact { left_open: pending.left_open, ..Impact::default() };
+                    if expected.is_earlier {
+                        super::wait_for_applications(session, (step, &expected), book, &mut impact).await?;
                     }
-                    return add_posture(session, step, &expected, book, proof.into()).await;
+                    impact.posture = compare_posture(session, step, &expected, book).await?;
+                    return Ok(SoakProof { rounds, soaked: passed, impact, ..SoakProof::default() });
                 }
                 Ok(true) => {}
                 Err(_) if refusals < MAX_REFUSALS => refusals += 1,
                 Err(error) => {
                     let message = format!("the new CoreDNS could not be asked alone: {error}");
-                    return Ok(Err(Fault { kind: FaultKind::Inconclusive, message, hint: None }));
+                    return Err(Fault::new(FaultKind::Inconclusive, message).into());
                 }
             }
         }
         if let Some(why) = book.forward_halt_reason() {
             let message = format!("the soak was not finished: {why}");
-            return Ok(Err(Fault { kind: FaultKind::Refused, message, hint: None }));
+            return Err(Fault::refused(message).into());
         }
         let doing = match working {
             Some(working) if passed >= length => format!("soaking: {}", working.says),
@@ -102,31 +87,20 @@ pub async fn soak(
 }
 
 /// Asks the gate `posture` at the end, because K3s may open a port late. It reads too much to be asked in every round.
-async fn add_posture(
+async fn compare_posture(
     session: &mut Session,
     step: &Step,
     expected: &Expectation,
     book: &mut Book,
-    mut proof: Value,
-) -> Result<Result<Value, Fault>, RunError> {
+) -> Taken<Option<Comparison>> {
     if !step.gates.contains(&GateName::Posture) {
-        return Ok(Ok(proof));
+        return Ok(None);
     }
     let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
+    let answer = ask_until_yes(session, (step, GateName::Posture), expected, book, &mut waiting).await?;
     // K3s may have ended while it was read.
-    for gate in [GateName::Posture, GateName::Invocation] {
-        let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
-            Ok(answer) => answer,
-            Err(fault) => return Ok(Err(fault)),
-        };
-        if answer.verdict != Verdict::Yes {
-            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
-        }
-        if let (Some(comparison), Some(proof)) = (answer.evidence.get(Comparison::FIELD), proof.as_object_mut()) {
-            proof.insert(Comparison::FIELD.to_owned(), comparison.clone());
-        }
-    }
-    Ok(Ok(proof))
+    ask_until_yes(session, (step, GateName::Invocation), expected, book, &mut waiting).await?;
+    Ok(Evidence::shown_in(&answer.evidence).posture)
 }
 
 /// Something that the new version has begun and will finish by itself.
@@ -145,23 +119,12 @@ struct Pending {
 }
 
 /// Waits until each gate has said yes once, except the slow ones. The soak runs while it waits for those.
-async fn all_say_yes(
-    session: &mut Session,
-    step: &Step,
-    expected: &Expectation,
-    book: &mut Book,
-) -> Result<Result<(), Fault>, RunError> {
+async fn all_say_yes(session: &mut Session, step: &Step, expected: &Expectation, book: &mut Book) -> Taken<()> {
     let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
     for &gate in step.gates.iter().filter(|gate| !gate.is_slow() && **gate != GateName::Posture) {
-        let answer = match ask_until_settled(session, (step, gate), expected, book, &mut waiting).await {
-            Ok(answer) => answer,
-            Err(fault) => return Ok(Err(fault)),
-        };
-        if answer.verdict != Verdict::Yes {
-            return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
-        }
+        ask_until_yes(session, (step, gate), expected, book, &mut waiting).await?;
     }
-    Ok(Ok(()))
+    Ok(())
 }
 
 /// Asks every gate once. The soak ends if a gate says no, or waits without progress for too long.
@@ -171,15 +134,13 @@ async fn ask_round(
     expected: &Expectation,
     book: &mut Book,
     pending: &mut Pending,
-) -> Result<Result<Option<Working>, Fault>, RunError> {
+) -> Taken<Option<Working>> {
     let mut working = None;
     pending.left_open = None;
     // A private site must not stay open until the end of the soak.
     let is_exposed = !super::posture::wider_services(session, expected).await.is_empty();
     for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
-        if let Err(fault) = session.renew_lease().await {
-            return Ok(Err(fault));
-        }
+        session.renew_lease().await?;
         let answer = ask_once(gate, session, expected).await;
         super::charts::repeat_skipped_job(session, book).await;
         if !matches!(answer, Answer::NotYet { .. })
@@ -190,7 +151,7 @@ async fn ask_round(
         }
         let (verdict, says, evidence) = match answer {
             Answer::Yes { evidence, .. } => {
-                if let Some(open) = LeftOpen::listed_in(&evidence) {
+                if let Some(open) = Evidence::shown_in(&evidence).left_open {
                     pending.left_open.get_or_insert_default().extend(open);
                 }
                 continue;
@@ -199,33 +160,30 @@ async fn ask_round(
                 working = working.filter(|other: &Working| !other.late).or(Some(Working { says, late }));
                 continue;
             }
-            Answer::No { says, evidence } => match ensure_node_stays_up(session, gate).await {
-                Ok(()) => (Verdict::No, says, evidence),
-                Err(fault) => return Ok(Err(fault)),
-            },
+            Answer::No { says, evidence } => {
+                ensure_node_stays_up(session, gate).await?;
+                (Verdict::No, says, evidence)
+            }
             Answer::NotYet { .. } if session.is_connection_lost().await => {
-                return Ok(Err(connection_lost(session, gate)));
+                return Err(connection_lost(session, gate).into());
             }
             Answer::NotYet { says, evidence } => {
                 pending.gates.insert(gate);
                 let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(session, PROGRESS_LIMIT));
-                match give_up(session, gate, waiting, (&says, &evidence)).await {
-                    Ok(Some((verdict, says))) => (verdict, says, evidence),
-                    Ok(None) => {
-                        working = Some(Working { says, late: false });
-                        continue;
-                    }
-                    Err(fault) => return Ok(Err(fault)),
-                }
+                let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? else {
+                    working = Some(Working { says, late: false });
+                    continue;
+                };
+                (verdict, says, evidence)
             }
         };
         let answer = GateAnswer { name: gate, verdict, says, evidence, after: Span::from(began.elapsed()) };
-        return record_failed_gate(session, (step, expected), answer, book).await.map(Err);
+        return Err(record_failed_gate(session, (step, expected), answer, book).await?.into());
     }
     if pending.gates.is_empty() {
         pending.waiting = None;
     }
-    Ok(Ok(working))
+    Ok(working)
 }
 
 /// The gates of one round. `invocation` comes once more at the end, because K3s may have ended while another gate was

@@ -10,10 +10,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use belay_cluster::Probe;
-use belay_engine::{Command, Event, Halt, Permit, Record, RunState};
+use belay_engine::{Command, EndState, Event, Halt, Permit, Proofs, Record, RunState};
 use belay_facts::{Coordinator, Span};
 use belay_journal::JournalError;
 use belay_plan::{Moving, Plan, Step, StepKind};
+use belay_steps::StepType;
+use belay_steps::stored::UnreadableProof;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -257,10 +259,31 @@ impl Book {
         self.fleet.begin_drain(self.plan.node(), moving, ready)
     }
 
-    /// The proofs of a step on all nodes that have taken it.
-    #[must_use]
-    pub fn proofs_of_all_nodes(&self, kind: StepKind) -> Vec<serde_json::Value> {
-        self.fleet.proofs(kind)
+    /// The proof of this node's step on the way forward, if that is done.
+    pub fn proof<S: StepType>(&self) -> Result<Option<S::Proof>, UnreadableProof> {
+        self.state.proof::<S>(self.plan.node())
+    }
+
+    pub fn proofs_for_gates(&self) -> Result<Proofs, UnreadableProof> {
+        self.fleet.read_proofs(&self.plan, &self.state)
+    }
+
+    /// Whether this node has begun that step on the way forward.
+    pub fn has_begun(&self, kind: StepKind) -> bool {
+        self.state.has_begun(&format!("{}.{kind}", self.plan.node()))
+    }
+
+    pub fn has_any_node_done(&self, kind: StepKind) -> bool {
+        self.fleet.has_any_done(kind)
+    }
+
+    /// How the run of this node is about to end, and why.
+    pub fn coming_end(&self) -> Option<(EndState, String)> {
+        if let Command::End { state, why } = self.state.next(&self.plan) { Some((state, why)) } else { None }
+    }
+
+    pub fn note(&mut self, says: String) -> Result<(), RunError> {
+        self.record(Event::Note { says })
     }
 
     /// Whether no node has a step left, and none needs a human.

@@ -21,6 +21,8 @@ pub enum RunError {
     Journal(#[from] JournalError),
     #[error("the records in the journal of run {run} cannot follow each other: {source}")]
     Story { run: String, source: IllegalEvent },
+    #[error("{0}")]
+    Proof(#[from] belay_steps::stored::UnreadableProof),
     #[error("{what} {path}: {source}")]
     File { what: &'static str, path: String, source: std::io::Error },
     #[error("{} is damaged: {source}", path.display())]
@@ -108,7 +110,7 @@ impl RunError {
             Self::Fleeting(_) => Some("install Belay in /usr/local/bin, and keep its state in /var/lib/belay".to_owned()),
             Self::Waited { run, .. } => Some(format!("`belay resume {run}`")),
             Self::Lost { run, .. } => Some(format!("when the node is back: `belay resume {run}`")),
-            Self::Story { .. } | Self::Journal(_) => {
+            Self::Story { .. } | Self::Proof(_) | Self::Journal(_) => {
                 Some("Belay has stopped here; keep the directory of the run and ask for help with it".to_owned())
             }
             _ => None,

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use belay_engine::{
-    Accord, ClusterEnd, Command, EndState, NodeStates, Permit, RunState, WaysBack, cluster_end, has_passed_gates,
-    is_turn_near, must_finish, permit,
+    Accord, ClusterEnd, Command, EndState, NodeStates, Permit, Proofs, RunState, WaysBack, cluster_end,
+    has_passed_gates, is_turn_near, must_finish, permit,
 };
-use belay_plan::{ClusterPlan, Moving, StepKind};
+use belay_plan::{ClusterPlan, Moving, Plan, StepKind};
+use belay_steps::stored::UnreadableProof;
 use tokio::sync::watch;
 
 /// The states of all nodes of one run. Every book adds its own after each record.
@@ -65,9 +66,8 @@ impl Fleet {
         let mut drains = self.drains.lock().unwrap_or_else(PoisonError::into_inner);
         let is_away = |name: &str| states.get(name).is_some_and(|it| it.end().is_none() && !has_passed_gates(name, it));
         drains.retain(|name, _| name != node && is_away(name));
-        let is_drained = |name: &&String| {
-            states.get(*name).is_some_and(|it| it.proof(&format!("{name}.{}", StepKind::Drain)).is_some())
-        };
+        let is_drained =
+            |name: &&String| states.get(*name).is_some_and(|it| it.is_done(&format!("{name}.{}", StepKind::Drain)));
         if let Some(other) =
             states.keys().filter(is_drained).find(|it| *it != node && is_away(it) && !drains.contains_key(*it))
         {
@@ -98,10 +98,14 @@ impl Fleet {
         self.accord.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The proofs of a step on all nodes that have taken it.
-    pub(crate) fn proofs(&self, kind: StepKind) -> Vec<serde_json::Value> {
+    pub(crate) fn read_proofs(&self, plan: &Plan, own: &RunState) -> Result<Proofs, UnreadableProof> {
         let (states, in_order) = (self.lock(), self.plan.order.iter().flat_map(|group| &group.nodes));
-        in_order.filter_map(|node| states.get(node)?.proof(&format!("{node}.{kind}")).cloned()).collect()
+        let all: Vec<_> = in_order.filter_map(|node| Some((node.as_str(), states.get(node)?))).collect();
+        Proofs::read(plan, own, &all)
+    }
+
+    pub(crate) fn has_any_done(&self, kind: StepKind) -> bool {
+        self.lock().iter().any(|(node, state)| state.is_done(&format!("{node}.{kind}")))
     }
 
     pub(crate) fn do_all_end_well(&self) -> bool {

@@ -1,6 +1,7 @@
 use belay_engine::{Event, Record, Verdict};
 use belay_facts::Span;
 use belay_plan::GateName;
+use belay_steps::Evidence;
 
 use crate::records::state_dir::StateDir;
 
@@ -21,7 +22,7 @@ pub fn measured_start(state: &StateDir, cluster: &str) -> Option<Span> {
 fn first_start_time(records: &[Record]) -> Option<Span> {
     records.iter().find_map(|record| match &record.event {
         Event::Gate { answer, .. } if answer.name == GateName::Kubelet && answer.verdict == Verdict::Yes => {
-            serde_json::from_value(answer.evidence.get("up-after")?.clone()).ok()
+            Evidence::shown_in(&answer.evidence).up_after
         }
         _ => None,
     })

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use belay_engine::{EndState, Event, Record};
-use belay_steps::StepKind;
+use belay_steps::{StepKind, stored};
 use serde_json::Value;
 
 /// One record of a node's own journal, reduced to what can be compared with the coordinator's.
@@ -74,45 +74,22 @@ pub fn disagreements(records: &[Record], node: &[NodeAccount]) -> Vec<String> {
     }
     for (record, seq) in records.iter().zip(1..) {
         let Event::Outcome { step, ok: true, proof, .. } = &record.event else { continue };
-        let Some((name, is_exact)) = node_proof_name(step) else { continue };
-        if name == "put-back" && proof.get("abandoned").is_some_and(|path| path == "") {
-            continue; // The run had not exchanged anything yet, so there was nothing to put back, and no record of it.
-        }
-        let proofs: Vec<&Value> = node.iter().filter_map(|account| account.proof.as_ref()?.get(name)).collect();
+        let kind = StepKind::ALL.iter().find(|kind| step.rsplit('.').next() == Some(kind.name()));
+        let Some((&kind, owed)) = kind.and_then(|kind| Some((kind, stored::owed_by_node(*kind, proof)?))) else {
+            continue;
+        };
+        let proofs: Vec<&Value> =
+            node.iter().filter_map(|account| stored::of_node(kind, account.proof.as_ref()?)).collect();
         if proofs.is_empty() {
             found.push(format!(
                 "record {seq} of the coordinator says that {step} was done, and the node has no proof of it"
             ));
-        } else if is_exact && !proof.is_null() && !proofs.contains(&&without_copy(proof)) {
+        } else if !owed.is_null() && !proofs.contains(&&owed) {
             found.push(format!("record {seq} of the coordinator has another proof of {step} than the node"));
         }
     }
     found.extend(end_disagreement(records, node));
     found
-}
-
-/// The name of a step's proof in the node's journal, and whether the coordinator has exactly the same proof. `None` if
-/// the node may have none.
-fn node_proof_name(step: &str) -> Option<(&'static str, bool)> {
-    use StepKind::{ArmGuard, Backup, Commit, PutBack, Release, Restore, Start, SwapBack};
-    let name = step.rsplit('.').next()?;
-    let kind = *StepKind::ALL.iter().find(|kind| kind.name() == name)?;
-    // The node writes no record if a swap back finds nothing to do, and it starts K3s even if its disk takes no record.
-    if matches!(kind, ArmGuard | Commit | Release | Start | SwapBack) {
-        return None;
-    }
-    // The node keeps the list of lost objects in another file, and journals of Belay 0.1 lack a part of a backup's
-    // proof.
-    Some((kind.proof_name()?, !matches!(kind, Backup | Restore | PutBack)))
-}
-
-/// The proof without the field `copy`, in which the coordinator adds where it copied the backup to.
-fn without_copy(proof: &Value) -> Value {
-    let mut proof = proof.clone();
-    if let Some(map) = proof.as_object_mut() {
-        map.remove("copy");
-    }
-    proof
 }
 
 /// What the two journals disagree on about the end of the run.
@@ -192,6 +169,14 @@ mod tests {
     }
 
     #[test]
+fn a_reboot_and_images_that_were_there_need_no_record_of_the_node() {
+let disagreed = |id, proof| disagreements(&step(id, proof), &[]).len();
+assert_eq!(disagreed("n1.reboot", json!({ "says": "n1 is back" })), 0);
+assert_eq!(disagreed("n1.images", json!({ "added": [], "says": "all 2 were there" })), 0);
+assert_eq!(disagreed("n1.images", json!({ "added": ["pause:3"], "says": "1 pulled" })), 1);
+}
+
+#[test]
     fn each_contradiction_is_named() {
         let kept = json!({ "path": "/x", "bytes": 7 });
         let records = step("n1.keep", kept.clone()).to_vec();

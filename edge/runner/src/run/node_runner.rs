@@ -4,32 +4,25 @@
 //! steps, asks the node and its cluster, and waits. It decides nothing itself. `leaving.rs` has the ways to leave a run
 //! open.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use belay_engine::{
-    Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, FaultKind, NodeTale, Record, RunState,
-};
+use belay_engine::{Act, Answer, Circumstances, Command, Driver, Event, Fault, FaultKind, NodeTale, Record, RunState};
 use belay_facts::{Facts, Mutant, mutated};
 use belay_plan::Plan;
 use belay_wire::Op;
+use serde_json::Value;
 
-use crate::gates::left_add_ons_unwell;
 use crate::records::book::{Book, Shared};
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use crate::records::holding::Holding;
 use crate::records::run_dir::RunDir;
+use crate::records::step_error::{StepError, Taken};
 use crate::run::runner::Host;
 use crate::session::{Session, link_fault};
+use crate::steps;
 use crate::steps::baseline::begin_canary_ahead;
-use crate::steps::drain::end_cordon;
-use crate::steps::hooks::end_hooks;
-use crate::steps::kured::end_kured;
-use crate::steps::move_dns::wait_for_own_dns;
-use crate::steps::node_events::tell_of_end;
 use crate::steps::on_clone::take_on_clone;
-use crate::steps::take::{probe_step, take_on_node, take_step};
 
 /// How often a node that waits for others looks whether somebody wants to halt the run.
 const WAIT_FOR_OTHERS: Duration = Duration::from_millis(500);
@@ -38,8 +31,7 @@ const WAIT_FOR_OTHERS: Duration = Duration::from_millis(500);
 pub(super) struct NodeRunner {
     pub(super) book: Book,
     pub(super) session: Session,
-    /// The verified K3s binary in the coordinator's cache.
-    artifact: PathBuf,
+
     driver: Driver,
     /// The act that [`NodeRunner::run`] begins with, if a resume has already asked the driver for it.
     first_act: Option<Act>,
@@ -57,11 +49,11 @@ impl NodeRunner {
     }
 
     /// Begins the run of a node with its first record.
-    pub(super) fn begin(plan: Plan, session: Session, artifact: PathBuf, common: Shared) -> Result<Self, RunError> {
+    pub(super) fn begin(plan: Plan, session: Session, common: Shared) -> Result<Self, RunError> {
         let opened = open_event(&plan);
         let mut book = Book::new(plan, common, session.clock.clone());
         book.record(opened)?;
-        Ok(Self { book, session, artifact, driver: Driver::default(), first_act: None })
+        Ok(Self { book, session, driver: Driver::default(), first_act: None })
     }
 
     /// Resumes the run of a node: raises the node's fence, and takes over what the node did alone meanwhile. `before`
@@ -92,8 +84,8 @@ impl NodeRunner {
             book.record(open_event(plan))?;
         }
         book.record(Event::Resumed { by: current_user(), belay: env!("CARGO_PKG_VERSION").to_owned(), back })?;
-        let artifact = host.artifact.clone();
-        let mut runner = Self { book, session, artifact, driver: Driver::resuming(), first_act: None };
+
+        let mut runner = Self { book, session, driver: Driver::resuming(), first_act: None };
         runner.take_over_from_node().await?;
         // Until here the run has waited only for the disk and the helper, because the API may be away for long.
         let says = format!(
@@ -185,17 +177,18 @@ impl NodeRunner {
                 self.book.begin_step(&step);
                 let began = Instant::now();
                 let result = if self.session.is_on_clone() {
-                    take_on_clone(&mut self.session, &step, &mut self.book, &self.artifact).await?
+                    take_on_clone(&mut self.session, &step, &mut self.book).await
                 } else {
-                    take_step(&mut self.session, &step, &mut self.book, &self.artifact).await?
+                    steps::take(&mut self.session, &step, &mut self.book).await
                 };
+                let result = outcome(result)?;
                 self.book.end_step();
                 Answer::Taken { result: self.blame_node_shutdown(result).await, took: began.elapsed().into() }
             }
-            Act::FindOut(step) => Answer::Found(probe_step(&mut self.session, &step).await),
+            Act::FindOut(step) => Answer::Found(steps::probe(&mut self.session, &step).await),
             Act::Confirm(step) => {
                 let began = Instant::now();
-                let result = take_on_node(&mut self.session, &step, &self.book, &self.artifact).await;
+                let result = outcome(steps::confirm(&mut self.session, &step, &mut self.book).await)?;
                 Answer::Taken { result, took: began.elapsed().into() }
             }
             Act::TellTurn { class, why } => {
@@ -209,7 +202,7 @@ impl NodeRunner {
                 let _ = self.session.note_on_node(&step, Op::StandDown { why }).await;
                 Answer::Done
             }
-            Act::CleanUp => Answer::Notes(self.clean_up().await),
+            Act::CleanUp => Answer::Notes(steps::clean_up(&mut self.session, &self.book).await),
             Act::Measure => Answer::Measured(self.measure().await),
             Act::Reopen { fault, .. } if self.session.is_on_clone() => {
                 return Err(RunError::CloneLost { why: fault.message });
@@ -240,26 +233,6 @@ impl NodeRunner {
         })
     }
 
-    /// Removes what the run has put into the cluster, and tells the hooks its end. Returns notes for the journal.
-    async fn clean_up(&mut self) -> Vec<String> {
-        let (session, book) = (&mut self.session, &self.book);
-        let end = if let Command::End { state, .. } = book.state().next(book.plan()) { Some(state) } else { None };
-        let restored = book.plan().restore.as_ref().map(|source| source.run.as_str());
-        let is_unwell = end == Some(EndState::NeedsHuman) || left_add_ons_unwell(book);
-        // CoreDNS may have no other node to return to, so the cordon ends first.
-        let mut notes = Vec::from_iter(end_cordon(session, book).await);
-        if !is_unwell {
-            notes.extend(wait_for_own_dns(session, book).await);
-        }
-        notes.extend(session.clean_cluster(restored, is_unwell).await);
-        tell_of_end(session, book).await;
-        if let Some(end) = end {
-            notes.extend(end_hooks(session, book, end).await);
-        }
-        notes.extend(end_kured(session, book).await);
-        notes
-    }
-
     /// Asks the node what it did alone. The node must know this coordinator's generation first: its guard or a boot
     /// takes the next higher one, which would otherwise be the same.
     async fn ask_node(&mut self) -> Result<Option<NodeTale>, Fault> {
@@ -267,6 +240,14 @@ impl NodeRunner {
             Err(fault) if fault.kind == FaultKind::Fenced || fault.kind.leaves_outcome_unknown() => Err(fault),
             _ => self.session.node_memory().await.map(|memory| Some(memory.tale)).map_err(|error| link_fault(&error)),
         }
+    }
+}
+
+fn outcome(taken: Taken<Value>) -> Result<Result<Value, Fault>, RunError> {
+    match taken {
+        Ok(proof) => Ok(Ok(proof)),
+        Err(StepError::Failed(fault)) => Ok(Err(fault)),
+        Err(StepError::Left(error)) => Err(error),
     }
 }
 
@@ -281,6 +262,7 @@ async fn open_session(
     let clock = Clock::of_this_machine();
     let mut session =
         Session::open(plan, host.destination.clone(), host.servers.clone(), facts, generation, clock).await?;
+    session.artifact_path.clone_from(&host.artifact);
     session.rehearsing.make_from(host.copy.as_ref());
     session.backup_copy = host.destination.as_ref().and_then(|_| dir.backup_copy(plan));
     Ok(session)

@@ -89,9 +89,8 @@ impl Runner {
         let fleet = Fleet::new(plan.clone());
         let mut nodes = Vec::new();
         for (plan, session) in plan.nodes.into_iter().zip(sessions) {
-            let artifact = host(hosts, &plan)?.artifact.clone();
             let shared = shared(dir, &journal, &plan, nodes.is_empty(), (&sinks, &interrupt, &fleet));
-            nodes.push(NodeRunner::begin(plan, session, artifact, shared)?);
+            nodes.push(NodeRunner::begin(plan, session, shared)?);
         }
         Ok(Self { dir: dir.clone(), fleet, nodes, left: None })
     }

@@ -1,10 +1,11 @@
 use std::net::IpAddr;
 
 use belay_facts::KubeNode;
+use belay_steps::KnownSite;
 
 use super::Session;
 use crate::sites::doors::{doors_of, site_client};
-use crate::sites::watch::{KnownSite, SiteWatch};
+use crate::sites::watch::SiteWatch;
 
 impl Session {
     /// The addresses of this node, as the cluster knew them before the run.

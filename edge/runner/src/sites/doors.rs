@@ -3,9 +3,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use belay_cluster::{Door, Entrance};
 use belay_node::{Link, LinkError};
+use belay_steps::KnownSite;
 
 use super::client::{Reached, SiteClient};
-use super::watch::KnownSite;
 
 /// The ports of load balancers at which these sites are.
 pub fn doors_of(known: &[KnownSite]) -> BTreeSet<String> {

@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use belay_engine::{Site, SiteAnswer, WatchedSite};
 use belay_facts::Span;
-use serde::{Deserialize, Serialize};
+use belay_steps::KnownSite;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -15,22 +15,6 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const PER_SITE: Duration = Duration::from_millis(100);
 /// How many answers count for the median time of a site.
 const MAX_TIMES: usize = 1000;
-
-/// A site that answered before the upgrade.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownSite {
-    pub site: Site,
-    pub answer: SiteAnswer,
-}
-
-impl KnownSite {
-    /// The site with its answer of now, and how long it was away.
-    #[must_use]
-    pub fn with_answer(&self, now: Option<SiteAnswer>, away: Span) -> WatchedSite {
-        let ipv6 = self.site.door.starts_with('[');
-        WatchedSite { url: self.site.url.clone(), ipv6, before: self.answer.clone(), now, away }
-    }
-}
 
 /// Requests sites again and again until it is dropped.
 pub struct SiteWatch {

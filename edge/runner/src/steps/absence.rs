@@ -1,9 +1,9 @@
 //! Asks right before a reboot whether the cluster can do without the pods and the replicas on the node.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::ClusterError;
-use belay_engine::{Fault, FaultKind};
+use belay_engine::{Expectation, Fault};
 use belay_facts::Span;
 use belay_plan::{BUDGET_RULE, LAST_REPLICA_RULE, may_leave};
 
@@ -11,39 +11,31 @@ use crate::facts::host_work::read_reboot_survey;
 use crate::records::book::Book;
 use crate::session::Session;
 use crate::session::short_deadlines::shortened_in_tests;
-use crate::steps::storage::a_few;
+use crate::steps::wait::{Wait, a_few};
 
 const POLL: Duration = Duration::from_secs(3);
+const CURE: &str = "give it healthy replicas on other nodes, as --drain does for pods that can move";
 /// How long a run without a drain waits.
 const USUAL_WAIT: Span = Span::seconds(5 * 60);
 
 pub fn is_accepted(book: &Book, rule: &str) -> bool {
-    let began = book.records().first().map(|record| record.at.to_zoned(jiff::tz::TimeZone::UTC).date());
-    book.plan().accepted.iter().any(|risk| risk.rule == rule && began.is_none_or(|began| began <= risk.until))
+    Expectation::accepted_rules(book.plan(), book.records()).iter().any(|it| it == rule)
 }
 
 /// A failure leaves the node as it is.
 pub async fn wait_until_node_can_go(session: &mut Session, book: &Book) -> Result<(), Fault> {
-    let (begun, within) =
-        (Instant::now(), book.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within));
+    let within = book.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within);
+    let wait = Wait::begin(within, POLL).until_any_halt();
     loop {
         let (waits, rule) = match obstacle(session, book, false).await {
             Ok(None) => return Ok(()),
             Ok(Some((waits, rule))) => (a_few(&waits), Some(rule)),
             Err(error) => (error.to_string(), None),
         };
-        let late = (begun.elapsed() >= within.duration()).then(|| format!("Belay has waited {within}"));
-        if let Some(why) = late.or_else(|| book.halt_reason()) {
-            return Err(Fault {
-                kind: FaultKind::Refused,
-                message: format!("{} was not rebooted, because it waits for {waits}; {why}", session.node()),
-                hint: rule.map(|rule| {
-                    format!("give it healthy replicas on other nodes, as --drain does for pods that can move; or accept the loss: --accept '{rule}=REASON@DATE'")
-                }),
-            });
-        }
-        book.set_activity(&format!("waiting for {waits}"));
-        tokio::time::sleep(POLL).await;
+        wait.pause(book, &format!("waiting for {waits}")).await.map_err(|why| Fault {
+            hint: rule.map(|rule| format!("{CURE}; or accept the loss: --accept '{rule}=REASON@DATE'")),
+            ..Fault::refused(format!("{} was not rebooted, because it waits for {waits}; {why}", session.node()))
+        })?;
     }
 }
 

@@ -8,19 +8,21 @@ use belay_cluster::ClusterError;
 use belay_engine::{Fault, FaultKind, Patience};
 use belay_facts::Workload;
 use belay_plan::{GateName, Plan, Step, StepKind};
+use belay_steps::{Baseline, BaselineProof, Stage, StageProof, Unsettled};
 use belay_vitals::find_worse;
-use serde_json::Value;
 use tokio::task::JoinHandle;
 
 use crate::gates;
-use crate::gates::Expectation;
-use crate::gates::unsettled::Unsettled;
 use crate::gates::workloads::{known_before, list, list_from};
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::Session;
-use crate::steps::disturbed::add_pods;
-use crate::steps::vitals::add_vitals;
+use crate::steps::disturbed::list_pods;
+use crate::steps::gate::expectation;
+use crate::steps::helm::wait_for_helm;
+use crate::steps::images::ensure_images;
+use crate::steps::on_node::take_on_node;
+use crate::steps::{Take, vitals};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const ATTEMPTS: u32 = 5;
@@ -41,57 +43,65 @@ pub async fn begin_canary_ahead(session: &mut Session, plan: &Plan) {
     }
 }
 
-pub async fn take_baseline(
-    session: &mut Session,
-    step: &Step,
-    expected: &Expectation,
-    book: &mut Book,
-) -> Result<Result<Value, Fault>, RunError> {
-    if session.lacks_api() || session.is_member() {
-        // This node was prepared before others were upgraded, so the connection to the API may be from before that. If
-        // the credentials cannot be read now, the gates meet that error.
-        let _ = session.renew_credentials().await;
+impl Take for Stage {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<StageProof> {
+        // The only server goes first, so its canary pod can come up meanwhile. Any other node may wait long for its turn.
+        if !session.lacks_api() && !session.is_member() {
+            begin_canary_ahead(session, book.plan()).await;
+        }
+        take_on_node(session, step, book).await
     }
-    // List them while the gates are asked, because K3s' API server may take a second for a consistent list.
-    let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
-    let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
-    let mut proof = match gates::ask_all(session, step, expected, book).await? {
-        Ok(proof) => proof,
-        Err(fault) => return Ok(Err(fault)),
-    };
-    let workloads = match list_workloads(session, step, book, listing).await {
-        Ok(workloads) => workloads,
-        Err(fault) => return Ok(Err(fault)),
-    };
-    if let Some(map) = proof.as_object_mut() {
-        map.insert("workloads".to_owned(), serde_json::json!(workloads));
+}
+
+impl Take for Baseline {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<BaselineProof> {
+        // The gates must not see a chart half installed.
+        wait_for_helm(session, book).await?;
+        ensure_images(session, book).await?;
+        let expected = expectation(session, step, book, book.proofs_for_gates()?);
+        if session.lacks_api() || session.is_member() {
+            // This node was prepared before others were upgraded, so the connection to the API may be from before that. If
+            // the credentials cannot be read now, the gates meet that error.
+            let _ = session.renew_credentials().await;
+        }
+        // List them while the gates are asked, because K3s' API server may take a second for a consistent list.
+        let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
+        let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
+        Ok(BaselineProof {
+            answers: gates::ask_all(session, step, &expected, book).await?,
+            workloads: Some(list_workloads(session, step, book, listing).await?),
+            unsettled: if session.add_ons.is_some() { Some(read_unsettled(session).await?) } else { None },
+            pods: list_pods(session).await,
+            known_errors: vitals::read_known_errors(session).await,
+            counted: vitals::count(session).await,
+        })
     }
-    if session.add_ons.is_some()
-        && let Some(map) = proof.as_object_mut()
-    {
-        match read_unsettled(session).await {
-            Ok(unsettled) => map.insert("unsettled".to_owned(), serde_json::json!(unsettled)),
-            Err(fault) => return Ok(Err(fault)),
-        };
-    }
-    add_pods(session, &mut proof).await;
-    add_vitals(session, &mut proof).await;
-    Ok(Ok(proof))
 }
 
 /// Without this, the gates would blame the new version for every chart and rollout that has long been stuck.
 async fn read_unsettled(session: &mut Session) -> Result<Unsettled, Fault> {
-    let mut read = Unsettled::read(session).await;
+    let mut read = list_unsettled(session).await;
     for _ in 1..ATTEMPTS {
         if read.is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            read = Unsettled::read(session).await;
+            read = list_unsettled(session).await;
         }
     }
-    read.map_err(|error| Fault {
-        kind: FaultKind::Inconclusive,
-        message: format!("the add-ons could not be read before the stop: {error}"),
-        hint: None,
+    read.map_err(|error| {
+        Fault::new(FaultKind::Inconclusive, format!("the add-ons could not be read before the stop: {error}"))
+    })
+}
+
+async fn list_unsettled(session: &mut Session) -> Result<Unsettled, ClusterError> {
+    let api = session.cluster.api().await?;
+    let (rollouts, charts, activity) = tokio::try_join!(api.rollouts(), api.chart_states(), api.pod_activity())?;
+    // An earlier upgrade may have left one of K3s' own charts behind, and this one must bring it.
+    let is_behind = |chart: &belay_cluster::ChartState| chart.unapplied.is_some() && !chart.is_on_servers;
+    let charts = charts.into_iter().filter(|chart| chart.has_old_job || chart.bad_record.is_some() || is_behind(chart));
+    Ok(Unsettled {
+        rollouts: rollouts.into_iter().map(|rollout| rollout.workload).collect(),
+        charts: charts.map(|chart| chart.name).collect(),
+        pods: activity.stuck.into_keys().collect(),
     })
 }
 
@@ -117,16 +127,17 @@ async fn list_workloads(
             Err(error) => error.clone(),
         };
         if waits.is_empty() || patience.lasting_standstill(now).is_some() {
-            let inconclusive = |error| Fault {
-                kind: FaultKind::Inconclusive,
-                message: format!("the workloads could not be listed before the stop: {error}"),
-                hint: None,
+            let inconclusive = |error| {
+                Fault::new(
+                    FaultKind::Inconclusive,
+                    format!("the workloads could not be listed before the stop: {error}"),
+                )
             };
             return listed.map_err(inconclusive);
         }
         if let Some(why) = book.forward_halt_reason() {
             let message = format!("the run did not wait for the workloads: {why}");
-            return Err(Fault { kind: FaultKind::Refused, message, hint: None });
+            return Err(Fault::refused(message));
         }
         book.set_activity(&format!("waiting for what ran when the plan was made: {waits}"));
         tokio::time::sleep(RETRY_INTERVAL).await;

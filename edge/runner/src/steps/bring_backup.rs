@@ -10,13 +10,17 @@ use std::path::{Component, Path, PathBuf};
 use belay_engine::{Fault, FaultKind};
 use belay_facts::{Digest, Span};
 use belay_journal::durable;
+use belay_plan::Step;
+use belay_steps::{BootBackup, BootProof, CopyProof, ProveBackup, ProvenBackup};
 use belay_wire::BackupReceipt;
-use serde_json::Value;
 
 use crate::records::book::Book;
 use crate::records::file_digest::digest_of;
+use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
+use crate::steps::Take;
 use crate::steps::encrypt_backup::encrypt_backup;
+use crate::steps::on_node::take_on_node;
 
 /// How long one file may take. The largest is the K3s binary, and K3s runs on meanwhile.
 pub(crate) const FILE_TIMEOUT: Span = Span::seconds(1800);
@@ -24,14 +28,48 @@ pub(crate) const FILE_TIMEOUT: Span = Span::seconds(1800);
 const RECEIPT: &str = "receipt.json";
 const MANIFEST: &str = "manifest.json";
 
+impl Take for ProveBackup {
+    const ENDS_HERE: bool = true;
+
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<ProvenBackup> {
+        let mut proof: ProvenBackup = take_on_node(session, step, book).await?;
+        if let Some(to) = session.backup_copy.clone() {
+            proof.copy = Some(bring_backup(session, &proof.receipt, &to, book).await?);
+        }
+        Ok(proof)
+    }
+
+    fn missing_here(session: &Session) -> Option<&'static str> {
+        (!session.backup_copy.as_ref()?.exists())
+            .then_some("the backup is proven on the node, but was not copied off it yet")
+    }
+}
+
+impl Take for BootBackup {
+    const ENDS_HERE: bool = true;
+
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<BootProof> {
+        let proof = take_on_node(session, step, book).await?;
+        if let Some(copy) = session.backup_copy.clone() {
+            renew_receipt(session, &copy).await?;
+        }
+        Ok(proof)
+    }
+
+    fn missing_here(session: &Session) -> Option<&'static str> {
+        (!has_latest_receipt(session.backup_copy.as_ref()?))
+            .then_some("the copy of the backup has the receipt of before")
+    }
+}
+
 /// Copies the proven backup of the run to `to`, and compares every file with the receipt. If there is a complete copy
 /// already, it stays as it is. An unfinished one is made anew.
-pub(crate) async fn bring_backup(
+async fn bring_backup(
     session: &mut Session,
     receipt: &BackupReceipt,
     to: &Path,
     book: &Book,
-) -> Result<Value, Fault> {
+) -> Result<CopyProof, Fault> {
     if !book.plan().encrypt_to.is_empty() {
         return encrypt_backup(session, receipt, (to, None), book).await;
     }
@@ -41,11 +79,11 @@ pub(crate) async fn bring_backup(
         durable::rename(&partial, to).map_err(copy_fault("complete", to))?;
     }
     let bytes: u64 = file_sizes(to).map_err(copy_fault("read", to))?.values().sum();
-    Ok(serde_json::json!({ "path": to.display().to_string(), "bytes": bytes }))
+    Ok(CopyProof { path: to.display().to_string(), bytes, ..CopyProof::default() })
 }
 
 /// Fetches the receipt again after the node has raised its level. An encrypted copy keeps the receipt that it has.
-pub(crate) async fn renew_receipt(session: &mut Session, copy: &Path) -> Result<(), Fault> {
+async fn renew_receipt(session: &mut Session, copy: &Path) -> Result<(), Fault> {
     if copy.is_file() {
         return Ok(());
     }
@@ -57,7 +95,7 @@ pub(crate) async fn renew_receipt(session: &mut Session, copy: &Path) -> Result<
 }
 
 /// Whether the copy has the receipt that the node wrote after it had booted the backup, or cannot get it.
-pub(crate) fn has_latest_receipt(copy: &Path) -> bool {
+fn has_latest_receipt(copy: &Path) -> bool {
     let receipt = std::fs::read(copy.join(RECEIPT)).ok();
     let receipt = receipt.and_then(|json| serde_json::from_slice::<BackupReceipt>(&json).ok());
     copy.is_file() || receipt.is_some_and(|receipt| receipt.level == "boots")
@@ -84,7 +122,7 @@ async fn fetch_and_verify(session: &mut Session, receipt: &BackupReceipt, to: &P
     let digests = digests.map_err(std::io::Error::other).and_then(|read| read).map_err(copy_fault("read", to))?;
     ensure_matches_receipt(receipt, &digests).map_err(|why| {
         let message = format!("the copy of the backup at {} differs from the backup on the node: {why}", to.display());
-        Fault { kind: FaultKind::Failed, message, hint: None }
+        Fault::failed(message)
     })
 }
 
@@ -114,7 +152,7 @@ pub(super) fn ensure_matches_receipt(receipt: &BackupReceipt, copied: &BTreeMap<
 fn path_in_copy(root: &Path, name: &str) -> Result<PathBuf, Fault> {
     if name.is_empty() || !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
         let message = format!("the node names `{name}` as a file of its backup, which leads elsewhere");
-        return Err(Fault { kind: FaultKind::Failed, message, hint: None });
+        return Err(Fault::failed(message));
     }
     let path = root.join(name);
     if let Some(dir) = path.parent() {
@@ -158,10 +196,10 @@ fn copy_fault(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Fault +
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn receipt() -> BackupReceipt {
+    pub fn receipt() -> BackupReceipt {
         BackupReceipt {
             path: "/var/lib/belay/node/backups/r".into(),
             kind: belay_facts::DatastoreKind::Sqlite,

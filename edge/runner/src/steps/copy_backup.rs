@@ -7,43 +7,24 @@ use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use belay_engine::{Fault, FaultKind};
-use belay_facts::{DatastoreKind, Digest};
+use belay_facts::Digest;
 use belay_journal::durable;
 use belay_plan::Step;
-use belay_steps::StepKind;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use belay_steps::{BackupReceipt, CopyBackup, CopyProof, ProveBackup};
 
 use crate::records::book::Book;
 use crate::records::file_digest::digest_of;
 use crate::records::run_dir::{folder_of_copies, name_of_copy};
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::steps::Take;
 use crate::steps::encrypt_backup::encrypt_backup;
 
 /// The files that describe a backup. The receipt does not list them.
 const DESCRIPTIONS: [&str; 2] = ["manifest.json", "receipt.json"];
-
-/// The receipt of a backup, as `prove-backup` wrote it to the journal.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Receipt {
-    path: PathBuf,
-    kind: DatastoreKind,
-    digest: Digest,
-    files: Vec<(String, Digest)>,
-}
-
-/// The proof of the step.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "kebab-case")]
-struct CopyProof {
-    path: PathBuf,
-    files: usize,
-    bytes: u64,
-}
 
 /// Copies a proven backup to `<to>/<folder>/<run>`, with mode 0700 for directories and 0600 for files. Then reads
 /// every file back from the disk and compares it with the receipt.
@@ -51,16 +32,13 @@ struct CopyProof {
 /// `from` is the backup on this machine, if the path in the receipt is one of another machine. An unfinished copy has
 /// another name, and is made anew.
 pub fn copy_and_verify(
-    receipt: &serde_json::Value,
+    receipt: &BackupReceipt,
     from: Option<&Path>,
     to: &Path,
     folder: &Path,
     run: &str,
-) -> Result<serde_json::Value, Fault> {
-    let receipt: Receipt = serde_json::from_value(receipt.clone()).map_err(|error| {
-        copy_fault(FaultKind::Failed, format!("the receipt of the backup could not be read: {error}"))
-    })?;
-    let from = from.unwrap_or(&receipt.path);
+) -> Result<CopyProof, Fault> {
+    let from = from.unwrap_or(Path::new(&receipt.path));
     let parent = to.join(folder);
     let complete = parent.join(run);
     let partial = parent.join(format!("{run}.partial"));
@@ -99,8 +77,7 @@ pub fn copy_and_verify(
     if !complete.exists() {
         durable::rename(&partial, &complete).map_err(|error| failed(&complete, &error))?;
     }
-    serde_json::to_value(CopyProof { path: complete, files: expected.len(), bytes })
-        .map_err(|error| copy_fault(FaultKind::Failed, error.to_string()))
+    Ok(CopyProof { path: complete.display().to_string(), files: Some(expected.len()), bytes, sha256: None })
 }
 
 /// Copies one regular file durably. It refuses a link, because a proven backup has a regular file there.
@@ -128,25 +105,27 @@ fn copy_fault(kind: FaultKind, message: String) -> Fault {
     Fault { kind, message, hint: Some(hint.to_owned()) }
 }
 
-/// Takes the step. The coordinator does it itself, because the directory in the plan is on its machine.
-pub(crate) async fn copy_backup(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
-    let failed = |message: String| Fault { kind: FaultKind::Failed, message, hint: None };
-    let plan = book.plan();
-    let to = plan.backup_to.clone().ok_or_else(|| failed(format!("{} has no directory to copy to", step.id)))?;
-    let receipt = book.state().proof(&format!("{}.{}", step.node, StepKind::ProveBackup)).cloned();
-    let receipt = receipt.ok_or_else(|| failed(format!("{} has no receipt of a backup", step.id)))?;
-    book.set_activity(&format!("copying the backup to {to}"));
-    let (folder, run) = (folder_of_copies(plan), plan.id.clone());
-    // If the node is another machine, the step `prove-backup` has copied the backup to this one.
-    let from = session.backup_copy.clone();
-    if !plan.encrypt_to.is_empty() {
-        let receipt = serde_json::from_value(receipt)
-            .map_err(|error| failed(format!("the receipt of the backup could not be read: {error}")))?;
-        let file = Path::new(&to).join(folder).join(name_of_copy(plan));
-        return encrypt_backup(session, &receipt, (&file, from.as_deref()), book).await;
+/// The coordinator takes it itself, because the directory in the plan is on its machine.
+impl Take for CopyBackup {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<CopyProof> {
+        let failed = |message: String| Fault::failed(message);
+        let plan = book.plan();
+        let to = plan.backup_to.clone().ok_or_else(|| failed(format!("{} has no directory to copy to", step.id)))?;
+        let receipt = book.proof::<ProveBackup>()?.map(|proof| proof.receipt);
+        let receipt = receipt.ok_or_else(|| failed(format!("{} has no receipt of a backup", step.id)))?;
+        book.set_activity(&format!("copying the backup to {to}"));
+        let (folder, run) = (folder_of_copies(plan), plan.id.clone());
+        // If the node is another machine, the step `prove-backup` has copied the backup to this one.
+        let from = session.backup_copy.clone();
+        if !plan.encrypt_to.is_empty() {
+            let file = Path::new(&to).join(folder).join(name_of_copy(plan));
+            return Ok(encrypt_backup(session, &receipt, (&file, from.as_deref()), book).await?);
+        }
+        let copying = move || copy_and_verify(&receipt, from.as_deref(), Path::new(&to), &folder, &run);
+        Ok(tokio::task::spawn_blocking(copying)
+            .await
+            .map_err(|error| failed(format!("the copy was aborted: {error}")))??)
     }
-    let copying = move || copy_and_verify(&receipt, from.as_deref(), Path::new(&to), &folder, &run);
-    tokio::task::spawn_blocking(copying).await.map_err(|error| failed(format!("the copy was aborted: {error}")))?
 }
 
 #[cfg(test)]

@@ -2,27 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use belay_steps::{Baseline, Disturbed, Impact};
 use belay_vitals::PodLife;
-use serde_json::{Value, json};
 
 use crate::records::book::Book;
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::sites::watch::SiteWatch;
 
-/// Adds the pods of the node to the proof of `baseline`. They are only for the report, so a run can do without them.
-pub async fn add_pods(session: &mut Session, proof: &mut Value) {
-    if let (Some(pods), Some(map)) = (list_pods(session).await, proof.as_object_mut()) {
-        map.insert("pods".to_owned(), json!(pods));
+/// Adds what became of the pods and the sites that `baseline` saw. This is only for the report.
+pub async fn add_disturbed(session: &mut Session, book: &Book, impact: &mut Impact) -> Taken<()> {
+    if let Some(before) = book.proof::<Baseline>()?.and_then(|proof| proof.pods) {
+        impact.disturbed = list_pods(session).await.map(|now| disturbed(&before, &now));
     }
-}
-
-/// Adds to the proof of `gate` or `soak` what became of the pods that `baseline` saw.
-pub async fn add_disturbed(session: &mut Session, book: &Book, proof: &mut Value) {
-    let baseline = book.state().proof(&format!("{}.baseline", session.node()));
-    let before = baseline.and_then(|proof| serde_json::from_value::<Vec<PodLife>>(proof.get("pods")?.clone()).ok());
-    let Some(before) = before else { return };
-    if let (Some(now), Some(map)) = (list_pods(session).await, proof.as_object_mut()) {
-        map.insert("disturbed".to_owned(), disturbed(&before, &now));
-    }
+    impact.sites = session.cluster.sites.as_ref().map(SiteWatch::report);
+    Ok(())
 }
 
 pub(super) async fn list_pods(session: &mut Session) -> Option<Vec<PodLife>> {
@@ -30,17 +24,17 @@ pub(super) async fn list_pods(session: &mut Session) -> Option<Vec<PodLife>> {
     session.cluster.api().await.ok()?.pod_lives(&node).await.ok()
 }
 
-fn disturbed(before: &[PodLife], now: &[PodLife]) -> Value {
+fn disturbed(before: &[PodLife], now: &[PodLife]) -> Disturbed {
     let now: BTreeMap<&str, &PodLife> = now.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
     let (mut restarted, mut replaced) = (Vec::new(), Vec::new());
     for old in before {
         match now.get(old.uid.as_str()) {
-            Some(new) if new.restarts > old.restarts => restarted.push(&old.pod),
+            Some(new) if new.restarts > old.restarts => restarted.push(old.pod.clone()),
             Some(_) => {}
-            None => replaced.push(&old.pod),
+            None => replaced.push(old.pod.clone()),
         }
     }
-    json!({ "pods": before.len(), "restarted": restarted, "replaced": replaced })
+    Disturbed { pods: before.len(), restarted, replaced }
 }
 
 #[cfg(test)]
@@ -58,6 +52,6 @@ mod tests {
         };
         let before = [pod("a", 0), pod("b", 1), pod("c", 0)];
         let found = disturbed(&before, &[pod("a", 0), pod("b", 2), pod("d", 0)]);
-        assert_eq!(found, json!({ "pods": 3, "restarted": ["shop/b"], "replaced": ["shop/c"] }));
+        assert_eq!(found, Disturbed { pods: 3, restarted: vec!["shop/b".into()], replaced: vec!["shop/c".into()] });
     }
 }

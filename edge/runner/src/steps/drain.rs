@@ -4,53 +4,58 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use belay_cluster::{Api, ClusterError, Cordon};
-use belay_engine::{Fault, FaultKind, NOT_DRAINED, drain_to_confirm};
+use belay_engine::{Fault, drain_to_confirm};
 use belay_facts::{NodePod, NodePods, Span, Workload};
 use belay_plan::{BUDGET_RULE, Goal, Moving, Stay, Step, StepKind, may_leave, refusing_budget, workload_of};
+use belay_steps::{Baseline, Drain, MoveProof, NOT_DRAINED};
 use belay_vitals::{PodLife, full_name};
-use serde_json::{Value, json};
 
 use crate::gates::{network, routes};
 use crate::records::book::Book;
-use crate::records::evidence::part_of;
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::steps::Take;
 use crate::steps::absence::{is_accepted, obstacle};
 use crate::steps::gate::expectation;
 use crate::steps::move_dns::may_have_moved_dns;
-use crate::steps::storage::a_few;
+use crate::steps::reboot::{NEEDLESS, is_reboot_needless};
+use crate::steps::wait::{Wait, a_few};
 
 const POLL: Duration = Duration::from_secs(1);
 /// How long the end of a run tries to lift the cordon. This is shorter than any lease.
 const LIFT_TIME: Duration = Duration::from_secs(10);
 
 /// A failure leaves K3s as it is, and the end of the run lifts the cordon.
-pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
-    wait_for_other_drains(session, step, book).await?;
-    let (begun, node) = (Instant::now(), session.node().to_owned());
-    let cordon = cordon_for(session, step, book);
-    let mut drain = None;
-    loop {
-        session.renew_lease().await?;
-        let waits = match go_on(session, book, &cordon, &mut drain).await {
-            Ok(Turn::Over(says)) => return Ok(prove(session, step, book, says).await),
-            Ok(Turn::Waits(waits)) => a_few(&waits),
-            Err(error) => error.to_string(),
-        };
-        let late = (begun.elapsed() >= step.deadline.duration()).then(|| format!("Belay has waited {}", step.deadline));
-        if let Some(why) = late.or_else(|| book.forward_halt_reason()) {
-            let or = if book.plan().goal == Goal::Reboot {
-                "accept the loss by name: docs/manual/reboots.md"
-            } else {
-                "leave --drain out"
-            };
-            return Err(Fault {
-                kind: FaultKind::Refused,
-                message: format!("{node} was not stopped, because the drain waits for {waits}; {why}"),
-                hint: Some(format!("mend that, give the drain more time with --drain=20m, or {or}")),
-            });
+impl Take for Drain {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
+        if is_reboot_needless(session, book).await? {
+            return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
         }
-        book.set_activity(&format!("waiting for {waits}"));
-        tokio::time::sleep(POLL).await;
+        wait_for_other_drains(session, step, book).await?;
+        let (wait, node) = (Wait::begin(step.deadline, POLL), session.node().to_owned());
+        let cordon = cordon_for(session, step, book);
+        let mut drain = None;
+        let at_baseline = book.proof::<Baseline>()?.and_then(|proof| proof.pods).unwrap_or_default();
+        loop {
+            session.renew_lease().await?;
+            let waits = match go_on(session, book, &cordon, &at_baseline, &mut drain).await {
+                Ok(Turn::Over(says)) => return prove(session, step, book, says).await,
+                Ok(Turn::Waits(waits)) => a_few(&waits),
+                Err(error) => error.to_string(),
+            };
+            wait.pause(book, &format!("waiting for {waits}")).await.map_err(|why| {
+                let or = match book.plan().goal {
+                    Goal::Reboot => "accept the loss by name: docs/manual/reboots.md",
+                    _ => "leave --drain out",
+                };
+                Fault::refused(format!("{node} was not stopped, because the drain waits for {waits}; {why}"))
+                    .with_hint(format!("mend that, give the drain more time with --drain=20m, or {or}"))
+            })?;
+        }
+    }
+
+    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
+        Vec::from_iter(end_cordon(session, book).await)
     }
 }
 
@@ -58,7 +63,7 @@ pub async fn take_drain(session: &mut Session, step: &Step, book: &Book) -> Resu
 /// no proof for the gates and no turn among the other drains, so the node stays as it is.
 pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
     let Some(drain) = drain_to_confirm(book.plan(), book.state(), book.records()) else { return Ok(()) };
-    let (begun, node) = (Instant::now(), session.node().to_owned());
+    let (wait, node) = (Wait::begin(drain.deadline, POLL).until_any_halt(), session.node().to_owned());
     let message = loop {
         match async { session.cluster.api().await?.is_cordoned(&node).await }.await {
             Ok(false) => {
@@ -67,15 +72,15 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Boo
             Ok(true) => return Ok(()),
             // The stop can do no more harm, and the API may have gone with it.
             Err(_) if step.kind == StepKind::Stop && is_going_down(session).await => return Ok(()),
-            Err(error) if begun.elapsed() >= drain.deadline.duration() || book.halt_reason().is_some() => {
-                break format!("Belay could not read whether {node} is still cordoned: {error}");
+            Err(error) => {
+                if wait.pause(book, &format!("waiting for {error}")).await.is_err() {
+                    break format!("Belay could not read whether {node} is still cordoned: {error}");
+                }
             }
-            Err(error) => book.set_activity(&format!("waiting for {error}")),
         }
-        tokio::time::sleep(POLL).await;
         session.renew_lease().await?;
     };
-    Err(Fault { kind: FaultKind::Refused, message, hint: None })
+    Err(Fault::refused(message))
 }
 
 async fn is_going_down(session: &mut Session) -> bool {
@@ -99,8 +104,7 @@ async fn leaving_pods(api: &Api, node: &str) -> Result<NodePods, ClusterError> {
 /// The deadlines of the other nodes limit this wait.
 async fn wait_for_other_drains(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
     let (node, mut answered) = (session.node().to_owned(), Instant::now());
-    let refused =
-        |why: String| Fault { kind: FaultKind::Refused, message: format!("{node} was not drained: {why}"), hint: None };
+    let refused = |why: String| Fault::refused(format!("{node} was not drained: {why}"));
     while session.lacks_api() && book.forward_halt_reason().is_none() && !book.is_left_by_others() {
         match async { leaving_pods(&session.cluster.api().await?, &node).await }.await {
             Ok(pods) => {
@@ -132,6 +136,7 @@ async fn go_on(
     session: &mut Session,
     book: &Book,
     cordon: &Cordon,
+    at_baseline: &[PodLife],
     drain: &mut Option<Draining>,
 ) -> Result<Turn, ClusterError> {
     let api = session.cluster.api().await?;
@@ -153,8 +158,7 @@ async fn go_on(
     // A resumed drain must also wait for the successors of the pods that an earlier process has evicted.
     let before =
         session.cluster.before.cluster.as_ref().and_then(|cluster| cluster.workloads.clone()).unwrap_or_default();
-    let baseline = book.state().proof(&format!("{}.{}", cordon.node, StepKind::Baseline));
-    let at_baseline = baseline.and_then(|proof| part_of(proof, "pods")).unwrap_or_default();
+    let at_baseline = at_baseline.to_vec();
     let (here, reboots) = (leaving_pods(&api, &cordon.node).await?, book.plan().goal == Goal::Reboot);
     // With the loss accepted, a pod that its budget may keep here goes with the node.
     let may_be_kept =
@@ -243,26 +247,24 @@ impl Draining {
 
 /// Pods that have moved can take a site or a peer from this node, as with `externalTrafficPolicy: Local`. The gates must not
 /// blame the new version for that, so the proof names what does not answer any more.
-pub(super) async fn prove(session: &mut Session, step: &Step, book: &Book, mut says: String) -> Value {
-    let expected = expectation(session, step, book);
+pub(super) async fn prove(session: &mut Session, step: &Step, book: &Book, mut says: String) -> Taken<MoveProof> {
+    let expected = expectation(session, step, book, book.proofs_for_gates()?);
     let (unreached, silent) =
         (network::unreached(session, &expected).await, routes::silent_sites(session, &expected).await);
     let lost: Vec<String> = silent.iter().chain(&unreached).cloned().collect();
     if !lost.is_empty() {
         says.push_str(&format!("; the gates leave out what this node no longer reaches: {}", a_few(&lost)));
     }
-    json!({ "says": says, "unreached": unreached, "silent": silent })
+    Ok(MoveProof { says, unreached: Some(unreached), silent: Some(silent), ..MoveProof::default() })
 }
 
 /// A stopped copy brings a cordon back, so a restore looks too.
 pub fn may_be_cordoned(book: &Book) -> bool {
-    book.plan().goal == Goal::Restore
-        || may_have_moved_dns(book)
-        || book.plan().steps().any(|step| step.kind == StepKind::Drain && book.state().has_begun(&step.id))
+    book.plan().goal == Goal::Restore || may_have_moved_dns(book) || book.has_begun(StepKind::Drain)
 }
 
 /// Lifts the cordon at the end of a run, and returns a note if there was one or may be one.
-pub async fn end_cordon(session: &mut Session, book: &Book) -> Option<String> {
+async fn end_cordon(session: &mut Session, book: &Book) -> Option<String> {
     let (begun, node) = (Instant::now(), session.node().to_owned());
     while may_be_cordoned(book) {
         match session.lift_cordon().await {

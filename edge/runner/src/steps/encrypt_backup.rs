@@ -7,8 +7,8 @@ use std::path::Path;
 use belay_engine::{Fault, FaultKind};
 use belay_facts::Digest;
 use belay_node::LinkError;
+use belay_steps::CopyProof;
 use belay_wire::BackupReceipt;
-use serde_json::{Value, json};
 
 use crate::records::book::Book;
 use crate::session::{Session, link_fault};
@@ -22,7 +22,7 @@ pub(crate) async fn encrypt_backup(
     receipt: &BackupReceipt,
     (to, local): (&Path, Option<&Path>),
     book: &Book,
-) -> Result<Value, Fault> {
+) -> Result<CopyProof, Fault> {
     let written = match local {
         Some(from) => {
             let (from, to) = (from.to_owned(), to.to_owned());
@@ -35,19 +35,12 @@ pub(crate) async fn encrypt_backup(
     let (sha256, bytes) = written.map_err(|error| {
         let message = format!("the encrypted copy {} could not be written: {error}", to.display());
         match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Fault {
-                kind: FaultKind::Space,
-                message,
-                hint: Some("free some space there; the backup on the node is whole".to_owned()),
-            },
-            _ => Fault {
-                kind: FaultKind::Failed,
-                message,
-                hint: Some("look at the directory; the backup on the node is whole".to_owned()),
-            },
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Fault::new(FaultKind::Space, message)
+                .with_hint("free some space there; the backup on the node is whole"),
+            _ => Fault::failed(message).with_hint("look at the directory; the backup on the node is whole"),
         }
     })?;
-    Ok(json!({ "path": to, "bytes": bytes, "sha256": sha256 }))
+    Ok(CopyProof { path: to.display().to_string(), bytes, files: None, sha256: Some(sha256) })
 }
 
 /// The outer error is that of the node, and the inner one that of the disk.

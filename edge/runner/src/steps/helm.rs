@@ -1,17 +1,19 @@
 //! Lets Helm finish before a server stops. A release that Helm could not finish is uninstalled by its next job, and with the
 //! chart of some definitions go all objects of their kinds.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use belay_engine::{Fault, FaultKind};
+use belay_engine::Fault;
+use belay_facts::Span;
 use belay_plan::{Goal, WayClass};
 
 use crate::records::book::Book;
 use crate::session::Session;
+use crate::steps::wait::{GaveUp, Wait};
 
-const LONGEST: Duration = Duration::from_secs(10 * 60);
+const LONGEST: Span = Span::seconds(10 * 60);
 /// A version that a gate or a user has refused must not stay long.
-const LONGEST_GOING_BACK: Duration = Duration::from_secs(30);
+const LONGEST_GOING_BACK: Span = Span::seconds(30);
 /// Helm can do nothing with an API that takes longer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(500);
@@ -24,26 +26,21 @@ pub async fn wait_for_helm(session: &mut Session, book: &Book) -> Result<(), Fau
     if session.lacks_api() || drops_data || cluster.and_then(|it| it.charts.as_ref()).is_none_or(Vec::is_empty) {
         return Ok(());
     }
-    let begun = Instant::now();
+    let wait = Wait::begin(if goes_back { LONGEST_GOING_BACK } else { LONGEST }, POLL);
     loop {
         let now = session.clock.wall();
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, async { session.cluster.api().await?.helm_work(now).await });
         let Ok(Ok(Some(work))) = asked.await else { return Ok(()) };
-        if goes_back && begun.elapsed() >= LONGEST_GOING_BACK {
-            return Ok(());
-        }
-        let halt = book.forward_halt_reason().map(|why| format!("{work}; {why}"));
-        if let Some(why) = halt.or((begun.elapsed() >= LONGEST).then(|| work.clone())) {
-            return Err(Fault {
-                kind: FaultKind::Refused,
-                message: format!("{} was not stopped: {why}", session.node()),
-                hint: Some(
-                    "let Helm finish, then type the same command again. See: k3s kubectl get jobs -A".to_owned(),
-                ),
-            });
-        }
-        book.set_activity(&format!("waiting: {work}"));
-        tokio::time::sleep(POLL).await;
-        session.renew_lease().await?;
+        let why = match wait.pause(book, &format!("waiting: {work}")).await {
+            Ok(()) => {
+                session.renew_lease().await?;
+                continue;
+            }
+            Err(GaveUp::Late(_)) if goes_back => return Ok(()),
+            Err(GaveUp::Late(_)) => work,
+            Err(halt) => format!("{work}; {halt}"),
+        };
+        let hint = "let Helm finish, then type the same command again. See: k3s kubectl get jobs -A";
+        return Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint));
     }
 }

@@ -2,49 +2,57 @@
 
 use std::time::{Duration, Instant};
 
-use belay_engine::{EndState, Event, Fault, FaultKind};
+use belay_engine::{EndState, Fault};
 use belay_facts::{HookFacts, Span};
-use belay_plan::{Goal, StepKind};
+use belay_plan::{Goal, Step, StepKind};
+use belay_steps::{Hooks, Summary, Update};
 use belay_wire::{HookCall, HookInput, HookState, Reply, Request};
-use serde_json::{Value, json};
 
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
+use crate::steps::Take;
 
 const POLL: Duration = Duration::from_millis(200);
 const RECONNECT: Duration = Duration::from_secs(2);
 /// For one answer of the node, and for systemd to end a late hook.
 const GRACE: Span = Span::seconds(90);
 
+impl Take for Hooks {
+    async fn take(session: &mut Session, _: &Step, book: &mut Book) -> Taken<Summary> {
+        run_hooks(session, book.plan().host.hooks.clone(), book).await
+    }
+
+    /// Tells the hooks how the run has ended, the last one first, and returns a note for each. A failure changes no outcome.
+    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
+        let Some((end, _)) = book.coming_end().filter(|_| book.has_begun(StepKind::Hooks)) else { return Vec::new() };
+        let mut notes = Vec::new();
+        for hook in book.plan().host.hooks.iter().rev() {
+            notes.extend(call(session, book, hook, Some(end)).await.unwrap_or_else(|fault| Some(fault.message)));
+        }
+        notes
+    }
+}
+
+impl Take for Update {
+    async fn take(session: &mut Session, _: &Step, book: &mut Book) -> Taken<Summary> {
+        run_hooks(session, book.plan().host.updates.clone(), book).await
+    }
+}
+
 /// Runs the hooks in order, until one fails. A halt waits for the hook that runs.
-pub async fn take_hooks(
-    session: &mut Session,
-    hooks: Vec<HookFacts>,
-    book: &mut Book,
-) -> Result<Result<Value, Fault>, RunError> {
+async fn run_hooks(session: &mut Session, hooks: Vec<HookFacts>, book: &mut Book) -> Taken<Summary> {
     for hook in &hooks {
         if let Some(why) = book.forward_halt_reason() {
             let message = format!("the hook {} was not called: {why}", hook.name);
-            return Ok(Err(Fault { kind: FaultKind::Refused, message, hint: None }));
+            return Err(Fault::refused(message).into());
         }
-        match call(session, book, hook, None).await {
-            Ok(says) => says.map_or(Ok(()), |says| book.record(Event::Note { says }))?,
-            Err(fault) => return Ok(Err(fault)),
+        if let Some(says) = call(session, book, hook, None).await? {
+            book.note(says)?;
         }
     }
     let names: Vec<&str> = hooks.iter().map(|hook| hook.name.as_str()).collect();
-    Ok(Ok(json!({ "says": names.join(", ") })))
-}
-
-/// Tells the hooks how the run has ended, the last one first, and returns a note for each. A failure changes no outcome.
-pub async fn end_hooks(session: &mut Session, book: &Book, end: EndState) -> Vec<String> {
-    let has_begun = book.plan().steps().any(|step| step.kind == StepKind::Hooks && book.state().has_begun(&step.id));
-    let mut notes = Vec::new();
-    for hook in book.plan().host.hooks.iter().rev().filter(|_| has_begun) {
-        notes.extend(call(session, book, hook, Some(end)).await.unwrap_or_else(|fault| Some(fault.message)));
-    }
-    notes
+    Ok(Summary { says: names.join(", ") })
 }
 
 /// Waits for the end of one call, and returns a sentence with its last line. `None` if the call was not due.
@@ -61,10 +69,12 @@ async fn call(
     };
     let subject = format!("{}{} on {}, {when}", HookFacts::NOTE, hook.name, session.node());
     let request = Request::Hook(Box::new(HookCall { hook: hook.clone(), input: input(session, book, end) }));
-    let failed = |message| Fault {
-        kind: FaultKind::Failed,
-        message,
-        hint: Some(format!("its output is on the node, in {}/runs/{}/hooks", belay_wire::NODE_STATE, book.plan().id)),
+    let failed = |message| {
+        Fault::failed(message).with_hint(format!(
+            "its output is on the node, in {}/runs/{}/hooks",
+            belay_wire::NODE_STATE,
+            book.plan().id
+        ))
     };
     // Another hook may still run, if an earlier coordinator has started it.
     let host = &book.plan().host;

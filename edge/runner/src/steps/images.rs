@@ -1,77 +1,66 @@
 //! The step `images`, and the second look at its result before the stop.
 
-use std::path::Path;
 use std::time::Duration;
 
-use belay_engine::{Event, Fault, FaultKind};
+use belay_engine::Fault;
 use belay_node::LinkError;
 use belay_plan::{Step, StepKind};
-use belay_steps::{Images, Op};
+use belay_steps::{Images, ImagesProof, Op};
 use belay_wire::{Progress, Reply, StepProbe, Way};
-use serde_json::Value;
 
 use crate::records::book::Book;
-use crate::records::error::RunError;
-use crate::records::evidence::part_of;
+use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
+use crate::steps::Take;
+use crate::steps::on_node::read_answer;
 
 /// How often a pull looks whether the run must halt.
 const HALT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Has the node get its images. A pull can take long, so a user or the end of a window can halt it. `binary` is the K3s
-/// binary in the vault, beside which the archive lies.
-pub async fn take_images(session: &mut Session, step: &Step, book: &Book, binary: &Path) -> Result<Value, Fault> {
-    let node = session.node().to_owned();
-    let halt = async {
-        loop {
-            match book.forward_halt_reason() {
-                Some(why) => return why,
-                None => tokio::time::sleep(HALT_INTERVAL).await,
+/// Has the node get its images. A pull can take long, so a user or the end of a window can halt it.
+impl Take for Images {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<ImagesProof> {
+        let node = session.node().to_owned();
+        let halt = async {
+            loop {
+                match book.forward_halt_reason() {
+                    Some(why) => return why,
+                    None => tokio::time::sleep(HALT_INTERVAL).await,
+                }
             }
+        };
+        let reply = tokio::select! {
+            reply = request_images(session, step, book) => reply,
+            // The link counts as broken now. The helper ends the pull when the next step replaces the link.
+            why = halt => return Err(Fault::refused(format!("the images were not waited for: {why}")).into()),
+        };
+        match reply.map_err(|error| link_fault(&error))? {
+            Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(read_answer(step, proof)?),
+            _ => Err(link_fault(&LinkError::Confused { node, what: format!("do {}", step.id) }).into()),
         }
-    };
-    let reply = tokio::select! {
-        reply = request_images(session, step, book, binary) => reply,
-        // The link counts as broken now. The helper ends the pull when the next step replaces the link.
-        why = halt => return Err(Fault { kind: FaultKind::Refused, message: format!("the images were not waited for: {why}"), hint: None }),
-    };
-    match reply.map_err(|error| link_fault(&error))? {
-        Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(proof),
-        _ => Err(link_fault(&LinkError::Confused { node, what: format!("do {}", step.id) })),
     }
 }
 
 /// Repeats `images`, because a node may have waited long for its turn. An archive without a list has nothing to look for.
-pub async fn ensure_images(
-    session: &mut Session,
-    book: &mut Book,
-    binary: &Path,
-) -> Result<Result<(), Fault>, RunError> {
+pub async fn ensure_images(session: &mut Session, book: &mut Book) -> Taken<()> {
     let step = book.plan().steps().find(|step| step.kind == StepKind::Images).cloned();
     let Some(step) = step.filter(|_| wanted_images(session).is_some_and(|images| !images.wanted.is_empty())) else {
-        return Ok(Ok(()));
+        return Ok(());
     };
     // Another attempt would meet the same obstacle, and count against the same limit of pulls.
-    if let Some(left) = book.state().proof(&step.id).and_then(|proof| part_of::<Vec<String>>(proof, "left")) {
+    if let Some(left) = book.proof::<Images>()?.map(|proof| proof.left).filter(|left| !left.is_empty()) {
         let says = format!(
             "{} pulls {} only after the stop. An add-on can be away meanwhile",
             session.node(),
             left.join(", ")
         );
-        return book.record(Event::Note { says }).map(Ok);
+        return Ok(book.note(says)?);
     }
-    let proof = match take_images(session, &step, book, binary).await {
-        Ok(proof) => proof,
-        Err(fault) => return Ok(Err(fault)),
-    };
-    let added: Vec<&str> =
-        proof.get("added").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
+    let ImagesProof { added, .. } = Images::take(session, &step, book).await?;
     if !added.is_empty() {
-        book.record(Event::Note {
-            says: format!("{} had lost {}, and has got it again", session.node(), added.join(", ")),
-        })?;
+        book.note(format!("{} had lost {}, and has got it again", session.node(), added.join(", ")))?;
     }
-    Ok(Ok(()))
+    Ok(())
 }
 
 /// What the plan wants the node to have.
@@ -90,13 +79,14 @@ pub(super) fn wanted_images(session: &Session) -> Option<Images> {
     })
 }
 
-async fn request_images(session: &mut Session, step: &Step, book: &Book, binary: &Path) -> Result<Reply, LinkError> {
+async fn request_images(session: &mut Session, step: &Step, book: &Book) -> Result<Reply, LinkError> {
     let what = format!("do {}", step.id);
     let images = wanted_images(session).ok_or_else(|| LinkError::Confused { node: session.node().to_owned(), what })?;
     let images =
         Images { may_lack_room: book.plan().accepted.iter().any(|risk| risk.rule == Images::FULL_DISK), ..images };
     let progress = |now: Progress| book.set_progress(&now.doing, now.done, now.total);
-    let Some(archive) = images.archive.as_ref().map(|archive| binary.with_file_name(&archive.name)) else {
+    let Some(archive) = images.archive.as_ref().map(|archive| session.artifact_path.with_file_name(&archive.name))
+    else {
         return session.request_step(step, Way::Do, Op::Images(images), progress).await;
     };
     // An archive is large, so it is sent only to a node that lacks an image.

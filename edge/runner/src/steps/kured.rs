@@ -1,57 +1,63 @@
 //! The step `kured`, and the end of its lock.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::{KuredClaim, KuredLock};
-use belay_engine::{Fault, FaultKind};
+use belay_engine::Fault;
 use belay_plan::{Step, StepKind};
-use serde_json::{Value, json};
+use belay_steps::{Kured, Summary};
 
 use crate::records::book::Book;
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::steps::Take;
+use crate::steps::wait::Wait;
 
 const POLL: Duration = Duration::from_secs(2);
 const TRIES_AT_THE_END: u32 = 5;
 
 /// A failure leaves K3s as it is.
-pub async fn take_kured(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
-    let (begun, plan) = (Instant::now(), book.plan());
-    let kured = plan.host.kured.as_deref().unwrap_or_default();
-    let lasts = plan.steps().skip_while(|other| other.id != step.id).skip(1).map(|step| step.deadline).sum();
-    loop {
-        session.renew_lease().await?;
-        let nodes = plan.material.nodes.iter().cloned().collect();
-        let claim = KuredClaim { run: plan.id.clone(), now: session.clock.wall(), lasts, nodes };
-        let waits = match async { session.cluster.api().await?.take_kured_lock(kured, &claim).await }.await {
-            Ok(KuredLock::Taken) => return Ok(json!({ "says": "Belay holds the lock" })),
-            Ok(KuredLock::HeldByHand(who)) => return Ok(json!({ "says": format!("`{who}` holds the lock already") })),
-            Ok(KuredLock::Absent) => return Ok(json!({ "says": "the DaemonSet of the lock does not exist" })),
-            Ok(KuredLock::Busy(node)) => format!("kured is rebooting {node}"),
-            Err(error) => {
-                // The connection may be from before the turn of the server.
-                let _ = session.renew_credentials().await;
-                error.to_string()
-            }
-        };
-        let late = (begun.elapsed() >= step.deadline.duration()).then(|| format!("Belay has waited {}", step.deadline));
-        if let Some(why) = late.or_else(|| book.forward_halt_reason()) {
-            return Err(Fault {
-                kind: FaultKind::Refused,
-                message: format!("{} was not stopped: {waits}; {why}", session.node()),
-                hint: Some(format!("read in the log of {kured} what kured waits for")),
-            });
+impl Take for Kured {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Summary> {
+        let (wait, plan) = (Wait::begin(step.deadline, POLL), book.plan());
+        let kured = plan.host.kured.as_deref().unwrap_or_default();
+        let lasts = plan.steps().skip_while(|other| other.id != step.id).skip(1).map(|step| step.deadline).sum();
+        loop {
+            session.renew_lease().await?;
+            let nodes = plan.material.nodes.iter().cloned().collect();
+            let claim = KuredClaim { run: plan.id.clone(), now: session.clock.wall(), lasts, nodes };
+            let waits = match async { session.cluster.api().await?.take_kured_lock(kured, &claim).await }.await {
+                Ok(KuredLock::Taken) => return Ok(Summary { says: "Belay holds the lock".to_owned() }),
+                Ok(KuredLock::HeldByHand(who)) => {
+                    return Ok(Summary { says: format!("`{who}` holds the lock already") });
+                }
+                Ok(KuredLock::Absent) => {
+                    return Ok(Summary { says: "the DaemonSet of the lock does not exist".to_owned() });
+                }
+                Ok(KuredLock::Busy(node)) => format!("kured is rebooting {node}"),
+                Err(error) => {
+                    // The connection may be from before the turn of the server.
+                    let _ = session.renew_credentials().await;
+                    error.to_string()
+                }
+            };
+            wait.pause(book, &waits).await.map_err(|why| {
+                Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node()))
+                    .with_hint(format!("read in the log of {kured} what kured waits for"))
+            })?;
         }
-        book.set_activity(&waits);
-        tokio::time::sleep(POLL).await;
+    }
+
+    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
+        Vec::from_iter(give_lock_back(session, book).await)
     }
 }
 
 /// Gives the lock back after the last node, and returns a note if there was one or may be one. While a node needs a human, the
 /// lock stays until it expires: one more reboot could cost the cluster its majority.
-pub async fn end_kured(session: &mut Session, book: &Book) -> Option<String> {
+async fn give_lock_back(session: &mut Session, book: &Book) -> Option<String> {
     let kured = book.plan().host.kured.as_deref().filter(|_| book.do_all_end_well())?;
-    let has_begun = book.state().has_begun(&format!("{}.{}", session.node(), StepKind::Kured));
-    if !has_begun && book.proofs_of_all_nodes(StepKind::Kured).is_empty() {
+    if !book.has_begun(StepKind::Kured) && !book.has_any_node_done(StepKind::Kured) {
         return None;
     }
     let mut note = None;

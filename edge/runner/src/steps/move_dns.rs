@@ -3,15 +3,15 @@
 use std::time::{Duration, Instant};
 
 use belay_cluster::{ClusterError, Cordon, SpareOwner, SpareState};
-use belay_engine::Event;
 use belay_facts::Span;
 use belay_plan::{Step, StepKind};
-use serde_json::{Value, json};
+use belay_steps::MoveProof;
 
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::drain::{cordon_for, prove};
+use crate::steps::wait::{GaveUp, Wait};
 
 const POLL: Duration = Duration::from_millis(500);
 /// If the node stays down, the pod may be all the DNS that the cluster has until somebody comes.
@@ -20,29 +20,27 @@ const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
 const RETURN: Duration = Duration::from_secs(120);
 
 /// This never fails, because a reboot without it is no worse than one by hand.
-pub async fn move_dns(session: &mut Session, step: &Step, book: &mut Book) -> Result<Value, RunError> {
-    let (begun, cordon) = (Instant::now(), cordon_for(session, step, book));
+pub async fn move_dns(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
+    let (wait, cordon) = (Wait::begin(step.deadline, POLL), cordon_for(session, step, book));
     let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life: LIFE };
     let why = loop {
         let waits = match go_on(session, &cordon, &owner).await {
             Ok(SpareState::Ready) => {
-                return Ok(prove(session, step, book, "no pod of CoreDNS answers on this node".to_owned()).await);
+                return prove(session, step, book, "no pod of CoreDNS answers on this node".to_owned()).await;
             }
             Ok(SpareState::Impossible(why)) => break why,
             Err(error) if error.is_denied() => break error.to_string(),
             Ok(SpareState::Starting(waits)) => waits,
             Err(error) => error.to_string(),
         };
-        if book.forward_halt_reason().is_some() {
-            return Ok(json!({ "says": "not waited for" }));
-        } else if begun.elapsed() >= step.deadline.duration() {
-            break format!("no pod was ready elsewhere after {}. {waits}", step.deadline);
+        match wait.pause(book, "waiting for CoreDNS on another node").await {
+            Ok(()) => {}
+            Err(GaveUp::Halted(_)) => return Ok(MoveProof::saying("not waited for")),
+            Err(GaveUp::Late(after)) => break format!("no pod was ready elsewhere after {after}. {waits}"),
         }
-        book.set_activity("waiting for CoreDNS on another node");
-        tokio::time::sleep(POLL).await;
     };
-    book.record(Event::Note { says: format!("DNS may be away while {} reboots: {}", cordon.node, why.trim()) })?;
-    Ok(json!({ "says": "CoreDNS stays on this node" }))
+    book.note(format!("DNS may be away while {} reboots: {}", cordon.node, why.trim()))?;
+    Ok(MoveProof::saying("CoreDNS stays on this node"))
 }
 
 async fn go_on(session: &mut Session, cordon: &Cordon, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
@@ -64,8 +62,7 @@ async fn go_on(session: &mut Session, cordon: &Cordon, owner: &SpareOwner) -> Re
 }
 
 pub fn may_have_moved_dns(book: &Book) -> bool {
-    book.plan().host.reboot.is_some()
-        && book.plan().steps().any(|step| step.kind == StepKind::SparePods && book.state().has_begun(&step.id))
+    book.plan().host.reboot.is_some() && book.has_begun(StepKind::SparePods)
 }
 
 /// Waits while only Belay's pod answers. Returns a note if that one has to stay.

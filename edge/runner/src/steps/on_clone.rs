@@ -1,78 +1,72 @@
 //! Takes the steps of a rehearsal or a drill. The helper's steps and the gates are those of an upgrade. This file notes what
 //! each version does meanwhile, and adds that to the proofs.
 
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use belay_engine::{Event, Fault, FaultKind};
+use belay_engine::{Fault, FaultKind, first_intent};
 use belay_facts::Span;
 use belay_plan::{CLONE, GateName, Step, StepKind};
-use belay_rehearsal::{Seen, explain_lateness, new_warnings, refusals};
+use belay_rehearsal::{explain_lateness, new_warnings, refusals};
+use belay_steps::{CloneProof, GateProof, KeepProof, PutBackProof, StartProof, Stay};
 use belay_wire::{CLONE_UNIT, Reply, Request};
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::gates;
 use crate::own_checks::ask_each_until_yes;
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::{StepError, Taken};
 use crate::session::clone::Phase;
 use crate::session::{Session, link_fault};
-use crate::steps::gate::{expectation, first_intent};
-use crate::steps::take::{take_on_node, take_step};
+use crate::steps::Take;
+use crate::steps::gate::expectation;
+use crate::steps::on_node::{read_answer, take_on_node};
+use crate::steps::wait::Wait;
 
 /// How long the helper may take to add up the files of the clone.
 const USAGE_TIME: Span = Span::seconds(60);
 /// How often `stay` looks for Ctrl-C, and whether the clone is still there.
 const STAY_INTERVAL: Duration = Duration::from_millis(500);
 
-type Taken = Result<Value, Fault>;
-
-pub async fn take_on_clone(
-    session: &mut Session,
-    step: &Step,
-    book: &mut Book,
-    artifact: &Path,
-) -> Result<Taken, RunError> {
-    let mut taken = match step.kind {
-        StepKind::MakeClone => make_clone(session, step, book, artifact).await,
-        StepKind::Baseline | StepKind::Gate | StepKind::Soak => ask_gates(session, step, book).await?,
-        StepKind::Start => start(session, step, book, artifact).await,
-        StepKind::Stay => stay(session, step, book).await?,
-        StepKind::Stop if session.rehearsing.phase == Phase::New => {
-            compare_logs(session, book).await;
-            take_step(session, step, book, artifact).await?
-        }
-        _ => take_step(session, step, book, artifact).await?,
-    };
-    if let Ok(Value::Object(proof)) = &mut taken {
-        let clone = &mut session.rehearsing;
-        let revision = proof.get("revision").and_then(Value::as_u64).unwrap_or(0);
-        match step.kind {
-            StepKind::MakeClone => clone.revisions.backup = revision,
-            StepKind::Keep => clone.revisions.kept = revision,
-            StepKind::PutBack => clone.revisions.put_back = revision,
-            _ => {}
-        }
-        if clone.seen != clone.journalled {
-            clone.journalled = clone.seen.clone();
-            proof.insert(Seen::FIELD.to_owned(), json!(clone.seen));
-        }
+pub async fn take_on_clone(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Value> {
+    if step.kind == StepKind::Stop && session.rehearsing.phase == Phase::New {
+        compare_logs(session, book).await;
     }
-    Ok(taken)
+    let proof = match step.kind {
+        StepKind::MakeClone => json!(make_clone(session, step, book).await?),
+        StepKind::Baseline | StepKind::Gate | StepKind::Soak => {
+            let taken = ask_gates(session, step, book).await;
+            session.own_checks = None;
+            note_usage(session).await;
+            taken?
+        }
+        StepKind::Start => json!(start(session, step, book).await?),
+        _ => super::take(session, step, book).await?,
+    };
+    let clone = &mut session.rehearsing;
+    match step.kind {
+        StepKind::Keep => clone.revisions.kept = read_answer::<KeepProof>(step, proof.clone())?.revision,
+        StepKind::PutBack => clone.revisions.put_back = read_answer::<PutBackProof>(step, proof.clone())?.revision,
+        _ => {}
+    }
+    if proof.is_null() || clone.seen == clone.journalled {
+        return Ok(proof);
+    }
+    clone.journalled = clone.seen.clone();
+    Ok(clone.seen.added_to(proof))
 }
 
-async fn make_clone(session: &mut Session, step: &Step, book: &Book, artifact: &Path) -> Taken {
+async fn make_clone(session: &mut Session, step: &Step, book: &Book) -> Taken<CloneProof> {
     if let Some(copy) = session.rehearsing.copy.clone() {
         let progress = |done, total| book.set_progress("reading the copy of the backup", done, total);
         copy.send(&mut session.helper.link, progress).await.map_err(|error| link_fault(&error))?;
     }
-    let proof = take_on_node(session, step, book, artifact).await?;
+    let proof: CloneProof = take_on_node(session, step, book).await?;
+    session.rehearsing.revisions.backup = proof.revision;
     note_usage(session).await;
-    reach_api(session, proof).await
+    reach_api(session, proof.took).await.map(|()| proof)
 }
 
-async fn start(session: &mut Session, step: &Step, book: &Book, artifact: &Path) -> Taken {
+async fn start(session: &mut Session, step: &Step, book: &Book) -> Taken<StartProof> {
     // A clone gives way to everything else, so its first start says more about its speed than that of the live K3s.
     let first = session.rehearsing.seen.old.as_ref().map_or(0, |old| old.ready_ms);
     let step = Step { deadline: step.deadline.max(Span::millis(first.saturating_mul(4))), ..step.clone() };
@@ -82,9 +76,9 @@ async fn start(session: &mut Session, step: &Step, book: &Book, artifact: &Path)
         session.rehearsing.old_log = log_since(session, book, StepKind::MakeClone).await;
         session.rehearsing.phase = Phase::New;
     }
-    match take_on_node(session, &step, book, artifact).await {
-        Ok(proof) => reach_api(session, proof).await,
-        Err(mut fault) => {
+    match take_on_node::<StartProof>(session, &step, book).await {
+        Ok(proof) => reach_api(session, proof.took).await.map(|()| proof),
+        Err(StepError::Failed(mut fault)) => {
             let readiness = async { session.cluster.api().await?.readyz().await }.await;
             if let Some(readiness) = readiness.ok().filter(|readiness| !readiness.failing.is_empty()) {
                 fault.message = format!("/readyz fails: {}. {}", readiness.failing.join(", "), fault.message);
@@ -95,38 +89,38 @@ async fn start(session: &mut Session, step: &Step, book: &Book, artifact: &Path)
             {
                 fault = explain_lateness(fault, step.deadline, ran, waited);
             }
-            Err(fault)
+            Err(fault.into())
         }
+        left => left,
     }
 }
 
 /// Notes how long K3s took to get ready, and connects to it.
-async fn reach_api(session: &mut Session, proof: Value) -> Taken {
-    let took = proof.get("took").and_then(|took| Span::deserialize(took).ok());
-    session.rehearsing.start().ready_ms = took.unwrap_or_default().as_millis();
-    session.renew_credentials().await.map_err(|error| refused(error.to_string()))?;
+async fn reach_api(session: &mut Session, took: Span) -> Taken<()> {
+    session.rehearsing.start().ready_ms = took.as_millis();
+    session.renew_credentials().await.map_err(|error| Fault::refused(error.to_string()))?;
     // Without this file, a command of the user would talk to the live cluster.
-    session.write_kubeconfig_of_clone().map_err(|error| refused(format!("the clone got no kubeconfig: {error}")))?;
-    Ok(proof)
+    session
+        .write_kubeconfig_of_clone()
+        .map_err(|error| Fault::refused(format!("the clone got no kubeconfig: {error}")))?;
+    Ok(())
 }
 
-async fn ask_gates(session: &mut Session, step: &Step, book: &mut Book) -> Result<Taken, RunError> {
-    let expected = expectation(session, step, book);
-    let mut taken = match step.kind {
-        StepKind::Soak => gates::soak(session, step, &expected, book).await?,
-        _ => gates::ask_all(session, step, &expected, book).await?,
-    };
-    session.own_checks = None;
-    if taken.is_ok() && step.kind == StepKind::Soak {
+async fn ask_gates(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Value> {
+    let mut expected = expectation(session, step, book, book.proofs_for_gates()?);
+    expected.own_checks.retain(|check| !session.rehearsing.failing_checks.contains(&check.name));
+    if step.kind == StepKind::Soak {
+        let proof = gates::soak(session, step, &expected, book).await?;
+        session.own_checks = None;
         // K3s applies its add-ons after it has reported READY, so the objects are compared once more.
         let again = Step { gates: vec![GateName::Objects, GateName::Invocation], ..step.clone() };
-        taken = gates::ask_all(session, &again, &expected, book).await?.and(taken);
+        return gates::ask_all(session, &again, &expected, book).await.map(|_| json!(proof));
     }
-    if taken.is_ok() && step.kind == StepKind::Baseline {
+    let answers = gates::ask_all(session, step, &expected, book).await?;
+    if step.kind == StepKind::Baseline {
         leave_out_failing_checks(session, book).await;
     }
-    note_usage(session).await;
-    Ok(taken)
+    Ok(json!(GateProof { answers, ..GateProof::default() }))
 }
 
 /// Notes how much memory and disk the clone uses now.
@@ -153,25 +147,23 @@ async fn leave_out_failing_checks(session: &mut Session, book: &Book) {
     }
 }
 
-async fn stay(session: &mut Session, step: &Step, book: &mut Book) -> Result<Taken, RunError> {
-    let kubeconfig = session.rehearsing.kubeconfig().unwrap_or_default();
-    // sudo drops an exported variable, and the kubectl of K3s then talks to the live cluster.
-    let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };
-    let says = format!(
-        "{} stays up until Ctrl-C. In another terminal: `{sudo}KUBECONFIG={} kubectl get nodes`",
-        book.plan().to,
-        kubeconfig.display()
-    );
-    book.record(Event::Note { says })?;
-    book.set_activity("waiting for Ctrl-C");
-    let begun = Instant::now();
-    while book.halt_reason().is_none() && begun.elapsed() < step.deadline.duration() {
-        if let Err(fault) = session.claim_node().await {
-            return Ok(Err(fault));
+impl Take for Stay {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<()> {
+        let kubeconfig = session.rehearsing.kubeconfig().unwrap_or_default();
+        // sudo drops an exported variable, and the kubectl of K3s then talks to the live cluster.
+        let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };
+        let says = format!(
+            "{} stays up until Ctrl-C. In another terminal: `{sudo}KUBECONFIG={} kubectl get nodes`",
+            book.plan().to,
+            kubeconfig.display()
+        );
+        book.note(says)?;
+        let wait = Wait::begin(step.deadline, STAY_INTERVAL).until_any_halt();
+        while wait.pause(book, "waiting for Ctrl-C").await.is_ok() {
+            session.claim_node().await?;
         }
-        tokio::time::sleep(STAY_INTERVAL).await;
+        Ok(())
     }
-    Ok(Ok(Value::Null))
 }
 
 async fn compare_logs(session: &mut Session, book: &Book) {
@@ -187,8 +179,4 @@ async fn log_since(session: &mut Session, book: &Book, kind: StepKind) -> String
     let begun = first_intent(book.records(), &format!("{CLONE}.{kind}")).map_or(u64::MAX, |intent| intent.up);
     let since = Span::millis(session.clock.since_boot().as_millis().saturating_sub(begun));
     session.helper.link.recent_log(CLONE_UNIT, &session.helper.target.data_dir, since).await.unwrap_or_default()
-}
-
-const fn refused(message: String) -> Fault {
-    Fault { kind: FaultKind::Refused, message, hint: None }
 }

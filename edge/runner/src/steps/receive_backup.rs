@@ -2,38 +2,43 @@
 
 use std::path::Path;
 
-use belay_engine::{Fault, FaultKind};
+use belay_engine::Fault;
 use belay_node::{Link, LinkError};
-use serde_json::{Value, json};
+use belay_plan::Step;
+use belay_steps::{CopyProof, ReceiveBackup};
 
 use crate::records::book::Book;
+use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
+use crate::steps::Take;
 use crate::steps::bring_backup::FILE_TIMEOUT;
 
-pub(crate) async fn receive_backup(session: &mut Session, book: &Book) -> Result<Value, Fault> {
-    let failed = |message: String| Fault { kind: FaultKind::Failed, message, hint: None };
-    let source = session.restore.clone().and_then(|source| Some((source.copy_of?, source.run)));
-    let ((server, run), own_run) = source.ok_or_else(|| failed("the plan names no backup to copy".to_owned()))?;
-    // The link to this node is whole, so a lost one to the other server must not count as that.
-    let of_source = |error: LinkError| failed(format!("the backup could not be read on {server}: {error}"));
-    let mut from = Link::open(&server, session.peers.destination(&server)).await.map_err(of_source)?;
-    let files = from.backup(&run).await.map_err(of_source)?.files;
-    let (mut done, total) = (0, files.iter().map(|(_, size)| size).sum::<u64>());
-    for (name, _) in &files {
-        book.set_progress(&format!("copying the backup from {server}"), done, total);
-        // The bytes go through memory only, because they have all keys of the cluster.
-        let (mut fetched, mut to_send) = tokio::io::duplex(1 << 20);
-        let (from, run, path) = (&mut from, &run, Path::new(name));
-        let fetching =
-            async move { from.fetch_into(run, name, (&mut fetched, path), FILE_TIMEOUT).await.map_err(of_source) };
-        let (link, own_run) = (&mut session.helper.link, &own_run);
-        let sending = async move {
-            link.send_backup(own_run, name, (&mut to_send, path)).await.map_err(|error| link_fault(&error))
-        };
-        // Both go to their end, so that the link to this node stays whole if the other server fails.
-        let (bytes, sent) = tokio::join!(fetching, sending);
-        done += sent.and(bytes)?;
+impl Take for ReceiveBackup {
+    async fn take(session: &mut Session, _: &Step, book: &mut Book) -> Taken<CopyProof> {
+        let source = session.restore.clone().and_then(|source| Some((source.copy_of?, source.run)));
+        let ((server, run), own_run) =
+            source.ok_or_else(|| Fault::failed("the plan names no backup to copy".to_owned()))?;
+        // The link to this node is whole, so a lost one to the other server must not count as that.
+        let of_source = |error: LinkError| Fault::failed(format!("the backup could not be read on {server}: {error}"));
+        let mut from = Link::open(&server, session.peers.destination(&server)).await.map_err(of_source)?;
+        let files = from.backup(&run).await.map_err(of_source)?.files;
+        let (mut done, total) = (0, files.iter().map(|(_, size)| size).sum::<u64>());
+        for (name, _) in &files {
+            book.set_progress(&format!("copying the backup from {server}"), done, total);
+            // The bytes go through memory only, because they have all keys of the cluster.
+            let (mut fetched, mut to_send) = tokio::io::duplex(1 << 20);
+            let (from, run, path) = (&mut from, &run, Path::new(name));
+            let fetching =
+                async move { from.fetch_into(run, name, (&mut fetched, path), FILE_TIMEOUT).await.map_err(of_source) };
+            let (link, own_run) = (&mut session.helper.link, &own_run);
+            let sending = async move {
+                link.send_backup(own_run, name, (&mut to_send, path)).await.map_err(|error| link_fault(&error))
+            };
+            // Both go to their end, so that the link to this node stays whole if the other server fails.
+            let (bytes, sent) = tokio::join!(fetching, sending);
+            done += sent.and(bytes)?;
+        }
+        let copy = session.helper.link.adopt_backup(&own_run, &[]).await.map_err(|error| link_fault(&error))?;
+        Ok(CopyProof { path: copy.path, bytes: total, ..CopyProof::default() })
     }
-    let copy = session.helper.link.adopt_backup(&own_run, &[]).await.map_err(|error| link_fault(&error))?;
-    Ok(json!({ "path": copy.path, "bytes": total }))
 }

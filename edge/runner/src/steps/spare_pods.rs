@@ -3,14 +3,20 @@
 use std::time::{Duration, Instant};
 
 use belay_cluster::{ClusterError, SpareOwner, SpareState};
-use belay_engine::Event;
+use belay_engine::{EndState, Record};
 use belay_facts::Span;
-use belay_plan::{AddOns, Step};
-use serde_json::{Value, json};
+use belay_plan::{AddOns, Goal, Step};
+use belay_steps::{MoveProof, SparePods};
 
 use crate::records::book::Book;
-use crate::records::error::RunError;
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::steps::Take;
+use crate::steps::absence::wait_until_node_can_go;
+use crate::steps::drain::ensure_still_drained;
+use crate::steps::move_dns::{move_dns, wait_for_own_dns};
+use crate::steps::reboot::{NEEDLESS, is_reboot_needless};
+use crate::steps::wait::Wait;
 
 const POLL: Duration = Duration::from_millis(200);
 /// How much longer than the soak the pods live if nobody removes them. Gates may wait this long for slow pulls.
@@ -22,24 +28,48 @@ const WITHOUT_DNS: (&str, &str) = ("CoreDNS", "the cluster has no DNS until the 
 const WITHOUT_BALANCER: (&str, &str) =
     ("a load balancer", "its sites are away on that node until the new pod is ready");
 
+impl Take for SparePods {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
+        ensure_still_drained(session, step, book).await?;
+        if book.plan().goal != Goal::Reboot {
+            return start_spare_pods(session, step, book).await;
+        }
+        if is_reboot_needless(session, book).await? {
+            return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
+        }
+        // CoreDNS moves only for a reboot that can follow.
+        wait_until_node_can_go(session, book).await?;
+        move_dns(session, step, book).await
+    }
+
+    /// The objects of the gates go too.
+    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
+        let needs_human = book.coming_end().is_some_and(|(end, _)| end == EndState::NeedsHuman);
+        let is_unwell =
+            needs_human || book.records().iter().filter_map(Record::impact).any(|it| it.unfinished.is_some());
+        let mut notes = Vec::from_iter(if is_unwell { None } else { wait_for_own_dns(session, book).await });
+        let restored = book.plan().restore.as_ref().map(|source| source.run.as_str());
+        notes.extend(session.clean_cluster(restored, is_unwell).await);
+        notes
+    }
+}
+
 /// Starts the spare pods and waits until they are ready. The run goes on without those that do not get ready.
-pub async fn take_spare_pods(session: &mut Session, step: &Step, book: &mut Book) -> Result<Value, RunError> {
+async fn start_spare_pods(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
     let life = LIFE + book.plan().steps().filter_map(|step| step.length).sum();
     let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life };
-    let began = Instant::now();
+    let wait = Wait::begin(step.deadline, POLL);
     let (dns, balancers) = loop {
         let (dns, balancers) =
             (states(start_dns(session, &owner).await), states(start_balancers(session, &owner).await));
         let is_starting = dns.iter().chain(&balancers).any(|state| matches!(state, SpareState::Starting(_)));
-        if book.forward_halt_reason().is_some() {
-            return Ok(json!({ "says": "not waited for" }));
-        }
-        if !is_starting || began.elapsed() >= step.deadline.duration() {
+        if !is_starting || wait.pause(book, "waiting for the spare pods").await.is_err() {
             break (dns, balancers);
         }
-        book.set_activity("waiting for the spare pods");
-        tokio::time::sleep(POLL).await;
     };
+    if book.forward_halt_reason().is_some() {
+        return Ok(MoveProof::saying("not waited for"));
+    }
     for (states, (add_on, cost)) in [(&dns, WITHOUT_DNS), (&balancers, WITHOUT_BALANCER)] {
         let why = states.iter().find_map(|state| match state {
             SpareState::Ready => None,
@@ -48,17 +78,16 @@ pub async fn take_spare_pods(session: &mut Session, step: &Step, book: &mut Book
         });
         if let Some(why) = why {
             let why = why.trim().trim_end_matches('.');
-            book.record(Event::Note {
-                says: format!("no spare pod runs for {add_on}: {why}. If K3s replaces it, {cost}"),
-            })?;
+            book.note(format!("no spare pod runs for {add_on}: {why}. If K3s replaces it, {cost}"))?;
         }
     }
     if let Err(why) = exchange_dns(session, &owner, dns == [SpareState::Ready], book).await {
         let says = format!("CoreDNS may lose a question when K3s ends its pod: {why}");
-        book.record(Event::Note { says })?;
+        book.note(says)?;
     }
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
-    Ok(json!({ "dns": dns, "balancers": balancers, "says": format!("{dns} for DNS, {balancers} for load balancers") }))
+    let says = format!("{dns} for DNS, {balancers} for load balancers");
+    Ok(MoveProof { says, dns: Some(dns), balancers: Some(balancers), ..MoveProof::default() })
 }
 
 /// Gives CoreDNS a pod that loses no question when it ends. It takes seconds, and a halt waits for it. Without `may_begin`

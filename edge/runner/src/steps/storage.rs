@@ -1,45 +1,43 @@
 //! The step `storage`: waits until volumes and databases are as healthy as before the run.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::ClusterError;
-use belay_engine::{Fault, FaultKind};
+use belay_engine::Fault;
 use belay_plan::{Step, StorageKind};
-use serde_json::{Value, json};
+use belay_steps::{Storage, Summary};
 
 use crate::records::book::Book;
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::steps::Take;
+use crate::steps::wait::{Wait, a_few};
 
 const POLL: Duration = Duration::from_secs(2);
+const HINT: &str =
+    "let the storage recover first: if you type the command again, Belay does not wait for what is unwell by then";
 
 /// A failure leaves K3s as it is.
-pub async fn take_storage(session: &mut Session, step: &Step, book: &Book) -> Result<Value, Fault> {
-    let (begun, kinds) = (Instant::now(), &book.plan().host.storage);
-    loop {
-        session.renew_lease().await?;
-        let waits = match unwell(session, kinds).await {
-            Ok(unwell) if unwell.is_empty() => break,
-            Ok(unwell) => format!("not as healthy as before the run: {}", a_few(&unwell)),
-            Err(error) => {
-                // The connection may be from before the upgrade of the server.
-                let _ = session.renew_credentials().await;
-                error.to_string()
-            }
-        };
-        let late = (begun.elapsed() >= step.deadline.duration()).then(|| format!("Belay has waited {}", step.deadline));
-        if let Some(why) = late.or_else(|| book.forward_halt_reason()) {
-            return Err(Fault {
-                kind: FaultKind::Refused,
-                message: format!("{} was not stopped: {waits}; {why}", session.node()),
-                hint: Some(
-                    "let the storage recover first: if you type the command again, Belay does not wait for what is unwell by then".to_owned(),
-                ),
-            });
+impl Take for Storage {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Summary> {
+        let (wait, kinds) = (Wait::begin(step.deadline, POLL), &book.plan().host.storage);
+        loop {
+            session.renew_lease().await?;
+            let waits = match unwell(session, kinds).await {
+                Ok(unwell) if unwell.is_empty() => break,
+                Ok(unwell) => format!("not as healthy as before the run: {}", a_few(&unwell)),
+                Err(error) => {
+                    // The connection may be from before the upgrade of the server.
+                    let _ = session.renew_credentials().await;
+                    error.to_string()
+                }
+            };
+            wait.pause(book, &waits).await.map_err(|why| {
+                Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node())).with_hint(HINT)
+            })?;
         }
-        book.set_activity(&waits);
-        tokio::time::sleep(POLL).await;
+        Ok(Summary { says: format!("as healthy as before: {}", book.plan().host.storage_names()) })
     }
-    Ok(json!({ "says": format!("as healthy as before: {}", book.plan().host.storage_names()) }))
 }
 
 async fn unwell(session: &mut Session, kinds: &[StorageKind]) -> Result<Vec<String>, ClusterError> {
@@ -52,12 +50,4 @@ async fn unwell(session: &mut Session, kinds: &[StorageKind]) -> Result<Vec<Stri
         unwell.extend(kind.unwell(before, &api.objects(&kind.api_version, &kind.kind, "").await?.ok_or_else(absent)?));
     }
     Ok(unwell)
-}
-
-/// The first three, and how many follow.
-pub(super) fn a_few(names: &[String]) -> String {
-    match names.split_at_checked(3) {
-        Some((first, rest)) if !rest.is_empty() => format!("{}; and {} more", first.join("; "), rest.len()),
-        _ => names.join("; "),
-    }
 }

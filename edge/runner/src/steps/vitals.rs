@@ -5,19 +5,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use belay_engine::{Event, Fault, FaultKind};
+use belay_engine::first_intent;
 use belay_facts::Span;
+use belay_steps::{Baseline, BaselineProof, K3sLife, SoakProof};
 use belay_vitals::{Changes, Counted, errors_after_return, new_errors};
 use belay_wire::{Reply, Request};
-use serde_json::{Map, Value, json};
 
 use crate::records::book::Book;
-use crate::records::error::RunError;
-use crate::records::evidence::part_of;
+use crate::records::step_error::Taken;
 use crate::session::Session;
-use crate::since::K3sLife;
 use crate::steps::disturbed::list_pods;
-use crate::steps::gate::first_intent;
 
 /// How long the node may take to find the kinds of errors of a week.
 const WEEK_TIME: Span = Span::seconds(60);
@@ -28,20 +25,15 @@ const NAMED: usize = 3;
 /// How much of the log is kept if it is unknown when K3s was started.
 const USUAL_TIME: Span = Span::seconds(15 * 60);
 
-/// Adds to the proof of `baseline` what the old version has counted and which errors it knows.
-pub async fn add_vitals(session: &mut Session, proof: &mut Value) {
+/// The kinds of errors that the old version has logged.
+pub async fn read_known_errors(session: &mut Session) -> Option<BTreeSet<String>> {
     let request = Request::KnownErrors {
         unit: session.helper.target.unit.clone(),
         data_dir: session.helper.target.data_dir.clone(),
     };
-    let known = match session.ask_helper(&request, "read which errors K3s has logged", WEEK_TIME).await {
-        Ok(Reply::KnownErrors { kinds }) => Some(kinds),
+    match session.ask_helper(&request, "read which errors K3s has logged", WEEK_TIME).await {
+        Ok(Reply::KnownErrors { kinds }) => Some(kinds.into_iter().collect()),
         _ => None,
-    };
-    let counted = count(session).await;
-    if let Some(map) = proof.as_object_mut() {
-        map.extend(known.map(|known| ("known-errors".to_owned(), json!(known))));
-        map.extend(counted.map(|counted| ("counted".to_owned(), json!(counted))));
     }
 }
 
@@ -53,11 +45,6 @@ pub async fn count(session: &mut Session) -> Option<Counted> {
     let api = session.cluster.api().await.ok()?;
     let metrics = tokio::time::timeout(METRICS_TIME, api.metrics()).await.ok()?.ok()?;
     Some(Counted::parse(&metrics))
-}
-
-/// Whether the node still belongs to this run and can be asked, whatever the gates said.
-pub fn may_be_asked(answered: &Result<Value, Fault>) -> bool {
-    answered.as_ref().err().is_none_or(|fault| matches!(fault.kind, FaultKind::GateNo | FaultKind::Inconclusive))
 }
 
 /// Keeps what K3s has logged since the start of the new version, in the directory of the run, and returns the text. `begun` is
@@ -73,8 +60,8 @@ pub async fn keep_log(session: &mut Session, begun: Option<Span>, book: &Book) -
 }
 
 /// Notes which errors the new version has logged that the old one never did. They may explain why it is taken back.
-pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Result<(), RunError> {
-    let Some(mut known) = known_errors(node, book) else { return Ok(()) };
+pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Taken<()> {
+    let Some(mut known) = book.proof::<Baseline>()?.and_then(|proof| proof.known_errors) else { return Ok(()) };
     known.extend(errors_after_return(log, &book.plan().from, &book.plan().to));
     let new = new_errors(log, &known, None);
     if new.is_empty() {
@@ -83,18 +70,13 @@ pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Result<(), Run
     let named: Vec<String> = new.iter().take(NAMED).map(|error| format!("{} {} ×", error.kind, error.count)).collect();
     let says =
         format!("{node} logged errors that the old version never did: {}. See: belay logs --new", named.join(", "));
-    book.record(Event::Note { says })
+    Ok(book.note(says)?)
 }
 
 /// How long it took from the start until the gates had said yes. An error that ended in this time belongs to the start.
 fn length_of_start(node: &str, book: &Book) -> Option<Span> {
     let begun = |step: &str| first_intent(book.records(), &format!("{node}.{step}")).map(|record| record.at);
     Duration::try_from(begun("soak")?.duration_since(begun("start")?)).ok().map(Span::from)
-}
-
-/// The kinds of errors that the old version has logged, from the proof of `baseline`.
-fn known_errors(node: &str, book: &Book) -> Option<BTreeSet<String>> {
-    part_of(book.state().proof(&format!("{node}.baseline"))?, "known-errors")
 }
 
 /// Adds to the proof of `soak` what the new version does differently, and what a later comparison needs. `begun` was counted
@@ -104,12 +86,11 @@ pub async fn add_changes(
     book: &Book,
     (begun, soaked): (Option<Counted>, Span),
     log: Option<&str>,
-    proof: &mut Map<String, Value>,
-) {
+    proof: &mut SoakProof,
+) -> Taken<()> {
     let now = count(session).await;
-    let baseline = book.state().proof(&format!("{}.baseline", session.node()));
-    let before: Option<Counted> = baseline.and_then(|baseline| part_of(baseline, "counted"));
-    if let Some((log, known)) = log.zip(known_errors(session.node(), book)) {
+    let BaselineProof { counted: before, known_errors, .. } = book.proof::<Baseline>()?.unwrap_or_default();
+    if let Some((log, known)) = log.zip(known_errors) {
         let new = new_errors(log, &known, length_of_start(session.node(), book));
         let changes = match (before, begun, &now) {
             (Some(before), Some(begun), Some(now)) => {
@@ -119,9 +100,9 @@ pub async fn add_changes(
             }
             _ => Changes { compared: Vec::new(), new_errors: new },
         };
-        proof.insert("changes".to_owned(), json!(changes));
+        proof.impact.changes = Some(changes);
     }
-    proof.extend(now.map(|now| ("counted".to_owned(), json!(now))));
-    proof.extend(list_pods(session).await.map(|pods| ("pods".to_owned(), json!(pods))));
-    proof.extend(session.observe().await.ok().map(|seen| ("k3s".to_owned(), json!(K3sLife::of(&seen)))));
+    (proof.counted, proof.pods) = (now, list_pods(session).await);
+    proof.k3s = session.observe().await.ok().map(|seen| K3sLife { boot: seen.boot_id, restarts: seen.restarts });
+    Ok(())
 }

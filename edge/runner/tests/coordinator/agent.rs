@@ -10,7 +10,7 @@ use belay_plan::{Plan, plan};
 
 use crate::api::MockApi;
 use crate::made::{facts, upgrade_request};
-use crate::node::{BREAKS, ENDS, OPENS_PORT, REQUESTS};
+use crate::node::{BREAKS, ENDS, GO, OPENS_PORT, REQUESTS};
 use crate::run::Scene;
 
 /// This file in the directory of a node says that it is an agent. The same program is then the helper on its server.
@@ -144,4 +144,39 @@ pub fn an_accepted_port_stays_and_the_soak_tells_of_it() {
         _ => None,
     });
     assert_eq!(effect.unwrap(), "accepted");
+}
+
+/// Kills a run in this step, and resumes it with a journal whose baseline has another name for the workloads.
+fn resume_with_damaged_baseline(killed_in: &str) -> (String, Vec<String>) {
+    let (scene, _api) = scene();
+    scene.kill_coordinator_in(killed_in, "new");
+    scene.write(GO, "");
+    let (records, path) = (scene.run().records().unwrap(), scene.run().journal_path());
+    fs::remove_file(&path).unwrap();
+    let mut journal = belay_journal::Journal::create(&path).unwrap();
+    for mut record in records {
+        if let Event::Outcome { step, proof, .. } = &mut record.event
+            && step == "a1.baseline"
+        {
+            proof["deployments"] = proof.as_object_mut().unwrap().remove("workloads").unwrap();
+        }
+        journal.append(&record).unwrap();
+    }
+    drop(journal);
+    let said = scene.output_of("resume", None);
+    let Some(Event::End { why, .. }) = scene.events().pop() else { panic!("{said}") };
+    assert!(why.ends_with("the journal's proof of a1.baseline cannot be read: it lacks the workloads"), "{why}");
+    (said, scene.requests().iter().filter_map(|it| Some(it.strip_prefix("a1.")?.to_owned())).collect())
+}
+
+pub fn a_damaged_baseline_keeps_k3s_from_its_stop() {
+    let (said, steps) = resume_with_damaged_baseline("a1.arm-guard");
+    assert!(said.starts_with("unchanged "), "{said}");
+    assert_eq!(steps, ["fence", "stage", "arm-guard", "back.release"]);
+}
+
+pub fn a_damaged_baseline_is_no_yes_for_either_version() {
+    let (said, steps) = resume_with_damaged_baseline("a1.start");
+    assert!(said.starts_with("needs-human "), "{said}");
+    assert!(steps.join(" ").ends_with("start turn back.stop back.swap-back back.start stand-down"), "{steps:?}");
 }

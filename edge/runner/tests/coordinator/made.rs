@@ -4,7 +4,7 @@ use belay_engine::{Event, Record};
 use belay_facts::{Digest, Facts, Span};
 use belay_plan::{Artifact, Part, Plan, PlanRequest, StepKind, WayClass, plan};
 use belay_runner::{RunDir, StateDir};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub fn facts() -> Facts {
     let base: Value = serde_json::from_str(include_str!("../../../../core/checks/fixtures/base.json")).unwrap();
@@ -60,8 +60,13 @@ pub fn run_left_in(state: &StateDir, last: StepKind) -> RunDir {
         if step.kind == last {
             break;
         }
-        let (step, took) = (step.id.clone(), Span::ZERO);
-        record(Event::Outcome { step, ok: true, proof: Value::Null, fault: None, took });
+        let evidence = json!({ "sites": [], "reached": [], "reading": {} });
+        let yes = |name| json!({ "name": name, "verdict": "yes", "says": "", "after": "1s", "evidence": evidence });
+        let proof = match step.kind {
+            StepKind::Baseline => json!({ "answers": Vec::from_iter(step.gates.iter().map(yes)), "workloads": [] }),
+            _ => Value::Null,
+        };
+        record(Event::Outcome { step: step.id.clone(), ok: true, proof, fault: None, took: Span::ZERO });
     }
     dir
 }

@@ -22,7 +22,9 @@ mod run;
 
 use std::process::ExitCode;
 
-const TESTS: [(&str, fn()); 23] = [
+const TESTS: [(&str, fn()); 25] = [
+    ("a_damaged_baseline_keeps_k3s_from_its_stop", agent::a_damaged_baseline_keeps_k3s_from_its_stop),
+    ("a_damaged_baseline_is_no_yes_for_either_version", agent::a_damaged_baseline_is_no_yes_for_either_version),
     (
         "a_failed_rehearsal_still_counts_if_its_file_is_damaged",
         rehearsals::a_failed_rehearsal_still_counts_if_its_file_is_damaged,

@@ -80,7 +80,7 @@ impl Scene {
         StateDir::new(self.dir.path().join("state"))
     }
 
-    fn run(&self) -> RunDir {
+    pub fn run(&self) -> RunDir {
         self.state().run(&made_for(self.dir.path()).1.id)
     }
 
@@ -127,7 +127,7 @@ impl Scene {
     }
 
     /// Starts a coordinator, and kills it while the helper does `step`.
-    fn kill_coordinator_in(&self, step: &str, what: &str) {
+    pub fn kill_coordinator_in(&self, step: &str, what: &str) {
         self.write(WAITS, step);
         let mut child = self.start_coordinator(what, None);
         self.wait_for_request(step);

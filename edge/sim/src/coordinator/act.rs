@@ -225,7 +225,7 @@ impl Coordinator {
     /// The invocation of K3s that the start before this gate began, and the boot in which that was.
     fn started(&self, gate: &Step) -> Option<(u64, u64)> {
         let id = gate.id.replace(".gate", ".start");
-        let life = self.state.proof(&id)?.get("invocation")?.as_u64()?;
+        let life = self.state.stored_proof(&id)?.get("invocation")?.as_u64()?;
         let record = self.records.iter().rev().find(|record| match &record.event {
             Event::Outcome { step, .. } | Event::Probed { step, .. } => *step == id,
             _ => false,
@@ -239,7 +239,7 @@ impl Coordinator {
     pub fn lost(&self, kind: StepKind) -> std::collections::BTreeSet<u32> {
         let ways = belay_plan::Reached::ALL.into_iter().flat_map(|reached| self.plan.inverse(reached));
         let steps = self.plan.steps().cloned().chain(ways).filter(|step| step.kind == kind);
-        let lists = steps.filter_map(|step| self.state.proof(&step.id)?.get("lost").cloned());
+        let lists = steps.filter_map(|step| self.state.stored_proof(&step.id)?.get("lost").cloned());
         lists.filter_map(|list| serde_json::from_value::<Vec<u32>>(list).ok()).flatten().collect()
     }
 }

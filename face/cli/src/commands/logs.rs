@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::Event;
+use belay_engine::RunState;
 use belay_operations::{Context, Error, Exit};
-use belay_runner::RunDir;
+use belay_runner::{RunDir, RunError};
+use belay_steps::Baseline;
 use belay_vitals::{error_kind, errors_after_return};
-use serde::Deserialize as _;
 
 use crate::args::{LogsArgs, OutputFormat};
 use crate::output;
@@ -51,14 +51,14 @@ fn is_wanted(line: &str, known: Option<&BTreeSet<String>>) -> bool {
 
 /// The kinds of errors that the old version has logged, on all nodes.
 fn known_errors(run: &RunDir) -> Result<BTreeSet<String>, Error> {
-    let records = run.records()?;
-    let known = records.iter().filter_map(|record| match &record.event {
-        Event::Outcome { ok: true, proof, .. } => Vec::deserialize(proof.get("known-errors")?).ok(),
-        _ => None,
-    });
-    let mut known: BTreeSet<String> = known.flat_map(|kinds: Vec<String>| kinds).collect();
-    if let Some(Event::Open { from, to, .. }) = records.first().map(|record| &record.event) {
-        known.extend(run.logs()?.iter().flat_map(|(_, log)| errors_after_return(log, from, to)));
+    let (plan, mut known) = (run.shown_plan()?, BTreeSet::new());
+    let logs = run.logs()?;
+    for (node, records) in plan.nodes.iter().zip(run.records_by_node(&plan)?) {
+        let state = RunState::replay(node, &records).map_err(|source| RunError::Story { run: run.id(), source })?;
+        let baseline = state.proof::<Baseline>(node.node()).map_err(RunError::Proof)?;
+        known.extend(baseline.and_then(|proof| proof.known_errors).unwrap_or_default());
+        let own = logs.iter().filter(|(name, _)| *name == node.node());
+        known.extend(own.flat_map(|(_, log)| errors_after_return(log, &node.from, &node.to)));
     }
     Ok(known)
 }

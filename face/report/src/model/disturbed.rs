@@ -1,27 +1,7 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Facts, NodePod};
-use serde::{Deserialize, Serialize};
-
-/// What happened to the pods that ran before, so that it can be compared with the preview.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Disturbed {
-    /// The number of pods that ran on the nodes before the run.
-    pub pods: usize,
-    /// Pods in which a container was restarted.
-    pub restarted: Vec<String>,
-    /// Pods that were replaced or deleted.
-    pub replaced: Vec<String>,
-}
-
-impl Disturbed {
-    /// The number of pods that were restarted or replaced.
-    #[must_use]
-    pub const fn count(&self) -> usize {
-        self.restarted.len() + self.replaced.len()
-    }
-}
+use belay_steps::Disturbed;
 
 /// Compares the pods before and after the run. `None` if either list is unknown.
 pub(super) fn disturbed(before: Option<&Facts>, after: Option<&Facts>) -> Option<Disturbed> {

@@ -1,6 +1,6 @@
 //! What a run has left open, and which add-ons ran when it had ended.
 
-use belay_engine::{EndState, Event, LeftOpen, OpenKind, Record};
+use belay_engine::{EndState, LeftOpen, OpenKind, Record};
 use belay_facts::{AddOn, Facts};
 use belay_plan::Goal;
 use belay_vitals::full_name;
@@ -26,10 +26,7 @@ pub(super) fn add_ons(after: Option<&Facts>) -> Vec<AddOnReport> {
 
 /// When the gates of a node last looked at the add-ons, and what they left open.
 pub(super) fn last_look(records: &[Record]) -> Option<(jiff::Timestamp, Vec<LeftOpen>)> {
-    records.iter().rev().find_map(|record| match &record.event {
-        Event::Outcome { ok: true, proof, .. } => Some((record.at, LeftOpen::listed_in(proof)?)),
-        _ => None,
-    })
+    records.iter().rev().find_map(|record| Some((record.at, record.impact()?.left_open?)))
 }
 
 impl Report {

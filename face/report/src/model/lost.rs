@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use belay_facts::Author;
 use belay_plan::StepKind;
+use belay_steps::ExchangeRows;
 use serde::{Deserialize, Serialize};
 
 use super::{Report, StepReport};
@@ -11,7 +12,7 @@ use crate::count;
 
 /// The objects that the abandoned version had written, from the proof of `put-back`. For a successful restore, the
 /// objects that it gave up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Lost {
     /// The path of the abandoned directory, or the table of an external database.
@@ -210,7 +211,7 @@ pub(super) fn lost(steps: &[StepReport], turned: bool) -> Option<Lost> {
     };
     let mut lost = serde_json::from_value(proof.clone()).unwrap_or_else(|_| incomplete_list(proof));
     lost.objects.iter_mut().for_each(|object| object.by = Some(object.author()));
-    let table = proof_of(StepKind::ExchangeRows).and_then(|proof| proof.get("before")?.as_str());
+    let table = steps.iter().find_map(StepReport::proof_of::<ExchangeRows>).map(|proof| proof.before);
     let abandoned = table.map_or_else(|| lost.abandoned.clone(), |table| format!("the table {table} of the database"));
     Some(Lost { given_up, abandoned, ..lost })
 }
@@ -218,22 +219,17 @@ pub(super) fn lost(steps: &[StepReport], turned: bool) -> Option<Lost> {
 /// The result for a proof that cannot be read, because a helper of another version wrote it. The list is marked as
 /// incomplete, so that it does not look as if nothing was lost. The report shows the proof itself with its step.
 fn incomplete_list(proof: &serde_json::Value) -> Lost {
-    let abandoned = proof.get("abandoned").and_then(serde_json::Value::as_str);
-    let revision = |field: &str| proof.get(field).and_then(serde_json::Value::as_u64);
-    Lost {
-        abandoned: abandoned.unwrap_or("an unknown place").to_owned(),
-        given_up: false,
-        complete: false,
-        present_lost: false,
-        objects: Vec::new(),
-        unlisted: 0,
-        uncounted: BTreeMap::new(),
-        carried: Vec::new(),
-        revision: revision("revision").unwrap_or(0),
-        kept_revision: revision("kept-revision").unwrap_or(0),
-        abandoned_revision: revision("abandoned-revision"),
-        saved: None,
+    #[derive(Default, Deserialize)]
+    #[serde(default, rename_all = "kebab-case")]
+    struct Rest {
+        abandoned: Option<String>,
+        revision: u64,
+        kept_revision: u64,
+        abandoned_revision: Option<u64>,
     }
+    let Rest { abandoned, revision, kept_revision, abandoned_revision } = Rest::deserialize(proof).unwrap_or_default();
+    let abandoned = abandoned.unwrap_or_else(|| "an unknown place".to_owned());
+    Lost { abandoned, revision, kept_revision, abandoned_revision, ..Lost::default() }
 }
 
 #[cfg(test)]

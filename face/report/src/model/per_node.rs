@@ -1,8 +1,8 @@
-use belay_engine::{DnsProbe, EndState, Event, Record};
+use belay_engine::{DnsProbe, EndState, Record};
 use belay_facts::{K3sVersion, Span};
 use belay_plan::{Plan, StepKind};
 use jiff::Timestamp;
-use serde::{Deserialize as _, Serialize};
+use serde::Serialize;
 
 use super::{Disturbed, Report, StepOutcome};
 use crate::quantity;
@@ -45,10 +45,7 @@ impl NodeReport {
             took: report.took,
             turn_took: turn_began(&report).zip(report.journal.last).map(|(from, to)| quantity::between(from, to)),
             dns: report.dns,
-            disturbed: records.iter().rev().find_map(|record| match &record.event {
-                Event::Outcome { ok: true, proof, .. } => Disturbed::deserialize(proof.get("disturbed")?).ok(),
-                _ => None,
-            }),
+            disturbed: records.iter().rev().find_map(|record| record.impact()?.disturbed),
             report,
         }
     }

@@ -1,6 +1,6 @@
 use belay_plan::StepKind;
+use belay_steps::{Commit, CopyBackup, Release};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::StepReport;
 
@@ -40,14 +40,11 @@ pub(super) fn receipt(steps: &[StepReport]) -> Option<Receipt> {
 
 /// The path of the first copy of a backup.
 pub(super) fn copy_path(steps: &[StepReport]) -> Option<String> {
-    let step = steps.iter().find(|step| step.kind == Some(StepKind::CopyBackup) && step.proof().is_some())?;
-    step.proof()?.get("path")?.as_str().map(str::to_owned)
+    steps.iter().find_map(StepReport::proof_of::<CopyBackup>).map(|copy| copy.path)
 }
 
 /// The files that `commit` or `release` left on the nodes.
 pub(super) fn kept_files(steps: &[StepReport]) -> Vec<String> {
-    let last = |step: &&StepReport| matches!(step.kind, Some(StepKind::Commit | StepKind::Release));
-    let stays = |step: &StepReport| step.proof()?.get("stays")?.as_array().cloned();
-    let text = |value: Value| value.as_str().map(str::to_owned);
-    steps.iter().filter(last).filter_map(stays).flatten().filter_map(text).collect()
+    let ends = steps.iter().filter_map(|step| step.proof_of::<Commit>().or_else(|| step.proof_of::<Release>()));
+    ends.flat_map(|proof| proof.stays).collect()
 }

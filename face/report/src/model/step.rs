@@ -3,6 +3,7 @@
 use belay_engine::{Event, Fault, ProbeState, Record};
 use belay_facts::Span;
 use belay_plan::{GateName, Plan, Reached, Step, StepKind};
+use belay_steps::{StepType, stored};
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
@@ -146,6 +147,11 @@ impl StepReport {
         let done = self.attempts.iter().rev().find(|attempt| attempt.state == StepOutcome::Done)?;
         let found = done.found.iter().rev().find(|found| found.state == ProbeState::Done);
         Some(found.map_or(&done.proof, |found| &found.proof))
+    }
+
+    /// The same, if this is such a step. A report leaves out what it cannot read, and shows the proof itself with its step.
+    pub(crate) fn proof_of<S: StepType>(&self) -> Option<S::Proof> {
+        stored::read::<S>(&self.id, self.proof().filter(|_| self.kind == Some(S::KIND))?).ok()?
     }
 
     /// The fault of the last attempt.

@@ -20,7 +20,7 @@ mod world;
 
 pub use fate::{Fate, fate};
 pub use life::{Life, turns};
-pub use plans::{at, binary, made, restoring};
+pub use plans::{at, binary, facts, made, restoring};
 pub use world::{Binary, World};
 
 pub fn fault(kind: FaultKind) -> Option<Fault> {

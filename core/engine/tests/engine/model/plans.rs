@@ -3,7 +3,7 @@ use belay_plan::{
     Artifact, Part, Plan, PlanRequest, RestoreRequest, RestoreSource, StepKind, WayClass, plan, restore_plan,
 };
 
-fn facts() -> Facts {
+pub fn facts() -> Facts {
     let base: serde_json::Value = serde_json::from_str(include_str!("../../../../checks/fixtures/base.json")).unwrap();
     let facts = base.get("facts").cloned().unwrap_or(base);
     Facts::from_json(&facts.to_string()).unwrap()

@@ -1,20 +1,22 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use belay_facts::DatastoreKind;
+
 use super::*;
 
 mod share;
 
 const DATASTORE: &str = DatastoreKind::Sqlite.stored_name();
 
-fn backup(dir: &Path) -> serde_json::Value {
+fn backup(dir: &Path) -> BackupReceipt {
     let files = [(DATASTORE, "rows"), ("files/token", "K10abc"), ("manifest.json", "{}"), ("receipt.json", "{}")];
     for (name, text) in files {
         fs::create_dir_all(dir.join(name).parent().unwrap()).unwrap();
         fs::write(dir.join(name), text).unwrap();
     }
-    let token = Digest::of(b"K10abc").to_string();
-    serde_json::json!({ "path": dir, "kind": "sqlite", "digest": Digest::of(b"rows").to_string(), "files": [["files/token", token]] })
+    let (path, files) = (dir.display().to_string(), vec![("files/token".to_owned(), Digest::of(b"K10abc"))]);
+    BackupReceipt { path, files, digest: Digest::of(b"rows"), ..crate::steps::bring_backup::tests::receipt() }
 }
 
 #[test]
@@ -24,7 +26,7 @@ fn a_copy_is_complete_and_private_and_stays_as_it_is_at_a_second_attempt() {
     let to = dir.path().join("elsewhere/deep");
     let proof = copy_and_verify(&receipt, None, &to, Path::new("c1"), "2026-11-23-3fa9").unwrap();
     let copied = to.join("c1/2026-11-23-3fa9");
-    assert_eq!(proof["path"], copied.to_string_lossy().as_ref());
+    assert_eq!(proof.path, copied.to_string_lossy().as_ref());
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&copied), mode(&copied.join("files/token"))), (0o700, 0o600));
     assert_eq!(fs::read_to_string(copied.join(DATASTORE)).unwrap(), "rows");
@@ -35,7 +37,7 @@ fn a_copy_is_complete_and_private_and_stays_as_it_is_at_a_second_attempt() {
 fn a_backup_that_was_fetched_from_its_node_is_copied_from_this_machine() {
     let dir = tempfile::tempdir().unwrap();
     let mut receipt = backup(&dir.path().join("brought"));
-    receipt["path"] = "/var/lib/belay/backups/on-the-node".into();
+    receipt.path = "/var/lib/belay/backups/on-the-node".into();
     let to = dir.path().join("to");
     assert!(
         copy_and_verify(&receipt, None, &to, Path::new("c1"), "r1").is_err(),

@@ -24,9 +24,10 @@ pub fn answer(gate: GateName) -> (&'static str, Value) {
         GateName::Routes => ("2 sites answer as before.", json!({})),
         GateName::Checks => ("yes: shop", json!({"checks": ["shop"]})),
         GateName::Probe => ("No further outage.", json!({"outages": 1})),
-        GateName::AddOns => ("Every rollout of an add-on has finished.", Value::Null),
+
         GateName::Posture => ("Security controls: 50 as before.", Value::Null),
         GateName::Dns => ("The cluster's DNS answers.", Value::Null),
+        _ => ("It is as before.", Value::Null),
     }
 }
 

@@ -1,7 +1,6 @@
 use belay_facts::{ClusterFacts, K3sVersion};
 use belay_vitals::full_name;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// Something that a run has not achieved, or has made worse, although it has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,16 +26,8 @@ pub enum OpenKind {
 }
 
 impl LeftOpen {
-    /// Its name in the evidence of a gate, and in the proof of a step.
-    pub const FIELD: &str = "left-open";
     /// The name of what stands for add-ons whose pods did not get ready.
     pub const ROLLOUTS: &str = "rollouts";
-
-    /// `None` if that gate or step has not looked at the add-ons.
-    #[must_use]
-    pub fn listed_in(proof: &Value) -> Option<Vec<Self>> {
-        Vec::deserialize(proof.get(Self::FIELD)?).ok()
-    }
 
     /// Whether the cluster shows that this is no longer so. `then` is the cluster at the end of the run, which led to `version`.
     #[must_use]

@@ -70,6 +70,22 @@ impl fmt::Display for SiteAnswer {
     }
 }
 
+/// A site that answered before the upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownSite {
+    pub site: Site,
+    pub answer: SiteAnswer,
+}
+
+impl KnownSite {
+    /// The site with its answer of now, and how long it was away.
+    #[must_use]
+    pub fn with_answer(&self, now: Option<SiteAnswer>, away: Span) -> WatchedSite {
+        let ipv6 = self.site.door.starts_with('[');
+        WatchedSite { url: self.site.url.clone(), ipv6, before: self.answer.clone(), now, away }
+    }
+}
+
 /// How a site answered before the upgrade, how it answers now, and how long it was away in between.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]

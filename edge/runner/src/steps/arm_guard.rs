@@ -1,27 +1,44 @@
-//! Tells those who watch with kubectl how the upgrade of a node goes. A run never depends on that.
+//! The step `arm-guard`. It also tells those who watch with kubectl how the upgrade of a node goes. A run never depends on that.
 
 use std::time::Duration;
 
 use belay_cluster::NodeEvent;
-use belay_engine::{Command, EndState};
-use belay_plan::{Goal, StepKind};
+use belay_engine::EndState;
+use belay_plan::{Goal, Step, StepKind};
+use belay_steps::{ArmGuard, ArmProof};
 
 use crate::records::book::Book;
+use crate::records::step_error::Taken;
 use crate::session::Session;
+use crate::steps::Take;
+use crate::steps::drain::ensure_still_drained;
+use crate::steps::gate::watch_dns;
+use crate::steps::on_node::take_on_node;
 
 const WITHIN: Duration = Duration::from_secs(2);
 
-pub async fn tell_of_begin(session: &mut Session, book: &Book) {
-    let plan = book.plan();
-    tell(session, book, "UpgradeBegan", false, format!("K3s goes from {} to {}", plan.from, plan.to)).await;
+impl Take for ArmGuard {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<ArmProof> {
+        // K3s must not stop for gates that could not judge its successor.
+        book.proofs_for_gates()?;
+        watch_dns(session, book).await;
+        ensure_still_drained(session, step, book).await?;
+        let plan = book.plan();
+        tell(session, book, "UpgradeBegan", false, format!("K3s goes from {} to {}", plan.from, plan.to)).await;
+        take_on_node(session, step, book).await
+    }
+
+    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
+        tell_of_end(session, book).await;
+        Vec::new()
+    }
 }
 
 /// A node whose upgrade has not begun has no end to tell.
-pub async fn tell_of_end(session: &mut Session, book: &Book) {
+async fn tell_of_end(session: &mut Session, book: &Book) {
     let plan = book.plan();
-    let Command::End { state, why } = book.state().next(plan) else { return };
+    let Some((state, why)) = book.coming_end().filter(|_| book.has_begun(StepKind::ArmGuard)) else { return };
     let (reason, says) = match state {
-        _ if !book.state().has_begun(&format!("{}.{}", plan.node(), StepKind::ArmGuard)) => return,
         EndState::Committed => ("UpgradeCommitted", format!("K3s runs {}", plan.to)),
         EndState::Restored | EndState::Unchanged => ("UpgradeWentBack", format!("K3s runs {}: {why}", plan.from)),
         EndState::NeedsHuman | EndState::Abandoned => ("UpgradeNeedsHuman", why),

@@ -1,29 +1,5 @@
 use belay_facts::Span;
-use belay_plan::GateName;
 use serde::{Deserialize, Serialize};
-
-/// The answer of a gate, with its evidence.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GateAnswer {
-    pub name: GateName,
-    pub verdict: Verdict,
-    /// One sentence for users.
-    pub says: String,
-    /// The facts on which the verdict is based, by name.
-    #[serde(default)]
-    pub evidence: serde_json::Value,
-    /// Time from the first attempt to the verdict.
-    pub after: Span,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Verdict {
-    Yes,
-    No,
-    /// The deadline passed without enough evidence for yes or no.
-    Inconclusive,
-}
 
 /// A period in which the probe got no good answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

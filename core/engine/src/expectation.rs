@@ -1,0 +1,180 @@
+//! What the gates of a step compare the node with: from the plan, the facts from before the run, and the proofs so far.
+
+use std::collections::BTreeSet;
+
+use belay_facts::{Digest, Facts, K3sVersion, Span, Workload};
+use belay_plan::{ADD_ON_STAYS, GateName, Goal, OwnCheck, Plan, StepKind};
+use belay_posture::Reading;
+use belay_steps::stored::UnreadableProof;
+use belay_steps::{
+    Baseline, BaselineProof, Drain, KnownSite, Reboot, SparePods, Stage, StageProof, Start, StartProof, Unsettled,
+};
+
+use crate::{Record, RunState, done_at, first_intent};
+
+/// What the gates compare the node and its cluster with.
+#[derive(Clone, Debug)]
+pub struct Expectation {
+    /// The version that should serve.
+    pub version: K3sVersion,
+    /// When the step `start` began, by this machine's calendar. The old kubelet was proven gone by then, so the new one
+    /// renewed any lease that is younger. `None` before the stop.
+    pub start_begun: Option<jiff::Timestamp>,
+    /// The same on the boot clock, because the calendar may have been set since. `None` if this machine has booted
+    /// since.
+    pub start_begun_since_boot: Option<Span>,
+    /// Whether the node has booted since the start. K3s was then started again, and the gates judge that start.
+    pub rebooted: bool,
+    /// When systemd called K3s ready.
+    pub ready: Option<jiff::Timestamp>,
+    /// systemd's invocation ID of the K3s that the run started. It must run on until the commit.
+    pub invocation: Option<String>,
+    /// The directory below `data/` that the running executable must be in.
+    pub data_hash: Option<String>,
+    /// The digest of the running executable.
+    pub executable: Option<Digest>,
+    /// Whether the run goes back, so that `version` is the old one.
+    pub goes_back: bool,
+    /// The same, or the run is a rollback or a restore. An add-on that does not arrive is then only noted.
+    pub is_earlier: bool,
+    /// The workloads from before the stop.
+    pub workloads: Vec<Workload>,
+    pub unsettled: Unsettled,
+    /// The sites that answered before the stop.
+    pub sites: Vec<KnownSite>,
+    /// The names of the addresses in the cluster that the node reached before the stop.
+    pub reached: BTreeSet<String>,
+    /// The checks of the user's applications, from the plan.
+    pub own_checks: Vec<OwnCheck>,
+    /// The security posture before the stop; `None` while that is being read.
+    pub posture: Option<Reading>,
+    /// The names of the risks that the user had accepted when the run began.
+    pub accepted: Vec<String>,
+}
+
+/// What the gates need of earlier steps.
+#[derive(Clone, Debug, Default)]
+pub struct Proofs {
+    staged: Option<StageProof>,
+    started: Option<StartProof>,
+    has_rebooted: bool,
+    workloads: Vec<Workload>,
+    unsettled: Unsettled,
+    sites: Vec<KnownSite>,
+    reached: BTreeSet<String>,
+    posture: Reading,
+}
+
+impl Proofs {
+    /// `all` are the states of all nodes of the run, in the order of their turns.
+    ///
+    /// # Errors
+    /// If a proof cannot be read, or lacks what a gate of the plan compares with.
+    pub fn read(plan: &Plan, state: &RunState, all: &[(&str, &RunState)]) -> Result<Self, UnreadableProof> {
+        let (node, mut proofs) = (plan.node(), Self::default());
+        if let Some(baseline) = state.proof::<Baseline>(node)? {
+            proofs = Self::of_baseline(plan, baseline).map_err(|why| unreadable_baseline(node, why))?;
+        }
+        proofs.staged = state.proof::<Stage>(node)?;
+        proofs.has_rebooted = state.proof::<Reboot>(node)?.is_some_and(|proof| proof.boot_id.is_some());
+        if plan.goal != Goal::Reboot {
+            proofs.started = state.proof_at::<Start>(&id_of_start(plan, state))?;
+        }
+        for moved in [state.proof::<Drain>(node)?, state.proof::<SparePods>(node)?].into_iter().flatten() {
+            proofs.sites.retain(|known| !moved.silent.iter().flatten().any(|url| *url == known.site.url));
+            proofs.reached.retain(|name| !moved.unreached.iter().flatten().any(|it| it == name));
+        }
+        let (mut unsettled, mut services) = (Vec::new(), None);
+        for (node, state) in all {
+            let Some(baseline) = state.proof::<Baseline>(node)? else { continue };
+            let reading =
+                baseline.evidence(GateName::Posture, |it| it.reading).map_err(|why| unreadable_baseline(node, why))?;
+            services = services.or(reading.and_then(|it| it.services));
+            unsettled.extend(baseline.unsettled);
+        }
+        // What the release broke or opened at the turn of an earlier server is no excuse at this one.
+        proofs.unsettled = Unsettled::of_all(unsettled.into_iter());
+        proofs.posture.services = services.filter(|_| plan.has_api());
+        Ok(proofs)
+    }
+
+    fn of_baseline(plan: &Plan, baseline: BaselineProof) -> Result<Self, String> {
+        let mut asked = plan.steps().filter(|step| step.kind == StepKind::Baseline).flat_map(|step| &step.gates);
+        if let Some(gate) = asked.find(|gate| baseline.answers.iter().all(|answer| answer.name != **gate)) {
+            return Err(format!("it lacks the answer of gate {gate}"));
+        }
+        if baseline.workloads.is_none() && !plan.goal.is_on_clone() {
+            return Err("it lacks the workloads".to_owned());
+        }
+        Ok(Self {
+            sites: baseline.evidence(GateName::Routes, |it| it.sites)?.unwrap_or_default(),
+            reached: baseline.evidence(GateName::Network, |it| it.reached)?.into_iter().flatten().collect(),
+            posture: baseline.evidence(GateName::Posture, |it| it.reading)?.unwrap_or_default(),
+            workloads: baseline.workloads.unwrap_or_default(),
+            ..Self::default()
+        })
+    }
+}
+
+impl Expectation {
+    /// For a step of this kind. `before` are the facts of its node, and the boots are the present ones.
+    #[must_use]
+    pub fn new(
+        (plan, kind): (&Plan, StepKind),
+        (state, records): (&RunState, &[Record]),
+        proofs: Proofs,
+        before: &Facts,
+        (boot_of_coordinator, boot_of_node): (&str, &str),
+    ) -> Self {
+        let (goes_back, after_stop) = (state.turn().is_some(), kind != StepKind::Baseline);
+        let is_new = after_stop && !goes_back;
+        let start = id_of_start(plan, state);
+        let intent = first_intent(records, &start).filter(|_| after_stop);
+        let rebooted = proofs.started.as_ref().map_or(proofs.has_rebooted, |it| it.boot_id != boot_of_node);
+        let old_hash = before.nodes.iter().find_map(|node| node.process.as_ref()?.data_hash.clone());
+        Self {
+            version: if is_new { plan.to.clone() } else { plan.from.clone() },
+            start_begun: intent.map(|record| record.at),
+            start_begun_since_boot: intent.filter(|it| it.boot == boot_of_coordinator).map(|it| Span::millis(it.up)),
+            ready: done_at(records, &start).filter(|_| after_stop),
+            rebooted: after_stop && rebooted,
+            invocation: proofs.started.filter(|_| after_stop && !rebooted).map(|it| it.invocation),
+            executable: proofs.staged.as_ref().filter(|_| is_new).map(|it| it.inner),
+            data_hash: if is_new { proofs.staged.map(|it| it.data_hash) } else { old_hash },
+            goes_back,
+            is_earlier: goes_back || plan.goal == Goal::Restore,
+            workloads: proofs.workloads,
+            unsettled: proofs.unsettled,
+            sites: proofs.sites,
+            reached: proofs.reached,
+            own_checks: plan.checks.clone(),
+            posture: after_stop.then_some(proofs.posture),
+            accepted: Self::accepted_rules(plan, records),
+        }
+    }
+
+    /// The risks that the user had accepted when the run began.
+    #[must_use]
+    pub fn accepted_rules(plan: &Plan, records: &[Record]) -> Vec<String> {
+        let began = records.first().map(|record| record.at.to_zoned(jiff::tz::TimeZone::UTC).date());
+        let valid = plan.accepted.iter().filter(|risk| began.is_none_or(|began| began <= risk.until));
+        valid.map(|risk| risk.rule.clone()).collect()
+    }
+
+    /// Whether the run goes on if this add-on stays as it is.
+    #[must_use]
+    pub fn lets_stay(&self, add_on: &str) -> bool {
+        self.is_earlier || self.accepted.iter().any(|name| name.strip_prefix(ADD_ON_STAYS) == Some(add_on))
+    }
+}
+
+fn unreadable_baseline(node: &str, why: String) -> UnreadableProof {
+    UnreadableProof { step: format!("{node}.{}", StepKind::Baseline), why }
+}
+
+/// The way back starts K3s with a step of its own.
+fn id_of_start(plan: &Plan, state: &RunState) -> String {
+    let way = state.turn().map_or_else(|| plan.steps().cloned().collect(), |(reached, _)| plan.inverse(*reached));
+    let start = way.into_iter().find(|step| matches!(step.kind, StepKind::Start | StepKind::Reboot));
+    start.map_or_else(|| format!("{}.{}", plan.node(), StepKind::Start), |start| start.id)
+}

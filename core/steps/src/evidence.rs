@@ -1,0 +1,74 @@
+//! What a gate answers.
+
+use belay_facts::Span;
+use belay_posture::{Comparison, Reading};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{GateName, KnownSite, LeftOpen, WatchedSite};
+
+/// The answer of a gate, with its evidence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GateAnswer {
+    pub name: GateName,
+    pub verdict: Verdict,
+    /// One sentence for users.
+    pub says: String,
+    /// The facts on which the verdict is based, by name.
+    #[serde(default)]
+    pub evidence: serde_json::Value,
+    /// Time from the first attempt to the verdict.
+    pub after: Span,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Verdict {
+    Yes,
+    No,
+    /// The deadline passed without enough evidence for yes or no.
+    Inconclusive,
+}
+
+/// The parts of a gate's evidence that Belay reads again.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Evidence {
+    /// The addresses that `network` reached before the stop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reached: Option<Vec<String>>,
+    /// The sites that answered `routes` before the stop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sites: Option<Vec<KnownSite>>,
+    /// Those that are worse now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost: Option<Vec<WatchedSite>>,
+    /// What `posture` read before the stop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reading: Option<Reading>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub posture: Option<Comparison>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub left_open: Option<Vec<LeftOpen>>,
+    /// The add-on that did not arrive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub add_on: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_renewed: Option<bool>,
+    /// From the start of K3s to the first lease of its kubelet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub up_after: Option<Span>,
+    /// What is only shown.
+    #[serde(flatten)]
+    pub details: Value,
+}
+
+impl Evidence {
+    /// Reads it for a message or a report, which leave out what they cannot read. Gates use [`BaselineProof::evidence`].
+    ///
+    /// [`BaselineProof::evidence`]: crate::BaselineProof::evidence
+    #[must_use]
+    pub fn shown_in(evidence: &Value) -> Self {
+        Self::deserialize(evidence).unwrap_or_default()
+    }
+}

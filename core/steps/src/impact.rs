@@ -1,0 +1,47 @@
+//! What became of the applications after a start.
+
+use belay_posture::Comparison;
+use belay_vitals::Changes;
+use serde::{Deserialize, Serialize};
+
+use crate::{LeftOpen, WatchedSite};
+
+/// The part that the proofs of `gate` and `soak` share. What a step has not looked at is `None`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Impact {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disturbed: Option<Disturbed>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sites: Option<Vec<WatchedSite>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub left_open: Option<Vec<LeftOpen>>,
+    /// The add-ons of an earlier version that did not get well.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unfinished: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub posture: Option<Comparison>,
+    /// What the new version does differently.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Changes>,
+}
+
+/// What happened to the pods that ran before, so that it can be compared with the preview.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Disturbed {
+    /// The number of pods that ran on the nodes before the run.
+    pub pods: usize,
+    /// Pods in which a container was restarted.
+    pub restarted: Vec<String>,
+    /// Pods that were replaced or deleted.
+    pub replaced: Vec<String>,
+}
+
+impl Disturbed {
+    /// The number of pods that were restarted or replaced.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.restarted.len() + self.replaced.len()
+    }
+}

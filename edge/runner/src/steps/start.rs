@@ -1,0 +1,27 @@
+//! What the coordinator renews after the node has started K3s.
+
+use belay_plan::Step;
+use belay_steps::{Start, StartProof};
+
+use crate::records::book::Book;
+use crate::records::step_error::Taken;
+use crate::session::Session;
+use crate::session::since_start::SinceStart;
+use crate::steps::Take;
+use crate::steps::on_node::take_on_node;
+
+impl Take for Start {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<StartProof> {
+        let proof = take_on_node(session, step, book).await?;
+        session.cluster.since_start = SinceStart::default();
+        // When a server starts, it renews certificates that expire soon. If the new ones cannot be read now, the gates meet
+        // that error. The start of an agent renews none of the server's.
+        if !session.lacks_api() {
+            let _ = session.renew_credentials().await;
+        }
+        if session.is_member() || session.is_restored_together() {
+            session.note_leases().await;
+        }
+        Ok(proof)
+    }
+}

@@ -1,0 +1,25 @@
+//! The last questions before the node stops K3s.
+
+use belay_plan::Step;
+use belay_steps::{Stop, StopProof};
+
+use crate::records::book::Book;
+use crate::records::step_error::Taken;
+use crate::session::Session;
+use crate::steps::Take;
+use crate::steps::drain::ensure_still_drained;
+use crate::steps::helm::wait_for_helm;
+use crate::steps::on_node::take_on_node;
+use crate::steps::quorum::ensure_fresh_quorum;
+
+impl Take for Stop {
+    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<StopProof> {
+        ensure_still_drained(session, step, book).await?;
+        // A job may have begun again since `baseline`.
+        wait_for_helm(session, book).await?;
+        if session.is_member() {
+            ensure_fresh_quorum(session, step, book).await?;
+        }
+        take_on_node(session, step, book).await
+    }
+}

@@ -1,0 +1,53 @@
+//! How every step waits for the cluster: it looks, says what it waits for, and gives up at its deadline or at a halt.
+
+use std::time::{Duration, Instant};
+
+use belay_facts::Span;
+
+use crate::records::book::Book;
+
+pub(super) struct Wait {
+    begun: Instant,
+    within: Span,
+    every: Duration,
+    halt: fn(&Book) -> Option<String>,
+}
+
+#[derive(derive_more::Display)]
+pub(super) enum GaveUp {
+    #[display("Belay has waited {_0}")]
+    Late(Span),
+    Halted(String),
+}
+
+impl Wait {
+    /// A halt ends it only while the run can still turn back.
+    pub fn begin(within: Span, every: Duration) -> Self {
+        Self { begun: Instant::now(), within, every, halt: Book::forward_halt_reason }
+    }
+
+    /// For a wait in the step `reboot`, whose intent already counts as the point of no return.
+    pub fn until_any_halt(self) -> Self {
+        Self { halt: Book::halt_reason, ..self }
+    }
+
+    /// Returns when it is time to look again.
+    pub async fn pause(&self, book: &Book, doing: &str) -> Result<(), GaveUp> {
+        if let Some(why) = (self.halt)(book) {
+            return Err(GaveUp::Halted(why));
+        } else if self.begun.elapsed() >= self.within.duration() {
+            return Err(GaveUp::Late(self.within));
+        }
+        book.set_activity(doing);
+        tokio::time::sleep(self.every).await;
+        Ok(())
+    }
+}
+
+/// The first three, and how many follow.
+pub(super) fn a_few(names: &[String]) -> String {
+    match names.split_at_checked(3) {
+        Some((first, rest)) if !rest.is_empty() => format!("{}; and {} more", first.join("; "), rest.len()),
+        _ => names.join("; "),
+    }
+}
