@@ -6,6 +6,7 @@
 
 mod accord;
 mod budget;
+mod closing;
 mod cluster;
 mod command;
 mod cordon;
@@ -28,6 +29,7 @@ mod unknown;
 pub use accord::Accord;
 pub use belay_steps::{GateAnswer, LeftOpen, OpenKind, Site, SiteAnswer, Verdict, WatchedSite};
 pub use budget::{MAX_RESUMES, MAX_TRIES};
+pub use closing::{ClosingEvent, ClosingTask};
 pub use cluster::{
     ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_etcd_ahead, has_passed_gates, is_turn_near, must_finish,
     permit,

@@ -1,7 +1,7 @@
 //! The one path of every operation: request, plan, consent, run, outcome.
 
-use belay_engine::has_etcd_ahead;
-use belay_facts::{K3sVersion, Span};
+use belay_engine::{ClosingEvent, ClosingTask};
+use belay_facts::{K3sVersion, KubeNode, Span};
 use belay_plan::{ClusterPlan, Goal, Plan, StepKind};
 
 use crate::admission::approval::{approval_of, ensure_approved};
@@ -13,9 +13,12 @@ use crate::planning::encryption::{ensure_encrypted_to, keys_of_request, warn_of_
 use crate::prepared::{Begin, Ended, Prepared};
 use crate::preparing::{apply, backup, clone, reboot, restore, rollback, upgrade};
 use crate::request::{GoBack, Mode, Nodes, Request, Upgrade};
+use crate::running::channel_file::withdraw;
+use crate::running::closing::{ClosingJournal, open_rollback, planned_tasks};
 use crate::running::on_clone::run_on_clone;
-use crate::running::run::{hosts, resume_run, start_run};
+use crate::running::run::{hosts, read_end, resume_run, start_run};
 use crate::running::signals::listen_for_signals;
+use crate::running::telling::{reachable_recipients, tell_of_error};
 
 /// How an operation has ended, if nothing refused it.
 pub enum Outcome {
@@ -130,38 +133,80 @@ pub(crate) fn carry_out(context: &Context, prepared: Prepared) -> impl Future<Ou
 
 async fn run_and_show(context: &Context, prepared: Prepared) -> Result<Ended, Error> {
     ensure_approved(context, &prepared, true).await?;
+    let (plan, dir) = (&prepared.plan, context.state.run(&prepared.plan.id));
     let ended = match &prepared.begin {
-        Begin::New(facts) if prepared.is_on_clone() => run_on_clone(context, &prepared, facts).await?,
-        Begin::New(facts) => start_run(context, &prepared, facts).await?,
-        Begin::Resume { back } => resume_run(context, &prepared.plan, listen_for_signals(), *back).await?,
+        Begin::New(facts) if prepared.is_on_clone() => run_on_clone(context, &prepared, facts).await,
+        Begin::New(facts) => start_run(context, &prepared, facts).await,
+        Begin::Resume { back } => {
+            let interrupt = listen_for_signals();
+            // The moment that a user or the policy chose for an upgrade has passed. The next run gets a new decision.
+            if context.is_in_pass && plan.goal() != Goal::Restore {
+                interrupt.forbid_stops();
+            }
+            resume_run(context, plan, interrupt, *back).await
+        }
+        Begin::Close(_) => read_end(context, &dir).await,
     };
-    context.screen.show_end(&ended);
-    if context.state.run(&prepared.plan.id).states().is_ok_and(|states| has_etcd_ahead(&prepared.plan, &states))
-        && let Err(error) = take_etcd_back(context, &prepared.plan).await
-    {
-        let next = error.hints.first().cloned().unwrap_or_else(|| format!("belay rollback {}", prepared.plan.id));
-        log::warn!("the servers with only etcd did not go back: {}\n  next: {next}", error.message);
+    ended.iter().for_each(|ended| context.screen.show_end(ended));
+    let mut tasks = if let Begin::Close(owed) = &prepared.begin { owed.clone() } else { planned_tasks(context, plan) };
+    tasks.retain(|task| dir.states().is_ok_and(|states| task.is_due(plan, &states)));
+    let closed = if tasks.is_empty() { Ok(Exit::Done) } else { Box::pin(close(context, plan, &tasks)).await };
+    let ended = ended?;
+    Ok(Ended { exit: ended.exit.max(closed?), ..ended })
+}
+
+/// Does what a run owes after its end. Returns the worst exit of the runs that this takes.
+async fn close(context: &Context, plan: &ClusterPlan, tasks: &[ClosingTask]) -> Result<Exit, Error> {
+    let dir = context.state.run(&plan.id);
+    let (mut journal, mut exit) = (ClosingJournal::open(&dir)?, Exit::Done);
+    for &task in tasks {
+        let done = match task {
+            ClosingTask::Withdraw => withdraw(context).await,
+            ClosingTask::RollBackEtcd => roll_back_etcd(context, plan).await.map(|own| exit = exit.max(own)),
+        };
+        match done {
+            // Another process may be at work on the run, and end it in another way.
+            Ok(()) if matches!(dir.end(), Ok(None)) => {}
+            Ok(()) => journal.record(&ClosingEvent::Done { task }),
+            Err(error) if error.leaves_run_open() => return Err(error),
+            Err(error) => {
+                let error = Error { message: format!("Belay could not {task}: {}", error.message), ..error }
+                    .with_hint(format!("to try again: belay resume {}", plan.id));
+                log::warn!("{}\n  next: {}", error.message, error.hints.join("; "));
+                tell_of_error(&context.state, &reachable_recipients().0, &plan.id, &error).await;
+                journal.record(&ClosingEvent::Failed { task, why: error.message });
+            }
+        }
     }
-    Ok(ended)
+    Ok(exit)
 }
 
 /// Rolls back what an upgrade has left on the servers with only etcd, as `belay rollback` would.
-async fn take_etcd_back(context: &Context, upgrade: &ClusterPlan) -> Result<(), Error> {
-    log::info!("\nNo API server has {}, so the servers with only etcd go back too.\n", upgrade.to);
+async fn roll_back_etcd(context: &Context, upgrade: &ClusterPlan) -> Result<Exit, Error> {
+    if let Some(rollback) = open_rollback(context, upgrade) {
+        return Ok(carry_out(context, Prepared::of(rollback, Begin::Resume { back: false })).await?.exit);
+    }
     let soak = upgrade.nodes.iter().flat_map(Plan::steps).find_map(|step| step.length).unwrap_or_default();
     let encrypt_to = upgrade.nodes.iter().map(|node| node.encrypt_to.clone()).max().unwrap_or_default();
     let nodes = Nodes { without: upgrade.without.clone(), ..Nodes::default() };
     let back = GoBack { discard_writes_since: None, soak, nodes, encrypt_to };
     let prepared = prepare(context, &Request::Rollback { run: Some(upgrade.id.clone()), back }, Mode::Yes).await?;
-    ensure_approved(context, &prepared, true).await?;
-    if let Begin::New(facts) = &prepared.begin {
-        context.screen.show_end(&start_run(context, &prepared, facts).await?);
+    // After a kill, somebody may have finished the upgrade by hand, or from another machine.
+    let has_release =
+        |node: &KubeNode| node.kubelet == upgrade.to.tag() && upgrade.node(&node.name).is_some_and(Plan::has_api);
+    if matches!(&prepared.begin, Begin::New(now) if now.cluster.iter().flat_map(|it| &it.nodes).any(has_release)) {
+        log::info!("\nAn API server has {} by now, so the servers with only etcd keep it.\n", upgrade.to);
+        return Ok(Exit::Done);
     }
-    Ok(())
+    log::info!("\nNo API server has {}, so the servers with only etcd go back too.\n", upgrade.to);
+    Ok(carry_out(context, prepared).await?.exit)
 }
 
 /// A run that may have K3s down already must not lose a second.
 fn stops_k3s(context: &Context, prepared: &Prepared) -> bool {
+    if let Begin::Close(tasks) = &prepared.begin {
+        return tasks.contains(&ClosingTask::RollBackEtcd) && open_rollback(context, &prepared.plan).is_none();
+    }
     let (nodes, states) = (&prepared.plan.nodes, context.state.run(&prepared.plan.id).states().unwrap_or_default());
     !prepared.is_on_clone()
         && nodes.iter().any(|node| node.steps().any(|step| step.kind == StepKind::Stop))

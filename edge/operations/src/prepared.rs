@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use belay_checks::{AdvisoryBalance, Finding};
+use belay_engine::ClosingTask;
 use belay_facts::{Facts, K3sVersion, Span};
 use belay_plan::{ClusterPlan, Plan, Preview};
 use belay_policy::Allowance;
@@ -38,6 +39,8 @@ pub enum Begin {
     Resume {
         back: bool,
     },
+    /// The run has ended, and still owes these tasks.
+    Close(Vec<ClosingTask>),
 }
 
 impl Prepared {
@@ -67,7 +70,7 @@ impl Prepared {
             Begin::New(facts) => {
                 facts.nodes.iter().any(|it| it.helper.needs_approval && (it.name == name || self.is_on_clone()))
             }
-            Begin::Resume { .. } => false,
+            Begin::Resume { .. } | Begin::Close(_) => false,
         };
         self.plan.nodes.iter().filter(move |node| !node.artifacts.is_empty() && has_approvers(node.node()))
     }

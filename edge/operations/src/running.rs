@@ -1,6 +1,8 @@
 //! Starts and ends runs, and looks after them.
 
 pub mod after_boot;
+pub mod channel_file;
+pub mod closing;
 pub mod history;
 mod lost_objects;
 pub mod on_clone;

@@ -13,6 +13,7 @@ use crate::gathering::report::read_report;
 use crate::planning::judge::running_version;
 use crate::reaching::link::open_link;
 use crate::root::ensure_root;
+use crate::running::closing::owed_tasks;
 
 pub async fn status(context: &Context) -> Result<Status, Error> {
     ensure_root(context.node())?;
@@ -131,8 +132,10 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
     };
     let end = dir.end();
     let needs_human = matches!(end, Ok(Some(ClusterEnd::Whole(EndState::NeedsHuman))));
-    let open = (held.is_some() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
+    let owed = owed_tasks(context, &dir, false).unwrap_or_default();
+    let open = (held.is_some() || !owed.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
     let says = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
+    let says = owed.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));
     Some(RunStatus {
         run: dir.id(),
         says,

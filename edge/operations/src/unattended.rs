@@ -15,6 +15,5 @@ pub use announce::remove_metrics;
 pub use backups::{forget_retention, retention_here};
 pub use pass::foresee_pass;
 pub(crate) use pass::make_pass;
-pub use publish::publish_after_way_back;
 pub use request::upgrade_by_settings;
 pub use source::Source;

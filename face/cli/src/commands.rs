@@ -27,7 +27,6 @@ mod watch;
 use std::path::PathBuf;
 
 use belay_facts::Destination;
-use belay_operations::unattended::publish_after_way_back;
 use belay_operations::{Context, Error, Exit, Inventory, operate, remove_left_clone, write_facts_for_planner};
 use belay_runner::{StateDir, has_k3s_service};
 
@@ -84,9 +83,7 @@ pub async fn run(args: Args) -> Result<Exit, Error> {
         Command::Completion { shell } => return completion::completion(shell),
         Command::Man { directory } => return man::man(&directory),
     };
-    let outcome = operate(context, &request, mode).await;
-    publish_after_way_back(context, &request, mode).await;
-    show_outcome(outcome?)
+    show_outcome(operate(context, &request, mode).await?)
 }
 
 /// The server of a command that has an inventory. On a machine without K3s, the inventory also names the server to check

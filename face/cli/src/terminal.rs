@@ -110,6 +110,11 @@ pub fn plan_text(prepared: &Prepared) -> String {
         Begin::Resume { back: false } => {
             style.paragraph(Mark::Known, "The run of this plan goes on where it was interrupted.")
         }
+        Begin::Close(tasks) => {
+            let says =
+                |task| style.paragraph(Mark::Back, &format!("Run {} has ended. Belay has yet to {task}.", plan.id));
+            return tasks.iter().map(says).collect();
+        }
         Begin::New(facts) => {
             let verdict = format!("The plan is ready, with {}.", count(warnings.len(), "warning", "warnings"));
             let verdict = style.paragraph(if warnings.is_empty() { Mark::Yes } else { Mark::Unsure }, &verdict);

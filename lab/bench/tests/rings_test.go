@@ -114,6 +114,25 @@ func TestWorseFollowUpHolds(t *testing.T) {
 	u.run(0, "auto", "approve", run)
 	u.passes(0, "waiting", "outside the window")
 	expectWords(t, u.types("cat office.json"), labtest.To)
+	u.resumesTheWithdrawal()
+}
+
+// resumesTheWithdrawal kills a rollback right after its end. Then the command that passes the file on fails once.
+func (u *unattended) resumesTheWithdrawal() {
+	u.t.Helper()
+	since, usual := u.since("rollback"), u.b.Env
+	u.types(`mkdir /crash && printf 'belay\t1\tbelay\tafter end\n' >/crash/kill`,
+		`echo "BELAY_PUBLISH_COMMAND='cp /root/office.json /srv/shops/'" >> /etc/default/belay`)
+	u.b.Env = append(usual, "BELAY_CRASH_POINTS=/crash")
+	u.run(137, "rollback", "--soak", "2s", "--discard-writes-since", since)
+	u.b.Env = usual
+	expectWords(u.t, u.types("cat office.json"), labtest.To)
+	expectWords(u.t, u.run(0, "status").Stdout, "has yet to withdraw", "belay resume")
+	expectWords(u.t, u.run(0, "resume").Stderr, "could not withdraw", "to try again")
+	u.types("mkdir -p /srv/shops")
+	u.run(0, "resume")
+	expectWords(u.t, u.types("cat /srv/shops/office.json"), `"releases": []`)
+	u.says(1, "has ended", "belay report", "resume")
 }
 
 func (u *unattended) typesRecipe(heading, placeholder, own string) {

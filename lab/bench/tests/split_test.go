@@ -10,6 +10,7 @@ import (
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/node"
+	"belay.dev/lab/bench/release"
 )
 
 // newSplitBox has three servers with only etcd, and two with only the control plane. Belay begins at c1.
@@ -47,7 +48,31 @@ func TestServersSplit(t *testing.T) {
 			x.goesBackByHand()
 		}
 		x.allHave(labtest.From)
+	}, func() {
+		if crossesAMinor() {
+			x.resumesTheRollbackOfEtcd(accept...)
+		}
 	}, func() { x.upgradesUnnoticed(labtest.To, accept...) })
+}
+
+// resumesTheRollbackOfEtcd kills Belay between the upgrade and that rollback, and again in the rollback.
+func (x *box) resumesTheRollbackOfEtcd(accept ...string) {
+	x.t.Helper()
+	x.offerBad(bad.Spec{Kind: bad.NoStart, Tag: labtest.To, Host: "c1"})
+	upgrade := append([]string{"upgrade", "--to", labtest.To, "--soak", "2s", "--yes"}, accept...)
+	if _, err := x.b.RunUntilNth(x.t.Context(), len(x.servers), "end", upgrade...); err != nil {
+		x.t.Fatal(err)
+	}
+	if got := x.versionOf("n1"); got != labtest.To {
+		x.t.Fatalf("n1 runs %s after the kill", got)
+	}
+	run := x.run(0, "report").Report.Run
+	expectWords(x.t, x.run(0, "status").Stdout, "has yet to roll back", "belay resume "+run)
+	x.killedAfter("outcome", "n1.swap", "resume")
+	x.run(3, "resume", run)
+	x.allHave(labtest.From)
+	x.says(1, "has ended", "belay report", "resume", run)
+	x.offer(release.Default())
 }
 
 func (x *box) goesBackByHand() {

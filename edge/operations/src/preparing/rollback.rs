@@ -15,6 +15,7 @@ use crate::reaching::facts::add_other_nodes;
 use crate::reaching::link::open_link;
 use crate::reaching::options::NodeOptions;
 use crate::request::{GoBack, Mode};
+use crate::running::closing::owed_tasks;
 use crate::running::run::find_run;
 use crate::running::since::commit_time;
 
@@ -66,6 +67,10 @@ pub async fn prepare(context: &Context, run: Option<&str>, asked: &GoBack, mode:
 /// `back`: the run is to turn around.
 pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Result<Prepared, Error> {
     let (dir, ..) = find_run(context, run)?;
+    let owed = if back { Vec::new() } else { owed_tasks(context, &dir, true)? };
+    if !owed.is_empty() {
+        return Ok(Prepared::of(dir.cluster_plan()?, Begin::Close(owed)));
+    }
     // The runner names the damage of a journal that cannot be read.
     if let Some(end) =
         dir.end().ok().flatten().filter(|end| *end != belay_engine::ClusterEnd::Whole(EndState::NeedsHuman))

@@ -14,10 +14,11 @@ use crate::context::Context;
 use crate::error::{Error, Kind};
 use crate::exit::Exit;
 use crate::gathering::facts::gather_facts;
-use crate::gathering::report::{SAVED_OBJECTS, keep_notes, report_with};
+use crate::gathering::report::{SAVED_OBJECTS, keep_notes, read_report, report_with};
 use crate::planning::advisories::count_advisories_after;
 use crate::prepared::{Ended, Prepared};
 use crate::root::ensure_root;
+use crate::running::closing::record_intents;
 use crate::running::lost_objects::save_lost_objects;
 use crate::running::signals::listen_for_signals;
 use crate::running::telling::{reachable_recipients, tell_of_begin, tell_of_end, tell_of_error};
@@ -60,6 +61,7 @@ pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) ->
         dir.drop_preparations();
     }
     let runner = opened?;
+    record_intents(context, plan);
     if let Err(error) = dir.keep("findings.json", findings).and(dir.keep("preview.json", preview)) {
         log::warn!("the report will lack the findings or the preview: {error}");
     }
@@ -88,10 +90,21 @@ pub async fn resume_run(
         ))
         .with_hint(format!("to finish the run: belay resume {}", plan.id)));
     }
+    record_intents(context, plan);
     // K3s may be down, so a wrong file must not keep the run from its end.
     let (recipients, fault) = reachable_recipients();
     fault.iter().for_each(|error| log::warn!("not everybody will be told how this run ends: {}", error.message));
     run_to_end(context, &dir, runner, &recipients).await
+}
+
+/// The end of a run that an earlier process has reached. That one may have been killed before its report.
+pub async fn read_end(context: &Context, dir: &RunDir) -> Result<Ended, Error> {
+    let (report, page) = (read_report(dir)?, dir.report_path("html"));
+    let exit = report.exit_code.map_or(Exit::No, Exit::of_code);
+    Ok(match page.exists() {
+        true => Ended { exit, report: Some(report), page: Some(page) },
+        false => report_end(context, dir, &reachable_recipients().0, exit).await,
+    })
 }
 
 async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients: &[Recipient]) -> Result<Ended, Error> {

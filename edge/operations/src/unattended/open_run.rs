@@ -1,5 +1,6 @@
 //! Finishes a run of this machine's cluster that nobody works on.
 
+use belay_plan::Goal;
 use belay_policy::{Outlook, PastRun, State};
 use belay_runner::Clock;
 
@@ -7,9 +8,10 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::exit::Exit;
 use crate::gathering::report::read_report;
+use crate::operation::carry_out;
+use crate::prepared::{Begin, Prepared};
+use crate::running::closing::owed_tasks;
 use crate::running::history::read_history;
-use crate::running::run::resume_run;
-use crate::running::signals::listen_for_signals;
 
 fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
     run.is_for_a_pass(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())
@@ -18,17 +20,23 @@ fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
 /// Returns the exit code of the run, if there was one to finish. This needs neither the API nor a valid policy.
 pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
     let history = read_history(context)?;
+    // A restore only ever owes a withdrawal, which every pass makes anyway.
+    for run in history.0.iter().filter(|run| run.goal == Goal::Restore || is_for_a_pass(context, run)) {
+        let dir = context.state.run(&run.id);
+        let owed = owed_tasks(context, &dir, false).inspect_err(|error| log::warn!("{}", error.message));
+        if let Some(owed) = owed.ok().filter(|owed| !owed.is_empty()) {
+            match carry_out(context, Prepared::of(dir.cluster_plan()?, Begin::Close(owed))).await {
+                Err(error) if !error.leaves_run_open() => log::warn!("{}", error.message),
+                closed => drop(closed?),
+            }
+        }
+    }
     let Some(run) = history.unfinished().filter(|run| is_for_a_pass(context, run)) else { return Ok(None) };
     let dir = context.state.run(&run.id);
     if dir.is_held() {
         return Ok(None);
     }
-    // The moment that a user or the policy chose for this run has passed. The next run gets a new decision.
-    let interrupt = listen_for_signals();
-    interrupt.forbid_stops();
-    let ended = resume_run(context, &dir.cluster_plan()?, interrupt, false).await?;
-    context.screen.show_end(&ended);
-    Ok(Some(ended.exit))
+    Ok(Some(carry_out(context, Prepared::of(dir.cluster_plan()?, Begin::Resume { back: false })).await?.exit))
 }
 
 /// What to say about a run that has not ended, or that needs a human.

@@ -1,0 +1,97 @@
+//! What a run still owes when all its nodes have ended (ADR 0046).
+
+use belay_plan::{ClusterPlan, Goal, Plan};
+use serde::{Deserialize, Serialize};
+
+use crate::{ClusterEnd, EndState, NodeStates, cluster_end, has_etcd_ahead};
+
+/// Each is safe to repeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClosingTask {
+    #[display("withdraw the release from the channel file")]
+    Withdraw,
+    #[display("roll back the servers with only etcd")]
+    RollBackEtcd,
+}
+
+/// A record in the journal of a run's closing tasks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "ev")]
+pub enum ClosingEvent {
+    /// It is durable before the run can end. That end decides whether the task is due.
+    Intent {
+        task: ClosingTask,
+    },
+    Done {
+        task: ClosingTask,
+    },
+    Failed {
+        task: ClosingTask,
+        why: String,
+    },
+}
+
+impl ClosingTask {
+    /// Other clusters may begin with the release at any moment, so its withdrawal is the first.
+    const ALL: [Self; 2] = [Self::Withdraw, Self::RollBackEtcd];
+
+    /// The tasks that some end of this plan needs. `publishes`: its cluster has a channel file.
+    #[must_use]
+    pub fn of_plan(plan: &ClusterPlan, publishes: bool) -> Vec<Self> {
+        let applies = |task: &Self| match task {
+            Self::Withdraw => publishes && matches!(plan.goal(), Goal::Upgrade | Goal::Restore),
+            Self::RollBackEtcd => plan.goal() == Goal::Upgrade && plan.nodes.iter().any(Plan::has_only_etcd),
+        };
+        Self::ALL.into_iter().filter(applies).collect()
+    }
+
+    /// A rollback counts from its beginning, because the user has given the release up by then.
+    #[must_use]
+    pub fn is_due(self, plan: &ClusterPlan, states: &NodeStates) -> bool {
+        let gives_up_nothing =
+            matches!(cluster_end(states), Some(ClusterEnd::Whole(EndState::Committed | EndState::Unchanged)));
+        match self {
+            Self::Withdraw => plan.goal() == Goal::Restore || !gives_up_nothing,
+            Self::RollBackEtcd => has_etcd_ahead(plan, states),
+        }
+    }
+
+    /// The tasks that have no outcome yet. Only a user repeats one that has failed, so those are asked for apart.
+    #[must_use]
+    pub fn unfinished(events: &[ClosingEvent], with_failed: bool) -> Vec<Self> {
+        let is_unfinished = |asked: &Self| {
+            let last = events.iter().rev().find_map(|event| match event {
+                ClosingEvent::Intent { task } => (task == asked).then_some(true),
+                ClosingEvent::Done { task } => (task == asked).then_some(false),
+                ClosingEvent::Failed { task, .. } => (task == asked).then_some(with_failed),
+            });
+            last == Some(true)
+        };
+        Self::ALL.into_iter().filter(is_unfinished).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClosingEvent::{Done, Failed, Intent};
+    use super::ClosingTask::{self, RollBackEtcd, Withdraw};
+
+    #[test]
+    fn the_last_record_of_a_task_decides() {
+        let failed = Failed { task: RollBackEtcd, why: "no API".into() };
+        let events = [
+            Intent { task: RollBackEtcd },
+            Intent { task: Withdraw },
+            Done { task: Withdraw },
+            failed,
+            Intent { task: Withdraw },
+        ];
+        let after = |records, with_failed| ClosingTask::unfinished(&events[..records], with_failed);
+        assert_eq!(after(0, true), []);
+        assert_eq!(after(2, false), [Withdraw, RollBackEtcd]);
+        assert_eq!(after(3, false), [RollBackEtcd]);
+        assert_eq!((after(4, false), after(4, true)), (vec![], vec![RollBackEtcd]));
+        assert_eq!(after(5, false), [Withdraw], "a run that needed a human was resumed");
+    }
+}
