@@ -3,6 +3,7 @@
 pub(crate) mod advisories;
 pub(crate) mod ask_rules;
 pub(crate) mod baseline;
+pub(crate) mod download;
 pub(crate) mod space;
 pub(crate) mod table;
 pub(crate) mod unread;

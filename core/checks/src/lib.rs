@@ -22,6 +22,7 @@ pub use apis::api_users::api_users;
 pub use check::advisories::{advisories_seen, advisory_balance};
 pub use check::ask_rules::{Edge, check, check_for};
 pub use check::baseline::{Baseline, BaselineError};
+pub use check::download::{DROPS_ACCESS_LIMIT, findings_before_download};
 pub use check::space::Space;
 pub use check::table::{RuleRow, table};
 pub use config::diff::{ConfigLine, Fate, config_diff};

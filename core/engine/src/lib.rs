@@ -5,7 +5,9 @@
 //! it the result.
 
 mod accord;
+mod add_ons;
 mod budget;
+mod charts;
 mod closing;
 mod cluster;
 mod command;
@@ -17,8 +19,10 @@ mod event;
 mod expectation;
 mod fault;
 mod follow_ups;
+mod gate_result;
 mod halt;
 mod node_probe;
+mod node_status;
 mod outage;
 mod patience;
 mod quorum;
@@ -27,8 +31,10 @@ mod status;
 mod unknown;
 
 pub use accord::Accord;
+pub use add_ons::{AddOnGate, AddOnReading};
 pub use belay_steps::{GateAnswer, LeftOpen, OpenKind, Site, SiteAnswer, Verdict, WatchedSite};
 pub use budget::{MAX_RESUMES, MAX_TRIES};
+pub use charts::{ChartGate, ChartReading, ChartVerdict, describe_skipped};
 pub use closing::{ClosingEvent, ClosingTask};
 pub use cluster::{
     ClusterEnd, NodeStates, Permit, WaysBack, cluster_end, has_etcd_ahead, has_passed_gates, is_turn_near, must_finish,
@@ -43,11 +49,13 @@ pub use event::{Event, ProbeState, Record, TurnCause, done_at, first_intent};
 pub use expectation::{Expectation, Proofs};
 pub use fault::{Fault, FaultKind};
 pub use follow_ups::{FollowUp, FollowUps};
+pub use gate_result::GateResult;
 pub use halt::Halt;
 pub use node_probe::NodeProbe;
+pub use node_status::{NodeState, NodeStatus};
 pub use outage::Outage;
 pub use patience::{Patience, WaitingIsPointless};
 pub use quorum::{Peer, keeps_api, keeps_quorum};
 pub use state::{IllegalEvent, NodeTale, RunState, StepState};
-pub use status::{Advice, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
+pub use status::{Advice, PolicyLine, Proven, RunStatus, Status};
 pub use unknown::Unknown;

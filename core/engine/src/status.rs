@@ -1,10 +1,10 @@
 //! What is going on in a cluster, and the one command that helps most.
 
-use belay_facts::{Coordinator, Destination, K3sVersion, Life};
+use belay_facts::{Coordinator, Destination, Life};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::LeftOpen;
+use crate::{LeftOpen, NodeState, NodeStatus};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -31,34 +31,6 @@ pub struct Status {
     pub drill: Option<Proven>,
     /// `None` if no policy is on.
     pub policy: Option<PolicyLine>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct NodeStatus {
-    pub name: String,
-    pub is_server: bool,
-    pub version: Option<K3sVersion>,
-    pub state: NodeState,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NodeState {
-    Ready,
-    NotReady,
-    /// K3s runs or starts, and no API answers there.
-    NoApi,
-    Stopped,
-    /// A run has stopped K3s, or its marker keeps K3s from starting.
-    HeldDown,
-    DatastoreDamaged,
-    /// The external database does not answer, or refuses the login.
-    DatabaseAway,
-    /// It answers, but kine's table is gone or empty. That is so for all servers.
-    DatabaseDamaged,
-    /// No API tells.
-    Unknown,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -30,6 +30,7 @@ mod modules;
 mod mutant;
 mod node;
 mod node_pods;
+mod progress;
 mod rehearsal;
 mod secret;
 mod server_role;
@@ -81,6 +82,7 @@ pub use node::{
     DiskFacts, EtcdFacts, EtcdMember, HelperFacts, MemoryFacts, NodeFacts, NodeRole, ProcessFacts, UnitFacts,
 };
 pub use node_pods::{HeldLease, NodePod, NodePods, NodeVolume, PodPart};
+pub use progress::{ChartState, Rollout};
 pub use rehearsal::{ComparedObjects, GoneApi, Rehearsal, RehearsalOutcome, RehearsedStart};
 pub use secret::Secret;
 pub use since::{K3sRestarts, LatencySince, NewErrorSince, PodRestarts, ShortageSince, Since};
@@ -88,7 +90,7 @@ pub use span::Span;
 pub use surroundings::{
     ContainerdTemplate, ForeignK3s, Manifest, NextBoot, RegistryMirror, SelinuxLabels, Surroundings, Sysctl,
 };
-pub use telling_line::telling_line;
+pub use telling_line::{shorten, telling_line};
 pub use unread::Unread;
 pub use userland::UserlandFacts;
 pub use version::{K3sVersion, Pre, VersionError};

@@ -7,6 +7,13 @@ pub fn telling_line(output: &str) -> &str {
     cause.or_else(|| output.lines().rfind(|line| !line.trim().is_empty())).unwrap_or_default().trim()
 }
 
+/// A line of a log, fit for a message.
+#[must_use]
+pub fn shorten(line: &str) -> String {
+    let clean: String = line.chars().filter(|c| !c.is_control()).collect();
+    if clean.chars().count() <= 240 { clean } else { clean.chars().take(239).chain(['…']).collect() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

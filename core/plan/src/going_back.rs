@@ -76,6 +76,13 @@ pub fn nodes_to_roll_back<'a>(
 }
 
 impl GoingBack {
+    /// Whether a rollback replaces the server's data. One that has its earlier version again keeps all that was written since.
+    #[must_use]
+    pub fn takes_data_back(&self, committed: &[&Plan]) -> bool {
+        let now = self.facts.nodes.first().and_then(|node| node.binary.as_ref()?.version.as_ref());
+        committed.iter().any(|plan| plan.way_back.class.keeps_copy() && now != Some(&plan.from))
+    }
+
     /// Plans a rollback that leaves all data as they are.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! The charts of K3s' Helm controller: what each of them asks for, and what Helm itself has recorded of it.
 
-use belay_facts::Chart;
+use belay_facts::{Chart, ChartState};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Container;
 use kube::ResourceExt as _;
@@ -11,28 +11,6 @@ use serde_json::Value;
 use crate::chart_jobs::{INSTALL_PREFIX, has_condition};
 use crate::helm_records::{DEPLOYED, Revision};
 use crate::{Api, ClusterError, Read};
-
-/// How far a chart is installed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ChartState {
-    /// With its namespace: `kube-system/traefik`.
-    pub name: String,
-    /// The name of its job, as in [`belay_facts::ChartJob`].
-    pub job: String,
-    /// Each server serves it from its own disk, as it does with the charts that K3s brings.
-    pub is_on_servers: bool,
-    /// Its job is still that of an earlier chart: the controller has not begun with this one.
-    pub has_old_job: bool,
-    /// The status in Helm's newest record, if the job has finished and the status is not `deployed`. A job can end well
-    /// after Helm has failed.
-    pub bad_record: Option<String>,
-    /// Helm's error in that record.
-    pub error: String,
-    /// How Helm's newest record differs from what the HelmChart names, as a clause. Only read while no job is at work.
-    pub unapplied: Option<String>,
-    /// The UID of its job, if that has ended well.
-    pub ended_job: Option<String>,
-}
 
 impl Api {
     /// All charts for the facts, sorted by name.

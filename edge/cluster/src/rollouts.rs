@@ -1,5 +1,6 @@
 //! The rollouts of workloads that have not finished.
 
+use belay_facts::Rollout;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use kube::ResourceExt;
 
@@ -7,19 +8,6 @@ use crate::{Api, ClusterError, Read};
 
 /// The annotation with the name of the Helm release that a workload belongs to.
 const RELEASE: &str = "meta.helm.sh/release-name";
-
-/// A workload that does not yet have all its pods from its present template.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rollout {
-    /// Such as `Deployment kube-system/traefik`.
-    pub workload: String,
-    pub namespace: String,
-    /// The Helm release that installed it.
-    pub release: Option<String>,
-    /// How many new pods are ready, as far as the status tells.
-    pub done: i32,
-    pub wanted: i32,
-}
 
 impl Api {
     /// All unfinished rollouts, except those that wait for a person: paused ones, and those that update only on deletion.

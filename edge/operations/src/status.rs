@@ -1,9 +1,9 @@
 //! Reads what is going on in the cluster. It waits for nothing, so that it answers also while K3s is down.
 
-use belay_engine::{ClusterEnd, EndState, LeftOpen, NodeState, NodeStatus, PolicyLine, Proven, RunStatus, Status};
-use belay_facts::{Facts, KubeNode, NodeFacts, NodeRole, RehearsalOutcome, Retention, choose_backups};
+use belay_engine::{ClusterEnd, EndState, LeftOpen, NodeStatus, PolicyLine, Proven, RunStatus, Status};
+use belay_facts::{Facts, NodeFacts, RehearsalOutcome, Retention, choose_backups};
 use belay_node::Restorable;
-use belay_plan::{Goal, datastore_damage};
+use belay_plan::Goal;
 use belay_policy::State;
 use belay_runner::{Clock, Holding, RunDir, gather, timer};
 
@@ -29,7 +29,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
         runs.find_map(|run| Some((run.facts("facts.json").filter(|then| is_same_cluster(facts, own, then))?, run)));
     let cluster = facts.cluster.as_ref().or(last.as_ref().and_then(|(then, _)| then.cluster.as_ref()));
     let others = cluster.iter().flat_map(|it| &it.nodes).filter(|node| node.name != own.name);
-    let others = others.map(|node| other_node(node, facts.cluster.is_some()));
+    let others = others.map(|node| NodeStatus::from_api(node, facts.cluster.is_some()));
     let backups = Restorable::backups_among(&copies);
     let choice = choose_backups(&backups, Retention::All);
     let earlier = facts.cluster.as_ref().and_then(|present| choice.of_earlier_cluster(&present.id));
@@ -40,7 +40,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
     let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
     let drill = rehearsals.into_iter().rfind(|past| past.drill);
     Ok(Status {
-        nodes: std::iter::once(own_node(own, facts)).chain(others).collect(),
+        nodes: std::iter::once(NodeStatus::from_facts(own, facts)).chain(others).collect(),
         ssh: context.node().cloned(),
         unit: own.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
         run: run_status(context, gathered.holding.as_ref(), last.as_ref().map(|(_, run)| run)),
@@ -74,44 +74,6 @@ fn is_same_cluster(now: &Facts, own: &NodeFacts, then: &Facts) -> bool {
     match (&now.cluster, &then.cluster) {
         (Some(now), Some(then)) => now.id == then.id,
         _ => then.nodes.iter().any(|node| node.name == own.name),
-    }
-}
-
-fn own_node(node: &NodeFacts, facts: &Facts) -> NodeStatus {
-    let is_server = node.role != NodeRole::Agent;
-    let runs = node.unit.as_ref().is_some_and(|unit| matches!(unit.active_state.as_str(), "active" | "activating"));
-    let in_api = facts.cluster.as_ref().map(|cluster| cluster.nodes.iter().all(|it| it.name != node.name || it.ready));
-    let database = node.datastore.as_ref().and_then(|it| it.external.as_ref());
-    let state = match in_api {
-        _ if !runs && (node.helper.open_run.is_some() || node.helper.half_exchanged) => NodeState::HeldDown,
-        None if database.is_some_and(|it| it.version.is_none() && it.problem.is_some()) => NodeState::DatabaseAway,
-        None if database.is_some() && datastore_damage(node).is_some() => NodeState::DatabaseDamaged,
-        // One read of a busy datastore may fail while its API serves.
-        None if is_server && datastore_damage(node).is_some() => NodeState::DatastoreDamaged,
-        Some(_) if node.datastore.as_ref().and_then(|it| it.integrity.as_ref()).is_some_and(|it| it != "ok") => {
-            NodeState::DatastoreDamaged
-        }
-        _ if !runs => NodeState::Stopped,
-        Some(true) => NodeState::Ready,
-        Some(false) => NodeState::NotReady,
-        None if is_server => NodeState::NoApi,
-        None => NodeState::Unknown,
-    };
-    NodeStatus {
-        name: node.name.clone(),
-        is_server,
-        version: node.binary.as_ref().and_then(|it| it.version.clone()),
-        state,
-    }
-}
-
-fn other_node(node: &KubeNode, is_current: bool) -> NodeStatus {
-    let state = if node.ready { NodeState::Ready } else { NodeState::NotReady };
-    NodeStatus {
-        name: node.name.clone(),
-        is_server: node.roles.iter().any(|role| matches!(role.as_str(), "control-plane" | "etcd")),
-        version: node.kubelet.parse().ok().filter(|_| is_current),
-        state: if is_current { state } else { NodeState::Unknown },
     }
 }
 

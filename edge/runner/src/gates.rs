@@ -8,10 +8,9 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use belay_engine::{Event, Expectation, Fault, FaultKind, GateAnswer, LeftOpen, Verdict, WaitingIsPointless};
+use belay_engine::{Event, Expectation, Fault, FaultKind, GateAnswer, GateResult, Verdict, WaitingIsPointless};
 use belay_facts::Span;
 use belay_plan::{GateName, Step};
-use belay_steps::Evidence;
 use serde_json::Value;
 
 use self::cause::record_failed_gate;
@@ -37,43 +36,7 @@ const FIRST_PERIOD: Duration = Duration::from_secs(5);
 /// How often it is repeated after that, so that the questions do not slow a small server down.
 const LATER_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The answer of a gate that was asked once.
-pub enum Answer {
-    Yes {
-        says: String,
-        evidence: Value,
-    },
-    No {
-        says: String,
-        evidence: Value,
-    },
-    NotYet {
-        says: String,
-        evidence: Value,
-    },
-    /// Something takes its time, and is no reason to go back. `late` means that the run does not wait for it any
-    /// longer.
-    Working {
-        says: String,
-        late: bool,
-    },
-}
-
-impl Answer {
-    /// A yes with what stays open.
-    fn yes_except(says: &str, open: &[LeftOpen]) -> Self {
-        Self::Yes {
-            says: says.to_owned(),
-            evidence: serde_json::json!(Evidence { left_open: Some(open.to_vec()), ..Evidence::default() }),
-        }
-    }
-
-    fn not_yet(says: impl std::fmt::Display) -> Self {
-        Self::NotYet { says: says.to_string(), evidence: Value::Null }
-    }
-}
-
-type PendingAnswer<'a> = Pin<Box<dyn Future<Output = Answer> + Send + 'a>>;
+type PendingAnswer<'a> = Pin<Box<dyn Future<Output = GateResult> + Send + 'a>>;
 
 /// Each gate of the table has a file with a function `ask`.
 macro_rules! gate_files {
@@ -176,18 +139,20 @@ async fn ask_until_settled(
         let settled =
             |verdict, says, evidence| GateAnswer { name, verdict, says, evidence, after: Span::from(asked.elapsed()) };
         match answer {
-            Answer::Yes { says, evidence } => {
+            GateResult::Yes { says, evidence } => {
                 waiting.note_yes(session, gate);
                 return Ok(settled(Verdict::Yes, says, evidence));
             }
-            Answer::No { says, evidence } => {
+            GateResult::No { says, evidence } => {
                 ensure_node_stays_up(session, gate).await?;
                 return Ok(settled(Verdict::No, says, evidence));
             }
-            Answer::Working { says, late: true } => return Ok(settled(Verdict::Yes, says, Value::Null)),
-            Answer::Working { says, late: false } => book.set_activity(&says),
-            Answer::NotYet { .. } if session.is_connection_lost().await => return Err(connection_lost(session, gate)),
-            Answer::NotYet { says, evidence } => {
+            GateResult::Working { says, late: true } => return Ok(settled(Verdict::Yes, says, Value::Null)),
+            GateResult::Working { says, late: false } => book.set_activity(&says),
+            GateResult::NotYet { .. } if session.is_connection_lost().await => {
+                return Err(connection_lost(session, gate));
+            }
+            GateResult::NotYet { says, evidence } => {
                 if let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? {
                     return Ok(settled(verdict, says, evidence));
                 }
@@ -229,12 +194,12 @@ fn connection_lost(session: &Session, gate: GateName) -> Fault {
 
 /// The no of the gate `invocation`, if the step has that gate and the started K3s runs no more. It settles every other
 /// gate.
-async fn ended_invocation(session: &mut Session, step: &Step, expected: &Expectation) -> Option<Answer> {
+async fn ended_invocation(session: &mut Session, step: &Step, expected: &Expectation) -> Option<GateResult> {
     if !step.gates.contains(&GateName::Invocation) {
         return None;
     }
     match invocation::ask(session, expected).await {
-        Answer::No { says, evidence } => Some(Answer::No { says, evidence }),
+        GateResult::No { says, evidence } => Some(GateResult::No { says, evidence }),
         _ => None,
     }
 }

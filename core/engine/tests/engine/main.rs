@@ -11,6 +11,7 @@
 mod cluster;
 mod expectation;
 mod model;
+mod node_status;
 mod protocol;
 mod put_back_elsewhere;
 mod rollout;

@@ -147,3 +147,12 @@ fn no_restore_splits_the_cluster() {
     );
     assert!(!splits(5, true, &["n4", "n5"], &["n4"]));
 }
+
+#[test]
+fn data_go_back_only_on_a_single_server_that_still_has_the_release() {
+    let takes = |servers, now| {
+        GoingBack { facts: facts(servers, now), ..going_back(servers, &AGENTS) }
+            .takes_data_back(&Vec::from_iter(&upgrade(servers, false).nodes))
+    };
+    assert_eq!([takes(1, NEW), takes(1, OLD), takes(3, NEW)], [true, false, false]);
+}

@@ -29,9 +29,7 @@ pub fn warn_of_unknown_images(releases: &[Release]) {
     }
 }
 
-/// The rule that blocks if a chart drops a value. Before the download it has only the tables, which the chart may overrule.
-pub const DROPS_ACCESS_LIMIT: &str = "belay-chart-drops-access-limit";
-/// The rule that warns of the other values.
+/// The rule that warns of dropped values that limit no access.
 pub const DROPS_VALUES: &str = "belay-traefik-values-moved";
 
 /// Adds to the facts which values of the user the charts in the release drop. Returns whether the user has set any.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use belay_checks::Policy;
+use belay_checks::{DROPS_ACCESS_LIMIT, Policy};
 use belay_facts::Facts;
 use belay_plan::{Plan, PlanError};
 use belay_runner::vault::{GITHUB, Origin, Release, Trust};
@@ -12,7 +12,7 @@ use crate::context::{Context, today};
 use crate::error::Error;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::given_file::read_plan;
-use crate::planning::add_ons::{DROPS_ACCESS_LIMIT, add_dropped_values};
+use crate::planning::add_ons::add_dropped_values;
 use crate::planning::advisories::{count_advisories, learn_cached_contents};
 use crate::planning::download::{download_archive, download_with};
 use crate::planning::judge::judge;

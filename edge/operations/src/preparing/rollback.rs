@@ -103,8 +103,7 @@ async fn prepare_committed(
     let committed: Vec<&Plan> = run.nodes.iter().filter(is_committed).collect();
     if run.server.is_some() {
         add_nodes_of_run(&mut back, (dir, &run, &committed), asked, server.as_ref()).await?;
-        let now = back.facts.nodes.first().and_then(|node| node.binary.as_ref()?.version.as_ref());
-        let data_go_back = committed.iter().any(|plan| plan.way_back.class.keeps_copy() && now != Some(&plan.from));
+        let data_go_back = back.takes_data_back(&committed);
         if !data_go_back && back.binaries.is_empty() {
             return Err(Error::refused(format!("no node has a version from run {} that could be taken back", run.id))
                 .with_hint(format!("see what the run did: belay report {}", run.id)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use belay_checks::{Knowledge, Releases};
+use belay_checks::{Finding, Knowledge, findings_before_download};
 use belay_facts::{Facts, NodeRole};
 use belay_plan::{ClusterPlan, ClusterRequest, PlanRequest, plan_cluster};
 use belay_runner::{add_unwatched, kured_hindrances, measured_start, survey_for_drain};
@@ -13,7 +13,7 @@ use crate::defaults::read_defaults;
 use crate::error::Error;
 use crate::gathering::facts::{add_rehearsals, gather_facts_with};
 use crate::planning::accepted::accepted_risks;
-use crate::planning::add_ons::{DROPS_ACCESS_LIMIT, add_dropped_values, add_ons_of_nodes, warn_of_unknown_images};
+use crate::planning::add_ons::{add_dropped_values, add_ons_of_nodes, warn_of_unknown_images};
 use crate::planning::advisories::count_advisories;
 use crate::planning::backup_place::backup_directory;
 use crate::planning::canaries::find_canaries;
@@ -29,9 +29,6 @@ use crate::prepared::Prepared;
 use crate::reaching::facts::{add_other_nodes, without_left_out};
 use crate::reaching::options::NodeOptions;
 use crate::request::Upgrade;
-
-/// The rule that a rehearsal ends.
-const NOT_REHEARSED: &str = "belay-split-not-rehearsed";
 
 /// Refuses wrong options before it reads a node, and findings that block before it downloads anything.
 pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Error> {
@@ -54,15 +51,9 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     if let Some(unit) = facts.nodes.first_mut().and_then(|node| node.unit.as_mut()) {
         unit.up_after = measured_start(&context.state, &cluster);
     }
-    let mut judged = without_left_out(&facts, &options);
+    let judged = without_left_out(&facts, &options);
     let canaries = find_canaries(context, &asked.canaries, &judged).await?;
-    // A rehearsal counts only for its binary, which is not known yet.
-    judged.keep_rehearsals_of(&[]);
-    let may_be_rehearsed = facts.rehearsal_of(&to).is_some();
-    let judge_or_refuse = |judged: &Facts, knowledge: &Knowledge, knows_binary: bool| {
-        let mut findings = judge(judged, Some(to.clone()), &policy, knowledge)?;
-        findings.retain(|finding| knows_binary || !may_be_rehearsed || finding.rule != NOT_REHEARSED);
-        findings.retain(|finding| knows_binary || finding.rule != DROPS_ACCESS_LIMIT);
+    let refuse_blocked = |mut findings: Vec<Finding>, judged: &Facts, knowledge: &Knowledge| {
         describe_open_run(&mut findings, gathered.holding.as_ref());
         if !belay_checks::blocks(&findings) {
             return Ok(findings);
@@ -70,7 +61,9 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
         let ladder = ladder_hints(judged, &to, knowledge).unwrap_or_default();
         Err(blocked_error(findings, gathered.notes.clone(), judged, knowledge).with_hints(ladder))
     };
-    let before_download = judge_or_refuse(&judged, knowledge, false)?;
+    let early =
+        findings_before_download(judged.clone(), &to, |facts| judge(facts, Some(to.clone()), &policy, knowledge))?;
+    refuse_blocked(early, &judged, knowledge)?;
     ensure_checks_say_yes(context, &own_checks.0).await?;
     if let Some(cluster) = &mut facts.cluster {
         add_unwatched(context.node(), cluster).await;
@@ -85,7 +78,6 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let behind: Vec<&str> = behind.map(|node| node.name.as_str()).collect();
     let mut hindrances = kured_hindrances(context.node(), &facts).await?;
     hindrances.extend(drain.iter().flat_map(|drain| drain.hindrances(&behind)));
-    let is_hindered = !hindrances.is_empty();
     if let Some(cluster) = &mut facts.cluster {
         cluster.hindrances = hindrances;
     }
@@ -96,20 +88,10 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     if let Some(release) = releases.first() {
         learn_from_binaries(context, asked, &facts, release, knowledge).await;
     }
-    // So far the rules have had only lower bounds for a release that the tables lack.
-    let known = |releases: &Releases| {
-        (releases.look_up(&to), releases.contents(&to), facts.oldest_version().map(|from| releases.contents(&from)))
-    };
-    let has_learned_nothing = known(&knowledge.releases) == known(&context.known()?.knowledge.releases);
     facts.keep_rehearsals_of(&releases.iter().map(|release| release.digest).collect::<Vec<_>>());
-    let has_values = add_dropped_values(&mut facts, releases.first()).await;
-    let is_same = has_learned_nothing
-        && !is_hindered
-        && !has_values
-        && !may_be_rehearsed
-        && judged.rehearsals == facts.rehearsals;
+    add_dropped_values(&mut facts, releases.first()).await;
     let judged = without_left_out(&facts, &options);
-    let findings = if is_same { before_download } else { judge_or_refuse(&judged, knowledge, true)? };
+    let findings = refuse_blocked(judge(&judged, Some(to.clone()), &policy, knowledge)?, &judged, knowledge)?;
     let advisories = count_advisories(&judged, Some(&to), knowledge);
     warn_of_unknown_images(&releases);
     let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_checks::{Edge, Finding, Policy, Verdict, check};
+use belay_checks::{DROPS_ACCESS_LIMIT, Edge, Finding, Policy, Verdict, check};
 use belay_facts::{Facts, Rehearsal, RehearsalOutcome};
 use belay_node::NODE_STATE;
 use belay_runner::{RunError, Runner};
@@ -11,7 +11,7 @@ use crate::context::{Context, today};
 use crate::error::Error;
 use crate::exit::Exit;
 use crate::gathering::report::read_report;
-use crate::planning::add_ons::{DROPS_ACCESS_LIMIT, DROPS_VALUES};
+use crate::planning::add_ons::DROPS_VALUES;
 use crate::prepared::{Ended, Prepared};
 use crate::reaching::link::open_link;
 use crate::running::run::{hosts, write_report};

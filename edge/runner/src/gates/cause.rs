@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
+use belay_facts::shorten;
 use belay_plan::{ADD_ON_STAYS, GateName, Step};
 use belay_steps::Evidence;
 use belay_vitals::Stuck;
@@ -102,11 +103,6 @@ fn pressure_sentence(node: &str, pressure: &[String]) -> String {
         " {node} is under {}: its kubelet evicts pods and takes no new ones until a few minutes after it has room again.",
         pressure.join(" and ")
     )
-}
-
-pub fn shorten(line: &str) -> String {
-    let clean: String = line.chars().filter(|c| !c.is_control()).collect();
-    if clean.chars().count() <= 240 { clean } else { clean.chars().take(239).chain(['…']).collect() }
 }
 
 #[cfg(test)]

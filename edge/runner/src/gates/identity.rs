@@ -1,22 +1,22 @@
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// Is it still the same cluster? This gate comes first: after an interrupted restore K3s starts an empty cluster, which
 /// is ready and healthy in every other way.
-pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let Some(before) = session.cluster.before.cluster.clone() else {
-        return Answer::not_yet("the facts before the run name no cluster");
+        return GateResult::not_yet("the facts before the run name no cluster");
     };
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let now = match api.identity().await {
         Ok(now) => now,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let mut nodes_before: Vec<String> = before.nodes.iter().map(|node| node.name.clone()).collect();
     nodes_before.sort();
@@ -35,21 +35,21 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     });
     if session.cluster.ca_digest() != before.ca {
         let says = "It is another cluster: its CA is not the one from before".to_owned();
-        return Answer::No { says, evidence };
+        return GateResult::No { says, evidence };
     }
     if now.id != before.id {
         let says = format!("It is another cluster: the UID of kube-system was {} and is {}", before.id, now.id);
-        return Answer::No { says, evidence };
+        return GateResult::No { says, evidence };
     }
     if let (Some(was), Some(is)) = (&etcd_before, &etcd_now)
         && was != is
     {
         let says = format!("It is another cluster: etcd's id was {was} and is {is}");
-        return Answer::No { says, evidence };
+        return GateResult::No { says, evidence };
     }
     if now.nodes != nodes_before {
         let says = format!("The set of nodes was {nodes_before:?} and is {:?}", now.nodes);
-        return Answer::NotYet { says, evidence };
+        return GateResult::NotYet { says, evidence };
     }
-    Answer::Yes { says: "The same kube-system, CA and nodes as before".to_owned(), evidence }
+    GateResult::Yes { says: "The same kube-system, CA and nodes as before".to_owned(), evidence }
 }

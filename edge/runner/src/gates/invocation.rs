@@ -1,13 +1,13 @@
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// Does the K3s that the run started still run, without a restart, and from the staged binary?
 ///
 /// It is not enough that the unit is active: the unit that K3s' install.sh writes has `Restart=always`, which hides a
 /// crash loop.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     // The digest is compared only with that of a staged binary. To read the executable without need would only take
     // time.
     let observed = match expected.executable {
@@ -16,7 +16,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     };
     let seen = match observed {
         Ok(seen) => seen,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let evidence = json!({
         "active-state": seen.active_state, "sub-state": seen.sub_state, "result": seen.result,
@@ -26,7 +26,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
     let unit = &session.helper.target.unit;
     if seen.queued {
         let says = format!("{unit} is not started yet: systemd does so after what is ordered before it");
-        return Answer::NotYet { says, evidence };
+        return GateResult::NotYet { says, evidence };
     }
     if seen.active_state != "active" {
         let says = format!("{unit} is {} ({}, result {})", seen.active_state, seen.sub_state, seen.result);
@@ -34,7 +34,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
             // After a boot the network may come up later than K3s, which then fails and is started again.
             || (seen.sub_state == "auto-restart" && !expected.rebooted)
             || (expected.invocation.is_some() && seen.active_state == "activating");
-        return if is_over { Answer::No { says, evidence } } else { Answer::NotYet { says, evidence } };
+        return if is_over { GateResult::No { says, evidence } } else { GateResult::NotYet { says, evidence } };
     }
     // systemd gives each start an invocation ID of its own. Its count of restarts proves nothing, because K3s may have
     // failed after a boot until the network was up.
@@ -42,7 +42,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         && seen.invocation != *started
     {
         let says = format!("{unit} was started again since this run started it ({} automatic restarts)", seen.restarts);
-        return Answer::No { says, evidence };
+        return GateResult::No { says, evidence };
     }
     if let Some(hash) = &expected.data_hash
         && seen.data_hash.as_ref() != Some(hash)
@@ -51,15 +51,15 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         // The K3s binary first extracts the real program below data/ and then runs that. With `Type=exec` systemd calls
         // the unit active before that.
         return if seen.data_hash.is_some() {
-            Answer::No { says, evidence }
+            GateResult::No { says, evidence }
         } else {
-            Answer::NotYet { says, evidence }
+            GateResult::NotYet { says, evidence }
         };
     }
     if let (Some(wanted), Some(is)) = (expected.executable, seen.exe_digest)
         && wanted != is
     {
-        return Answer::No { says: format!("What runs has digest {is}, staged was {wanted}"), evidence };
+        return GateResult::No { says: format!("What runs has digest {is}, staged was {wanted}"), evidence };
     }
-    Answer::Yes { says: format!("{unit} was started once and runs what it should"), evidence }
+    GateResult::Yes { says: format!("{unit} was started once and runs what it should"), evidence }
 }

@@ -1,7 +1,7 @@
 use belay_facts::Span;
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// How long the lease of a node lasts. Before the stop, a lease that was renewed within this time proves that the
@@ -13,23 +13,23 @@ const LEASE: Span = Span::seconds(40);
 /// Nothing else tells that the kubelet runs. Without one, systemd still calls K3s ready, `/readyz` says ok, and the
 /// Node stays Ready for 40 s. systemd's READY does not tell either when the kubelet starts: K3s sends it at once if it
 /// writes its own log file, and it imports images before it starts the kubelet.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let node = session.node().to_owned();
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let (lease, version) = match (api.lease_renewed(&node).await, api.kubelet_version(&node).await) {
         (Ok(lease), Ok(version)) => (lease, version),
-        (Err(error), _) | (_, Err(error)) => return Answer::not_yet(error),
+        (Err(error), _) | (_, Err(error)) => return GateResult::not_yet(error),
     };
     let here = Moment { wall: session.clock.wall(), since_boot: session.clock.since_boot() };
     let Ok(seen) = session.observe().await else {
-        return Answer::not_yet(format!("{node} did not tell what its unit does"));
+        return GateResult::not_yet(format!("{node} did not tell what its unit does"));
     };
     // The lease has the time of the node's clock. The node may be another machine, so compare everything by its clock.
     let Some(now) = timestamp(seen.wall) else {
-        return Answer::not_yet(format!("the clock of {node} could not be read"));
+        return GateResult::not_yet(format!("the clock of {node} could not be read"));
     };
     let begun = if expected.rebooted {
         now.checked_sub(signed(seen.uptime)).ok()
@@ -51,7 +51,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         "up-after": up_after,
     });
     if renewed && reported {
-        return Answer::Yes {
+        return GateResult::Yes {
             says: format!("The lease of {node} was renewed and it reports {expected_version}"),
             evidence,
         };
@@ -63,7 +63,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         let since = if begun.is_some() { "since the start" } else { "for 40 s" };
         format!("The lease of {node} was not renewed {since}{socket}")
     };
-    Answer::NotYet { says, evidence }
+    GateResult::NotYet { says, evidence }
 }
 
 /// The same moment on both clocks of this machine.

@@ -11,41 +11,41 @@ use belay_steps::Evidence;
 use belay_wire::{Reply, Request};
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
 
-pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let before = expected.start_begun.is_some().then_some(&expected.reached);
     // If the old version does not reach a kubelet either, no further way back would help.
     let asked = if expected.goes_back { Ok(Vec::new()) } else { session.reach_kubelets(before).await };
     let kubelets = match asked {
         Ok(kubelets) => kubelets,
-        Err(why) => return Answer::not_yet(why),
+        Err(why) => return GateResult::not_yet(why),
     };
     if expected.start_begun.is_none() {
         return match reach_all(session, None).await {
             Ok((mut reached, _)) => {
                 reached.extend(kubelets.into_iter().filter(|(_, why)| why.is_none()).map(|(name, _)| name));
                 let says = format!("{} reaches {} of the cluster's addresses", session.node(), reached.len());
-                Answer::Yes { says, evidence: json!(Evidence { reached: Some(reached), ..Evidence::default() }) }
+                GateResult::Yes { says, evidence: json!(Evidence { reached: Some(reached), ..Evidence::default() }) }
             }
-            Err(why) => Answer::not_yet(why),
+            Err(why) => GateResult::not_yet(why),
         };
     }
     let mut missing = match missing_targets(session, &expected.reached).await {
         Ok(missing) => missing,
-        Err(why) => return Answer::not_yet(why),
+        Err(why) => return GateResult::not_yet(why),
     };
     let known = kubelets.into_iter().filter(|(name, _)| expected.reached.contains(name));
     missing.extend(known.filter_map(|(name, why)| Some(format!("{name} ({})", why?))));
     if missing.is_empty() {
         let says = format!("{} reaches everything that it reached before", session.node());
-        return Answer::Yes { says, evidence: json!({}) };
+        return GateResult::Yes { says, evidence: json!({}) };
     }
     let says = format!("{} does not reach {}, and did before", session.node(), missing.join(", "));
-    Answer::NotYet { says, evidence: json!({ "missing": missing }) }
+    GateResult::NotYet { says, evidence: json!({ "missing": missing }) }
 }
 
 /// The names of the targets that were reached at the baseline and are not now.

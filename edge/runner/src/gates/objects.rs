@@ -5,7 +5,7 @@ use belay_rehearsal::{compare, not_restored};
 use serde_json::json;
 
 use super::Expectation;
-use crate::gates::Answer;
+use crate::gates::GateResult;
 use crate::session::Session;
 use crate::session::clone::Phase;
 
@@ -15,11 +15,11 @@ const PATIENCE: Duration = Duration::from_secs(15);
 const NAMED: usize = 3;
 
 /// Does the clone serve every object that its old version served? After the way back: is each of them as before?
-pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let begun = Instant::now();
     let census = match async { session.cluster.api().await?.census().await }.await {
         Ok(census) => census,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let clone = &mut session.rehearsing;
     clone.start().read_ms = Span::from(begun.elapsed()).as_millis();
@@ -33,7 +33,7 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
     };
     let says = problems.iter().take(NAMED).cloned().collect::<Vec<_>>().join("; ");
     if !problems.is_empty() && clone.missing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
-        return Answer::Working { says, late: false };
+        return GateResult::Working { says, late: false };
     }
     clone.missing_since = None;
     let (objects, kinds) = (census.objects().count(), census.kinds.len());
@@ -41,9 +41,9 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
         (clone.seen.objects.stored, clone.old) = (objects as u64, census);
         clone.seen.notes.extend(problems);
     } else if !problems.is_empty() {
-        return Answer::No { says, evidence: json!({ "problems": problems }) };
+        return GateResult::No { says, evidence: json!({ "problems": problems }) };
     }
-    Answer::Yes {
+    GateResult::Yes {
         says: format!("{objects} objects of {kinds} kinds are served"),
         evidence: json!({ "objects": objects, "kinds": kinds }),
     }

@@ -2,40 +2,40 @@ use belay_engine::Peer;
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// Is this server still one of several? A server can come up alone, ready and healthy, in a cluster of its own. Then the
 /// others belong to another cluster of etcd, or other nodes are not heard of any more.
-pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     if !session.has_etcd() {
         return ask_without_etcd(session).await;
     }
     let own = match session.own_etcd().await {
         Ok(own) => own,
-        Err(why) => return Answer::not_yet(why),
+        Err(why) => return GateResult::not_yet(why),
     };
     let peers = session.ask_members().await;
     let names: Vec<&String> = peers.iter().map(|(name, _)| name).collect();
     let evidence = json!({ "etcd": own.cluster, "servers": names });
     match other_cluster(&own, &peers) {
-        Some(says) => return Answer::No { says, evidence },
-        None if own.healthy != Some(true) => return Answer::not_yet("etcd on this server is not healthy yet"),
+        Some(says) => return GateResult::No { says, evidence },
+        None if own.healthy != Some(true) => return GateResult::not_yet("etcd on this server is not healthy yet"),
         None => {}
     }
     // A server that was cut off or is down is no reason to take this one back. Nobody else is stopped meanwhile.
     let (silent, well): (Vec<&Peer>, Vec<&Peer>) = peers.iter().partition(|(_, etcd)| etcd.is_err());
     if let ([(name, Err(why)), ..], []) = (silent.as_slice(), well.as_slice()) {
-        return Answer::not_yet(format!("{name} does not answer: {why}"));
+        return GateResult::not_yet(format!("{name} does not answer: {why}"));
     }
     let silent: Vec<&str> = silent.iter().map(|(name, _)| name.as_str()).collect();
     match unheard_nodes(session, &silent).await {
         Ok(unheard) if unheard.is_empty() => {}
-        Ok(unheard) => return Answer::not_yet(format!("not heard of since the start: {}", unheard.join(", "))),
-        Err(why) => return Answer::not_yet(why),
+        Ok(unheard) => return GateResult::not_yet(format!("not heard of since the start: {}", unheard.join(", "))),
+        Err(why) => return GateResult::not_yet(why),
     }
     let others = if silent.is_empty() { String::new() } else { format!(", but {} did not answer", silent.join(", ")) };
-    Answer::Yes {
+    GateResult::Yes {
         says: format!("{} servers share one etcd, and the other nodes are heard of{others}", well.len() + 1),
         evidence,
     }
@@ -43,17 +43,19 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
 
 /// What other nodes write reaches this server only if it shares their datastore. One is enough, because a node that is down is no
 /// reason to take this one back.
-async fn ask_without_etcd(session: &mut Session) -> Answer {
+async fn ask_without_etcd(session: &mut Session) -> GateResult {
     let nodes = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let others: Vec<String> =
         nodes.filter(|it| it.ready && it.is_server() && it.name != session.node()).map(|it| it.name.clone()).collect();
     match unheard_nodes(session, &[]).await {
         Ok(unheard) => match others.iter().find(|name| !unheard.contains(name)) {
-            Some(name) => Answer::Yes { says: format!("This server sees what {name} writes"), evidence: json!({}) },
-            None if others.is_empty() => Answer::Yes { says: "No other server is up".to_owned(), evidence: json!({}) },
-            None => Answer::not_yet(format!("not heard of since the start: {}", others.join(", "))),
+            Some(name) => GateResult::Yes { says: format!("This server sees what {name} writes"), evidence: json!({}) },
+            None if others.is_empty() => {
+                GateResult::Yes { says: "No other server is up".to_owned(), evidence: json!({}) }
+            }
+            None => GateResult::not_yet(format!("not heard of since the start: {}", others.join(", "))),
         },
-        Err(why) => Answer::not_yet(why),
+        Err(why) => GateResult::not_yet(why),
     }
 }
 

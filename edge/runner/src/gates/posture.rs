@@ -4,34 +4,34 @@ use belay_posture::{Change, compare, compare_services};
 use belay_steps::Evidence;
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// A no needs a second reading after this time, because a port may be open only for a moment.
 const SECOND_LOOK: Duration = Duration::from_secs(1);
 
 /// Has the new version opened none of the holes that take a release back? Before the stop, this only reads (ADR 0038).
-pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let mut is_confirmed = false;
     loop {
         let now = match session.read_posture().await {
             Ok(now) => now,
-            Err(error) => return Answer::not_yet(error),
+            Err(error) => return GateResult::not_yet(error),
         };
         let Some(before) = &expected.posture else {
             let says = format!("{} settings are noted for the comparison", now.values.len());
-            return Answer::Yes { says, evidence: json!(Evidence { reading: Some(now), ..Evidence::default() }) };
+            return GateResult::Yes { says, evidence: json!(Evidence { reading: Some(now), ..Evidence::default() }) };
         };
         let comparison = compare(before, &now, &expected.accepted);
         let evidence = json!(Evidence { posture: Some(comparison.clone()), ..Evidence::default() });
         match comparison.cause() {
-            None => return Answer::Yes { says: format!("Security controls: {}", comparison.summary()), evidence },
+            None => return GateResult::Yes { says: format!("Security controls: {}", comparison.summary()), evidence },
             Some(_) if !is_confirmed => is_confirmed = true,
             // A rehearsal takes no `--accept`, and a failed one would block an upgrade that does. Its report tells the cause.
             Some(cause) if session.is_on_clone() => {
-                return Answer::Yes { says: format!("An upgrade would go back: {cause}"), evidence };
+                return GateResult::Yes { says: format!("An upgrade would go back: {cause}"), evidence };
             }
-            Some(cause) => return Answer::No { says: format!("With {}, {cause}", expected.version), evidence },
+            Some(cause) => return GateResult::No { says: format!("With {}, {cause}", expected.version), evidence },
         }
         tokio::time::sleep(SECOND_LOOK).await;
     }

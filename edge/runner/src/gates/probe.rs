@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// How many good probes in a row prove that the API is back. They take two seconds.
@@ -9,13 +9,13 @@ const STEADY: usize = 20;
 const STEADY_OF_FEW: usize = 3;
 
 /// Has the API answered every probe of the last two seconds?
-pub async fn ask(session: &mut Session, _: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let good = session.cluster.probes().iter().rev().take_while(|shot| shot.is_up()).count();
     let steady = if belay_cluster::few_probes() { STEADY_OF_FEW } else { STEADY };
     let evidence = json!({ "good-in-a-row": good });
     if good >= steady {
-        Answer::Yes { says: format!("The last {steady} probes were answered well"), evidence }
+        GateResult::Yes { says: format!("The last {steady} probes were answered well"), evidence }
     } else {
-        Answer::NotYet { says: format!("{good} good probes in a row, {steady} are needed"), evidence }
+        GateResult::NotYet { says: format!("{good} good probes in a row, {steady} are needed"), evidence }
     }
 }

@@ -12,36 +12,39 @@ use belay_engine::{Site, SiteAnswer, WatchedSite};
 use belay_steps::{Evidence, KnownSite};
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 use crate::sites::doors::{nearest_addresses, site_client};
 
-pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     if expected.start_begun.is_none() {
         return find_answering_sites(session).await;
     }
     if expected.sites.is_empty() {
-        return Answer::Yes { says: "no site answered before".to_owned(), evidence: json!({}) };
+        return GateResult::Yes { says: "no site answered before".to_owned(), evidence: json!({}) };
     }
     if session.cluster.sites.is_none()
         && let Err(error) = session.watch_sites(expected.sites.clone()).await
     {
-        return Answer::not_yet(error);
+        return GateResult::not_yet(error);
     }
     let first_asked = *session.cluster.since_start.sites_asked.get_or_insert_with(Instant::now);
-    let Some(watch) = &session.cluster.sites else { return Answer::not_yet("no site is watched") };
+    let Some(watch) = &session.cluster.sites else { return GateResult::not_yet("no site is watched") };
     let seen = watch.seen();
     if seen.iter().any(|seen| seen.last.as_ref().is_none_or(|(at, _)| *at < first_asked)) {
-        return Answer::Working { says: format!("asking {} sites", seen.len()), late: false };
+        return GateResult::Working { says: format!("asking {} sites", seen.len()), late: false };
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
     let failing: Vec<WatchedSite> = reports.iter().filter(counts).filter(|site| site.is_worse()).cloned().collect();
     if failing.is_empty() {
-        return Answer::Yes { says: format!("{} sites answer as before", expected.sites.len()), evidence: json!({}) };
+        return GateResult::Yes {
+            says: format!("{} sites answer as before", expected.sites.len()),
+            evidence: json!({}),
+        };
     }
     let says = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
-    Answer::NotYet { says, evidence: json!(Evidence { lost: Some(failing), ..Evidence::default() }) }
+    GateResult::NotYet { says, evidence: json!(Evidence { lost: Some(failing), ..Evidence::default() }) }
 }
 
 /// The addresses of the sites that answered at the baseline, and that keep failing for some seconds now.
@@ -63,14 +66,14 @@ pub async fn silent_sites(session: &mut Session, expected: &Expectation) -> Vec<
 }
 
 /// Asks for every published site twice, and remembers those that answered both times.
-async fn find_answering_sites(session: &mut Session) -> Answer {
+async fn find_answering_sites(session: &mut Session) -> GateResult {
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let published = match api.published().await {
         Ok(published) => published,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     let candidates = candidates(session, &published);
     if candidates.is_empty() {
@@ -78,7 +81,7 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
             0 => "the cluster publishes no site",
             _ => "no site is watched, because no Service of an ingress controller has a web port",
         };
-        return Answer::Yes {
+        return GateResult::Yes {
             says: says.to_owned(),
             evidence: json!(Evidence { sites: Some(Vec::new()), ..Evidence::default() }),
         };
@@ -89,11 +92,11 @@ async fn find_answering_sites(session: &mut Session) -> Answer {
             let details = json!({ "failing": failing, "places": published.places.len() });
             let evidence = json!(Evidence { sites: Some(known.clone()), details, ..Evidence::default() });
             match session.watch_sites(known).await {
-                Ok(()) => Answer::Yes { says, evidence },
-                Err(error) => Answer::not_yet(error),
+                Ok(()) => GateResult::Yes { says, evidence },
+                Err(error) => GateResult::not_yet(error),
             }
         }
-        Err(error) => Answer::not_yet(error),
+        Err(error) => GateResult::not_yet(error),
     }
 }
 

@@ -14,7 +14,8 @@ use belay_steps::{Evidence, Impact, SoakProof};
 
 use super::waiting::Waiting;
 use super::{
-    Answer, Expectation, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up, give_up, record_failed_gate,
+    Expectation, GateResult, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up, give_up,
+    record_failed_gate,
 };
 use crate::records::book::Book;
 use crate::records::step_error::Taken;
@@ -143,31 +144,31 @@ async fn ask_round(
         session.renew_lease().await?;
         let answer = ask_once(gate, session, expected).await;
         super::charts::repeat_skipped_job(session, book).await;
-        if !matches!(answer, Answer::NotYet { .. })
+        if !matches!(answer, GateResult::NotYet { .. })
             && pending.gates.remove(&gate)
             && let Some(waiting) = &mut pending.waiting
         {
             waiting.note_yes(session, gate);
         }
         let (verdict, says, evidence) = match answer {
-            Answer::Yes { evidence, .. } => {
+            GateResult::Yes { evidence, .. } => {
                 if let Some(open) = Evidence::shown_in(&evidence).left_open {
                     pending.left_open.get_or_insert_default().extend(open);
                 }
                 continue;
             }
-            Answer::Working { says, late } => {
+            GateResult::Working { says, late } => {
                 working = working.filter(|other: &Working| !other.late).or(Some(Working { says, late }));
                 continue;
             }
-            Answer::No { says, evidence } => {
+            GateResult::No { says, evidence } => {
                 ensure_node_stays_up(session, gate).await?;
                 (Verdict::No, says, evidence)
             }
-            Answer::NotYet { .. } if session.is_connection_lost().await => {
+            GateResult::NotYet { .. } if session.is_connection_lost().await => {
                 return Err(connection_lost(session, gate).into());
             }
-            Answer::NotYet { says, evidence } => {
+            GateResult::NotYet { says, evidence } => {
                 pending.gates.insert(gate);
                 let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(session, PROGRESS_LIMIT));
                 let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? else {

@@ -3,22 +3,22 @@ use belay_facts::Workload;
 use belay_vitals::{find_gone, find_worse, full_name};
 use serde_json::json;
 
-use super::{Answer, Expectation};
+use super::{Expectation, GateResult};
 use crate::session::Session;
 
 /// Does every workload have as many ready replicas as before the stop? For an agent only its own pods count, because
 /// other nodes may be upgraded at the same time.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let now = match list(session).await {
         Ok(now) => now,
-        Err(error) => return Answer::not_yet(error),
+        Err(error) => return GateResult::not_yet(error),
     };
     // A way back must not fail because a volume is still being rebuilt.
     let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
     let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
     let worse = find_worse(session.lacks_api(), &before, &now);
     if !worse.is_empty() {
-        return Answer::NotYet {
+        return GateResult::NotYet {
             says: worse.join("; "),
             evidence: json!({ "before": expected.workloads, "now": now }),
         };
@@ -33,7 +33,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> Answer {
         let what = if session.lacks_api() { "not on this node any more" } else { "deleted since" };
         says.push_str(&format!("; {what}: {}", gone.join(", ")));
     }
-    Answer::Yes { says, evidence: json!({ "workloads": now.len(), "gone": gone }) }
+    GateResult::Yes { says, evidence: json!({ "workloads": now.len(), "gone": gone }) }
 }
 
 /// The workloads that the gate compares.

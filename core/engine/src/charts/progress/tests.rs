@@ -11,22 +11,28 @@ fn skipped(name: &str, uid: &str) -> ChartState {
 }
 
 struct Gate {
-    memory: SinceStart,
-    now: Instant,
+    memory: ChartGate,
+    now: Duration,
     before: Vec<ChartJob>,
 }
 
 impl Gate {
     fn after(before: &[ChartJob]) -> Self {
-        Self { memory: SinceStart::default(), now: Instant::now(), before: before.to_vec() }
+        Self { memory: ChartGate::default(), now: Duration::ZERO, before: before.to_vec() }
     }
 
     /// Such as `traefik-crd Works, traefik Fails`.
     fn sees(&mut self, jobs: &[ChartJob], charts: &[ChartState]) -> String {
         let of_k3s = vec!["traefik".to_owned(), "traefik-crd".to_owned()];
-        let seen = Seen { charts: charts.to_vec(), jobs: jobs.to_vec(), before: self.before.clone(), of_k3s };
-        let word = |(name, standing)| format!("{name} {standing:?}").split('(').next().unwrap().to_owned();
-        self.memory.judge_charts(&seen, self.now).into_iter().map(word).collect::<Vec<_>>().join(", ")
+        let reading = ChartReading {
+            charts: charts.to_vec(),
+            jobs: jobs.to_vec(),
+            before: self.before.clone(),
+            of_k3s,
+            is_all: true,
+        };
+        let word = |(name, progress)| format!("{name} {progress:?}").split('(').next().unwrap().to_owned();
+        self.memory.judge_charts(&reading, self.now).into_iter().map(word).collect::<Vec<_>>().join(", ")
     }
 }
 

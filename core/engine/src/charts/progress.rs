@@ -1,12 +1,9 @@
 //! Judges how far each chart is, from one reading and the readings before it. This asks nobody.
 
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use belay_cluster::ChartState;
-use belay_facts::ChartJob;
-
-use crate::gates::cause::shorten;
-use crate::session::since_start::SinceStart;
+use belay_facts::{ChartJob, ChartState, shorten};
 
 /// How long a job may work, or wait for its next attempt, without any other sign of progress. The kubelet pauses for up to
 /// five minutes between attempts.
@@ -25,7 +22,7 @@ pub(super) const INTERRUPTED: &str = "pending-upgrade";
 
 /// What the gate has read.
 #[derive(Default)]
-pub(super) struct Seen {
+pub struct ChartReading {
     pub charts: Vec<ChartState>,
     /// The jobs that have not ended well.
     pub jobs: Vec<ChartJob>,
@@ -33,11 +30,28 @@ pub(super) struct Seen {
     pub before: Vec<ChartJob>,
     /// The names of the jobs of K3s' own charts.
     pub of_k3s: Vec<String>,
+    /// Whether those count already.
+    pub is_all: bool,
+}
+
+/// What the gate remembers since K3s was last started. Times are those since the boot.
+#[derive(Default)]
+pub struct ChartGate {
+    /// When the gate `charts` was first asked, or its jobs last got a new beginning.
+    charts_asked: Option<Duration>,
+    /// How often each job of a chart had failed when that gate first judged it.
+    failures: BTreeMap<String, u32>,
+    /// The jobs that have had to wait for the definitions of another chart.
+    held_back: BTreeSet<String>,
+    /// Since when Helm's record of each chart is bad.
+    bad_records: BTreeMap<String, Duration>,
+    /// The UIDs of the jobs that Belay has deleted, for each chart.
+    repeated: BTreeMap<String, Vec<String>>,
 }
 
 /// How far a chart is that is not installed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Standing<'a> {
+pub(super) enum Progress<'a> {
     Works(String),
     /// It may wait only as long as something else makes progress.
     Stuck(String),
@@ -49,7 +63,7 @@ pub(super) enum Standing<'a> {
     Wrong(String),
 }
 
-impl Seen {
+impl ChartReading {
     pub(super) fn is_of_k3s(&self, job: &str) -> bool {
         self.of_k3s.iter().any(|it| it == job)
     }
@@ -60,24 +74,29 @@ impl Seen {
     }
 }
 
-impl SinceStart {
+impl ChartGate {
     /// Each chart that is not installed, by the name of its job.
-    pub(super) fn judge_charts<'a>(&mut self, seen: &'a Seen, now: Instant) -> Vec<(&'a str, Standing<'a>)> {
+    pub(super) fn judge_charts<'a>(
+        &mut self,
+        reading: &'a ChartReading,
+        now: Duration,
+    ) -> Vec<(&'a str, Progress<'a>)> {
         let mut names: Vec<&str> =
-            seen.jobs.iter().map(|it| &*it.name).chain(seen.charts.iter().map(|it| &*it.job)).collect();
-        names.sort_by_key(|name| (!seen.has_definitions(name), *name));
+            reading.jobs.iter().map(|it| &*it.name).chain(reading.charts.iter().map(|it| &*it.job)).collect();
+        names.sort_by_key(|name| (!reading.has_definitions(name), *name));
         names.dedup();
         let (mut found, mut lacks_definitions) = (Vec::new(), false);
         for name in names {
-            let is_held_back = lacks_definitions && !seen.has_definitions(name);
-            let standing =
-                match (seen.jobs.iter().find(|it| it.name == name), seen.charts.iter().find(|it| it.job == name)) {
-                    (Some(job), _) => self.judge_job(job, seen, is_held_back, now),
+            let is_held_back = lacks_definitions && !reading.has_definitions(name);
+            let progress =
+                match (reading.jobs.iter().find(|it| it.name == name), reading.charts.iter().find(|it| it.job == name))
+                {
+                    (Some(job), _) => self.judge_job(job, reading, is_held_back, now),
                     (None, chart) => chart.and_then(|chart| self.judge_record(chart, is_held_back, now)),
                 };
             lacks_definitions |=
-                seen.has_definitions(name) && matches!(standing, Some(Standing::Works(_) | Standing::Skipped(_)));
-            found.extend(standing.map(|standing| (name, standing)));
+                reading.has_definitions(name) && matches!(progress, Some(Progress::Works(_) | Progress::Skipped(_)));
+            found.extend(progress.map(|progress| (name, progress)));
         }
         found
     }
@@ -85,10 +104,10 @@ impl SinceStart {
     fn judge_job<'a>(
         &mut self,
         job: &'a ChartJob,
-        seen: &Seen,
+        reading: &ChartReading,
         is_held_back: bool,
-        now: Instant,
-    ) -> Option<Standing<'a>> {
+        now: Duration,
+    ) -> Option<Progress<'a>> {
         self.bad_records.remove(&job.name);
         let was_held_back = self.held_back.remove(&job.name);
         self.held_back.extend(is_held_back.then(|| job.name.clone()));
@@ -109,16 +128,16 @@ impl SinceStart {
         let says = format!("the job {} is not done yet", job.name);
         let works = ["CrashLoopBackOff", "ContainerCreating"].iter().any(|it| job.waits.starts_with(it))
             || job.waits.is_empty();
-        Some(match seen.before.iter().find(|earlier| earlier.name == job.name) {
-            earlier if fails && earlier.is_none_or(|it| it.failures == 0 && !it.given_up) => Standing::Fails(job),
+        Some(match reading.before.iter().find(|earlier| earlier.name == job.name) {
+            earlier if fails && earlier.is_none_or(|it| it.failures == 0 && !it.given_up) => Progress::Fails(job),
             Some(_) => return None,
-            None if works && !is_late => Standing::Works(says),
-            None if works && !seen.is_of_k3s(&job.name) => Standing::Late(says),
-            None => Standing::Stuck(says),
+            None if works && !is_late => Progress::Works(says),
+            None if works && !reading.is_of_k3s(&job.name) => Progress::Late(says),
+            None => Progress::Stuck(says),
         })
     }
 
-    fn judge_record<'a>(&mut self, chart: &'a ChartState, is_held_back: bool, now: Instant) -> Option<Standing<'a>> {
+    fn judge_record<'a>(&mut self, chart: &'a ChartState, is_held_back: bool, now: Duration) -> Option<Progress<'a>> {
         let waited = self.waited_for_charts(now);
         if let Some(status) = chart.bad_record.as_ref().filter(|_| !chart.has_old_job) {
             let error = if chart.error.is_empty() { String::new() } else { format!(": {}", shorten(&chart.error)) };
@@ -127,12 +146,12 @@ impl SinceStart {
                 chart.name
             );
             let since = *self.bad_records.entry(chart.job.clone()).or_insert(now);
-            if now - since < RECORD_PATIENCE {
-                return Some(Standing::Works(says));
+            if now.saturating_sub(since) < RECORD_PATIENCE {
+                return Some(Progress::Works(says));
             }
             // A new job would uninstall a failed release, and with definitions go all their objects. On a user's chart, a person may be at work.
             if status != INTERRUPTED || !chart.is_on_servers {
-                return Some(Standing::Wrong(says));
+                return Some(Progress::Wrong(says));
             }
         } else {
             self.bad_records.remove(&chart.job);
@@ -144,20 +163,20 @@ impl SinceStart {
         let has_ended = chart.ended_job.as_ref().is_some_and(|uid| !deleted.contains(uid) || waited >= GONE_WITHIN);
         let says = format!("K3s has not begun to install the chart {}", chart.name);
         Some(match has_ended && !chart.has_old_job && !is_held_back {
-            true if deleted.len() < REPEATS && waited < 2 * JOB_PATIENCE => Standing::Skipped(chart),
-            true => Standing::Wrong(describe_skipped(chart)),
-            false if waited < JOB_PATIENCE || is_held_back => Standing::Works(says),
-            false if chart.is_on_servers => Standing::Wrong(says),
-            false => Standing::Late(says),
+            true if deleted.len() < REPEATS && waited < 2 * JOB_PATIENCE => Progress::Skipped(chart),
+            true => Progress::Wrong(describe_skipped(chart)),
+            false if waited < JOB_PATIENCE || is_held_back => Progress::Works(says),
+            false if chart.is_on_servers => Progress::Wrong(says),
+            false => Progress::Late(says),
         })
     }
 
-    fn waited_for_charts(&mut self, now: Instant) -> Duration {
-        now - *self.charts_asked.get_or_insert(now)
+    fn waited_for_charts(&mut self, now: Duration) -> Duration {
+        now.saturating_sub(*self.charts_asked.get_or_insert(now))
     }
 
     /// The new job gets the whole time, and all of its failures count.
-    pub(super) fn note_repeat(&mut self, chart: &ChartState, now: Instant) {
+    pub fn note_repeat(&mut self, chart: &ChartState, now: Duration) {
         self.repeated.entry(chart.job.clone()).or_default().extend(chart.ended_job.clone());
         self.failures.insert(chart.job.clone(), 0);
         self.held_back.remove(&chart.job);
@@ -165,7 +184,8 @@ impl SinceStart {
     }
 }
 
-pub(super) fn describe_skipped(chart: &ChartState) -> String {
+#[must_use]
+pub fn describe_skipped(chart: &ChartState) -> String {
     let record = chart.bad_record.as_ref().map(|status| format!("Helm records the release as {status}"));
     format!("the job {} has ended, but {}", chart.job, record.or_else(|| chart.unapplied.clone()).unwrap_or_default())
 }

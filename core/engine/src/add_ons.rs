@@ -1,0 +1,205 @@
+//! Do the add-ons run the release's images, and have their rollouts finished?
+//!
+//! K3s applies its manifests some time after it is ready, and a Deployment keeps its old pod while the new one cannot start.
+//! So the number of ready pods proves nothing about the new add-ons.
+
+use std::time::Duration;
+
+use belay_facts::{AddOn, Chart, Facts, ImageName, Rollout, Workload};
+use belay_plan::{AddOns, CHART_JOBS, DNS_DEPLOYMENT, Replaced};
+use belay_steps::{Evidence, LeftOpen, OpenKind, Unsettled};
+use belay_vitals::full_name;
+use serde_json::json;
+
+use crate::{Expectation, GateResult};
+
+/// How long the gate waits for an add-on that may stay as it is.
+const BEGINS_WITHIN: Duration = Duration::from_secs(60);
+
+/// What the gate has read.
+pub struct AddOnReading {
+    pub workloads: Vec<Workload>,
+    pub charts: Vec<Chart>,
+    pub rollouts: Vec<Rollout>,
+    /// Whether all servers have the expected version.
+    pub is_last_server: bool,
+}
+
+/// What the gate remembers since K3s was last started.
+#[derive(Default)]
+pub struct AddOnGate {
+    /// What the gate `charts` waited for when it was last asked.
+    pub chart_work: Option<String>,
+    /// Since when it waits for K3s alone, and not for Helm.
+    waits_since: Option<Duration>,
+}
+
+/// An add-on whose workload does not have the expected image.
+struct Missing {
+    /// `to` is the expected image.
+    add_on: Replaced,
+    runs: ImageName,
+}
+
+impl AddOnGate {
+    /// `before` are the facts from before the run, and `now` is the time since the boot.
+    pub fn judge(
+        &mut self,
+        reading: &AddOnReading,
+        before: &Facts,
+        planned: Option<&AddOns>,
+        expected: &Expectation,
+        now: Duration,
+    ) -> GateResult {
+        let cluster = before.cluster.as_ref();
+        let before = cluster.and_then(|cluster| cluster.workloads.as_deref()).unwrap_or_default();
+        let charts = cluster.and_then(|cluster| cluster.charts.as_deref()).unwrap_or_default();
+        let is_add_on = |rollout: &&Rollout| {
+            let is_of_chart =
+                |release: &String| charts.iter().any(|chart| chart.name.ends_with(&format!("/{release}")));
+            rollout.namespace == "kube-system" || rollout.release.as_ref().is_some_and(is_of_chart)
+        };
+        let unfinished: Vec<String> = (reading.rollouts.iter().filter(is_add_on))
+            .filter(|rollout| counts(&rollout.workload, before, &reading.workloads, &expected.unsettled))
+            .map(|it| format!("{} has {} of {} new pods ready", it.workload, it.done, it.wanted))
+            .collect();
+        if !unfinished.is_empty() {
+            return GateResult::NotYet {
+                says: unfinished.join("; "),
+                evidence: json!({ "unfinished": unfinished.len() }),
+            };
+        }
+        // Helm may be about to begin a rollout.
+        if let Some(says) = self.chart_work.clone() {
+            self.waits_since = None;
+            return GateResult::Working { says, late: false };
+        }
+        let is_late = now.saturating_sub(*self.waits_since.get_or_insert(now)) >= BEGINS_WITHIN;
+        let charts_may_fail = planned.is_some_and(|add_ons| add_ons.charts_may_fail);
+        let may_stay = |name: &str| expected.lets_stay(name) || charts_may_fail && name == AddOn::TRAEFIK.name;
+        judge_missing(&find_missing(reading, planned, expected.goes_back), may_stay, reading.is_last_server, is_late)
+    }
+}
+
+/// `is_last`: all servers have the version. `is_late`: K3s has had its time to begin.
+fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: bool, is_late: bool) -> GateResult {
+    // Each server applies its manifests itself. The other add-ons follow a controller, which may run on any server.
+    let due = || missing.iter().filter(|it| is_last || it.add_on.workload == DNS_DEPLOYMENT);
+    // A job that has ended runs nothing, whichever image it had.
+    let runs = |it: &&Missing| it.add_on.workload != CHART_JOBS;
+    // With a third image the add-on was replaced, though not as the release's list says.
+    let stays = |it: &&Missing| it.runs.tag() == tag_of(&it.add_on.from) && !may_stay(it.add_on.name());
+    if let Some(it) = due().filter(runs).find(stays) {
+        let evidence = Evidence { add_on: Some(it.add_on.name().to_owned()), ..Evidence::default() };
+        return GateResult::NotYet { says: it.left_open().says, evidence: json!(evidence) };
+    }
+    if let Some(it) = due().next().filter(|_| !is_late) {
+        return GateResult::Working { says: format!("K3s has not replaced {}", it.add_on.workload), late: false };
+    }
+    let open: Vec<LeftOpen> = missing.iter().filter(runs).map(Missing::left_open).collect();
+    GateResult::yes_except("every rollout of an add-on has finished", &open)
+}
+
+impl Missing {
+    fn left_open(&self) -> LeftOpen {
+        let Replaced { workload, to, .. } = &self.add_on;
+        let object = workload.to_lowercase().replace(" kube-system", "");
+        LeftOpen {
+            what: OpenKind::AddOn,
+            name: workload.clone(),
+            says: format!("{} runs {}, not {}", self.add_on.name(), self.runs.tag(), tag_of(to)),
+            next: format!("find out what keeps its image: k3s kubectl -n kube-system describe {object}"),
+        }
+    }
+}
+
+fn tag_of(image: &str) -> &str {
+    image.rsplit(':').next().unwrap_or_default()
+}
+
+/// Whether the release must finish the rollout of this workload. It need not heal one that lacked pods before the run, or
+/// that was stuck before the stop with the images of before the run.
+fn counts(workload: &str, before: &[Workload], now: &[Workload], unsettled: &Unsettled) -> bool {
+    let find = |all: &[Workload]| all.iter().find(|it| full_name(it) == workload).cloned();
+    let (was, is) = (find(before), find(now));
+    let has_new_images = was.as_ref().map(|it| &it.images) != is.as_ref().map(|it| &it.images);
+    was.is_none_or(|was| was.ready >= was.desired) && (has_new_images || !unsettled.rollouts.contains(workload))
+}
+
+fn find_missing(
+    AddOnReading { workloads, charts, .. }: &AddOnReading,
+    planned: Option<&AddOns>,
+    goes_back: bool,
+) -> Vec<Missing> {
+    let mut replaced: Vec<Replaced> = planned.iter().flat_map(|add_ons| add_ons.replaced.clone()).collect();
+    if goes_back {
+        replaced.iter_mut().for_each(|it| std::mem::swap(&mut it.from, &mut it.to));
+    }
+    let of_workloads = workloads.iter().flat_map(|it| it.images.iter().map(|image| (full_name(it), image)));
+    let of_jobs = charts.iter().filter_map(|chart| Some((CHART_JOBS.to_owned(), chart.job_image.as_ref()?)));
+    let running: Vec<(String, ImageName)> =
+        of_workloads.chain(of_jobs).filter_map(|(user, image)| Some((user, ImageName::parse(image)?))).collect();
+    let missing = |add_on: Replaced| {
+        let wanted = ImageName::parse(&add_on.to)?;
+        let images = || {
+            running.iter().filter(|(user, it)| *user == add_on.workload && it.short() == wanted.short()).map(|it| &it.1)
+        };
+        // A user's sidecar may have another version of the same image.
+        let has_arrived = add_on.workload != CHART_JOBS && images().any(|it| it.tag() == wanted.tag());
+        let runs = images().find(|it| !has_arrived && it.tag() != wanted.tag())?.clone();
+        Some(Missing { add_on, runs })
+    };
+    replaced.into_iter().filter_map(missing).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_must_finish_only_the_rollouts_that_it_began() {
+        let front = |ready, image: &str| Workload {
+            kind: "Deployment".into(),
+            namespace: "kube-system".into(),
+            name: "front".into(),
+            desired: 1,
+            ready,
+            images: vec![image.to_owned()],
+        };
+        let name = "Deployment kube-system/front";
+        let (calm, stuck) =
+            (Unsettled::default(), Unsettled { rollouts: [name.to_owned()].into(), ..Unsettled::default() });
+        assert!(counts(name, &[front(1, "a:1")], &[front(1, "a:1")], &calm), "only its arguments changed");
+        assert!(counts(name, &[], &[front(0, "a:2")], &calm), "the release brought it");
+        assert!(!counts(name, &[front(1, "a:1")], &[front(1, "a:1")], &stuck));
+        assert!(counts(name, &[front(1, "a:1")], &[front(1, "a:2")], &stuck), "it began at the turn of another server");
+        assert!(!counts(name, &[front(0, "a:1")], &[front(0, "a:2")], &calm), "it was broken before");
+    }
+
+    #[test]
+    fn an_add_on_that_stays_is_never_a_plain_yes() {
+        let traefik = |runs: &str| {
+            let add_on =
+                Replaced { workload: "Deployment kube-system/traefik".into(), from: "t:1".into(), to: "t:2".into() };
+            [Missing { add_on, runs: ImageName::parse(runs).unwrap() }]
+        };
+        let open = |answer| match answer {
+            GateResult::Yes { evidence, .. } => Evidence::shown_in(&evidence).left_open.unwrap().remove(0).says,
+            _ => panic!("no yes"),
+        };
+        assert!(
+            matches!(judge_missing(&traefik("t:1"), |_| false, true, true), GateResult::NotYet { evidence, .. } if evidence["add-on"] == "traefik")
+        );
+        assert!(matches!(
+            judge_missing(&traefik("t:1"), |_| true, true, false),
+            GateResult::Working { late: false, .. }
+        ));
+        assert_eq!(open(judge_missing(&traefik("t:1"), |name| name == "traefik", true, true)), "traefik runs 1, not 2");
+        assert_eq!(
+            open(judge_missing(&traefik("t:1"), |_| false, false, false)),
+            "traefik runs 1, not 2",
+            "a server is still old"
+        );
+        assert_eq!(open(judge_missing(&traefik("t:3"), |_| false, true, true)), "traefik runs 3, not 2");
+    }
+}

@@ -1,0 +1,162 @@
+//! Has Helm applied the charts that the HelmCharts name?
+//!
+//! K3s' Helm controller installs each chart with a job, which begins some time after K3s is ready. That job may fail for ever
+//! while all pods run on, or end well without having applied anything. So Helm's own record decides (ADR 0043).
+//!
+//! A job fetches K3s' own charts from any server, and an old server lacks the new ones. So these jobs may fail until the last
+//! server is upgraded (ADR 0035).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use belay_facts::{ChartJob, ChartState, Facts, NodeFacts, shorten};
+use belay_steps::{Evidence, LeftOpen, OpenKind};
+use serde_json::json;
+
+pub use self::progress::{ChartGate, ChartReading, describe_skipped};
+use self::progress::{INTERRUPTED, Progress};
+use crate::{Expectation, GateResult};
+
+mod progress;
+
+impl ChartReading {
+    /// Keeps the charts and jobs that count. `was_mixed`: a server had the expected version before the run.
+    #[must_use]
+    pub fn new(
+        (mut charts, jobs): (Vec<ChartState>, Vec<ChartJob>),
+        facts: &Facts,
+        plans_add_ons: bool,
+        expected: &Expectation,
+        was_mixed: bool,
+    ) -> Self {
+        let of_k3s: Vec<String> = charts.iter().filter(|it| it.is_on_servers).map(|it| it.job.clone()).collect();
+        let mut before = facts.cluster.as_ref().and_then(|cluster| cluster.chart_jobs.clone()).unwrap_or_default();
+        // Only a plan with add-ons has noted which charts were unwell before.
+        let knows_charts =
+            (plans_add_ons || expected.is_earlier) && facts.nodes.iter().all(NodeFacts::has_helm_controller);
+        // If this release was at work before this run, a failure of that time is no excuse.
+        let was_mixed = was_mixed && !expected.is_earlier;
+        before.retain(|job| !(of_k3s.contains(&job.name) && (was_mixed || job.failures == 0 && !job.given_up)));
+        let is_excused =
+            |it: &ChartState| expected.unsettled.charts.contains(&it.name) && !(was_mixed && it.is_on_servers);
+        charts.retain(|chart| knows_charts && !is_excused(chart));
+        Self { charts, jobs, before, of_k3s, is_all: true }
+    }
+
+    pub fn leave_own_charts_to_last_server(&mut self) {
+        self.is_all = false;
+        self.jobs.retain(|job| !self.of_k3s.contains(&job.name));
+        for chart in self.charts.iter_mut().filter(|chart| chart.is_on_servers) {
+            chart.unapplied = None;
+            chart.bad_record.take_if(|status| status == INTERRUPTED);
+        }
+    }
+}
+
+/// The charts of a reading that are not installed.
+pub struct ChartVerdict<'a> {
+    reading: &'a ChartReading,
+    by_job: Vec<(&'a str, Progress<'a>)>,
+}
+
+impl ChartGate {
+    pub fn judge<'a>(&mut self, reading: &'a ChartReading, now: Duration) -> ChartVerdict<'a> {
+        ChartVerdict { reading, by_job: self.judge_charts(reading, now) }
+    }
+}
+
+impl<'a> ChartVerdict<'a> {
+    /// The first chart whose job must run again.
+    #[must_use]
+    pub fn skipped(&self) -> Option<&'a ChartState> {
+        self.by_job.iter().find_map(|it| if let Progress::Skipped(chart) = it.1 { Some(chart) } else { None })
+    }
+
+    /// The jobs whose last lines the result quotes.
+    #[must_use]
+    pub fn failing(&self) -> Vec<&'a ChartJob> {
+        self.by_job.iter().filter_map(|it| if let Progress::Fails(job) = it.1 { Some(job) } else { None }).collect()
+    }
+
+    /// `may_stay`: whether the run goes on if this add-on stays as it is.
+    pub fn result(self, may_stay: impl Fn(&str) -> bool, last_lines: &BTreeMap<&str, String>) -> GateResult {
+        let (reading, mut open, mut waits) = (self.reading, Vec::new(), None);
+        for (job, progress) in self.by_job {
+            let (says, is_fault) = match progress {
+                Progress::Works(says) => {
+                    waits.get_or_insert(GateResult::Working { says, late: false });
+                    continue;
+                }
+                Progress::Skipped(chart) => {
+                    let says = format!("Helm has not applied the chart {}", chart.name);
+                    waits.get_or_insert(GateResult::Working { says, late: false });
+                    continue;
+                }
+                Progress::Stuck(says) if !may_stay(add_on_of(job)) => {
+                    waits = Some(GateResult::NotYet { says, evidence: json!({ "now": reading.jobs }) });
+                    continue;
+                }
+                Progress::Stuck(says) | Progress::Late(says) => (says, false),
+                Progress::Fails(ChartJob { failures, .. }) => {
+                    let quote = last_lines
+                        .get(job)
+                        .filter(|it| !it.is_empty())
+                        .map(|it| format!(". It said last: {}", shorten(it)));
+                    (
+                        format!(
+                            "the job {job} has failed {failures} times, and did not before{}",
+                            quote.unwrap_or_default()
+                        ),
+                        true,
+                    )
+                }
+                Progress::Wrong(says) => (says, true),
+            };
+            if is_fault && !may_stay(add_on_of(job)) {
+                let details = json!({ "before": reading.before, "now": reading.jobs });
+                let evidence = Evidence { add_on: Some(add_on_of(job).to_owned()), details, ..Evidence::default() };
+                return GateResult::No { says, evidence: json!(evidence) };
+            }
+            let what = if reading.is_of_k3s(job) { OpenKind::AddOn } else { OpenKind::Chart };
+            let next = format!("read the log of that job: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
+            open.push(LeftOpen { what, name: job.to_owned(), says, next });
+        }
+        let says =
+            if reading.is_all { "no chart waits to be installed" } else { "K3s' own charts wait for the last server" };
+        waits.unwrap_or_else(|| GateResult::yes_except(says, &open))
+    }
+}
+
+/// `traefik` for the jobs of the charts `traefik` and `traefik-crd`.
+fn add_on_of(job: &str) -> &str {
+    job.split_once("/helm-install-").map_or(job, |(_, chart)| chart.trim_end_matches("-crd"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_job_is_a_no_unless_its_add_on_may_stay_or_a_server_is_still_old() {
+        let name = "kube-system/helm-install-traefik-crd";
+        let job = ChartJob { name: name.into(), failures: 3, given_up: true, waits: String::new() };
+        let mut reading =
+            ChartReading { jobs: vec![job], of_k3s: vec![name.into()], is_all: true, ..Default::default() };
+        let left_open = |reading: &ChartReading, stays: &str| {
+            let verdict = ChartGate::default().judge(reading, Duration::ZERO);
+            match verdict.result(|add_on| add_on == stays, &[(name, "no such file".into())].into()) {
+                GateResult::Yes { evidence, .. } => Ok(Evidence::shown_in(&evidence).left_open.unwrap().len()),
+                GateResult::No { says, .. } => Err(says),
+                _ => panic!("it waits"),
+            }
+        };
+        assert!(
+            left_open(&reading, "coredns")
+                .unwrap_err()
+                .ends_with("3 times, and did not before. It said last: no such file")
+        );
+        assert_eq!(left_open(&reading, "traefik"), Ok(1));
+        reading.leave_own_charts_to_last_server();
+        assert_eq!(left_open(&reading, ""), Ok(0));
+    }
+}

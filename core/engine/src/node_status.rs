@@ -1,0 +1,78 @@
+//! The state of a node, as `belay status` names it.
+
+use belay_facts::{Facts, K3sVersion, KubeNode, NodeFacts, NodeRole};
+use belay_plan::datastore_damage;
+use serde::Serialize;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct NodeStatus {
+    pub name: String,
+    pub is_server: bool,
+    pub version: Option<K3sVersion>,
+    pub state: NodeState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeState {
+    Ready,
+    NotReady,
+    /// K3s runs or starts, and no API answers there.
+    NoApi,
+    Stopped,
+    /// A run has stopped K3s, or its marker keeps K3s from starting.
+    HeldDown,
+    DatastoreDamaged,
+    /// The external database does not answer, or refuses the login.
+    DatabaseAway,
+    /// It answers, but kine's table is gone or empty. That is so for all servers.
+    DatabaseDamaged,
+    /// No API tells.
+    Unknown,
+}
+
+impl NodeStatus {
+    /// For the node that Belay has asked itself.
+    #[must_use]
+    pub fn from_facts(node: &NodeFacts, facts: &Facts) -> Self {
+        let is_server = node.role != NodeRole::Agent;
+        let runs = node.unit.as_ref().is_some_and(|unit| matches!(unit.active_state.as_str(), "active" | "activating"));
+        let in_api =
+            facts.cluster.as_ref().map(|cluster| cluster.nodes.iter().all(|it| it.name != node.name || it.ready));
+        let database = node.datastore.as_ref().and_then(|it| it.external.as_ref());
+        let state = match in_api {
+            _ if !runs && (node.helper.open_run.is_some() || node.helper.half_exchanged) => NodeState::HeldDown,
+            None if database.is_some_and(|it| it.version.is_none() && it.problem.is_some()) => NodeState::DatabaseAway,
+            None if database.is_some() && datastore_damage(node).is_some() => NodeState::DatabaseDamaged,
+            // One read of a busy datastore may fail while its API serves.
+            None if is_server && datastore_damage(node).is_some() => NodeState::DatastoreDamaged,
+            Some(_) if node.datastore.as_ref().and_then(|it| it.integrity.as_ref()).is_some_and(|it| it != "ok") => {
+                NodeState::DatastoreDamaged
+            }
+            _ if !runs => NodeState::Stopped,
+            Some(true) => NodeState::Ready,
+            Some(false) => NodeState::NotReady,
+            None if is_server => NodeState::NoApi,
+            None => NodeState::Unknown,
+        };
+        Self {
+            name: node.name.clone(),
+            is_server,
+            version: node.binary.as_ref().and_then(|it| it.version.clone()),
+            state,
+        }
+    }
+
+    /// For another node. `is_current`: the API has said so now, and not before an earlier run.
+    #[must_use]
+    pub fn from_api(node: &KubeNode, is_current: bool) -> Self {
+        let state = if node.ready { NodeState::Ready } else { NodeState::NotReady };
+        Self {
+            name: node.name.clone(),
+            is_server: node.roles.iter().any(|role| matches!(role.as_str(), "control-plane" | "etcd")),
+            version: node.kubelet.parse().ok().filter(|_| is_current),
+            state: if is_current { state } else { NodeState::Unknown },
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! How far the cluster is with its charts and rollouts.
+
+/// How far a chart is installed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChartState {
+    /// With its namespace: `kube-system/traefik`.
+    pub name: String,
+    /// The name of its job, as in [`crate::ChartJob`].
+    pub job: String,
+    /// Each server serves it from its own disk, as it does with the charts that K3s brings.
+    pub is_on_servers: bool,
+    /// Its job is still that of an earlier chart: the controller has not begun with this one.
+    pub has_old_job: bool,
+    /// The status in Helm's newest record, if the job has finished and the status is not `deployed`. A job can end well
+    /// after Helm has failed.
+    pub bad_record: Option<String>,
+    /// Helm's error in that record.
+    pub error: String,
+    /// How Helm's newest record differs from what the HelmChart names, as a clause. Only read while no job is at work.
+    pub unapplied: Option<String>,
+    /// The UID of its job, if that has ended well.
+    pub ended_job: Option<String>,
+}
+
+/// A workload that does not yet have all its pods from its present template.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rollout {
+    /// Such as `Deployment kube-system/traefik`.
+    pub workload: String,
+    pub namespace: String,
+    /// The Helm release that installed it.
+    pub release: Option<String>,
+    /// How many new pods are ready, as far as the status tells.
+    pub done: i32,
+    pub wanted: i32,
+}
