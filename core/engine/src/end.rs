@@ -1,9 +1,10 @@
 use serde::{Deserialize, Serialize};
 
 /// How a run ended. The engine decides this, except for `Abandoned`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
 #[display("{}", self.name())]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum EndState {
     /// The new version runs, and the gates said yes throughout the soak.
     Committed,
@@ -20,13 +21,7 @@ pub enum EndState {
 impl EndState {
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Committed => "committed",
-            Self::Restored => "restored",
-            Self::Unchanged => "unchanged",
-            Self::NeedsHuman => "needs-human",
-            Self::Abandoned => "abandoned",
-        }
+        self.into_str()
     }
 
     /// The exit code of `belay`. `asked`: the user asked to go back, so that going back is a success.

@@ -1,5 +1,6 @@
 /// The processor architectures that K3s publishes binaries for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum Architecture {
     Amd64,
     Arm64,
@@ -34,11 +35,7 @@ impl Architecture {
     /// The name in facts and in K3s' `sha256sum-….txt`.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Amd64 => "amd64",
-            Self::Arm64 => "arm64",
-            Self::Arm => "arm",
-        }
+        self.into_str()
     }
 
     /// The name that Debian and K3s' release files use.

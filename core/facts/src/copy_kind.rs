@@ -1,9 +1,22 @@
 use serde::{Deserialize, Serialize};
 
 /// A copy of an earlier state of the server that the node has and can restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+    strum::IntoStaticStr,
+)]
 #[serde(rename_all = "kebab-case")]
 #[display("{}", self.name())]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum CopyKind {
     /// The copy of `server/` that an upgrade made while K3s was stopped. It has every write up to the stop.
     Kept,
@@ -14,9 +27,6 @@ pub enum CopyKind {
 impl CopyKind {
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Kept => "kept",
-            Self::Backup => "backup",
-        }
+        self.into_str()
     }
 }

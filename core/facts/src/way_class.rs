@@ -1,9 +1,12 @@
 use serde::{Deserialize, Serialize};
 
 /// How a run restores the earlier state once another version may have written to the datastore.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display, strum::IntoStaticStr,
+)]
 #[serde(rename_all = "kebab-case")]
 #[display("{}", self.name())]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum WayClass {
     /// Class K: put the copy of `server/` back that was made while K3s was stopped. It has every write that K3s
     /// acknowledged before the stop.
@@ -65,15 +68,6 @@ impl WayClass {
 
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Keep => "keep",
-            Self::Binary => "binary",
-            Self::Swap => "swap",
-            Self::Member => "member",
-            Self::LastMember => "last-member",
-            Self::External => "external",
-            Self::Untouched => "untouched",
-            Self::Aside => "aside",
-        }
+        self.into_str()
     }
 }

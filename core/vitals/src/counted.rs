@@ -3,6 +3,8 @@ use std::collections::BTreeMap;
 use belay_facts::{LatencySince, Span};
 use serde::{Deserialize, Serialize};
 
+use crate::{Sample, samples};
+
 /// What the components of K3s have counted since they started, from one reading of `/metrics`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -35,26 +37,23 @@ impl Counted {
     #[must_use]
     pub fn parse(metrics: &str) -> Self {
         let mut counted = Self::default();
-        for line in metrics.lines().filter(|line| !line.starts_with('#')) {
-            let Some((series, value)) = line.rsplit_once(' ') else { continue };
-            let (name, labels) = series.split_once('{').unwrap_or((series, ""));
-            let Some(value) = value.parse::<f64>().ok().filter(|value| value.is_finite() && *value >= 0.0) else {
-                continue;
-            };
+        for sample in samples(metrics).filter(|it| it.value.is_finite() && it.value >= 0.0) {
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
                 reason = "the value is finite and not negative"
             )]
-            let value = value as u64;
-            match name {
-                "apiserver_request_sli_duration_seconds_bucket" if !lasts_by_design(labels) => {
-                    counted.api.add(labels, value)
+            let value = sample.value as u64;
+            match sample.name {
+                "apiserver_request_sli_duration_seconds_bucket" if !lasts_by_design(sample) => {
+                    counted.api.add(sample, value)
                 }
-                "etcd_request_duration_seconds_bucket" => counted.datastore.add(labels, value),
-                "apiserver_request_total" if labels.contains("code=\"5") => counted.api_errors += value,
+                "etcd_request_duration_seconds_bucket" => counted.datastore.add(sample, value),
+                "apiserver_request_total" if sample.label("code").is_some_and(|it| it.starts_with('5')) => {
+                    counted.api_errors += value
+                }
                 "etcd_request_errors_total" => counted.datastore_errors += value,
-                "scheduler_schedule_attempts_total" if labels.contains("result=\"error\"") => {
+                "scheduler_schedule_attempts_total" if sample.label("result").is_some_and(|it| it == "error") => {
                     counted.scheduling_errors += value
                 }
                 "workqueue_retries_total" => counted.retries += value,
@@ -101,15 +100,14 @@ impl Counted {
 }
 
 /// Whether requests with these labels stay open until the client has enough.
-fn lasts_by_design(labels: &str) -> bool {
-    ["WATCH", "WATCHLIST", "CONNECT"].iter().any(|verb| labels.contains(&format!("verb=\"{verb}\"")))
+fn lasts_by_design(sample: Sample<'_>) -> bool {
+    matches!(sample.label("verb").as_deref(), Some("WATCH" | "WATCHLIST" | "CONNECT"))
 }
 
 impl Latency {
-    fn add(&mut self, labels: &str, requests: u64) {
-        let Some(bound) = labels.split_once("le=\"").and_then(|(_, rest)| rest.split('"').next()) else { return };
-        let micros = match bound.parse::<f64>() {
-            Ok(seconds) if seconds.is_finite() && seconds >= 0.0 => {
+    fn add(&mut self, sample: Sample<'_>, requests: u64) {
+        let micros = match sample.bound() {
+            Some(seconds) if seconds.is_finite() && seconds >= 0.0 => {
                 #[expect(
                     clippy::cast_possible_truncation,
                     clippy::cast_sign_loss,
@@ -118,8 +116,8 @@ impl Latency {
                 let micros = (seconds * 1e6).round() as u64;
                 micros
             }
-            Ok(_) => u64::MAX,
-            Err(_) => return,
+            Some(_) => u64::MAX,
+            None => return,
         };
         *self.up_to.entry(micros).or_default() += requests;
     }

@@ -10,6 +10,7 @@ mod load;
 mod log_line;
 mod pod_activity;
 mod pod_life;
+mod prometheus;
 mod usual_errors;
 mod workloads;
 
@@ -19,4 +20,5 @@ pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
 pub use log_line::{error_kind, logged_at, refusal, warning_kind};
 pub use pod_activity::{PodActivity, Stuck, registry_answer};
 pub use pod_life::{PodLife, restarts_since};
+pub use prometheus::{Sample, samples};
 pub use workloads::{find_gone, find_worse, full_name};

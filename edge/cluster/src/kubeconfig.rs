@@ -13,14 +13,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use belay_facts::Secret;
 use http::Uri;
+use kube::config::{AuthInfo, Cluster, Kubeconfig as Contents};
+use secrecy::ExposeSecret as _;
 
 use crate::{ClusterError, Login, tls};
 
 mod error;
-mod file;
 
 pub use error::KubeconfigError;
-use file::{Cluster, Contents, User};
 
 /// The maximum size of each file that is read.
 const MAX_FILE: u64 = 1024 * 1024;
@@ -128,22 +128,23 @@ impl Reader<'_> {
         })
     }
 
-    fn current_context<'c>(&self, contents: &'c Contents) -> Result<(&'c Cluster, &'c User), KubeconfigError> {
+    fn current_context<'c>(&self, contents: &'c Contents) -> Result<(&'c Cluster, &'c AuthInfo), KubeconfigError> {
         let missing = |why: String| {
             self.error(why, "choose one: kubectl config get-contexts --kubeconfig FILE, then use-context NAME")
         };
         let name = contents.current_context.as_deref().filter(|name| !name.is_empty());
         let name = name.ok_or_else(|| missing("it names no current context".to_owned()))?;
-        let context = contents.contexts.iter().find(|context| context.name == name);
+        let context = contents.contexts.iter().find(|context| context.name == name).and_then(|it| it.context.as_ref());
         let context = context.ok_or_else(|| missing(format!("its current context `{name}` is not in it")))?;
-        let (cluster_name, user_name) = (&context.context.cluster, &context.context.user);
-        let cluster = contents.clusters.iter().find(|cluster| cluster.name == *cluster_name);
+        let (cluster_name, user_name) = (&context.cluster, context.user.as_deref().unwrap_or_default());
+        let cluster =
+            contents.clusters.iter().find(|cluster| cluster.name == *cluster_name).and_then(|it| it.cluster.as_ref());
         let cluster = cluster
             .ok_or_else(|| missing(format!("the cluster `{cluster_name}` of its current context is not in it")))?;
-        let user = contents.users.iter().find(|user| user.name == *user_name);
+        let user = contents.auth_infos.iter().find(|user| user.name == user_name).and_then(|it| it.auth_info.as_ref());
         let user =
             user.ok_or_else(|| missing(format!("the user `{user_name}` of its current context is not in it")))?;
-        Ok((&cluster.cluster, &user.user))
+        Ok((cluster, user))
     }
 
     fn server(&self, cluster: &Cluster) -> Result<String, KubeconfigError> {
@@ -154,7 +155,7 @@ impl Reader<'_> {
             let why = "it expects another name in the server's certificate than in its address (tls-server-name)";
             return Err(self.error(why, DIRECT));
         }
-        let uri: Option<Uri> = cluster.server.parse().ok();
+        let uri: Option<Uri> = cluster.server.as_ref().and_then(|it| it.parse().ok());
         let uri = uri
             .filter(|uri| uri.scheme_str() == Some("https") && matches!(uri.path(), "" | "/") && uri.query().is_none());
         let authority = uri.as_ref().and_then(Uri::authority).filter(|authority| !authority.as_str().contains('@'));
@@ -165,7 +166,7 @@ impl Reader<'_> {
     }
 
     fn server_ca(&self, cluster: &Cluster) -> Result<String, KubeconfigError> {
-        if cluster.insecure_skip_tls_verify {
+        if cluster.insecure_skip_tls_verify == Some(true) {
             let why = "it trusts any server (insecure-skip-tls-verify), which belay refuses to do";
             return Err(self.error(why, MAKE));
         }
@@ -179,7 +180,7 @@ impl Reader<'_> {
         })
     }
 
-    fn login(&self, user: &User) -> Result<Login, KubeconfigError> {
+    fn login(&self, user: &AuthInfo) -> Result<Login, KubeconfigError> {
         let unsupported = [
             (user.exec.is_some(), "runs a program (exec)"),
             (user.auth_provider.is_some(), "uses an auth-provider"),
@@ -190,7 +191,7 @@ impl Reader<'_> {
             return Err(self.error(format!("its user {what}; belay needs a token or a client certificate"), MAKE));
         }
         let token = match (&user.token, user.token_file.as_deref()) {
-            (Some(token), _) => Some(token.clone()),
+            (Some(token), _) => Some(Secret::new(token.expose_secret())),
             (None, Some(file)) => Some(Secret::new(self.read_file(&self.relative_path(file))?)),
             (None, None) => None,
         };
@@ -200,7 +201,7 @@ impl Reader<'_> {
             user.client_certificate_data.as_deref(),
             user.client_certificate.as_deref(),
         )?;
-        let key_data = user.client_key_data.as_ref().map(Secret::expose);
+        let key_data = user.client_key_data.as_ref().map(|it| it.expose_secret());
         let key = self.pem("client-key-data", key_data, user.client_key.as_deref())?.map(Secret::new);
         match (token, certificate, key) {
             (Some(token), None, None) if token.expose().bytes().all(|byte| byte.is_ascii_graphic()) => {

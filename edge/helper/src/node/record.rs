@@ -59,8 +59,9 @@ struct UnknownRecord {
 
 /// What happened on the node. An intent holds everything that is needed to finish the step without a coordinator.
 /// ADR 0022 describes how a later version may add to these events.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum NodeEvent {
     Intent {
         step: String,
@@ -110,18 +111,7 @@ pub enum NodeEvent {
 impl NodeEvent {
     /// Its name in the journal.
     pub(crate) const fn name(&self) -> &'static str {
-        match self {
-            Self::Intent { .. } => "intent",
-            Self::Outcome { .. } => "outcome",
-            Self::Failed { .. } => "failed",
-            Self::Vouched => "vouched",
-            Self::Turned { .. } => "turned",
-            Self::Guarded { .. } => "guarded",
-            Self::GuardDone { .. } => "guard-done",
-            Self::StoodDown { .. } => "stood-down",
-            Self::Ended { .. } => "ended",
-            Self::Unknown(_) => "unknown",
-        }
+        self.into_str()
     }
 
     pub(crate) fn step(&self) -> Option<&str> {

@@ -1,12 +1,14 @@
 //! `resolve`: asks a DNS server for the addresses of a name, from the node.
 //!
-//! It writes the DNS query itself, because the node's resolver need not be the cluster's, and the static helper has no
+//! It sends the DNS query itself, because the node's resolver need not be the cluster's, and the static helper has no
 //! resolver of its own.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use belay_wire::Fault;
+use simple_dns::rdata::RData;
+use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
 
 use crate::files::fault::{Attempt as _, failed, refused};
 
@@ -44,58 +46,30 @@ pub fn resolve(server: &str, name: &str, within: Duration) -> Result<(Vec<String
 }
 
 fn query(id: [u8; 2], name: &str) -> Option<Vec<u8>> {
-    let mut bytes = id.to_vec();
-    bytes.extend([1, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
-    for label in name.trim_end_matches('.').split('.') {
-        let length = u8::try_from(label.len()).ok().filter(|length| (1..=63).contains(length))?;
-        bytes.push(length);
-        bytes.extend_from_slice(label.as_bytes());
-    }
-    bytes.extend([0, 0, 1, 0, 1]);
-    (name.len() <= 253).then_some(bytes)
+    let name = Name::new(name).ok().filter(|_| !name.is_empty() && !name.contains(".."))?;
+    let mut packet = Packet::new_query(u16::from_be_bytes(id));
+    packet.set_flags(PacketFlag::RECURSION_DESIRED);
+    packet.questions.push(Question::new(name, TYPE::A.into(), CLASS::IN.into(), false));
+    packet.build_bytes_vec().ok()
 }
 
 /// Reads the addresses and the response code of an answer to the query `id`. `None` if the bytes are no such answer.
 pub(crate) fn read_answer(id: [u8; 2], bytes: &[u8]) -> Option<(Vec<String>, String)> {
-    let (head, _) = bytes.split_at_checked(12)?;
-    let [a, b, flags, code, _, _, high, low, ..] = head else { return None };
-    if [*a, *b] != id || flags & 0x80 == 0 {
-        return None;
-    }
-    let code = match code & 0x0f {
-        0 => "NOERROR".to_owned(),
-        2 => "SERVFAIL".to_owned(),
-        3 => "NXDOMAIN".to_owned(),
-        5 => "REFUSED".to_owned(),
-        other => format!("RCODE{other}"),
+    let packet =
+        Packet::parse(bytes).ok().filter(|it| it.id().to_be_bytes() == id && it.has_flags(PacketFlag::RESPONSE))?;
+    let code = match packet.rcode() {
+        RCODE::NoError => "NOERROR".to_owned(),
+        RCODE::ServerFailure => "SERVFAIL".to_owned(),
+        RCODE::NameError => "NXDOMAIN".to_owned(),
+        RCODE::Refused => "REFUSED".to_owned(),
+        other => format!("RCODE{}", other as u16),
     };
-    let mut rest = skip_name(bytes.get(12..)?)?.get(4..)?;
-    let mut addresses = Vec::new();
-    for _ in 0..u16::from_be_bytes([*high, *low]) {
-        let record = skip_name(rest)?;
-        let (head, data) = record.split_at_checked(10)?;
-        let [_, kind, _, _, _, _, _, _, high, low] = head else { return None };
-        let (data, after) = data.split_at_checked(usize::from(u16::from_be_bytes([*high, *low])))?;
-        match (kind, <[u8; 4]>::try_from(data), <[u8; 16]>::try_from(data)) {
-            (1, Ok(v4), _) => addresses.push(Ipv4Addr::from(v4).to_string()),
-            (28, _, Ok(v6)) => addresses.push(Ipv6Addr::from(v6).to_string()),
-            _ => {}
-        }
-        rest = after;
-    }
-    Some((addresses, code))
-}
-
-fn skip_name(mut bytes: &[u8]) -> Option<&[u8]> {
-    loop {
-        let (&length, rest) = bytes.split_first()?;
-        match length {
-            0 => return Some(rest),
-            // A pointer to an earlier name ends this one.
-            0xc0.. => return rest.get(1..),
-            length => bytes = rest.get(usize::from(length)..)?,
-        }
-    }
+    let addresses = packet.answers.iter().filter_map(|record| match &record.rdata {
+        RData::A(it) => Some(Ipv4Addr::from(it.address).to_string()),
+        RData::AAAA(it) => Some(Ipv6Addr::from(it.address).to_string()),
+        _ => None,
+    });
+    Some((addresses.collect(), code))
 }
 
 #[cfg(test)]
@@ -113,6 +87,12 @@ mod tests {
         assert_eq!(read_answer([9, 9], &answer), None);
         for length in 0..answer.len() {
             assert_eq!(read_answer([1, 2], &answer[..length]), None, "{length}");
+        }
+        // The helper aborts on a panic, so no damaged byte may cause one in the library.
+        for (place, byte) in (0..answer.len()).flat_map(|place| (0..=255).map(move |byte| (place, byte))) {
+            let mut damaged = answer.clone();
+            damaged[place] = byte;
+            assert!(read_answer([1, 2], &damaged).is_none_or(|(addresses, _)| addresses.len() <= 1));
         }
         answer[3] = 0x83;
         answer[7] = 0;

@@ -10,7 +10,8 @@ pub struct Recipient {
     pub(super) address: Secret,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub(super) enum Kind {
     Ntfy,
     Slack,
@@ -22,14 +23,7 @@ pub(super) enum Kind {
 
 impl Kind {
     const fn name(self) -> &'static str {
-        match self {
-            Self::Ntfy => "ntfy",
-            Self::Slack => "slack",
-            Self::Mail => "mail",
-            Self::Healthchecks => "healthchecks",
-            Self::Webhook => "webhook",
-            Self::Command => "command",
-        }
+        self.into_str()
     }
 }
 

@@ -90,7 +90,8 @@ fn special_characters_are_escaped() {
     let xml = junit_of(&story);
     let document = roxmltree::Document::parse(&xml).unwrap();
     let answered = document.descendants().find(|node| node.attribute("type") == Some("no")).unwrap();
-    let message = answered.attribute("message").unwrap();
+    let message = answered.text().unwrap();
+    assert_eq!(answered.attribute("message").unwrap(), message.replace('\n', " "));
     assert_eq!(message, "<b>\"quoted\" & 'so'\u{fffd}[31m\u{fffd}\nnext ]]> \u{fffd}");
 }
 

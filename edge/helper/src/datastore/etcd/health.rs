@@ -3,6 +3,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use belay_facts::Span;
+use belay_vitals::{Sample, samples};
 
 /// Where K3s' etcd tells its health and metrics in clear.
 const PORT: u16 = 2381;
@@ -33,30 +34,26 @@ impl Metrics {
         Self(text.to_owned())
     }
 
-    fn line(&self, name: &str) -> Option<&str> {
-        self.0.lines().find(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' '])))
+    fn sample(&self, name: &str) -> Option<Sample<'_>> {
+        samples(&self.0).find(|sample| sample.name == name)
     }
 
     /// The value of a metric that there is once.
     pub(super) fn value(&self, name: &str) -> Option<f64> {
-        self.line(name)?.rsplit_once(' ')?.1.parse().ok()
+        Some(self.sample(name)?.value)
     }
 
     /// A label of a metric that there is once.
     pub(super) fn label(&self, name: &str, label: &str) -> Option<String> {
-        let (_, rest) = self.line(name)?.split_once(&format!("{label}=\""))?;
-        Some(rest.split_once('"')?.0.to_owned())
+        self.sample(name)?.label(label)
     }
 
     /// The longest time of the bucket of a histogram that so many of all that was counted lie within, or of the last bucket where they lie
     /// beyond it; `None` for one that has counted nothing.
     pub(super) fn within(&self, name: &str, part: f64) -> Option<Span> {
         let counted = self.value(&format!("{name}_count")).filter(|count| *count > 0.0)?;
-        let bucket = format!("{name}_bucket{{");
-        let buckets =
-            self.0.lines().filter_map(|line| line.strip_prefix(&bucket)?.split_once("le=\"")?.1.split_once("\"}"));
-        let ends =
-            buckets.filter_map(|(end, below)| Some((end.parse::<f64>().ok()?, below.trim().parse::<f64>().ok()?)));
+        let bucket = format!("{name}_bucket");
+        let ends = samples(&self.0).filter(|it| it.name == bucket).filter_map(|it| Some((it.bound()?, it.value)));
         let mut last = None;
         for (end, below) in ends.filter(|(end, _)| end.is_finite()) {
             last = Some(end);
