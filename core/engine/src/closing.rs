@@ -1,6 +1,6 @@
 //! What a run still owes when all its nodes have ended (ADR 0046).
 
-use belay_plan::{ClusterPlan, Goal, Plan};
+use belay_plan::{Goal, NodePlan, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::{ClusterEnd, EndState, NodeStates, cluster_end, has_etcd_ahead};
@@ -38,17 +38,17 @@ impl ClosingTask {
 
     /// The tasks that some end of this plan needs. `publishes`: its cluster has a channel file.
     #[must_use]
-    pub fn of_plan(plan: &ClusterPlan, publishes: bool) -> Vec<Self> {
+    pub fn of_plan(plan: &Plan, publishes: bool) -> Vec<Self> {
         let applies = |task: &Self| match task {
             Self::Withdraw => publishes && matches!(plan.goal(), Goal::Upgrade | Goal::Restore),
-            Self::RollBackEtcd => plan.goal() == Goal::Upgrade && plan.nodes.iter().any(Plan::has_only_etcd),
+            Self::RollBackEtcd => plan.goal() == Goal::Upgrade && plan.nodes.iter().any(NodePlan::has_only_etcd),
         };
         Self::ALL.into_iter().filter(applies).collect()
     }
 
     /// A rollback counts from its beginning, because the user has given the release up by then.
     #[must_use]
-    pub fn is_due(self, plan: &ClusterPlan, states: &NodeStates) -> bool {
+    pub fn is_due(self, plan: &Plan, states: &NodeStates) -> bool {
         let gives_up_nothing =
             matches!(cluster_end(states), Some(ClusterEnd::Whole(EndState::Committed | EndState::Unchanged)));
         match self {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Mutant, mutated};
-use belay_plan::{ClusterPlan, Goal, Plan, Reached, StepKind, WayClass};
+use belay_plan::{Goal, NodePlan, Plan, Reached, StepKind, WayClass};
 
 use crate::{EndState, RunState};
 
@@ -31,7 +31,7 @@ pub type NodeStates = BTreeMap<String, RunState>;
 
 /// Decides whether the run of this node may go on.
 #[must_use]
-pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
+pub fn permit(plan: &Plan, states: &NodeStates, node: &str) -> Permit {
     let (Some(own), Some(state)) = (plan.node(node), states.get(node)) else { return Permit::Wait };
     let is_alone = plan.nodes.len() == 1;
     if must_finish(plan, states, node) && state.end().is_none() && comes_after_others(plan, states, own) {
@@ -90,17 +90,17 @@ pub fn permit(plan: &ClusterPlan, states: &NodeStates, node: &str) -> Permit {
 }
 
 /// Whether so many nodes before this one in the plan are still being prepared that it must wait.
-fn is_line_busy(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
+fn is_line_busy(plan: &Plan, states: &NodeStates, node: &str) -> bool {
     let earlier = plan.nodes.iter().rev().skip_while(|other| other.node() != node).skip(1);
     let is_at_work =
-        |other: &&Plan| states.get(other.node()).is_some_and(|it| it.end().is_none() && !is_prepared(other, it));
+        |other: &&NodePlan| states.get(other.node()).is_some_and(|it| it.end().is_none() && !is_prepared(other, it));
     earlier.filter(is_at_work).nth(PREPARED_AT_ONCE - 1).is_some()
 }
 
 /// Whether the agent before this node runs its new version, so that the turn of this node is near. A server does not count: its way
 /// back would list what this node has written meanwhile as lost.
 #[must_use]
-pub fn is_turn_near(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
+pub fn is_turn_near(plan: &Plan, states: &NodeStates, node: &str) -> bool {
     let mut earlier = plan.order.iter().flat_map(|group| &group.nodes).rev().skip_while(|name| *name != node).skip(1);
     let Some(last) = earlier.next().and_then(|name| plan.node(name)) else { return false };
     let has_started = |state: &RunState| state.is_done(&format!("{}.{}", last.node(), StepKind::Start));
@@ -108,8 +108,8 @@ pub fn is_turn_near(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool
 }
 
 /// Whether a stopped server that is restored together with others must let them go first.
-fn comes_after_others(plan: &ClusterPlan, states: &NodeStates, own: &Plan) -> bool {
-    let lacks = |node: &Plan, kind| {
+fn comes_after_others(plan: &Plan, states: &NodeStates, own: &NodePlan) -> bool {
+    let lacks = |node: &NodePlan, kind| {
         has_step(node, kind)
             && states.get(node.node()).is_none_or(|state| !state.is_done(&format!("{}.{kind}", node.node())))
     };
@@ -121,8 +121,8 @@ fn comes_after_others(plan: &ClusterPlan, states: &NodeStates, own: &Plan) -> bo
         !lacks(own, StepKind::Hold) && others.any(|other| lacks(other, StepKind::ExchangeRows))
     } else {
         // A server with only the control plane ends at its start if no server with etcd answers.
-        let has_etcd = |node: &Plan| node.material.touched.iter().any(|it| it.datastore.is_embedded());
-        let is_open = |node: &Plan| states.get(node.node()).is_none_or(|state| state.end().is_none());
+        let has_etcd = |node: &NodePlan| node.material.touched.iter().any(|it| it.datastore.is_embedded());
+        let is_open = |node: &NodePlan| states.get(node.node()).is_none_or(|state| state.end().is_none());
         !has_etcd(own) && others.any(|other| has_etcd(other) && is_open(other) && lacks(other, StepKind::Start))
     }
 }
@@ -130,14 +130,14 @@ fn comes_after_others(plan: &ClusterPlan, states: &NodeStates, own: &Plan) -> bo
 /// Whether the servers with only etcd must give up a version that they have committed: a node has refused it, and no API
 /// server has it, so their kubelets are a minor ahead. Kubernetes does not allow that.
 #[must_use]
-pub fn has_etcd_ahead(plan: &ClusterPlan, states: &NodeStates) -> bool {
-    let is_committed = |node: &&Plan| states.get(node.node()).and_then(RunState::end) == Some(EndState::Committed);
+pub fn has_etcd_ahead(plan: &Plan, states: &NodeStates) -> bool {
+    let is_committed = |node: &&NodePlan| states.get(node.node()).and_then(RunState::end) == Some(EndState::Committed);
     let is_refused = states.values().any(|state| state.turn().is_some_and(|(_, cause)| cause.step.is_some()));
-    let stays_behind = |node: &Plan| node.has_api() && node.from.minor < node.to.minor;
+    let stays_behind = |node: &NodePlan| node.has_api() && node.from.minor < node.to.minor;
     cluster_end(states) == Some(ClusterEnd::Halted)
         && is_refused
         && plan.nodes.iter().any(stays_behind)
-        && plan.nodes.iter().filter(is_committed).all(Plan::has_only_etcd)
+        && plan.nodes.iter().filter(is_committed).all(NodePlan::has_only_etcd)
 }
 
 /// The agents that may go back now, although the journal may not say so yet.
@@ -148,7 +148,7 @@ pub struct WaysBack(BTreeSet<String>);
 
 impl WaysBack {
     /// Whether this node must wait before its way back stops K3s. A no gives it the place.
-    pub fn must_wait(&mut self, plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
+    pub fn must_wait(&mut self, plan: &Plan, states: &NodeStates, node: &str) -> bool {
         let must_wait = !self.waits_for(plan, states, node).is_empty() && !mutated(Mutant::BackWithoutPlace);
         if !must_wait && states.get(node).is_some_and(|own| own.turn().is_some()) {
             self.0.insert(node.to_owned());
@@ -158,7 +158,7 @@ impl WaysBack {
 
     /// The agents that have all places, if this one needs a place to go back.
     #[must_use]
-    pub fn waits_for<'a>(&self, plan: &'a ClusterPlan, states: &NodeStates, node: &str) -> Vec<&'a String> {
+    pub fn waits_for<'a>(&self, plan: &'a Plan, states: &NodeStates, node: &str) -> Vec<&'a String> {
         let needs_place = states.get(node).is_some_and(|own| own.turn().is_some() && !self.has_place(node, own));
         let mut groups = plan.order.iter().filter(|group| needs_place && group.overlaps);
         let Some(group) = groups.find(|group| group.nodes.iter().any(|name| name == node)) else { return Vec::new() };
@@ -191,11 +191,11 @@ pub fn has_passed_gates(node: &str, state: &RunState) -> bool {
 /// Whether this node must go on, whoever asks it to go back: it is restored together with a server that has given up its data. If
 /// it kept its own, the servers would be of two clusters.
 #[must_use]
-pub fn must_finish(plan: &ClusterPlan, states: &NodeStates, node: &str) -> bool {
-    let gave_up = |other: &Plan| {
+pub fn must_finish(plan: &Plan, states: &NodeStates, node: &str) -> bool {
+    let gave_up = |other: &NodePlan| {
         states.get(other.node()).is_some_and(|state| GIVE_UP_DATA.iter().any(|kind| has_begun(other, state, *kind)))
     };
-    plan.node(node).is_some_and(Plan::is_restored_together) && plan.nodes.iter().any(gave_up)
+    plan.node(node).is_some_and(NodePlan::is_restored_together) && plan.nodes.iter().any(gave_up)
 }
 
 /// How the run of a cluster has ended.
@@ -243,7 +243,7 @@ pub fn cluster_end(states: &NodeStates) -> Option<ClusterEnd> {
 }
 
 /// Why no other node may begin after this one: it went back, or it did not get the new version.
-fn why_stopped(plan: &Plan, state: &RunState) -> Option<String> {
+fn why_stopped(plan: &NodePlan, state: &RunState) -> Option<String> {
     let node = plan.node();
     match (state.end(), state.turn()) {
         (Some(EndState::Committed), _) | (None, None) => None,
@@ -260,11 +260,11 @@ fn why_stopped(plan: &Plan, state: &RunState) -> Option<String> {
 }
 
 /// Whether everything is done that does not touch K3s: the node is fenced, and holds a verified binary.
-fn is_prepared(plan: &Plan, state: &RunState) -> bool {
+fn is_prepared(plan: &NodePlan, state: &RunState) -> bool {
     plan.steps().take_while(|step| !ends_preparation(step.kind)).all(|step| state.is_done(&step.id))
 }
 
-fn is_stopped(plan: &Plan, state: &RunState) -> bool {
+fn is_stopped(plan: &NodePlan, state: &RunState) -> bool {
     plan.steps().any(|step| step.kind == StepKind::Stop && state.is_done(&step.id))
 }
 
@@ -285,10 +285,10 @@ fn ends_preparation(kind: StepKind) -> bool {
     FIRST_OF_TURN.contains(&kind)
 }
 
-fn has_begun(plan: &Plan, state: &RunState, kind: StepKind) -> bool {
+fn has_begun(plan: &NodePlan, state: &RunState, kind: StepKind) -> bool {
     plan.steps().any(|step| step.kind == kind && state.has_begun(&step.id))
 }
 
-fn has_step(plan: &Plan, kind: StepKind) -> bool {
+fn has_step(plan: &NodePlan, kind: StepKind) -> bool {
     plan.steps().any(|step| step.kind == kind)
 }

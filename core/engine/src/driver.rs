@@ -10,7 +10,7 @@ mod adoption;
 use std::collections::VecDeque;
 
 use belay_facts::{Mutant, Span, mutated};
-use belay_plan::{Plan, Reached, Step};
+use belay_plan::{NodePlan, Reached, Step};
 use serde_json::Value;
 
 use self::adoption::Adoption;
@@ -86,7 +86,7 @@ impl Driver {
     }
 
     /// Takes the result of the last act and returns the next act. The first call gets [`Answer::Done`].
-    pub fn next(&mut self, plan: &Plan, state: &RunState, now: Circumstances<'_>, answer: Answer) -> Act {
+    pub fn next(&mut self, plan: &NodePlan, state: &RunState, now: Circumstances<'_>, answer: Answer) -> Act {
         match (std::mem::take(&mut self.phase), answer) {
             (Phase::Begin(command), _) => self.first_act(plan, command),
             // Without a journalled intent, no step may have an effect. The way back is an exception, because the node
@@ -149,7 +149,7 @@ impl Driver {
 
     /// Decides what comes next when no command is in progress: the rest of a take-over, the answer to a request to
     /// halt, or the engine's next command.
-    fn next_command(&mut self, plan: &Plan, state: &RunState, now: Circumstances<'_>) -> Act {
+    fn next_command(&mut self, plan: &NodePlan, state: &RunState, now: Circumstances<'_>) -> Act {
         if self.adoption.is_some() {
             return self.continue_adoption(plan, state, now);
         }
@@ -187,7 +187,7 @@ impl Driver {
     }
 
     /// Begins to go back, if the run still can.
-    fn turn_on_request(&mut self, plan: &Plan, state: &RunState, why: &str) -> Option<Act> {
+    fn turn_on_request(&mut self, plan: &NodePlan, state: &RunState, why: &str) -> Option<Act> {
         match state.ask_back(plan, why) {
             Some(Command::Turn { reached, cause }) => {
                 let cause = TurnCause { asked: state.asked(), ..cause };
@@ -198,7 +198,7 @@ impl Driver {
     }
 
     /// The first act of a command.
-    fn first_act(&mut self, plan: &Plan, command: Command) -> Act {
+    fn first_act(&mut self, plan: &NodePlan, command: Command) -> Act {
         match command {
             // Only in test builds with this bug.
             Command::Do { step, attempt } if mutated(Mutant::EffectBeforeIntent) => {
@@ -242,7 +242,7 @@ impl Driver {
     /// Journals what was found out about a step with an unknown outcome.
     fn record_finding(
         &mut self,
-        plan: &Plan,
+        plan: &NodePlan,
         state: &RunState,
         now: Circumstances<'_>,
         step: Step,
@@ -272,7 +272,7 @@ impl Driver {
 
     /// Turns the run back. The node is told before the journal records it, because a node that loses power now must
     /// know by itself that it goes back.
-    fn begin_turn(&mut self, plan: &Plan, reached: Reached, cause: TurnCause) -> Act {
+    fn begin_turn(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
         self.lost_connections = 0;
         // The other servers of a restore go by the journal, so no node may know of a turn that it lacks.
         if reached == Reached::Prepared || plan.is_restored_together() || mutated(Mutant::TurnNotTold) {
@@ -282,7 +282,7 @@ impl Driver {
     }
 
     /// Tells the node that the run goes back.
-    fn tell_turn(&mut self, plan: &Plan, reached: Reached, cause: TurnCause) -> Act {
+    fn tell_turn(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
         let class = plan.class_from(reached);
         let why = cause.why.clone();
         self.enter(Phase::TellTurn(reached, cause), Act::TellTurn { class, why })

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_facts::{Digest, Facts, K3sVersion, Span, Workload};
-use belay_plan::{ADD_ON_STAYS, GateName, Goal, OwnCheck, Plan, StepKind};
+use belay_plan::{ADD_ON_STAYS, GateName, Goal, NodePlan, OwnCheck, StepKind};
 use belay_posture::Reading;
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{
@@ -70,7 +70,7 @@ impl Proofs {
     ///
     /// # Errors
     /// If a proof cannot be read, or lacks what a gate of the plan compares with.
-    pub fn read(plan: &Plan, state: &RunState, all: &[(&str, &RunState)]) -> Result<Self, UnreadableProof> {
+    pub fn read(plan: &NodePlan, state: &RunState, all: &[(&str, &RunState)]) -> Result<Self, UnreadableProof> {
         let (node, mut proofs) = (plan.node(), Self::default());
         if let Some(baseline) = state.proof::<Baseline>(node)? {
             proofs = Self::of_baseline(plan, baseline).map_err(|why| unreadable_baseline(node, why))?;
@@ -98,7 +98,7 @@ impl Proofs {
         Ok(proofs)
     }
 
-    fn of_baseline(plan: &Plan, baseline: BaselineProof) -> Result<Self, String> {
+    fn of_baseline(plan: &NodePlan, baseline: BaselineProof) -> Result<Self, String> {
         let mut asked = plan.steps().filter(|step| step.kind == StepKind::Baseline).flat_map(|step| &step.gates);
         if let Some(gate) = asked.find(|gate| baseline.answers.iter().all(|answer| answer.name != **gate)) {
             return Err(format!("it lacks the answer of gate {gate}"));
@@ -120,7 +120,7 @@ impl Expectation {
     /// For a step of this kind. `before` are the facts of its node, and the boots are the present ones.
     #[must_use]
     pub fn new(
-        (plan, kind): (&Plan, StepKind),
+        (plan, kind): (&NodePlan, StepKind),
         (state, records): (&RunState, &[Record]),
         proofs: Proofs,
         before: &Facts,
@@ -155,7 +155,7 @@ impl Expectation {
 
     /// The risks that the user had accepted when the run began.
     #[must_use]
-    pub fn accepted_rules(plan: &Plan, records: &[Record]) -> Vec<String> {
+    pub fn accepted_rules(plan: &NodePlan, records: &[Record]) -> Vec<String> {
         let began = records.first().map(|record| record.at.to_zoned(jiff::tz::TimeZone::UTC).date());
         let valid = plan.accepted.iter().filter(|risk| began.is_none_or(|began| began <= risk.until));
         valid.map(|risk| risk.rule.clone()).collect()
@@ -173,7 +173,7 @@ fn unreadable_baseline(node: &str, why: String) -> UnreadableProof {
 }
 
 /// The way back starts K3s with a step of its own.
-fn id_of_start(plan: &Plan, state: &RunState) -> String {
+fn id_of_start(plan: &NodePlan, state: &RunState) -> String {
     let way = state.turn().map_or_else(|| plan.steps().cloned().collect(), |(reached, _)| plan.inverse(*reached));
     let start = way.into_iter().find(|step| matches!(step.kind, StepKind::Start | StepKind::Reboot));
     start.map_or_else(|| format!("{}.{}", plan.node(), StepKind::Start), |start| start.id)

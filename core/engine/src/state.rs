@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Mutant, WayClass, mutated};
-use belay_plan::{Goal, Plan, Reached, Step, StepKind};
+use belay_plan::{Goal, NodePlan, Reached, Step, StepKind};
 use belay_steps::Idempotence;
 
 use crate::{Command, EndState, Event, Fault, FaultKind, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause};
@@ -79,7 +79,7 @@ impl RunState {
     ///
     /// # Errors
     /// At the first record that cannot follow the ones before it.
-    pub fn replay<'a>(plan: &Plan, records: impl IntoIterator<Item = &'a Record>) -> Result<Self, IllegalEvent> {
+    pub fn replay<'a>(plan: &NodePlan, records: impl IntoIterator<Item = &'a Record>) -> Result<Self, IllegalEvent> {
         let mut state = Self::default();
         for (index, record) in records.into_iter().enumerate() {
             state.apply(plan, record).map_err(|why| IllegalEvent {
@@ -95,7 +95,7 @@ impl RunState {
     ///
     /// # Errors
     /// The reason why this record cannot be the next one.
-    pub fn apply(&mut self, plan: &Plan, record: &Record) -> Result<(), &'static str> {
+    pub fn apply(&mut self, plan: &NodePlan, record: &Record) -> Result<(), &'static str> {
         if record.run != plan.id {
             return Err("it belongs to another run");
         }
@@ -211,7 +211,7 @@ impl RunState {
 
     /// The next command.
     #[must_use]
-    pub fn next(&self, plan: &Plan) -> Command {
+    pub fn next(&self, plan: &NodePlan) -> Command {
         if let Some(state) = self.end {
             return Command::Finished { state };
         }
@@ -276,7 +276,7 @@ impl RunState {
     /// The turn back that a user asks for. `None` if the run has ended, already goes back, or cannot go back. A run
     /// that has begun to commit cannot, because the commit removes what it would need.
     #[must_use]
-    pub fn ask_back(&self, plan: &Plan, why: &str) -> Option<Command> {
+    pub fn ask_back(&self, plan: &NodePlan, why: &str) -> Option<Command> {
         let is_committing = plan.steps().any(|step| step.kind == StepKind::Commit && self.begun.contains(&step.id));
         let cannot_go_back = !plan.can_go_back_from(self.reached(plan));
         let is_closed = self.end.is_some() || self.superseded.is_some() || self.unknown.is_some();
@@ -288,7 +288,7 @@ impl RunState {
     }
 
     /// Begins a step, or gives up if it was begun too often.
-    fn begin_step(&self, plan: &Plan, step: Step) -> Command {
+    fn begin_step(&self, plan: &NodePlan, step: Step) -> Command {
         let attempt = self.tries(&step.id) + 1;
         if attempt <= MAX_TRIES {
             return Command::Do { step, attempt };
@@ -306,7 +306,7 @@ impl RunState {
     }
 
     /// Turns back because a step has failed.
-    fn turn_because_of(&self, plan: &Plan, step: &Step, fault: &Fault) -> Command {
+    fn turn_because_of(&self, plan: &NodePlan, step: &Step, fault: &Fault) -> Command {
         let cause = TurnCause {
             step: Some(step.id.clone()),
             asked: false,

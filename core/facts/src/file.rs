@@ -76,6 +76,17 @@ impl Facts {
         }
     }
 
+    /// The node that these facts were asked of: the one on which the user typed, which `--node` named, or which
+    /// [`Facts::of_node`] chose. `facts/v1` has it before the others.
+    #[must_use]
+    pub fn asked_node(&self) -> Option<&NodeFacts> {
+        self.nodes.first()
+    }
+
+    pub fn asked_node_mut(&mut self) -> Option<&mut NodeFacts> {
+        self.nodes.first_mut()
+    }
+
     /// Whether these are only facts of manifest folders. No node was read then, so nothing can be said about any.
     #[must_use]
     pub fn has_only_manifests(&self) -> bool {
@@ -117,14 +128,14 @@ impl Facts {
             rehearsals: self.rehearsals.clone(),
             unread: self.unread.clone(),
         };
-        // The canary of the cluster has an image of the first node.
-        if self.nodes.first().is_some_and(|first| first.name != name) {
+        // The canary of the cluster has an image of the asked node.
+        if self.asked_node().is_some_and(|first| first.name != name) {
             facts.take_sandbox_as_canary();
         }
         Some(facts)
     }
 
-    /// Lets the canary pod run the sandbox image of the first node, if that node has one and a kubelet. A node that runs
+    /// Lets the canary pod run the sandbox image of the asked node, if that node has one and a kubelet. A node that runs
     /// any pod has this image, even if its kubelet does not list it among the 50 largest.
     pub fn take_sandbox_as_canary(&mut self) {
         if let (Some(node), Some(cluster)) = (self.nodes.first(), &mut self.cluster)
@@ -149,10 +160,10 @@ impl Facts {
         oldest.or_else(|| self.nodes.iter().find_map(version))
     }
 
-    /// One digest of what decides how the first node starts: its binary, its unit and its configuration.
+    /// One digest of what decides how the asked node starts: its binary, its unit and its configuration.
     #[must_use]
     pub fn setup(&self) -> Option<Digest> {
-        let node = self.nodes.first()?;
+        let node = self.asked_node()?;
         Digest::of_json(&(
             node.binary.as_ref()?.digest,
             node.unit.as_ref()?.digest,

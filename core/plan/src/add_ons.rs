@@ -4,7 +4,7 @@ use belay_facts::{AddOn, ClusterFacts, ImageName, NodeFacts, Workload};
 use belay_steps::{ImageArchive, StepKind};
 use serde::{Deserialize, Serialize};
 
-use crate::ClusterPlan;
+use crate::Plan;
 
 /// K3s' Deployment of CoreDNS.
 pub const DNS_DEPLOYMENT: &str = "Deployment kube-system/coredns";
@@ -188,7 +188,7 @@ impl AddOns {
     }
 }
 
-impl ClusterPlan {
+impl Plan {
     /// The same rollback, in which each server expects the images that ran before `upgrade`.
     #[must_use]
     pub fn with_add_ons_from_before(mut self, upgrade: &Self, date: jiff::civil::Date) -> Self {

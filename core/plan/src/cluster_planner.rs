@@ -7,7 +7,7 @@ use belay_facts::{Destination, Facts, K3sVersion, Mutant, NodeFacts, NodeRole, m
 
 use crate::member::{members_with, servers_with};
 use crate::waves::groups_of_upgrade;
-use crate::{ClusterPlan, Group, Plan, PlanRequest, Refusal, Server, WayClass, plan};
+use crate::{Group, NodePlan, Plan, PlanRequest, Refusal, Server, WayClass, plan};
 
 /// What the user asked for, for all nodes.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ pub struct ClusterRequest {
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterRequest) -> Result<ClusterPlan, Refusal> {
+pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterRequest) -> Result<Plan, Refusal> {
     let mut included: Vec<&NodeFacts> =
         facts.nodes.iter().filter(|node| !request.without.contains(&node.name)).collect();
     // K3s hands etcd's leadership over when the leader stops. If it goes last, that happens once.
@@ -44,7 +44,7 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
     let is_upgrade = facts.oldest_version().is_some_and(|oldest| oldest < *to);
     let is_beyond = |node: &NodeFacts| is_upgrade && version_of(node).is_some_and(|version| version > to);
     let last_with_old_etcd = last_with_old_etcd(facts, of_role(NodeRole::Server), &request.each);
-    let mut plans: Vec<Plan> = Vec::new();
+    let mut plans: Vec<NodePlan> = Vec::new();
     let mut nothing_to_do = None;
     for node in of_role(NodeRole::Server).chain(of_role(NodeRole::Agent)).filter(|node| !is_beyond(node)) {
         let facts = facts.of_node(&node.name).ok_or(Refusal::Facts)?;
@@ -76,10 +76,10 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
         (0, Some(refusal)) => Err(refusal),
         (0, None) => Err(Refusal::Facts),
         (1, _) if agents.is_empty() && plans.iter().all(|plan| !plan.way_back.class.is_of_member()) => {
-            plans.pop().map(ClusterPlan::of_one).ok_or(Refusal::Facts)
+            plans.pop().map(Plan::of_one).ok_or(Refusal::Facts)
         }
-        _ if servers.is_empty() => Err(Refusal::Facts),
-        _ => Ok(ClusterPlan::of_nodes(to.clone(), servers, plans, order, request.without.clone(), request.each.date)),
+
+        _ => Plan::of_nodes(to.clone(), servers, plans, order, request.without.clone(), request.each.date),
     }
 }
 
@@ -115,26 +115,26 @@ fn last_with_old_etcd<'a>(
 /// If no node has to go back.
 pub fn plan_rollback(
     servers: Vec<Server>,
-    of_servers: Vec<Plan>,
-    agents: Vec<Plan>,
+    of_servers: Vec<NodePlan>,
+    agents: Vec<NodePlan>,
     at_once: usize,
     date: jiff::civil::Date,
-) -> Result<ClusterPlan, Refusal> {
+) -> Result<Plan, Refusal> {
     if let ([plan], []) = (of_servers.as_slice(), agents.as_slice())
         && !plan.way_back.class.is_of_member()
     {
-        return Ok(ClusterPlan::of_one(plan.clone()));
+        return Ok(Plan::of_one(plan.clone()));
     }
-    let names: Vec<&str> = agents.iter().map(Plan::node).collect();
+    let names: Vec<&str> = agents.iter().map(NodePlan::node).collect();
     let mut order: Vec<Group> = groups_of_agents(&names, at_once).collect();
     if let Some(plan) = of_servers.first() {
         let place = if plan.to < plan.from && !mutated(Mutant::RollBackServersFirst) { order.len() } else { 0 };
         order.splice(place..place, groups_of_servers(servers.len(), of_servers.iter()));
     }
     // A run keeps what belongs to all nodes under the first one of its plan.
-    let nodes: Vec<Plan> = of_servers.into_iter().chain(agents).collect();
+    let nodes: Vec<NodePlan> = of_servers.into_iter().chain(agents).collect();
     let to = nodes.first().map(|plan| plan.to.clone()).ok_or(Refusal::Facts)?;
-    Ok(ClusterPlan::of_nodes(to, servers, nodes, order, Vec::new(), date))
+    Plan::of_nodes(to, servers, nodes, order, Vec::new(), date)
 }
 
 /// Makes the plan that restores several servers at the same time. Agents with a newer version follow.
@@ -143,18 +143,18 @@ pub fn plan_rollback(
 /// If there is no server to restore.
 pub fn plan_whole_restore(
     servers: Vec<Server>,
-    of_servers: Vec<Plan>,
-    agents: Vec<Plan>,
+    of_servers: Vec<NodePlan>,
+    agents: Vec<NodePlan>,
     without: Vec<String>,
     date: jiff::civil::Date,
-) -> Result<ClusterPlan, Refusal> {
+) -> Result<Plan, Refusal> {
     let to = of_servers.first().map(|plan| plan.to.clone()).ok_or(Refusal::Facts)?;
-    let names: Vec<&str> = of_servers.iter().map(Plan::node).collect();
-    let of_agents: Vec<&str> = agents.iter().map(Plan::node).collect();
+    let names: Vec<&str> = of_servers.iter().map(NodePlan::node).collect();
+    let of_agents: Vec<&str> = agents.iter().map(NodePlan::node).collect();
     let together = group(group_of_servers(names.len()), &names, names.len());
     let order = together.into_iter().chain(groups_of_agents(&of_agents, 1)).collect();
     let nodes = of_servers.into_iter().chain(agents).collect();
-    Ok(ClusterPlan::of_nodes(to, servers, nodes, order, without, date))
+    Plan::of_nodes(to, servers, nodes, order, without, date)
 }
 
 const fn group_of_servers(count: usize) -> &'static str {
@@ -163,9 +163,9 @@ const fn group_of_servers(count: usize) -> &'static str {
 
 /// Those with only etcd go first. On the way forward an API server may need the newer etcd, and on the way back their kubelets
 /// must not stay newer than it.
-fn groups_of_servers<'a>(count: usize, plans: impl Iterator<Item = &'a Plan> + Clone) -> Vec<Group> {
+fn groups_of_servers<'a>(count: usize, plans: impl Iterator<Item = &'a NodePlan> + Clone) -> Vec<Group> {
     let named = |only_etcd: bool| -> Vec<&str> {
-        plans.clone().filter(|plan| plan.has_only_etcd() == only_etcd).map(Plan::node).collect()
+        plans.clone().filter(|plan| plan.has_only_etcd() == only_etcd).map(NodePlan::node).collect()
     };
     group("etcd", &named(true), 1).into_iter().chain(group(group_of_servers(count), &named(false), 1)).collect()
 }

@@ -5,8 +5,8 @@ use belay_checks::Acceptance;
 use belay_facts::{Destination, Digest, Facts, K3sVersion, NodeFacts};
 
 use crate::{
-    AddOns, Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, Material, NodeMaterial, OwnCheck, Plan, Refusal,
-    RestoreSource, Step, Wave, WayBack,
+    AddOns, Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, Material, NodeMaterial, NodePlan, NodeWork,
+    OwnCheck, Refusal, RestoreSource, Step, WayBack,
 };
 
 /// What differs between the plans of an upgrade, a backup and a restore.
@@ -24,16 +24,20 @@ pub(crate) struct Draft {
     pub accepted: Vec<Acceptance>,
     /// The checks of the user's applications, and the names of those that the user left out.
     pub own_checks: (Vec<OwnCheck>, Vec<String>),
-    /// The name of the wave that has all steps.
-    pub wave: &'static str,
+    pub group: &'static str,
     pub steps: Vec<Step>,
 }
 
 impl Draft {
     /// The finished plan for the node in `material`, with its digest and id.
-    pub(crate) fn into_plan(self, facts: &Facts, material: Material, date: jiff::civil::Date) -> Result<Plan, Refusal> {
+    pub(crate) fn into_plan(
+        self,
+        facts: &Facts,
+        material: Material,
+        date: jiff::civil::Date,
+    ) -> Result<NodePlan, Refusal> {
         let (node, touched) = only_node(facts, &material)?;
-        let mut plan = Plan {
+        let mut plan = NodePlan {
             belay: FORMAT.to_owned(),
             id: String::new(),
             goal: self.goal,
@@ -58,7 +62,7 @@ impl Draft {
             skipped_checks: self.own_checks.1,
             unwatched: facts.cluster.as_ref().map(|cluster| cluster.unwatched.clone()).unwrap_or_default(),
             host: crate::HostWork::default(),
-            waves: vec![Wave { name: self.wave.to_owned(), nodes: vec![node.name.clone()], steps: self.steps }],
+            work: NodeWork { group: self.group.to_owned(), node: node.name.clone(), steps: self.steps },
             material,
             digest: Digest::of(b""),
         };

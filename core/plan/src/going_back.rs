@@ -8,7 +8,7 @@ use belay_steps::{Earlier, Restorable};
 use crate::cluster_planner::leads_etcd;
 use crate::present::{changed_address_note, ensure_database_takes, ensure_same_name_and_addresses};
 use crate::{
-    BinaryRestoreRequest, ClusterPlan, Part, Plan, Refusal, RestoreRequest, RestoreSource, Server, Unread,
+    BinaryRestoreRequest, NodePlan, Part, Plan, Refusal, RestoreRequest, RestoreSource, Server, Unread,
     binary_restore_plan, earlier_node, plan_rollback, restore_plan, why_unreadable, with_earlier_cluster,
 };
 
@@ -45,7 +45,7 @@ pub struct GoingBack {
 /// # Errors
 /// If several servers cannot go back.
 pub fn nodes_to_roll_back<'a>(
-    committed: &[&'a Plan],
+    committed: &[&'a NodePlan],
     before: Option<&Facts>,
     now: &Facts,
     without: &[String],
@@ -70,7 +70,8 @@ pub fn nodes_to_roll_back<'a>(
             return Err(Refusal::EtcdMoved { run, old, new, is_sure });
         }
     }
-    let has_new = |plan: &Plan| cluster.nodes.iter().any(|it| it.name == plan.node() && it.kubelet != plan.from.tag());
+    let has_new =
+        |plan: &NodePlan| cluster.nodes.iter().any(|it| it.name == plan.node() && it.kubelet != plan.from.tag());
     let go_back = committed.iter().filter(|plan| !plan.way_back.class.keeps_copy() && has_new(plan));
     Ok(go_back.map(|plan| plan.node()).filter(|node| !without.contains(&node.to_lowercase())).collect())
 }
@@ -78,8 +79,8 @@ pub fn nodes_to_roll_back<'a>(
 impl GoingBack {
     /// Whether a rollback replaces the server's data. One that has its earlier version again keeps all that was written since.
     #[must_use]
-    pub fn takes_data_back(&self, committed: &[&Plan]) -> bool {
-        let now = self.facts.nodes.first().and_then(|node| node.binary.as_ref()?.version.as_ref());
+    pub fn takes_data_back(&self, committed: &[&NodePlan]) -> bool {
+        let now = self.facts.asked_node().and_then(|node| node.binary.as_ref()?.version.as_ref());
         committed.iter().any(|plan| plan.way_back.class.keeps_copy() && now != Some(&plan.from))
     }
 
@@ -87,7 +88,7 @@ impl GoingBack {
     ///
     /// # Errors
     /// If the facts of a node are incomplete.
-    pub fn plan_binaries(&self) -> Result<ClusterPlan, Refusal> {
+    pub fn plan_binaries(&self) -> Result<Plan, Refusal> {
         let (servers, agents) = self.binary_plans()?.into_iter().partition(|plan| plan.way_back.class.is_of_member());
         plan_rollback(self.servers(), servers, agents, 1, self.date)
     }
@@ -96,11 +97,11 @@ impl GoingBack {
     ///
     /// # Errors
     /// If the earlier server cannot serve here.
-    pub fn plan_server(&mut self, earlier: &EarlierState) -> Result<ClusterPlan, Refusal> {
+    pub fn plan_server(&mut self, earlier: &EarlierState) -> Result<Plan, Refusal> {
         if self.has_several_servers(earlier) {
             return Err(Refusal::OneOfSeveral { run: earlier.copy.run.clone() });
         }
-        let server = self.first()?.clone();
+        let server = self.server()?.clone();
         self.ensure_no_newer_agents(&server.name, &earlier.copy.version)?;
         if let Some(why) = why_unreadable(&server, &earlier.copy) {
             ensure_same_name_and_addresses(&server, &earlier.server)?;
@@ -116,13 +117,13 @@ impl GoingBack {
     /// # Errors
     /// If the earlier state or the present is in an external datastore, and Belay cannot restore the one to the other.
     pub fn ensure_database_takes(&self, earlier: &EarlierState) -> Result<(), Refusal> {
-        ensure_database_takes(self.first()?, &earlier.copy)
+        ensure_database_takes(self.server()?, &earlier.copy)
     }
 
     /// Whether the earlier state or the present belongs to several servers, or may do so, as an external database.
     #[must_use]
     pub fn has_several_servers(&self, earlier: &EarlierState) -> bool {
-        let etcd = self.facts.nodes.first().and_then(|node| node.datastore.as_ref()?.etcd.as_ref());
+        let etcd = self.facts.asked_node().and_then(|node| node.datastore.as_ref()?.etcd.as_ref());
         let is_split = earlier.copy.datastore == DatastoreKind::Etcd
             && earlier.server.machines.iter().any(|node| node.roles == ["control-plane"]);
         earlier.server.members.len().max(etcd.map_or(0, |etcd| etcd.members.len())) > 1
@@ -136,7 +137,7 @@ impl GoingBack {
     pub fn loses_writes(&self, copy: &Restorable) -> bool {
         let runs = |node: &NodeFacts| node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
         copy.datastore.is_sql_server()
-            || self.facts.nodes.first().is_none_or(|node| why_unreadable(node, copy).is_none() || runs(node))
+            || self.facts.asked_node().is_none_or(|node| why_unreadable(node, copy).is_none() || runs(node))
     }
 
     fn ensure_no_newer_agents(&self, server: &str, to: &K3sVersion) -> Result<(), Refusal> {
@@ -147,8 +148,8 @@ impl GoingBack {
         if agents.is_empty() { Ok(()) } else { Err(Refusal::NewerAgents { agents, to: to.clone() }) }
     }
 
-    pub(crate) fn first(&self) -> Result<&NodeFacts, Refusal> {
-        self.facts.nodes.first().ok_or(Refusal::Facts)
+    pub(crate) fn server(&self) -> Result<&NodeFacts, Refusal> {
+        self.facts.asked_node().ok_or(Refusal::Facts)
     }
 
     /// The first node counts also if nothing is left of its K3s.
@@ -159,7 +160,7 @@ impl GoingBack {
     }
 
     /// The leader of etcd goes last, so that it hands over once.
-    pub(crate) fn binary_plans(&self) -> Result<Vec<Plan>, Refusal> {
+    pub(crate) fn binary_plans(&self) -> Result<Vec<NodePlan>, Refusal> {
         let kept = |node: &'_ NodeFacts| Some((leads_etcd(node), self.binaries.get_key_value(&node.name)?));
         let mut nodes: Vec<_> = self.facts.nodes.iter().filter_map(kept).collect();
         nodes.sort_by_key(|(leads, (name, _))| (*leads, *name));
@@ -177,7 +178,7 @@ impl GoingBack {
         copy: &Restorable,
         source: RestoreSource,
         backs_up: bool,
-    ) -> Result<Plan, Refusal> {
+    ) -> Result<NodePlan, Refusal> {
         let request = RestoreRequest {
             to: copy.version.clone(),
             datastore: copy.datastore,

@@ -6,7 +6,7 @@ use belay_facts::{Facts, Hindrance, HindranceKind, HookFacts, NodePods, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::absence::hindrances_of;
-use crate::{Changed, ClusterPlan, Drain, Plan, Reboot, Refusal, Step, StepKind, StorageKind};
+use crate::{Changed, Drain, NodePlan, Plan, Reboot, Refusal, Step, StepKind, StorageKind};
 
 /// Another node may first have to pull the image of CoreDNS.
 const DNS_TIME: Span = Span::seconds(180);
@@ -111,7 +111,7 @@ impl DrainRequest {
     }
 }
 
-impl ClusterPlan {
+impl Plan {
     /// The same plan, with the hooks, the storage and the kured in these facts, and with drains if they are wanted.
     ///
     /// # Errors
@@ -148,14 +148,14 @@ impl ClusterPlan {
     }
 }
 
-impl Plan {
+impl NodePlan {
     fn add_host_steps(&mut self) {
         let (node, order) = (self.node().to_owned(), self.goal.steps(self.way_back.class, &self.wanted_steps()));
-        let Some(wave) = self.waves.first_mut() else { return };
+
         for (kind, deadline) in self.host.steps() {
             let later: Vec<&StepKind> = order.iter().skip_while(|other| **other != kind).collect();
-            let place = wave.steps.iter().take_while(|step| !later.contains(&&step.kind)).count();
-            wave.steps.insert(place, Step::new(&node, "", kind, deadline));
+            let place = self.work.steps.iter().take_while(|step| !later.contains(&&step.kind)).count();
+            self.work.steps.insert(place, Step::new(&node, "", kind, deadline));
         }
     }
 }

@@ -3,7 +3,7 @@
 use belay_facts::{Undo, WayClass};
 use belay_steps::Asked;
 
-use crate::{Goal, Plan, Step, StepKind};
+use crate::{Goal, NodePlan, Step, StepKind};
 
 /// How far a run has gone on its node when it turns back. This determines the steps of the way back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -33,7 +33,7 @@ impl Reached {
     }
 }
 
-impl Plan {
+impl NodePlan {
     /// The steps of the way back from this point, in order. Everything that goes back uses these steps.
     #[must_use]
     pub fn inverse(&self, reached: Reached) -> Vec<Step> {
@@ -49,27 +49,26 @@ impl Plan {
             (_, None) => &[],
         };
         let mut steps = Vec::new();
-        for node in self.waves.iter().rev().flat_map(|wave| &wave.nodes) {
-            let forward = |kind| self.steps().find(|step| step.node == *node && step.kind == kind);
-            for &kind in kinds {
-                // A step of the way back has the deadline of the step that it undoes or repeats.
-                let like = match kind {
-                    // Without data of its own, a node has no step `keep`.
-                    SwapBack | PutBack => forward(StepKind::Keep).or_else(|| forward(StepKind::Swap)),
-                    // A run on a clone has no `commit`, and a drill has neither `start` nor `gate`.
-                    Release => forward(StepKind::Commit).or_else(|| forward(StepKind::Fence)),
-                    Start => forward(Start).or_else(|| forward(StepKind::Crash)),
-                    Gate => forward(Gate).or_else(|| forward(StepKind::Baseline)),
-                    other => forward(other),
-                };
-                let Some(like) = like else { continue };
-                let mut step = Step::new(node, reached.prefix(), kind, like.deadline);
-                if kind == Gate {
-                    step.gates = like.gates.iter().copied().filter(|gate| gate.is(Asked::WayBack)).collect();
-                    step.not_asked = like.not_asked.clone();
-                }
-                steps.push(step);
+        let node = self.node();
+        let forward = |kind| self.steps().find(|step| step.kind == kind);
+        for &kind in kinds {
+            // A step of the way back has the deadline of the step that it undoes or repeats.
+            let like = match kind {
+                // Without data of its own, a node has no step `keep`.
+                SwapBack | PutBack => forward(StepKind::Keep).or_else(|| forward(StepKind::Swap)),
+                // A run on a clone has no `commit`, and a drill has neither `start` nor `gate`.
+                Release => forward(StepKind::Commit).or_else(|| forward(StepKind::Fence)),
+                Start => forward(Start).or_else(|| forward(StepKind::Crash)),
+                Gate => forward(Gate).or_else(|| forward(StepKind::Baseline)),
+                other => forward(other),
+            };
+            let Some(like) = like else { continue };
+            let mut step = Step::new(node, reached.prefix(), kind, like.deadline);
+            if kind == Gate {
+                step.gates = like.gates.iter().copied().filter(|gate| gate.is(Asked::WayBack)).collect();
+                step.not_asked = like.not_asked.clone();
             }
+            steps.push(step);
         }
         steps
     }

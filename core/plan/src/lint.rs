@@ -1,13 +1,13 @@
 //! The rules that every plan must keep, checked whenever a plan file is read.
 //!
-//! Owns the rules about a plan itself. Whether the plan still fits the cluster is for `Plan::ensure_still_valid`.
+//! Owns the rules about a plan itself. Whether the plan still fits the cluster is for `NodePlan::ensure_still_valid`.
 
 use std::collections::BTreeSet;
 
 use belay_facts::{DatastoreKind, Span, WayClass};
 
 use crate::lease::shortest_lease;
-use crate::{AddOns, Goal, Plan, Step, StepKind};
+use crate::{AddOns, Goal, NodePlan, Step, StepKind};
 
 /// A rule that a plan breaks. The cause is a bug in the planner, or an edited file with a forged digest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +16,7 @@ pub enum Lint {
     NoSteps,
     #[error("step {0} occurs twice")]
     RepeatedStep(String),
-    #[error("step {step} is for {node}, which is not a node of its wave")]
+    #[error("step {step} is for {node}, which is not the node of its plan")]
     StrangeNode { step: String, node: String },
     /// `first` must come before `then` on the same node, because it protects the way back.
     #[error("on {node}, {first} must come before {then}")]
@@ -48,7 +48,7 @@ pub enum Lint {
     WrongClass(WayClass),
 }
 
-impl Plan {
+impl NodePlan {
     /// The optional steps that this plan must have.
     pub(crate) fn wanted_steps(&self) -> Vec<StepKind> {
         let has = |kind| self.steps().any(|step| step.kind == kind);
@@ -72,6 +72,14 @@ impl Plan {
             .chain(self.add_ons.iter().flat_map(AddOns::steps))
             .chain(self.host.steps().map(|(kind, _)| kind))
             .collect()
+    }
+
+    /// The rules that the plan of an existing run breaks. It may lack a guard, as plans of early versions do.
+    #[must_use]
+    pub fn lints_of_run(&self) -> Vec<Lint> {
+        let mut lints = self.lint();
+        lints.retain(|lint| !matches!(lint, Lint::Unguarded { .. }));
+        lints
     }
 
     /// All rules that this plan breaks.
@@ -105,44 +113,39 @@ impl Plan {
             lints.push(Lint::WrongClass(self.way_back.class));
         }
         let mut seen = BTreeSet::new();
-        let expected = self.goal.steps(self.way_back.class, &self.wanted_steps());
-        for wave in &self.waves {
-            for step in &wave.steps {
-                if !seen.insert(&step.id) {
-                    lints.push(Lint::RepeatedStep(step.id.clone()));
-                }
-                if !wave.nodes.contains(&step.node) {
-                    lints.push(Lint::StrangeNode { step: step.id.clone(), node: step.node.clone() });
-                }
-                if step.deadline == Span::ZERO {
-                    lints.push(Lint::NoDeadline(step.id.clone()));
-                }
-                if !expected.contains(&step.kind) {
-                    lints.push(Lint::WrongWay(step.id.clone()));
-                }
-                if step.kind == StepKind::Soak && step.length.is_none_or(|length| length >= step.deadline) {
-                    lints.push(Lint::SoakWithoutLength(step.id.clone()));
-                }
-                let asks = matches!(step.kind, StepKind::Baseline | StepKind::Gate | StepKind::Soak);
-                if asks && step.gates.is_empty() {
-                    lints.push(Lint::GateAsksNothing(step.id.clone()));
-                }
+        let mut expected = self.goal.steps(self.way_back.class, &self.wanted_steps());
+        let node = &self.work.node;
+        for step in self.steps() {
+            if !seen.insert(&step.id) {
+                lints.push(Lint::RepeatedStep(step.id.clone()));
             }
-            for node in &wave.nodes {
-                let steps = || wave.steps.iter().filter(|step| step.node == *node);
-                let kinds: Vec<StepKind> = steps().map(|step| step.kind).collect();
-                let mut expected = expected.clone();
-                if expected.contains(&StepKind::ArmGuard) && !kinds.contains(&StepKind::ArmGuard) {
-                    lints.push(Lint::Unguarded { node: node.clone() });
-                    expected.retain(|kind| *kind != StepKind::ArmGuard);
-                }
-                lints.extend(wrong_order(node, &expected, &kinds));
-                let shortest = shortest_lease(steps());
-                lints.extend(
-                    steps().find(|step| step.kind == StepKind::ArmGuard).and_then(|step| short_lease(step, shortest)),
-                );
+            if step.node != *node {
+                lints.push(Lint::StrangeNode { step: step.id.clone(), node: step.node.clone() });
+            }
+            if step.deadline == Span::ZERO {
+                lints.push(Lint::NoDeadline(step.id.clone()));
+            }
+            if !expected.contains(&step.kind) {
+                lints.push(Lint::WrongWay(step.id.clone()));
+            }
+            if step.kind == StepKind::Soak && step.length.is_none_or(|length| length >= step.deadline) {
+                lints.push(Lint::SoakWithoutLength(step.id.clone()));
+            }
+            let asks = matches!(step.kind, StepKind::Baseline | StepKind::Gate | StepKind::Soak);
+            if asks && step.gates.is_empty() {
+                lints.push(Lint::GateAsksNothing(step.id.clone()));
             }
         }
+        let kinds: Vec<StepKind> = self.steps().map(|step| step.kind).collect();
+        if expected.contains(&StepKind::ArmGuard) && !kinds.contains(&StepKind::ArmGuard) {
+            lints.push(Lint::Unguarded { node: node.clone() });
+            expected.retain(|kind| *kind != StepKind::ArmGuard);
+        }
+        lints.extend(wrong_order(node, &expected, &kinds));
+        let shortest = shortest_lease(self.steps());
+        lints.extend(
+            self.steps().find(|step| step.kind == StepKind::ArmGuard).and_then(|step| short_lease(step, shortest)),
+        );
         lints
     }
 }

@@ -1,299 +1,188 @@
-//! The plan and its file.
+//! The plan for all nodes of a cluster: a [`NodePlan`] for each node, and the order in which they go.
 //!
-//! Owns the format, the digest, reading and writing, and the check whether a plan still fits the cluster. `planner.rs`
-//! and `restore_planner.rs` make plans, `lint.rs` has their rules, and `inverse.rs` derives the way back.
+//! One server is a cluster of one. `file.rs` has the formats. Who may go at a given moment is decided by `belay-engine`.
 
-use belay_checks::{Acceptance, Finding};
-use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion};
+use std::collections::BTreeSet;
+
+use belay_facts::{Destination, Digest, K3sVersion};
 use serde::{Deserialize, Serialize};
 
-use crate::outline::{collect_unknown_fields, digest_of};
-use crate::yaml::read_plan_yaml;
-use crate::{
-    AddOns, Changed, ClusterLint, Expect, Goal, HostWork, LastDrill, Lint, Material, Outline, OwnCheck, RestoreSource,
-    Step, WayBack,
-};
+use crate::{CLUSTER_FORMAT, FORMAT, Goal, Lint, NodePlan, Refusal, WayClass};
 
-/// The value of `belay` in the first line of a plan file.
-pub const FORMAT: &str = "plan/v1";
-
-/// What a run will do, in which order, and how it goes back. Plans are immutable: a change makes another plan.
+/// What a run does on each node of a cluster, and in which order. It is immutable, like a [`NodePlan`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, remote = "Self")]
 pub struct Plan {
     pub belay: String,
-    /// The date and the first 4 hex digits of the digest. The run of the plan has the same id.
+    /// The date and the first 4 hex digits of the digest. The plan of each node has the same id, and so has the run.
     pub id: String,
-    #[serde(default, skip_serializing_if = "Goal::is_upgrade")]
-    pub goal: Goal,
-    /// Digest of the facts from which the plan was made.
-    pub parent: Digest,
-    pub cluster: ClusterRef,
-    /// How Belay reaches the node. `None` if the node is the machine on which the plan was made.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ssh: Option<Destination>,
-    pub from: K3sVersion,
     pub to: K3sVersion,
-    pub artifacts: Vec<Artifact>,
-    /// The state to restore. Exactly the plans with the goal `restore` have one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restore: Option<RestoreSource>,
-    /// What an upgrade or its rollback does to K3s' add-ons. `None` in other plans, and in those of early versions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub add_ons: Option<AddOns>,
-    pub way_back: WayBack,
-    pub expect: Expect,
-    /// The directory on the coordinator for a copy of the backup, so that it is not lost with the node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub backup_to: Option<String>,
-    /// The public keys (age) to which every copy of the backup is encrypted that leaves the node.
+    /// The server on which the user typed, or which `--node` named. Its API tells about the agents.
+    pub server: Server,
+    /// All servers, if the cluster has several. Before Belay stops one, it asks each of the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub encrypt_to: Vec<String>,
-    /// Whether the run starts the K3s in the backup as an isolated clone.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub boot_backup: bool,
-    /// Why a backup is taken, if the goal does not say it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<BackupReason>,
-    /// The copy of a backup on the coordinator from which the clone is made. `None`: from a new backup of the node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub clone_from: Option<String>,
-    /// How the last drill of the way back went. Only the plan of an upgrade says it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_drill: Option<LastDrill>,
-    pub accepted: Vec<Acceptance>,
-    /// The checks of the user's applications.
+    pub servers: Vec<Server>,
+    /// The groups in which the nodes are stopped. A group begins when every node of the one before has committed.
+    pub order: Vec<Group>,
+    pub nodes: Vec<NodePlan>,
+    /// The nodes that the user left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub checks: Vec<OwnCheck>,
-    /// The names of those that the user left out.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub skipped_checks: Vec<String>,
-    /// What the gate `routes` cannot see as visitors do, each as a sentence.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unwatched: Vec<String>,
-    #[serde(default, skip_serializing_if = "HostWork::is_empty")]
-    pub host: HostWork,
-    pub waves: Vec<Wave>,
-    pub material: Material,
-    /// SHA-256 of the canonical JSON of this plan without `id` and `digest`.
+    pub without: Vec<String>,
+    /// SHA-256 of the canonical JSON of this plan without `digest` and without any `id`.
     pub digest: Digest,
 }
 
+/// The server of a cluster, and how Belay reaches it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct ClusterRef {
-    /// UID of the namespace kube-system.
-    pub id: String,
-    pub ca: Digest,
-}
-
-/// The K3s binary for an architecture, identified by its digest.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Artifact {
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Server {
     pub name: String,
-    pub arch: String,
-    pub sha256: Digest,
-    /// Bytes.
-    pub size: u64,
-    /// Where it came from. Only shown to users; the digest decides.
-    pub source: String,
-    /// What the trust in its digest rests on, such as `digest pinned by hand`.
-    pub trust: String,
+    /// `None` if it is the machine on which the plan was made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ssh: Option<Destination>,
 }
 
-/// Nodes that are changed together.
+/// Nodes that are stopped after each other, or some at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Wave {
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Group {
+    /// `etcd`, `server`, `servers`, `canary` or `agents`.
     pub name: String,
     pub nodes: Vec<String>,
-    pub steps: Vec<Step>,
+    /// How many of them may be stopped at the same time.
+    pub at_once: usize,
+    /// Whether the next node may begin while one soaks. Only agents do that, after their canaries.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overlaps: bool,
 }
 
-/// Why a plan file cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum PlanError {
-    #[error("the plan could not be read: {0}")]
-    Yaml(String),
-    #[error("the plan is of format `{0}`, but this version of Belay reads `{FORMAT}`")]
-    Format(String),
-    #[error("the plan was made by a later Belay: this version, {own}, does not know {}", .0.join(", "), own = env!("CARGO_PKG_VERSION"))]
-    LaterVersion(Vec<String>),
-    #[error("the plan was edited after it was made: its digest says {said}, its content gives {is}")]
-    Edited { said: Digest, is: Digest },
-    #[error("the plan breaks a rule for plans: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
-    Lint(Vec<Lint>),
-    #[error("the plan breaks a rule for plans: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
-    ClusterLint(Vec<ClusterLint>),
-    #[error("the plan is stale: {}", .0.iter().map(|c| format!("{} was {} and is {}", c.what, c.was, c.is)).collect::<Vec<_>>().join("; "))]
-    Stale(Vec<Changed>),
-    #[error("findings block the plan now: {}", crate::refusal::list_findings(.0))]
-    Blocked(Vec<Finding>),
-    #[error("the facts are incomplete: the API, the unit, the binary or the datastore could not be read")]
-    Facts,
-}
-
-impl PlanError {
-    /// Removes the parser's prefix `error: `, because the message completes our own sentence.
-    pub(crate) fn yaml(error: &serde_saphyr::Error) -> Self {
-        let message = error.to_string();
-        Self::Yaml(message.strip_prefix("error: ").unwrap_or(&message).to_owned())
-    }
+/// A rule that the plan of a cluster breaks.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ClusterLint {
+    /// The plan of this node breaks a rule of its own.
+    #[error("{0}: {1}")]
+    Node(String, Lint),
+    /// The groups do not have every node exactly once.
+    #[error("its order does not name every node once")]
+    Order,
+    /// An agent would be newer than its server for a while, which Kubernetes does not allow.
+    #[error("its order makes the agent {0} newer than a server")]
+    NewerAgent(String),
+    /// Another group of servers than one at a time.
+    #[error("its group {0} stops several servers at once")]
+    ServersAtOnce(String),
+    /// The plans of the nodes belong to different clusters, versions or runs.
+    #[error("the plan of {0} is for another cluster, version or run")]
+    Mixed(String),
+    #[error("its id `{0}` does not match its digest")]
+    Id(String),
 }
 
 impl Plan {
-    /// Reads a plan file. Refuses it if its digest is wrong or if it breaks a rule.
-    ///
-    /// # Errors
-    /// If the file is not a valid plan.
-    pub fn from_yaml(text: &str) -> Result<Self, PlanError> {
-        let plan = Self::read_complete(text)?;
-        let lints = plan.lint();
-        if lints.is_empty() { Ok(plan) } else { Err(PlanError::Lint(lints)) }
+    /// The plan for several nodes. The groups must name each of them once.
+    pub(crate) fn of_nodes(
+        to: K3sVersion,
+        servers: Vec<Server>,
+        nodes: Vec<NodePlan>,
+        order: Vec<Group>,
+        without: Vec<String>,
+        date: jiff::civil::Date,
+    ) -> Result<Self, Refusal> {
+        let (belay, id) = (CLUSTER_FORMAT.to_owned(), String::new());
+        let server = servers.first().cloned().ok_or(Refusal::Facts)?;
+        let servers = if servers.len() > 1 { servers } else { Vec::new() };
+        Ok(Self { belay, id, to, server, servers, order, nodes, without, digest: Digest::of(b"") }.signed(date))
     }
 
-    /// Reads the plan of an existing run. Plans of early versions have no guard; Belay reports on their runs and
-    /// continues them all the same.
-    ///
-    /// # Errors
-    /// If the file is not a valid plan.
-    pub fn from_run_yaml(text: &str) -> Result<Self, PlanError> {
-        let plan = Self::read_complete(text)?;
-        let lints = plan.lints_of_run();
-        if lints.is_empty() { Ok(plan) } else { Err(PlanError::Lint(lints)) }
-    }
-
-    /// The rules that the plan of an existing run breaks. It may lack a guard, as plans of early versions do.
+    /// The plan of a cluster that has one node, or of which the run touches one.
     #[must_use]
-    pub fn lints_of_run(&self) -> Vec<Lint> {
-        let mut lints = self.lint();
-        lints.retain(|lint| !matches!(lint, Lint::Unguarded { .. }));
-        lints
+    pub fn of_one(node: NodePlan) -> Self {
+        let (name, nodes) = (node.work.group.clone(), vec![node.work.node.clone()]);
+        Self {
+            belay: node.belay.clone(),
+            id: node.id.clone(),
+            to: node.to.clone(),
+            server: Server { name: node.work.node.clone(), ssh: node.ssh.clone() },
+            servers: Vec::new(),
+            order: vec![Group { name, nodes, at_once: 1, overlaps: false }],
+            digest: node.digest,
+            nodes: vec![node],
+            without: Vec::new(),
+        }
     }
 
-    /// Reads a plan with a valid digest, all of which this version knows.
-    fn read_complete(text: &str) -> Result<Self, PlanError> {
-        Self::outline(text)?.into_plan()
+    /// The same plan, in which every copy of a backup is encrypted to these public keys. It has another digest and id.
+    #[must_use]
+    pub fn encrypted_to(mut self, keys: &[String], date: jiff::civil::Date) -> Self {
+        if keys.is_empty() || !self.nodes.iter().any(NodePlan::backs_up) {
+            return self;
+        }
+        for node in self.nodes.iter_mut().filter(|node| node.backs_up()) {
+            node.encrypt_to = keys.to_vec();
+        }
+        self.signed_again(date)
     }
 
-    /// Reads a plan as far as this version knows it, even if a later version made it. Only for reports, never to act.
-    ///
-    /// # Errors
-    /// If the format is unknown or the digest is wrong.
-    pub fn outline(text: &str) -> Result<Outline, PlanError> {
-        #[derive(Deserialize)]
-        struct Head {
-            belay: String,
+    /// Whether the run touches only the one server of its cluster.
+    #[must_use]
+    pub fn is_single_server(&self) -> bool {
+        self.belay == FORMAT
+    }
+
+    /// All its nodes have the same one.
+    #[must_use]
+    pub fn goal(&self) -> Goal {
+        self.nodes.first().map(|node| node.goal).unwrap_or_default()
+    }
+
+    /// The plan of this node.
+    #[must_use]
+    pub fn node(&self, name: &str) -> Option<&NodePlan> {
+        self.nodes.iter().find(|plan| plan.node() == name)
+    }
+
+    /// All rules that this plan breaks.
+    #[must_use]
+    pub fn lint(&self) -> Vec<ClusterLint> {
+        let mut lints = Vec::new();
+        if !self.id.ends_with(&format!("-{}", self.digest.short(4))) {
+            lints.push(ClusterLint::Id(self.id.clone()));
         }
-        let head: Head = read_plan_yaml(text).map_err(|e| PlanError::yaml(&e))?;
-        if head.belay != FORMAT {
-            return Err(PlanError::Format(head.belay.chars().take(40).collect()));
+        for plan in &self.nodes {
+            let own = plan.lint().into_iter().filter(|lint| !matches!(lint, Lint::Id(_)));
+            lints.extend(own.map(|lint| ClusterLint::Node(plan.node().to_owned(), lint)));
+            let same_cluster = self.nodes.first().is_some_and(|first| first.cluster == plan.cluster);
+            // Nodes that go back may have had different versions, and those that reboot keep theirs.
+            let same_version = plan.to == self.to || matches!(plan.goal, Goal::Restore | Goal::Reboot);
+            if !same_cluster || !same_version || plan.id != self.id || plan.content_digest() != plan.digest {
+                lints.push(ClusterLint::Mixed(plan.node().to_owned()));
+            }
         }
-        let read = read_plan_yaml::<Self>(text).map_err(|e| PlanError::yaml(&e)).and_then(|plan| {
-            let is = plan.content_digest();
-            if is != plan.digest {
-                return Err(PlanError::Edited { said: plan.digest, is });
-            }
-            let mut unknown = Vec::new();
-            let written = read_plan_yaml(text).map_err(|e| PlanError::yaml(&e))?;
-            collect_unknown_fields(&written, &serde_json::to_value(&plan).unwrap_or_default(), &mut unknown);
-            match unknown.first() {
-                None => Ok(Outline { plan: Some(plan), unknown }),
-                Some(field) => Err(PlanError::Yaml(format!("{field} was added to it"))),
-            }
+        let ordered: Vec<&str> = self.order.iter().flat_map(|group| &group.nodes).map(String::as_str).collect();
+        let named: BTreeSet<&str> = ordered.iter().copied().collect();
+        let planned: BTreeSet<&str> = self.nodes.iter().map(NodePlan::node).collect();
+        if named != planned || ordered.len() != self.nodes.len() {
+            lints.push(ClusterLint::Order);
+        }
+        let is_server = |node: &str| self.node(node).is_some_and(|plan| plan.way_back.class != WayClass::Swap);
+        // Servers that are restored together go first, because the present ones may not answer any agent.
+        let together = |node: &str| self.node(node).is_some_and(NodePlan::is_restored_together);
+        // A server gets a newer version before its agents, and an older one after them.
+        let goes_back = !ordered.iter().any(|node| together(node))
+            && self.nodes.iter().any(|plan| is_server(plan.node()) && plan.to < plan.from);
+        let newer = ordered.iter().enumerate().find(|(place, node)| {
+            let (before, after) = ordered.split_at(*place);
+            let others = if goes_back { before } else { after };
+            let keeps_version = self.node(node).is_some_and(|plan| plan.goal == Goal::Reboot);
+            !is_server(node) && !keeps_version && others.iter().any(|other| is_server(other))
         });
-        // The error may only mean that a later version made the plan, with parts that this version does not know.
-        read.or_else(|error| Outline::read_later_plan(text).filter(|outline| !outline.unknown.is_empty()).ok_or(error))
-    }
-
-    /// The content of the plan file.
-    ///
-    /// # Errors
-    /// Only if a value cannot be written as YAML, which would be a bug.
-    pub fn to_yaml(&self) -> Result<String, PlanError> {
-        serde_saphyr::to_string(self).map_err(|e| PlanError::Yaml(e.to_string()))
-    }
-
-    /// The digest of everything except `id` and `digest`.
-    #[must_use]
-    pub fn content_digest(&self) -> Digest {
-        digest_of(serde_json::to_value(self).unwrap_or_default())
-    }
-
-    /// Checks that the facts on which the plan is based are unchanged and that no finding blocks it.
-    ///
-    /// # Errors
-    /// `Stale` lists everything that changed, `Blocked` the findings.
-    pub fn ensure_still_valid(&self, facts: &Facts, findings: &[Finding]) -> Result<(), PlanError> {
-        let now = Material::of(facts).ok_or(PlanError::Facts)?;
-        let mut changed = self.material.changed(&now);
-        changed.extend(self.host.changed_hooks(self.node(), facts).filter(|_| self.goal == Goal::Upgrade));
-        if !changed.is_empty() {
-            return Err(PlanError::Stale(changed));
+        lints.extend(newer.map(|(_, node)| ClusterLint::NewerAgent((*node).to_owned())));
+        for group in &self.order {
+            let alone = |node: &String| is_server(node) && !together(node);
+            if group.at_once == 0 || (group.at_once > 1 || group.overlaps) && group.nodes.iter().any(alone) {
+                lints.push(ClusterLint::ServersAtOnce(group.name.clone()));
+            }
         }
-        let blocking: Vec<Finding> =
-            findings.iter().filter(|finding| belay_checks::blocks(std::slice::from_ref(*finding))).cloned().collect();
-        if blocking.is_empty() { Ok(()) } else { Err(PlanError::Blocked(blocking)) }
-    }
-
-    /// Sets the digest and the id.
-    pub(crate) fn sign(&mut self, date: jiff::civil::Date) {
-        self.digest = self.content_digest();
-        self.id = format!("{date}-{}", self.digest.short(4));
-    }
-
-    /// The name of the node that this plan is for.
-    #[must_use]
-    pub fn node(&self) -> &str {
-        self.waves.iter().flat_map(|wave| &wave.nodes).next().map_or("", String::as_str)
-    }
-
-    /// All steps of the way forward, in order.
-    pub fn steps(&self) -> impl Iterator<Item = &Step> {
-        self.waves.iter().flat_map(|wave| &wave.steps)
-    }
-
-    /// Whether the plan restores one of several servers, which begin a new cluster of etcd together, or a
-    /// server of an external database.
-    #[must_use]
-    pub fn is_restored_together(&self) -> bool {
-        self.restore.as_ref().is_some_and(|source| source.together.is_some())
-    }
-
-    /// Whether the node has an API that the gates ask.
-    #[must_use]
-    pub fn has_api(&self) -> bool {
-        self.steps().any(|step| step.gates.contains(&crate::GateName::Readyz))
-    }
-
-    /// Whether the node is a server with only etcd.
-    #[must_use]
-    pub fn has_only_etcd(&self) -> bool {
-        self.way_back.class.is_of_member() && !self.has_api()
-    }
-
-    /// Whether the run makes a backup on the node.
-    #[must_use]
-    pub fn backs_up(&self) -> bool {
-        self.steps().any(|step| step.kind == crate::StepKind::Backup)
-    }
-
-    /// Why the run makes that backup.
-    #[must_use]
-    pub fn backup_reason(&self) -> BackupReason {
-        self.reason.unwrap_or(match self.goal {
-            Goal::Backup => BackupReason::ByHand,
-            Goal::Upgrade => BackupReason::Upgrade,
-            Goal::Reboot => BackupReason::Reboot,
-            Goal::Restore => BackupReason::Restore,
-            Goal::Rehearse | Goal::Drill => BackupReason::Unknown,
-        })
-    }
-
-    /// The artifact for a node's architecture.
-    #[must_use]
-    pub fn artifact(&self, arch: &str) -> Option<&Artifact> {
-        self.artifacts.iter().find(|artifact| artifact.arch == arch)
+        lints
     }
 }

@@ -15,7 +15,7 @@ use crate::lease::set_lease;
 use crate::member::{backup_steps, keeps_api, members_with, servers_with, way_class};
 use crate::refusal::{Refusal, ensure_clone_can_start};
 use crate::{
-    AddOns, Artifact, Expect, GateName, Goal, Material, Mebibytes, OwnCheck, Part, Plan, Step, StepKind, WayBack,
+    AddOns, Artifact, Expect, GateName, Goal, Material, Mebibytes, NodePlan, OwnCheck, Part, Step, StepKind, WayBack,
     WayClass,
 };
 
@@ -48,7 +48,7 @@ pub struct PlanRequest {
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Result<Plan, Refusal> {
+pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Result<NodePlan, Refusal> {
     let blocking: Vec<Finding> =
         findings.iter().filter(|finding| belay_checks::blocks(std::slice::from_ref(*finding))).cloned().collect();
     if !blocking.is_empty() {
@@ -101,7 +101,7 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         },
         accepted: request.accepted.clone(),
         own_checks: request.own_checks.clone(),
-        wave: "canary",
+        group: "canary",
         steps: measures.steps(&node.name, (Goal::Upgrade, class), (&gates, &not_asked), &wanted),
         backup_to,
         boot_backup: false,
@@ -128,7 +128,7 @@ pub struct BackupRequest {
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusal> {
+pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Refusal> {
     let BackupRequest { ssh, backup_to, boots, reason, date } = request;
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
@@ -165,7 +165,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusa
             duration: whole_seconds(duration),
             disk: Mebibytes::of_bytes(measures.size_of_backup() + if boots { clone } else { 0 }),
         },
-        wave: "backup",
+        group: "backup",
         steps: (Goal::Backup.steps(WayClass::Untouched, &wanted).into_iter())
             .map(|kind| Step::new(&node.name, "", kind, measures.deadline(kind)))
             .collect(),
@@ -174,7 +174,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<Plan, Refusa
         accepted: Vec::new(),
         own_checks: Default::default(),
     };
-    let mut plan = Plan { reason, ..draft.into_plan(facts, material, date)? };
+    let mut plan = NodePlan { reason, ..draft.into_plan(facts, material, date)? };
     plan.sign(date);
     Ok(plan)
 }

@@ -102,7 +102,7 @@ pub fn earlier_node(found: &Restorable) -> Option<NodeMaterial> {
 #[must_use]
 pub fn with_earlier_cluster(mut facts: Facts, earlier: &Earlier, facts_then: Option<Facts>) -> Facts {
     // The earlier facts name an image for the test pod of a gate. Only the same machine still has it in its containerd.
-    let same_machine = facts.nodes.first().is_some_and(|node| node.unit.is_some());
+    let same_machine = facts.asked_node().is_some_and(|node| node.unit.is_some());
     let known = facts.cluster.take().or_else(|| facts_then.filter(|_| same_machine).and_then(|then| then.cluster));
     let mut cluster = known.unwrap_or_default();
     if !earlier.cluster.is_empty() {

@@ -4,7 +4,7 @@ use belay_checks::{Finding, Knowledge};
 use belay_facts::{ClusterFacts, Facts, K3sVersion, NodeFacts, ObjectFacts, PodPart};
 use serde::{Deserialize, Serialize};
 
-use crate::Plan;
+use crate::NodePlan;
 
 mod expected;
 mod fate;
@@ -52,7 +52,7 @@ pub struct PreviewRequest<'a> {
     pub knowledge: &'a Knowledge,
     pub to: &'a K3sVersion,
     /// `None` if there is no plan yet; the estimates then come from the facts.
-    pub plan: Option<&'a Plan>,
+    pub plan: Option<&'a NodePlan>,
     /// Measured upgrades of this node, the latest first.
     pub measured: &'a [MeasuredRun],
 }

@@ -13,7 +13,7 @@ use crate::host_work::hooks_of;
 use crate::member::{backup_steps, keeps_api, way_class};
 use crate::planner::{Measures, askable_gates};
 use crate::{
-    ClusterPlan, DrainRequest, Expect, GateName, Goal, Group, Material, Mebibytes, OwnCheck, Plan, Refusal, Server,
+    DrainRequest, Expect, GateName, Goal, Group, Material, Mebibytes, NodePlan, OwnCheck, Plan, Refusal, Server,
     StepKind, WayBack,
 };
 
@@ -82,15 +82,11 @@ impl RebootRequest {
 
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn plan_reboot(
-    facts: &Facts,
-    request: &RebootRequest,
-    drain: Option<&DrainRequest>,
-) -> Result<ClusterPlan, Refusal> {
+pub fn plan_reboot(facts: &Facts, request: &RebootRequest, drain: Option<&DrainRequest>) -> Result<Plan, Refusal> {
     plan_nodes(facts, request, drain)?.with_host_work(facts, drain, request.date)
 }
 
-fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainRequest>) -> Result<ClusterPlan, Refusal> {
+fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainRequest>) -> Result<Plan, Refusal> {
     let nodes = request.nodes(facts);
     let lacks_hook = |node: &&&NodeFacts| request.update && hooks_of(facts, &node.name, true).is_empty();
     let lacking: Vec<String> = nodes.iter().filter(lacks_hook).map(|node| node.name.clone()).collect();
@@ -108,10 +104,10 @@ fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainReques
             database_on(facts, node).is_some(),
         )
     };
-    let plans = nodes.iter().map(of_node).collect::<Result<Vec<Plan>, Refusal>>()?;
+    let plans = nodes.iter().map(of_node).collect::<Result<Vec<NodePlan>, Refusal>>()?;
     let to = match plans.as_slice() {
         [] => return Err(Refusal::NobodyAsks),
-        [only] if only.way_back.class == WayClass::Untouched => return Ok(ClusterPlan::of_one(only.clone())),
+        [only] if only.way_back.class == WayClass::Untouched => return Ok(Plan::of_one(only.clone())),
         [first, ..] => first.to.clone(),
     };
     let servers = facts.nodes.iter().filter(|node| node.role == NodeRole::Server);
@@ -122,7 +118,7 @@ fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainReques
         at_once: 1,
         overlaps: false,
     };
-    Ok(ClusterPlan::of_nodes(to, servers, plans, vec![order], request.without.clone(), request.date))
+    Plan::of_nodes(to, servers, plans, vec![order], request.without.clone(), request.date)
 }
 
 fn is_drained(drain: Option<&DrainRequest>, node: &NodeFacts) -> bool {
@@ -138,7 +134,7 @@ fn can_move_dns(facts: &Facts, from: &str) -> bool {
     })
 }
 
-fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_database: bool) -> Result<Plan, Refusal> {
+fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_database: bool) -> Result<NodePlan, Refusal> {
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
     if node.unit.as_ref().is_some_and(|unit| !unit.enabled) {
@@ -185,7 +181,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
         boot_backup: false,
         accepted: request.accepted.clone(),
         own_checks: request.own_checks.clone(),
-        wave: "reboot",
+        group: "reboot",
         steps,
     };
 

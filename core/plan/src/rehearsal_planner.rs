@@ -6,7 +6,7 @@ use crate::draft::{Draft, only_node};
 use crate::planner::{Measures, whole_seconds};
 use crate::refusal::ensure_clone_can_start;
 use crate::{
-    Artifact, Expect, GateName, Goal, Material, Mebibytes, NodeMaterial, OwnCheck, Plan, Refusal, Step, StepKind,
+    Artifact, Expect, GateName, Goal, Material, Mebibytes, NodeMaterial, NodePlan, OwnCheck, Refusal, Step, StepKind,
     WayBack, WayClass,
 };
 
@@ -40,7 +40,7 @@ pub struct RehearsalRequest {
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(Plan, Facts), Refusal> {
+pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodePlan, Facts), Refusal> {
     let RehearsalRequest { target, copy, ssh, soak, stays, own_checks: (mut checks, skipped), date } = request;
     let facts = facts_of_clone(facts);
     let (clone_from, in_copy) = copy.unzip();
@@ -85,10 +85,10 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(Plan,
         boot_backup: false,
         accepted: Vec::new(),
         own_checks: (checks, skipped),
-        wave: CLONE,
+        group: CLONE,
         steps,
     };
-    let mut plan = Plan { clone_from, ..draft.into_plan(&facts, material, date)? };
+    let mut plan = NodePlan { clone_from, ..draft.into_plan(&facts, material, date)? };
     plan.sign(date);
     Ok((plan, facts))
 }

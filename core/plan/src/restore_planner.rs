@@ -8,7 +8,7 @@ use crate::draft::{Draft, only_node};
 use crate::member::{backup_steps, keeps_api, members_with, way_class};
 use crate::planner::{Measures, USUAL_GATES_TIME, askable_gates, whole_seconds};
 use crate::present::takes_part;
-use crate::{Artifact, GateName, Goal, Material, NodeMaterial, Plan, Refusal, RestoreSource, StepKind, WayBack};
+use crate::{Artifact, GateName, Goal, Material, NodeMaterial, NodePlan, Refusal, RestoreSource, StepKind, WayBack};
 
 /// What the user wants to restore, and what Belay found for it.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub struct Unread {
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refusal> {
+pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<NodePlan, Refusal> {
     let RestoreRequest { to, datastore, source, ssh, backs_up, backup_to, soak, date, unread } = request;
     let [node] = facts.nodes.as_slice() else { return Err(Refusal::Nodes(facts.nodes.len())) };
     let material = match &unread {
@@ -89,7 +89,7 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<Plan, Refu
         to,
         artifacts: vec![binary_of(&source, node)],
         expect: measures.expect(),
-        wave: "restore",
+        group: "restore",
         steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &wanted),
         way_back,
         restore: Some(source),
@@ -118,7 +118,7 @@ pub struct BinaryRestoreRequest {
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
-pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Result<Plan, Refusal> {
+pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Result<NodePlan, Refusal> {
     let BinaryRestoreRequest { to, source, ssh, soak, date } = request;
     let material = Material::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &material)?;
@@ -140,7 +140,7 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
         to,
         artifacts: vec![binary_of(&source, node)],
         expect,
-        wave: "restore",
+        group: "restore",
         steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &backup_steps(node)),
         way_back,
         restore: Some(source),

@@ -6,8 +6,7 @@ use belay_steps::{Restorable, Together};
 
 use crate::present::{ensure_address, forget_etcd_cluster};
 use crate::{
-    ClusterPlan, EarlierState, GoingBack, Plan, Refusal, RestoreSource, StepKind, plan_whole_restore,
-    with_earlier_cluster,
+    EarlierState, GoingBack, NodePlan, Plan, Refusal, RestoreSource, StepKind, plan_whole_restore, with_earlier_cluster,
 };
 
 /// Belay adds this to the highest known revision. The cluster may write until all servers have stopped, and its last revisions
@@ -86,7 +85,7 @@ impl GoingBack {
         let is_left_out = |name: &str| without.contains(&name.to_lowercase());
         let share_database = earlier.copy.datastore.is_sql_server();
         let then = servers_with_data(earlier);
-        let etcd = self.first()?.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
+        let etcd = self.server()?.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
         // K3s appends a dash and eight digits to the name of the node.
         let names = etcd.iter().flat_map(|etcd| &etcd.members).map(|it| it.name.as_str());
         let mut now: Vec<&str> = names.map(|name| name.rsplit_once('-').map_or(name, |(node, _)| node)).collect();
@@ -129,9 +128,9 @@ impl GoingBack {
         earlier: &EarlierState,
         members: &Members,
         without: Vec<String>,
-    ) -> Result<ClusterPlan, Refusal> {
+    ) -> Result<Plan, Refusal> {
         forget_etcd_cluster(&mut self.facts);
-        let (first, servers) = (self.first()?, self.servers());
+        let (first, servers) = (self.server()?, self.servers());
         let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
         let restored = || self.facts.nodes.iter().filter(|node| names.contains(&node.name));
         let with_data: Vec<String> =
@@ -168,7 +167,7 @@ impl GoingBack {
                 names.first().map_or("", String::as_str)
             ));
         }
-        if !plans.iter().flat_map(Plan::steps).any(|step| step.kind == StepKind::Backup) {
+        if !plans.iter().flat_map(NodePlan::steps).any(|step| step.kind == StepKind::Backup) {
             self.warnings.push(format!(
                 "the cluster does not serve on {}, so Belay cannot back it up",
                 names.first().map_or("", String::as_str)

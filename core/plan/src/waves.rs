@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use belay_facts::NodeFacts;
 
-use crate::{GateName, Group, Plan, StepKind};
+use crate::{GateName, Group, NodePlan, StepKind};
 
 /// How many agents may be away at the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
@@ -66,14 +66,14 @@ impl Group {
     }
 }
 
-impl Plan {
+impl NodePlan {
     /// Leaves the soak the gates about its own node, so that it takes no blame for another. The step `gate` asks the rest, while
     /// the next node still waits.
     pub(crate) fn soak_only_own_node(&mut self) {
         let is_of_cluster = |gate: &GateName| matches!(gate, GateName::Dns | GateName::Network | GateName::Checks);
         let soaks = self.steps().filter(|step| step.kind == StepKind::Soak);
         let moved: Vec<GateName> = soaks.flat_map(|step| &step.gates).copied().filter(is_of_cluster).collect();
-        for step in self.waves.iter_mut().flat_map(|wave| &mut wave.steps) {
+        for step in &mut self.work.steps {
             if step.kind == StepKind::Soak {
                 step.gates.retain(|gate| !is_of_cluster(gate));
             } else if step.kind == StepKind::Gate {

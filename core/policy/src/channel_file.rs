@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Digest, K3sVersion, Span};
-use belay_plan::{ClusterPlan, Goal};
+use belay_plan::{Goal, Plan};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -98,7 +98,7 @@ impl ChannelFile {
 
     /// # Errors
     /// If the plan installs a binary that the file does not name.
-    pub fn ensure_names(&self, plan: &ClusterPlan) -> Result<(), String> {
+    pub fn ensure_names(&self, plan: &Plan) -> Result<(), String> {
         let to = &plan.to;
         let published = self.releases.iter().find(|it| it.release == *to);
         let published =

@@ -6,7 +6,7 @@ use belay_engine::{
     ClusterEnd, EndState, FaultKind, FollowUps, Halt, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
 };
 use belay_facts::{BackupReason, Digest, K3sVersion};
-use belay_plan::{ClusterPlan, Goal, Reached};
+use belay_plan::{Goal, Plan, Reached};
 use belay_steps::Soak;
 use jiff::Timestamp;
 
@@ -52,12 +52,7 @@ pub struct Aftermath {
 
 impl PastRun {
     #[must_use]
-    pub fn new(
-        plan: &ClusterPlan,
-        states: &NodeStates,
-        allowance: Option<Allowance>,
-        aftermath: Aftermath,
-    ) -> Option<Self> {
+    pub fn new(plan: &Plan, states: &NodeStates, allowance: Option<Allowance>, aftermath: Aftermath) -> Option<Self> {
         let (goal, end) = (plan.nodes.first()?.goal, cluster_end(states));
         let gave_up = match goal {
             Goal::Upgrade => states.values().any(gave_up_release).then(|| plan.to.clone()),

@@ -1,6 +1,6 @@
 use belay_checks::Releases;
 use belay_facts::{Digest, K3sVersion};
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::{NodePlan, Plan};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -32,13 +32,13 @@ pub struct Approval {
 
 impl Proposal {
     #[must_use]
-    pub fn new(plan: &ClusterPlan, running: Vec<K3sVersion>, options: Vec<String>) -> Self {
+    pub fn new(plan: &Plan, running: Vec<K3sVersion>, options: Vec<String>) -> Self {
         Self { id: plan.id.clone(), digest: plan.digest, to: plan.to.clone(), running, options, terms: terms(plan) }
     }
 
     /// Whether a later plan with the same options does what this one said. Its sizes and deadlines may differ.
     #[must_use]
-    pub fn covers(&self, plan: &ClusterPlan) -> bool {
+    pub fn covers(&self, plan: &Plan) -> bool {
         self.terms.is_some() && self.terms == terms(plan)
     }
 }
@@ -52,9 +52,9 @@ pub fn enters_unknown_minor(releases: &Releases, running: &[K3sVersion], release
 }
 
 /// The digest of what an approval is about: the nodes as they are, the binaries that they get, and the user's checks and hooks.
-fn terms(plan: &ClusterPlan) -> Option<Digest> {
-    let binaries = |node: &Plan| node.artifacts.iter().map(|artifact| artifact.sha256).collect::<Vec<_>>();
-    let mut nodes: Vec<&Plan> = plan.nodes.iter().collect();
+fn terms(plan: &Plan) -> Option<Digest> {
+    let binaries = |node: &NodePlan| node.artifacts.iter().map(|artifact| artifact.sha256).collect::<Vec<_>>();
+    let mut nodes: Vec<&NodePlan> = plan.nodes.iter().collect();
     // The order of servers changes with the leader of etcd.
     nodes.sort_by_key(|node| node.node());
     let terms =

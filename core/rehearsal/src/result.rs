@@ -2,7 +2,7 @@
 
 use belay_engine::{EndState, Event, Fault, FaultKind, Record, RunState, StepState};
 use belay_facts::{ComparedObjects, Facts, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
-use belay_plan::{CLONE, Goal, Plan, Reached, Step, StepKind};
+use belay_plan::{CLONE, Goal, NodePlan, Reached, Step, StepKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -44,7 +44,7 @@ impl Seen {
 
 /// The result of a run on a clone. `None` if it is another kind of run, or has not ended. `before` are its facts.
 #[must_use]
-pub fn result(plan: &Plan, records: &[Record], before: Option<&Facts>) -> Option<Rehearsal> {
+pub fn result(plan: &NodePlan, records: &[Record], before: Option<&Facts>) -> Option<Rehearsal> {
     let last = records.last().filter(|_| plan.goal.is_on_clone())?;
     let Event::End { state: end, why } = &last.event else { return None };
     let state = RunState::replay(plan, records).ok()?;
@@ -77,7 +77,7 @@ pub fn result(plan: &Plan, records: &[Record], before: Option<&Facts>) -> Option
 
 /// Only a failure of the new version or of the way back counts against an upgrade. A clone that cannot be made, a full
 /// disk and a Ctrl-C say nothing about it.
-fn outcome(plan: &Plan, state: &RunState, end: EndState, why: &str) -> (RehearsalOutcome, String) {
+fn outcome(plan: &NodePlan, state: &RunState, end: EndState, why: &str) -> (RehearsalOutcome, String) {
     let cause = state.turn().map(|(_, cause)| cause);
     let failed = cause.and_then(|cause| Some((plan.any_step(cause.step.as_ref()?)?.kind, cause.fault.as_ref()?)));
     if let Some((kind, fault)) = failed {

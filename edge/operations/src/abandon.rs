@@ -40,8 +40,8 @@ pub async fn abandon(
 ) -> Result<Abandoned, Error> {
     let here = context.state.find(named).ok();
     // The first node of a reboot may be the one that has stayed down.
-    let reboot = here.as_ref().and_then(|dir| dir.cluster_plan().ok()).filter(|plan| plan.goal() == Goal::Reboot);
-    let first = here.as_ref().and_then(|dir| dir.plan().ok());
+    let reboot = here.as_ref().and_then(|dir| dir.plan().ok()).filter(|plan| plan.goal() == Goal::Reboot);
+    let first = here.as_ref().and_then(|dir| dir.first_node_plan().ok());
     let node = reboot.as_ref().map_or_else(|| context.node_for(first.as_ref()), |plan| context.server_of(plan));
     ensure_root(node.as_ref())?;
     let mut link = open_link(node.as_ref()).await?;
@@ -90,8 +90,8 @@ pub async fn abandon(
 
 /// The nodes of the run besides the one that was asked, and how Belay reaches them.
 fn other_nodes(dir: &RunDir, asked: Option<&Destination>) -> Vec<(String, Option<Destination>)> {
-    let Ok(plan) = dir.cluster_plan() else { return Vec::new() };
-    let is_reboot = plan.goal() == Goal::Reboot && plan.server.is_some();
+    let Ok(plan) = dir.plan() else { return Vec::new() };
+    let is_reboot = plan.goal() == Goal::Reboot && !plan.is_single_server();
     let nodes =
         plan.nodes.into_iter().skip(usize::from(!is_reboot)).filter(|node| !is_reboot || node.ssh.as_ref() != asked);
     nodes.map(|plan| (plan.node().to_owned(), plan.ssh)).collect()

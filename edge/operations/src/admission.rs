@@ -27,7 +27,7 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
             if matches!(request, Request::Resume { .. }) || commit_time(&dir)?.is_none() {
                 return Ok(());
             }
-            context.server_of(&dir.cluster_plan()?)
+            context.server_of(&dir.plan()?)
         }
         _ => context.node().cloned(),
     };

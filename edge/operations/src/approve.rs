@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use belay_facts::Digest;
 use belay_node::{APPROVAL_NAMESPACE, APPROVERS, ApprovalTerms};
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 use belay_policy::Approval;
 use belay_runner::Clock;
 use belay_runner::vault::Witnessed;
@@ -49,7 +49,7 @@ pub struct Approved {
     /// Whether the policy of this server has waited for this approval.
     pub for_policy: bool,
     #[serde(skip)]
-    pub plan: ClusterPlan,
+    pub plan: Plan,
 }
 
 /// Accepts what the follow-ups of a run have found so far. `None` if `asked` names no run that has found something worse.
@@ -119,7 +119,7 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
 
 const SIGN: &str = "to sign a plan for nodes that have approvers: belay approve PLAN --key KEY";
 
-fn terms_of(plan: &ClusterPlan, now: Timestamp, until: Option<Timestamp>) -> Result<ApprovalTerms, Error> {
+fn terms_of(plan: &Plan, now: Timestamp, until: Option<Timestamp>) -> Result<ApprovalTerms, Error> {
     let cluster =
         plan.nodes.first().map(|node| node.cluster.clone()).ok_or_else(|| Error::refused("the plan has no node"))?;
     let until = until.unwrap_or_else(|| Timestamp::from_second(now.as_second() + USUAL_TIME.as_secs()).unwrap_or(now));
@@ -140,7 +140,7 @@ fn terms_of(plan: &ClusterPlan, now: Timestamp, until: Option<Timestamp>) -> Res
 }
 
 /// The approver answers for the digests, and the plan only says what its maker wants it to. So this machine asks again.
-async fn tell_what_vouches(plan: &ClusterPlan, witness: &Witness) -> Result<(), Error> {
+async fn tell_what_vouches(plan: &Plan, witness: &Witness) -> Result<(), Error> {
     let Some(witness) = &witness.0 else { return Ok(()) };
     for (artifact, answer) in ask_witness_again(plan, witness).await {
         let (name, binary) = (witness.name(), format!("the binary for {}, {}", artifact.arch, artifact.sha256));
@@ -153,7 +153,7 @@ async fn tell_what_vouches(plan: &ClusterPlan, witness: &Witness) -> Result<(), 
 }
 
 /// The policy would try the approval only in its window, when nobody is there to give another one.
-async fn ensure_server_accepts(plan: &ClusterPlan, signed: Option<&String>) -> Result<(), Error> {
+async fn ensure_server_accepts(plan: &Plan, signed: Option<&String>) -> Result<(), Error> {
     let own = plan.nodes.iter().find(|node| node.ssh.is_none()).and_then(|node| node.artifacts.first());
     let Some((artifact, signed)) = own.zip(signed) else { return Ok(()) };
     let (run, signed) = (plan.id.clone(), Some(signed.clone()));

@@ -165,7 +165,7 @@ pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]
             Error::refused("no run has committed here, so there is nothing to compare with")
                 .with_hint("list the runs of this machine: belay report --list")
         })?;
-    ensure_root(context.node_for(run.plan().ok().as_ref()).as_ref())?;
+    ensure_root(context.node_for(run.first_node_plan().ok().as_ref()).as_ref())?;
     if !has_committed(&run) {
         let why = format!("run {} did not commit, so there is no time after it to compare", run.id());
         return Err(Error::refused(why).with_hint(format!("see how it ended: belay report {}", run.id())));

@@ -2,7 +2,7 @@ use std::sync::OnceLock;
 
 use belay_checks::Knowledge;
 use belay_facts::{Destination, K3sVersion};
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::{NodePlan, Plan};
 use belay_runner::knowledge::Known;
 use belay_runner::vault::Download;
 use belay_runner::{Clock, Sink, StateDir};
@@ -22,7 +22,7 @@ pub trait Screen: Sync {
     /// If somebody is there, shows the plan and gives them some seconds to end the process. Never waits for input.
     fn count_down(&self, prepared: &Prepared);
     /// Whoever shows the records of the run as they come.
-    fn sinks(&self, plan: &ClusterPlan) -> Vec<Box<dyn Sink>>;
+    fn sinks(&self, plan: &Plan) -> Vec<Box<dyn Sink>>;
     fn show_end(&self, ended: &Ended);
 }
 
@@ -54,16 +54,13 @@ impl Context {
     }
 
     /// The node for a plan: the one from `--node`, else the one with which the plan was made.
-    pub fn node_for(&self, plan: Option<&Plan>) -> Option<Destination> {
+    pub fn node_for(&self, plan: Option<&NodePlan>) -> Option<Destination> {
         self.node.clone().or_else(|| plan?.ssh.clone())
     }
 
     /// The server of a plan: the node from `--node`, else the one with which the plan was made.
-    pub fn server_of(&self, plan: &ClusterPlan) -> Option<Destination> {
-        match &plan.server {
-            Some(server) => self.node.clone().or_else(|| server.ssh.clone()),
-            None => self.node_for(plan.nodes.first()),
-        }
+    pub fn server_of(&self, plan: &Plan) -> Option<Destination> {
+        self.node.clone().or_else(|| plan.server.ssh.clone())
     }
 
     /// The knowledge of this build and of the installed bundles. The first call also logs the notes about them,
@@ -99,7 +96,7 @@ mod tests {
             Err(Error::refused(question))
         }
         fn count_down(&self, _: &Prepared) {}
-        fn sinks(&self, _: &ClusterPlan) -> Vec<Box<dyn Sink>> {
+        fn sinks(&self, _: &Plan) -> Vec<Box<dyn Sink>> {
             Vec::new()
         }
         fn show_end(&self, _: &Ended) {}

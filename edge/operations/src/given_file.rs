@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 
 use crate::error::Error;
 
@@ -52,9 +52,9 @@ pub(crate) fn ensure_closed(file: &Path, open: u32, chmod: &str, others_can: &st
 }
 
 /// Reads a plan, and refuses one that was edited.
-pub fn read_plan(path: &Path) -> Result<ClusterPlan, Error> {
+pub fn read_plan(path: &Path) -> Result<Plan, Error> {
     let text = read_given(path, "the plan", "write one with: belay plan --to TAG -o plan.yaml")?;
-    ClusterPlan::from_yaml(&text).map_err(|error| Error::from(error).with_file(path))
+    Plan::from_yaml(&text).map_err(|error| Error::from(error).with_file(path))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use belay_engine::{ClosingEvent, ClosingTask};
 use belay_facts::{K3sVersion, KubeNode, Span};
-use belay_plan::{ClusterPlan, Goal, Plan, StepKind};
+use belay_plan::{Goal, NodePlan, Plan, StepKind};
 
 use crate::admission::approval::{approval_of, ensure_approved};
 use crate::admission::{admit_plan, admit_request};
@@ -156,7 +156,7 @@ async fn run_and_show(context: &Context, prepared: Prepared) -> Result<Ended, Er
 }
 
 /// Does what a run owes after its end. Returns the worst exit of the runs that this takes.
-async fn close(context: &Context, plan: &ClusterPlan, tasks: &[ClosingTask]) -> Result<Exit, Error> {
+async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask]) -> Result<Exit, Error> {
     let dir = context.state.run(&plan.id);
     let (mut journal, mut exit) = (ClosingJournal::open(&dir)?, Exit::Done);
     for &task in tasks {
@@ -182,18 +182,18 @@ async fn close(context: &Context, plan: &ClusterPlan, tasks: &[ClosingTask]) -> 
 }
 
 /// Rolls back what an upgrade has left on the servers with only etcd, as `belay rollback` would.
-async fn roll_back_etcd(context: &Context, upgrade: &ClusterPlan) -> Result<Exit, Error> {
+async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Exit, Error> {
     if let Some(rollback) = open_rollback(context, upgrade) {
         return Ok(carry_out(context, Prepared::of(rollback, Begin::Resume { back: false })).await?.exit);
     }
-    let soak = upgrade.nodes.iter().flat_map(Plan::steps).find_map(|step| step.length).unwrap_or_default();
+    let soak = upgrade.nodes.iter().flat_map(NodePlan::steps).find_map(|step| step.length).unwrap_or_default();
     let encrypt_to = upgrade.nodes.iter().map(|node| node.encrypt_to.clone()).max().unwrap_or_default();
     let nodes = Nodes { without: upgrade.without.clone(), ..Nodes::default() };
     let back = GoBack { discard_writes_since: None, soak, nodes, encrypt_to };
     let prepared = prepare(context, &Request::Rollback { run: Some(upgrade.id.clone()), back }, Mode::Yes).await?;
     // After a kill, somebody may have finished the upgrade by hand, or from another machine.
     let has_release =
-        |node: &KubeNode| node.kubelet == upgrade.to.tag() && upgrade.node(&node.name).is_some_and(Plan::has_api);
+        |node: &KubeNode| node.kubelet == upgrade.to.tag() && upgrade.node(&node.name).is_some_and(NodePlan::has_api);
     if matches!(&prepared.begin, Begin::New(now) if now.cluster.iter().flat_map(|it| &it.nodes).any(has_release)) {
         log::info!("\nAn API server has {} by now, so the servers with only etcd keep it.\n", upgrade.to);
         return Ok(Exit::Done);
@@ -235,7 +235,7 @@ mod tests {
     use crate::story::{Story, facts};
 
     fn prepared(story: &Story) -> Prepared {
-        Prepared::new(ClusterPlan::of_one(story.plan.clone()), facts("v1.35.4+k3s1", 3))
+        Prepared::new(Plan::of_one(story.plan.clone()), facts("v1.35.4+k3s1", 3))
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use belay_checks::{AdvisoryBalance, Finding};
 use belay_engine::ClosingTask;
 use belay_facts::{Facts, K3sVersion, Span};
-use belay_plan::{ClusterPlan, Plan, Preview};
+use belay_plan::{NodePlan, Plan, Preview};
 use belay_policy::Allowance;
 use belay_report::Report;
 use belay_runner::StoredCopy;
@@ -14,7 +14,7 @@ use crate::exit::Exit;
 
 /// A plan, and all that its run needs.
 pub struct Prepared {
-    pub plan: ClusterPlan,
+    pub plan: Plan,
     pub findings: Vec<Finding>,
     /// What an upgrade closes, leaves and opens. Like the findings, it is no part of the plan.
     pub advisories: Option<AdvisoryBalance>,
@@ -44,11 +44,11 @@ pub enum Begin {
 }
 
 impl Prepared {
-    pub(crate) fn new(plan: ClusterPlan, facts: Facts) -> Self {
+    pub(crate) fn new(plan: Plan, facts: Facts) -> Self {
         Self::of(plan, Begin::New(Box::new(facts)))
     }
 
-    pub(crate) const fn of(plan: ClusterPlan, begin: Begin) -> Self {
+    pub(crate) const fn of(plan: Plan, begin: Begin) -> Self {
         Self {
             plan,
             findings: Vec::new(),
@@ -64,7 +64,7 @@ impl Prepared {
     }
 
     /// The plans of the nodes that stage only an approved binary.
-    pub fn needing_approval(&self) -> impl Iterator<Item = &Plan> {
+    pub fn needing_approval(&self) -> impl Iterator<Item = &NodePlan> {
         let has_approvers = |name: &str| match &self.begin {
             // The node of a clone has the name of its original.
             Begin::New(facts) => {

@@ -20,7 +20,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
     let mut link = open_link(context.node()).await?;
     let gathered = gather(&mut link, &Clock::of_this_machine(), None).await?;
     let (facts, copies) = (&gathered.facts, link.restorables().await?);
-    let own = facts.nodes.first().filter(|node| node.unit.is_some());
+    let own = facts.asked_node().filter(|node| node.unit.is_some());
     let Some(own) = own else { return Err(running_version(facts).err().unwrap_or(belay_plan::Refusal::Facts.into())) };
     // Without an API, the last run on this node knows the others.
     let all = context.state.runs()?;
@@ -61,7 +61,8 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
 fn still_open(context: &Context, facts: &Facts) -> Option<Vec<LeftOpen>> {
     let now = facts.cluster.as_ref()?;
     let has_touched_k3s = |run: &RunDir| {
-        run.plan().is_ok_and(|plan| plan.cluster.id == now.id && matches!(plan.goal, Goal::Upgrade | Goal::Restore))
+        run.first_node_plan()
+            .is_ok_and(|plan| plan.cluster.id == now.id && matches!(plan.goal, Goal::Upgrade | Goal::Restore))
             && !matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Unchanged))))
     };
     let run = context.state.runs().ok()?.into_iter().rfind(has_touched_k3s)?;

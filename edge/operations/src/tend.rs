@@ -126,7 +126,7 @@ async fn look_after(context: &Context) -> Result<Tended, Error> {
         };
         return drill_or_say(context, &recipients, idle).await;
     };
-    publish_worse(&run.id(), &nodes_of(context, &run.cluster_plan()?), None).await;
+    publish_worse(&run.id(), &nodes_of(context, &run.plan()?), None).await;
     drill_or_say(context, &recipients, &format!("no follow-up of run {} is due yet", run.id())).await
 }
 
@@ -134,7 +134,7 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     let Some(Followed { run, ended, mut follow_ups }) = followed_run(context)? else { return Ok(None) };
     let now = Clock::of_this_machine().wall();
     let Some(after) = follow_ups.due(ended, now) else { return Ok(None) };
-    let nodes = nodes_of(context, &run.cluster_plan()?);
+    let nodes = nodes_of(context, &run.plan()?);
     let (worse, noticed) = find_worse(context, &run).await;
     let done = FollowUp { after, at: now, worse, noticed };
     follow_ups.done.push(done.clone());

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use belay_engine::{Event, Record, RunState};
 use belay_facts::Span;
 use belay_journal::{Journal, durable, read};
-use belay_plan::Plan;
+use belay_plan::NodePlan;
 use serde_json::{Value, json};
 
 /// The largest share of a run's time, without the soak, that the journals may take.
@@ -83,7 +83,7 @@ fn measure(options: &Options) -> Result<bool, Box<dyn Error>> {
     let journal = options.run.join("journal");
     let (records, _) = read::<Record>(&journal)?;
     let records: Vec<Record> = records.into_iter().map(|record| record.body).collect();
-    let plan = Plan::from_yaml(&std::fs::read_to_string(options.run.join("plan.yaml"))?)?;
+    let plan = NodePlan::from_yaml(&std::fs::read_to_string(options.run.join("plan.yaml"))?)?;
     let (run_time, soak) = run_and_soak_time(&records)?;
     let coordinator = record_bodies(&journal)?;
     let node = options.node_journal.as_deref().map(record_bodies).transpose()?.unwrap_or_default();
@@ -182,7 +182,7 @@ fn write_journals(
 
 /// How long `belay resume` needs to read and verify the journal and to compute the next command: sorted, in
 /// milliseconds.
-fn fold_times(journal: &Path, plan: &Plan, times: usize) -> Result<Vec<f64>, Box<dyn Error>> {
+fn fold_times(journal: &Path, plan: &NodePlan, times: usize) -> Result<Vec<f64>, Box<dyn Error>> {
     let mut folds = Vec::new();
     for _ in 0..times {
         let began = Instant::now();

@@ -12,7 +12,7 @@ use belay_cluster::agent_run;
 use belay_engine::NodeProbe;
 use belay_facts::{BackupReason, DatastoreKind, Destination, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
 use belay_node::{Link, LinkError};
-use belay_plan::{AddOns, Artifact, Plan, RestoreSource};
+use belay_plan::{AddOns, Artifact, NodePlan, RestoreSource};
 use belay_vitals::LoadMeter;
 use belay_wire::FrameError;
 
@@ -92,7 +92,7 @@ impl Session {
     /// `destination` is the node's address for SSH, or `None` if the node is this machine. `servers` are the other servers
     /// of the cluster. An agent needs one.
     pub async fn open(
-        plan: &Plan,
+        plan: &NodePlan,
         destination: Option<Destination>,
         servers: Vec<ServerNode>,
         before: Facts,
@@ -161,7 +161,7 @@ impl Session {
 
     /// The cluster of a server, whose API is reached over the server's own link.
     async fn open_api_of_server(
-        plan: &Plan,
+        plan: &NodePlan,
         link: &mut Link,
         servers: &[ServerNode],
         before: Facts,

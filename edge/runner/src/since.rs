@@ -9,7 +9,7 @@ use belay_cluster::Api;
 use belay_engine::{Event, Record, RunState, done_at};
 use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span};
 use belay_node::{Link, LinkError};
-use belay_plan::{GateName, Plan, StepKind};
+use belay_plan::{GateName, NodePlan, StepKind};
 use belay_posture::{Reading, compare_services};
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{Baseline, BaselineProof, K3sLife, KnownSite, Soak, SoakProof};
@@ -32,7 +32,7 @@ const SECOND_LOOK: Duration = Duration::from_secs(5);
 
 /// What the journal of a run says about one node.
 struct Earlier {
-    plan: Plan,
+    plan: NodePlan,
     baseline: BaselineProof,
     /// When `baseline` was done.
     begun: Timestamp,
@@ -43,7 +43,7 @@ struct Earlier {
 
 impl Earlier {
     /// `None` if the run has not come so far on this node.
-    fn read(plan: Plan, records: &[Record]) -> Result<Option<Self>, RunError> {
+    fn read(plan: NodePlan, records: &[Record]) -> Result<Option<Self>, RunError> {
         let (run, step) = (plan.id.clone(), format!("{}.{}", plan.node(), StepKind::Baseline));
         let state = RunState::replay(&plan, records).map_err(|source| RunError::Story { run, source })?;
         let proofs = state.proof::<Baseline>(plan.node())?.zip(state.proof::<Soak>(plan.node())?);
@@ -67,7 +67,7 @@ pub async fn gather_since(
     gathered: &mut Gathered,
 ) -> Result<(), RunError> {
     let mut earlier = Vec::new();
-    let cluster = run.cluster_plan()?;
+    let cluster = run.plan()?;
     for (records, plan) in run.records_by_node(&cluster)?.into_iter().zip(cluster.nodes) {
         earlier.extend(Earlier::read(plan, &records)?);
     }
@@ -209,7 +209,7 @@ async fn add_nodes(
 async fn ask_node(
     name: &str,
     destination: Option<&Destination>,
-    plan: &Plan,
+    plan: &NodePlan,
     passed: Span,
 ) -> Result<(K3sLife, String), LinkError> {
     let mut link = Link::open(name, destination).await?;

@@ -12,7 +12,7 @@ mod made;
 
 use belay_facts::Digest;
 use belay_journal::Journal;
-use belay_plan::{Plan, StepKind};
+use belay_plan::{NodePlan, StepKind};
 use belay_runner::{Hosts, Interrupt, RunDir, RunError, Runner, StateDir};
 use serde_json::{Value, json};
 
@@ -84,9 +84,9 @@ fn an_unknown_step_in_the_plan_is_named_in_the_refusal() {
     drop(dir.create(&plan.to_string(), &made::facts()).unwrap());
     let (from, to) = (&plan["from"], &plan["to"]);
     append(&dir, &[json!({"ev": "open", "plan": digest, "from": from, "to": to, "by": "anna", "belay": "0.9.0"})]);
-    assert_eq!(dir.story().unwrap().plan.waves, made::upgrade_plan().waves, "all other steps are known");
+    assert_eq!(dir.story().unwrap().plan.work, made::upgrade_plan().work, "all other steps are known");
     assert!(refusal(&dir, true).contains("the step n1.defrag"));
-    assert!(matches!(dir.plan(), Err(RunError::LaterVersion { .. })));
+    assert!(matches!(dir.first_node_plan(), Err(RunError::LaterVersion { .. })));
 }
 
 /// The samples come from programs built at commit 6c6a90c, which counts as a released version. Those of 2026-12-18 ran
@@ -100,8 +100,8 @@ fn every_run_of_a_released_version_can_be_read() {
     let (mut ended, mut left) = (0, 0);
     for dir in runs {
         let story = dir.story().unwrap_or_else(|error| panic!("{}: {error}", dir.id()));
-        assert_eq!(Plan::from_run_yaml(&std::fs::read_to_string(dir.plan_path()).unwrap()).unwrap(), story.plan);
-        assert_eq!((story.later, dir.plan().unwrap().id), (None, dir.id()));
+        assert_eq!(NodePlan::from_run_yaml(&std::fs::read_to_string(dir.plan_path()).unwrap()).unwrap(), story.plan);
+        assert_eq!((story.later, dir.first_node_plan().unwrap().id), (None, dir.id()));
         let state = story.state.unwrap_or_else(|error| panic!("{}: {error}", dir.id()));
         if state.is_over() { ended += 1 } else { left += 1 }
     }
@@ -119,7 +119,7 @@ fn the_gates_can_read_the_proofs_of_every_released_version() {
         let (samples, mut soaks) = (format!("{}/tests/samples/{commit}", env!("CARGO_MANIFEST_DIR")), 0);
         for dir in StateDir::new(samples).runs().unwrap() {
             let states = dir.states().unwrap();
-            for plan in &dir.cluster_plan().unwrap().nodes {
+            for plan in &dir.plan().unwrap().nodes {
                 let state = &states[plan.node()];
                 belay_engine::Proofs::read(plan, state, &[]).unwrap();
                 state.proof::<belay_steps::ProveBackup>(plan.node()).unwrap();

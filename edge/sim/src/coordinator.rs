@@ -6,7 +6,7 @@ use std::rc::Rc;
 use belay_engine::{Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, Halt, Record, RunState};
 use belay_facts::{Mutant, Span, mutated};
 use belay_journal::{Disk as _, DiskFile as _, Durable, Journal, JournalError, read_on};
-use belay_plan::{Plan, Reached, StepKind};
+use belay_plan::{NodePlan, Reached, StepKind};
 
 use crate::helper::{held, remember};
 use crate::node_run::Op;
@@ -27,7 +27,7 @@ pub enum Left {
 
 /// One coordinator process that executes a run.
 pub struct Coordinator {
-    plan: Rc<Plan>,
+    plan: Rc<NodePlan>,
     pub disk: SimDisk,
     journal: Journal<SimDisk>,
     pub state: RunState,

@@ -1,13 +1,13 @@
 use belay_facts::{CopyKind, DatastoreKind, Digest, Facts, Span};
 use belay_plan::{
-    AddOns, Artifact, Part, Plan, PlanRequest, RestoreRequest, RestoreSource, WayClass, plan, restore_plan,
+    AddOns, Artifact, NodePlan, Part, PlanRequest, RestoreRequest, RestoreSource, WayClass, plan, restore_plan,
 };
 
 /// One kind of run: a plan of the real planner, and the place of its coordinator.
 #[derive(Clone, Debug)]
 pub struct Shape {
     pub name: String,
-    pub plan: Plan,
+    pub plan: NodePlan,
     pub datastore: DatastoreKind,
     /// Whether coordinator and node are the same machine.
     pub local: bool,
@@ -30,7 +30,7 @@ fn facts(datastore: DatastoreKind) -> Option<Facts> {
     Facts::from_json(&facts.to_string()).ok()
 }
 
-fn upgrade(facts: &Facts, to: &str, class: WayClass, copies: bool) -> Option<Plan> {
+fn upgrade(facts: &Facts, to: &str, class: WayClass, copies: bool) -> Option<NodePlan> {
     let artifact = Artifact {
         name: "k3s".into(),
         arch: "amd64".into(),
@@ -39,7 +39,7 @@ fn upgrade(facts: &Facts, to: &str, class: WayClass, copies: bool) -> Option<Pla
         source: "sim".into(),
         trust: "sim".into(),
     };
-    let node = facts.nodes.first()?;
+    let node = facts.asked_node()?;
     let list = ["docker.io/rancher/mirrored-coredns-coredns:9.9.9".to_owned()];
     let add_ons = AddOns::of(facts.cluster.as_ref()?, node, Some(&list), None).filter(|_| copies);
     let request = PlanRequest {
@@ -61,7 +61,7 @@ fn upgrade(facts: &Facts, to: &str, class: WayClass, copies: bool) -> Option<Pla
     plan(facts, &[], &request).ok()
 }
 
-fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<Plan> {
+fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<NodePlan> {
     let source = RestoreSource {
         what,
         run: "2026-11-22-aaaa".into(),

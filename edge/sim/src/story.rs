@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_engine::{EndState, Event, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause};
-use belay_plan::{Plan, Reached, Step, StepKind};
+use belay_plan::{NodePlan, Reached, Step, StepKind};
 use belay_steps::Idempotence;
 
 use crate::Invariant;
@@ -28,7 +28,7 @@ pub struct Story {
 
 impl Story {
     /// Adds one record, and returns the invariant that it breaks.
-    pub fn hear(&mut self, plan: &Plan, record: &Record) -> Option<(Invariant, String)> {
+    pub fn hear(&mut self, plan: &NodePlan, record: &Record) -> Option<(Invariant, String)> {
         match &record.event {
             Event::Intent { step, attempt } => self.intent(plan, step, *attempt),
             Event::Outcome { step, ok, proof, fault, .. } => {
@@ -106,7 +106,7 @@ impl Story {
     }
 
     /// The node says that the new version has run, whoever started it. The way back must begin from there.
-    fn learn(&mut self, plan: &Plan, step: &str, proof: &serde_json::Value) {
+    fn learn(&mut self, plan: &NodePlan, step: &str, proof: &serde_json::Value) {
         let ran = proof.get("new-ran") == Some(&true.into());
         if ran && self.turn == Some(Reached::Stopped) && plan.has_second_way_back_from(Reached::Started) {
             self.turn = Some(Reached::Started);
@@ -115,11 +115,11 @@ impl Story {
         }
     }
 
-    fn way(&self, plan: &Plan) -> Vec<Step> {
+    fn way(&self, plan: &NodePlan) -> Vec<Step> {
         self.turn.map_or_else(|| plan.steps().cloned().collect(), |reached| plan.inverse(reached))
     }
 
-    fn forget(&mut self, plan: &Plan, step: &str) {
+    fn forget(&mut self, plan: &NodePlan, step: &str) {
         use StepKind::{Keep, PutBack, Restore, Stop, Swap, SwapBack};
         if step.ends_with("swap-back") {
             self.turn = Some(Reached::Started);
@@ -133,7 +133,7 @@ impl Story {
         }
     }
 
-    fn intent(&mut self, plan: &Plan, id: &str, attempt: u32) -> Option<(Invariant, String)> {
+    fn intent(&mut self, plan: &NodePlan, id: &str, attempt: u32) -> Option<(Invariant, String)> {
         let step = plan.any_step(id)?;
         let way = self.way(plan);
         let unknown = self.unknown.replace(id.to_owned());
@@ -183,7 +183,7 @@ impl Story {
         first.map(|invariant| (invariant, format!("{id} is out of order")))
     }
 
-    fn turned(&mut self, plan: &Plan, reached: Reached, cause: &TurnCause) -> Option<(Invariant, String)> {
+    fn turned(&mut self, plan: &NodePlan, reached: Reached, cause: &TurnCause) -> Option<(Invariant, String)> {
         let begun = |kind| self.begun.contains(&kind);
         let least = if begun(StepKind::Start) || begun(StepKind::Restore) {
             Reached::Started

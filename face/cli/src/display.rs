@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use belay_engine::Record;
 use belay_facts::Span;
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 use belay_runner::{NodeRecord, Progress, Sink};
 
 use crate::output;
@@ -55,7 +55,7 @@ enum Screen {
 impl Display {
     /// Creates a display on standard error.
     #[must_use]
-    pub fn new(plan: &ClusterPlan) -> Self {
+    pub fn new(plan: &Plan) -> Self {
         // Lines of the debug log would tear the live ones.
         let (style, live) = (output::style(), std::io::stderr().is_terminal() && !log::log_enabled!(log::Level::Debug));
         let screen = if live && !style.ascii {
@@ -68,7 +68,7 @@ impl Display {
         Self::with_screen(plan, style, screen)
     }
 
-    fn with_screen(plan: &ClusterPlan, mut style: belay_report::Style, screen: Screen) -> Self {
+    fn with_screen(plan: &Plan, mut style: belay_report::Style, screen: Screen) -> Self {
         if matches!(screen, Screen::Live(_)) {
             // indicatif writes the live screen, not `anstream`, so the display itself heeds `NO_COLOR`.
             style.color = anstream::AutoStream::choice(&std::io::stderr()) != anstream::ColorChoice::Never;
@@ -116,7 +116,7 @@ impl Display {
     }
 }
 
-fn lines_of_nodes(plan: &ClusterPlan, style: belay_report::Style) -> BTreeMap<String, RecordLines> {
+fn lines_of_nodes(plan: &Plan, style: belay_report::Style) -> BTreeMap<String, RecordLines> {
     let longest = plan.nodes.iter().map(|node| node.node().chars().count()).max().unwrap_or(0);
     let lines = plan.nodes.iter().map(|node| {
         let lines = RecordLines::new(node, style);
@@ -127,7 +127,7 @@ fn lines_of_nodes(plan: &ClusterPlan, style: belay_report::Style) -> BTreeMap<St
 
 /// The records of a run as lines with their times, as on a plain screen.
 #[must_use]
-pub fn journal_lines(plan: &ClusterPlan, records: &[NodeRecord], style: belay_report::Style) -> Vec<String> {
+pub fn journal_lines(plan: &Plan, records: &[NodeRecord], style: belay_report::Style) -> Vec<String> {
     let mut lines = lines_of_nodes(plan, style);
     let shown = records.iter().flat_map(|record| {
         let lines = lines.get_mut(record.node_in(plan));

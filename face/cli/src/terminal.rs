@@ -6,7 +6,7 @@ use std::time::Duration;
 use belay_checks::{Finding, Severity};
 use belay_facts::K3sVersion;
 use belay_operations::{Begin, Ended, Error, Exit, Outcome, Prepared, Screen};
-use belay_plan::{ClusterPlan, StepKind};
+use belay_plan::{Plan, StepKind};
 use belay_report::{Mark, cluster_plan_text, count, past_rehearsals_text, preview_text};
 use belay_runner::Sink;
 
@@ -56,7 +56,7 @@ impl Screen for Terminal {
         }
     }
 
-    fn sinks(&self, plan: &ClusterPlan) -> Vec<Box<dyn Sink>> {
+    fn sinks(&self, plan: &Plan) -> Vec<Box<dyn Sink>> {
         // Only the display names the kubeconfig of a clone that stays.
         let stays = plan.nodes.iter().any(|node| node.steps().any(|step| step.kind == StepKind::Stay));
         if output::is_text() || stays { vec![Box::new(Display::new(plan))] } else { Vec::new() }
@@ -80,20 +80,12 @@ pub fn show_outcome(outcome: Outcome) -> Result<Exit, Error> {
             output::show(&serde_json::json!({ "nothing-to-do": says }), || format!("{says}\n"))
         }
         Outcome::Planned(prepared) => {
-            show_plan(&prepared.plan, || plan_text(&prepared) + "\nNothing was changed (--dry-run).\n")
+            output::show(&prepared.plan, || plan_text(&prepared) + "\nNothing was changed (--dry-run).\n")
         }
         Outcome::Ran(ended) => {
             ended.report.iter().try_for_each(|report| output::show(report, String::new).map(drop))?;
             Ok(ended.exit)
         }
-    }
-}
-
-/// The JSON of the plan of one node has the same fields as in earlier versions.
-pub fn show_plan(plan: &ClusterPlan, text: impl FnOnce() -> String) -> Result<Exit, Error> {
-    match plan.nodes.as_slice() {
-        [node] if plan.server.is_none() => output::show(node, text),
-        _ => output::show(plan, text),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use belay_facts::Span;
-use belay_plan::{ClusterPlan, Goal, Group, Plan, StepKind, WayClass};
+use belay_plan::{Goal, Group, NodePlan, Plan, StepKind, WayClass};
 
 use crate::host_text::{host_rows, storage_row};
 use crate::quantity::planned_duration;
@@ -11,16 +11,16 @@ use crate::{Mark, Style, count, names, plan_text};
 
 /// The plan as people read it. The plan of one node has the same text as ever.
 #[must_use]
-pub fn cluster_plan_text(plan: &ClusterPlan, style: Style) -> String {
+pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
     let Some(first) = plan.nodes.first() else { return String::new() };
-    if plan.nodes.len() == 1 && plan.server.is_none() {
+    if plan.is_single_server() {
         return plan_text(first, style);
     }
     let (nodes, reboots) = (count(plan.nodes.len(), "node", "nodes"), plan.goal() == Goal::Reboot);
     let title = if reboots { format!("reboot of {nodes}") } else { format!("{nodes} to {}", plan.to) };
     let mut text = format!("{}\n\n", style.bold(&title));
     let receive = plan.nodes.iter().filter(|node| node.steps().any(|step| step.kind == StepKind::ReceiveBackup));
-    let receive: Vec<&str> = receive.map(Plan::node).collect();
+    let receive: Vec<&str> = receive.map(NodePlan::node).collect();
     if !receive.is_empty() {
         let _ = writeln!(text, "  Belay copies the backup to {} (receive-backup).", receive.join(", "));
     }
@@ -50,12 +50,13 @@ pub fn cluster_plan_text(plan: &ClusterPlan, style: Style) -> String {
 }
 
 /// What an upgrade of several servers does to the API, and from where nothing leads back.
-fn about_several_servers(plan: &ClusterPlan) -> Vec<String> {
+fn about_several_servers(plan: &Plan) -> Vec<String> {
     let members = || plan.nodes.iter().filter(|node| node.way_back.class.is_of_member());
     let is_all_alike = members().all(|node| node.has_api() && node.way_back.class != WayClass::External);
     // The database may be on an agent, which then takes the API with it.
-    let counts = |node: &&Plan| node.way_back.class.is_of_member() || node.goal == Goal::Reboot;
-    let away: Vec<&Plan> = plan.nodes.iter().filter(counts).filter(|node| node.expect.api_gap != Span::ZERO).collect();
+    let counts = |node: &&NodePlan| node.way_back.class.is_of_member() || node.goal == Goal::Reboot;
+    let away: Vec<&NodePlan> =
+        plan.nodes.iter().filter(counts).filter(|node| node.expect.api_gap != Span::ZERO).collect();
     let gap = away.iter().map(|node| node.expect.api_gap).max().map(planned_duration);
     let asked = match members().any(|node| node.way_back.class != WayClass::External) {
         true if is_all_alike => "each other one says whether etcd goes on without it",
@@ -86,7 +87,7 @@ fn about_several_servers(plan: &ClusterPlan) -> Vec<String> {
     std::iter::once(api).chain(ahead).chain(last).collect()
 }
 
-fn describe_group(plan: &ClusterPlan, group: &Group, style: Style) -> String {
+fn describe_group(plan: &Plan, group: &Group, style: Style) -> String {
     let nodes: Vec<String> = group
         .nodes
         .iter()

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use belay_facts::HookFacts;
-use belay_plan::{ClusterPlan, Drain, Plan};
+use belay_plan::{Drain, NodePlan, Plan};
 
 use crate::Report;
 use crate::quantity::{planned_duration, short_digest};
 use crate::reboot_text::{absence_rows, reboot_row};
 
 /// The rows of one node, each with its label.
-pub(crate) fn host_rows(plan: &Plan) -> Vec<(&'static str, String)> {
+pub(crate) fn host_rows(plan: &NodePlan) -> Vec<(&'static str, String)> {
     let hooks = plan.host.hooks.iter().chain(&plan.host.updates).map(|hook| {
         let (digest, within) = (short_digest(&hook.sha256.to_string()), planned_duration(hook.deadline));
         (
@@ -26,7 +26,7 @@ pub(crate) fn host_rows(plan: &Plan) -> Vec<(&'static str, String)> {
 }
 
 /// One row for the whole cluster, because every node waits for the same.
-pub(crate) fn storage_row(plan: &ClusterPlan) -> Option<(&'static str, String)> {
+pub(crate) fn storage_row(plan: &Plan) -> Option<(&'static str, String)> {
     let what = plan.nodes.first().map(|node| node.host.storage_names()).filter(|names| !names.is_empty())?;
     Some(("storage", format!("each node waits until these are as healthy as before the run: {what}")))
 }

@@ -4,7 +4,7 @@
 use belay_checks::{Acceptance, AdvisoryBalance, Finding};
 use belay_engine::{DnsProbe, EndState, Event, FollowUp, LeftOpen, Record, RunState, WatchedSite};
 use belay_facts::{Destination, Digest, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
-use belay_plan::{Artifact, Expect, Goal, Plan, Preview, RestoreSource, WayBack, WayClass};
+use belay_plan::{Artifact, Expect, Goal, NodePlan, Preview, RestoreSource, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
 use serde::Serialize;
 
@@ -165,7 +165,7 @@ impl Report {
     /// report says so.
     #[must_use]
     pub fn from_journal(
-        plan: &Plan,
+        plan: &NodePlan,
         records: &[Record],
         before: Option<&Facts>,
         after: Option<&Facts>,
@@ -186,7 +186,7 @@ impl Report {
             belay: FORMAT,
             run: plan.id.clone(),
             cluster: plan.cluster.id.clone(),
-            nodes: plan.waves.iter().flat_map(|wave| wave.nodes.iter().cloned()).collect(),
+            nodes: vec![plan.node().to_owned()],
             goal: plan.goal,
             ssh: plan.ssh.clone(),
             from: plan.from.clone(),

@@ -1,6 +1,6 @@
 //! A plan on one screen, which the user confirms before anything is changed.
 
-use belay_plan::{GateName, Goal, Plan, StepKind, WayClass};
+use belay_plan::{GateName, Goal, NodePlan, StepKind, WayClass};
 
 use crate::add_ons_text::add_ons_rows;
 use crate::host_text::host_rows;
@@ -10,9 +10,8 @@ use crate::{Style, size, title};
 
 /// Shows what a plan does, how it goes back, and what it needs.
 #[must_use]
-pub fn plan_text(plan: &Plan, style: Style) -> String {
-    let nodes: Vec<&str> = plan.waves.iter().flat_map(|wave| wave.nodes.iter().map(String::as_str)).collect();
-    let title = title(plan.goal, &plan.from, &plan.to, &nodes.join(", "));
+pub fn plan_text(plan: &NodePlan, style: Style) -> String {
+    let title = title(plan.goal, &plan.from, &plan.to, plan.node());
     let mut sheet = Sheet {
         width: 11,
         out: format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · plan {}", plan.id))),
@@ -145,20 +144,15 @@ impl Sheet {
     }
 }
 
-fn steps(plan: &Plan) -> String {
+fn steps(plan: &NodePlan) -> String {
     let step = |step: &belay_plan::Step| match step.length {
         Some(length) => format!("{} {}", step.kind, planned_duration(length)).replace(' ', "\u{a0}"),
         None => step.kind.name().to_owned(),
     };
-    let waves = plan.waves.iter().map(|wave| {
-        let steps: Vec<String> = wave.steps.iter().map(step).collect();
-        let steps = steps.join(" · ");
-        if plan.waves.len() > 1 { format!("{} ({}): {steps}", wave.name, wave.nodes.join(", ")) } else { steps }
-    });
-    waves.collect::<Vec<_>>().join(" | ")
+    plan.steps().map(step).collect::<Vec<_>>().join(" · ")
 }
 
-fn way_back(plan: &Plan, style: Style) -> String {
+fn way_back(plan: &NodePlan, style: Style) -> String {
     let class = match plan.way_back.class {
         _ if plan.goal == Goal::Reboot => return plan.way_back.why.clone(),
         WayClass::Keep => "keep (the stopped copy is put back)",
@@ -174,7 +168,7 @@ fn way_back(plan: &Plan, style: Style) -> String {
 }
 
 /// When the run goes back by itself, and until when it can.
-fn conditions_for_going_back(plan: &Plan) -> String {
+fn conditions_for_going_back(plan: &NodePlan) -> String {
     if plan.goal.is_on_clone() {
         return "always: after the last step, or as soon as a gate says no".to_owned();
     }
@@ -188,7 +182,7 @@ fn conditions_for_going_back(plan: &Plan) -> String {
 }
 
 /// The names of the gates that the plan asks, and of those that it does not ask.
-fn gates(plan: &Plan) -> (Vec<&'static str>, Vec<&'static str>) {
+fn gates(plan: &NodePlan) -> (Vec<&'static str>, Vec<&'static str>) {
     let names = |gates_of: fn(&belay_plan::Step) -> &Vec<GateName>| {
         let is_used = |gate: &GateName| plan.steps().any(|step| gates_of(step).contains(gate));
         GateName::ALL.into_iter().filter(is_used).map(GateName::name).collect()

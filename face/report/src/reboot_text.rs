@@ -1,7 +1,7 @@
 //! What a plan and a report say of a reboot. K3s keeps its version there, and nothing goes back.
 
 use belay_engine::EndState;
-use belay_plan::{Plan, StepKind, USUAL_BOOT};
+use belay_plan::{NodePlan, StepKind, USUAL_BOOT};
 use belay_steps::Reboot;
 
 use crate::model::{Report, StepOutcome, StepReport};
@@ -10,7 +10,7 @@ use crate::verdict::cause;
 use crate::{count, names};
 
 /// When the node of this plan reboots. `None` in other plans.
-pub(crate) fn reboot_row(plan: &Plan) -> Option<(&'static str, String)> {
+pub(crate) fn reboot_row(plan: &NodePlan) -> Option<(&'static str, String)> {
     let (node, reboot) = (plan.node(), plan.host.reboot.as_ref()?);
     let when = match &reboot.asks {
         Some(why) => format!("{node}, because {why}"),
@@ -22,7 +22,7 @@ pub(crate) fn reboot_row(plan: &Plan) -> Option<(&'static str, String)> {
 }
 
 /// What the cluster loses meanwhile.
-pub(crate) fn absence_rows(plan: &Plan) -> Vec<(&'static str, String)> {
+pub(crate) fn absence_rows(plan: &NodePlan) -> Vec<(&'static str, String)> {
     let Some(absence) = plan.host.reboot.as_ref().and_then(|reboot| reboot.absence.as_ref()) else { return Vec::new() };
     let away = format!(", for the boot (about {}) and their own start", planned_duration(USUAL_BOOT));
     let lists = [

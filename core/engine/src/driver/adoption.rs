@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use belay_plan::{Plan, Step};
+use belay_plan::{NodePlan, Step};
 
 use super::{Act, Driver, Finding, Phase};
 use crate::driver::act::Circumstances;
@@ -29,7 +29,7 @@ impl Driver {
     /// not learn of a put-back and would end the run without the list of lost objects.
     pub(super) fn receive_tale(
         &mut self,
-        plan: &Plan,
+        plan: &NodePlan,
         state: &RunState,
         now: Circumstances<'_>,
         tale: Result<Option<NodeTale>, Fault>,
@@ -60,7 +60,7 @@ impl Driver {
     /// Journals what the node did alone, with the node's own proof, so that no step is taken twice. A node acts alone
     /// when a boot finishes a way back, or when its guard goes back because the coordinator was silent for longer than
     /// the lease.
-    pub(super) fn continue_adoption(&mut self, plan: &Plan, state: &RunState, now: Circumstances<'_>) -> Act {
+    pub(super) fn continue_adoption(&mut self, plan: &NodePlan, state: &RunState, now: Circumstances<'_>) -> Act {
         let Some(adoption) = &mut self.adoption else { return self.next_command(plan, state, now) };
         let tale = &adoption.tale;
         if !adoption.turns_done
@@ -107,7 +107,7 @@ impl Driver {
     /// Prepares the records for a way back that the node has gone alone.
     pub(super) fn after_finding_undo(
         &mut self,
-        plan: &Plan,
+        plan: &NodePlan,
         state: &RunState,
         now: Circumstances<'_>,
         undo: Step,

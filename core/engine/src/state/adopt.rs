@@ -1,7 +1,7 @@
 //! Takes over into the journal what the node did alone, so that no step is taken twice.
 
 use belay_facts::WayClass;
-use belay_plan::{Plan, Reached, Step, StepKind};
+use belay_plan::{NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
 use super::{RunState, StepState};
@@ -45,14 +45,14 @@ impl RunState {
     /// may have died before it could journal the turn. The caller journals it and asks again, because a second turn may
     /// follow.
     #[must_use]
-    pub fn adopted_turn(&self, plan: &Plan, tale: &NodeTale) -> Option<Event> {
+    pub fn adopted_turn(&self, plan: &NodePlan, tale: &NodeTale) -> Option<Event> {
         // A run that cannot go back continues from wherever the node is.
         let is_possible =
             |event: &Event| !matches!(event, Event::Turn { reached, .. } if !plan.can_go_back_from(*reached));
         self.turn_from_tale(plan, tale).filter(is_possible)
     }
 
-    fn turn_from_tale(&self, plan: &Plan, tale: &NodeTale) -> Option<Event> {
+    fn turn_from_tale(&self, plan: &NodePlan, tale: &NodeTale) -> Option<Event> {
         // The process that holds the node decides. Besides, such a turn cannot be journalled, so the caller would get it
         // again and again.
         if self.end.is_some() || self.superseded.is_some() {
@@ -94,7 +94,7 @@ impl RunState {
     /// The step of the way back that shows whether the node has gone back. `None` if the journal already says so.
     /// `released`: the node's guard has ended the run, so the node will take no further step for it, not even `start`.
     #[must_use]
-    pub fn undo_to_adopt(&self, plan: &Plan, released: bool) -> Option<Step> {
+    pub fn undo_to_adopt(&self, plan: &NodePlan, released: bool) -> Option<Step> {
         let (reached, _) = self.turn.as_ref()?;
         let way = plan.inverse(*reached);
         let is_open = |step: &Step| !self.is_done(&step.id);
@@ -106,7 +106,7 @@ impl RunState {
     /// The records for a way back that the node has gone alone, up to and including its undo, with the node's proof.
     /// `released`: the guard has ended the run without ever stopping K3s, so `start` counts as done, too.
     #[must_use]
-    pub fn adopted_steps(&self, plan: &Plan, undo: &Step, proof: &Value, released: bool) -> Vec<Event> {
+    pub fn adopted_steps(&self, plan: &NodePlan, undo: &Step, proof: &Value, released: bool) -> Vec<Event> {
         let Some((reached, _)) = &self.turn else { return Vec::new() };
         let way = plan.inverse(*reached);
         let done = way.iter().take_while(|step| step.id != undo.id).map(|step| (step, Value::Null));

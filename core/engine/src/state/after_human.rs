@@ -1,6 +1,6 @@
 //! What still holds when a human resumes a run that had ended.
 
-use belay_plan::{Plan, Reached, Step, StepKind};
+use belay_plan::{NodePlan, Reached, Step, StepKind};
 
 use super::{RunState, StepState};
 
@@ -8,7 +8,7 @@ impl RunState {
     /// Continues a run that had needed a human. Failed steps may be tried again, and attempts are counted anew. If a
     /// gate had said no, the human may have restarted K3s since, so `start` is taken again and reports which K3s
     /// process runs now.
-    pub(super) fn reset_after_human(&mut self, plan: &Plan) {
+    pub(super) fn reset_after_human(&mut self, plan: &NodePlan) {
         self.end = None;
         self.has_left_turn = self.has_begun_turn(plan.node());
         // The end had disarmed the guard, so it must be armed again before K3s is stopped. Later in the run

@@ -1,6 +1,6 @@
 //! The way back: which steps are taken again, and when the stopped copy is put back after the binary alone did not help.
 
-use belay_plan::{Plan, Reached, Step, StepKind};
+use belay_plan::{NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
 use super::{RunState, StepState};
@@ -8,14 +8,14 @@ use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, TurnCause};
 
 impl RunState {
     /// Turns a run on a clone back after its last step.
-    pub(super) fn turn_as_planned(&self, plan: &Plan) -> Command {
+    pub(super) fn turn_as_planned(&self, plan: &NodePlan) -> Command {
         let cause = TurnCause { step: None, asked: true, why: "the way back is tried too".to_owned(), fault: None };
         Command::Turn { reached: self.reached(plan), cause }
     }
 
     /// Goes back to earlier steps after a fault of the kind `Stale`. K3s ran when it should not have, because of a boot
     /// or an administrator, so what these steps saw is no longer true.
-    pub(super) fn rewind(&mut self, plan: &Plan, step: &str, fault: &Fault) {
+    pub(super) fn rewind(&mut self, plan: &NodePlan, step: &str, fault: &Fault) {
         use StepKind::{Hold, Keep, PutBack, Restore, Stop, Swap, SwapBack};
         let back = self.turn.as_ref().map(|(reached, _)| plan.inverse(*reached)).unwrap_or_default();
         let ways = [plan.steps().cloned().collect(), back];
@@ -46,7 +46,7 @@ impl RunState {
     /// Checks whether a `swap-back` reports that the new version had run, although this run never started it. A boot or
     /// an administrator may have done so. The run then counts as `Started`, so that the stopped copy can be put back next.
     /// The steps before `swap-back` count as done, because K3s is stopped.
-    pub(super) fn note_if_new_version_ran(&mut self, plan: &Plan, step: &str) {
+    pub(super) fn note_if_new_version_ran(&mut self, plan: &NodePlan, step: &str) {
         let ran = self.stored_proof(step).is_some_and(belay_steps::stored::has_new_version_run);
         let is_swap_back = || plan.any_step(step).is_some_and(|step| step.kind == StepKind::SwapBack);
         let Some((reached @ Reached::Stopped, _)) = &mut self.turn else { return };
@@ -62,7 +62,7 @@ impl RunState {
 
     /// What follows a failed step of the way back: another attempt if that can help, otherwise the second way back if
     /// there is one, otherwise a human.
-    pub(super) fn failed_back(&self, plan: &Plan, step: Step, fault: &Fault) -> Command {
+    pub(super) fn failed_back(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
         let why = format!("{}: {}", step.id, fault.message);
         let again = fault.kind.is_worth_retrying() && self.tries(&step.id) < MAX_TRIES;
         // A gate that says no has evidence. If there is a second way back, asking again would only prolong the outage.
@@ -79,7 +79,7 @@ impl RunState {
     /// `release` failed, because that may already have removed the copy.
     pub(super) fn turn_to_stopped_copy(
         &self,
-        plan: &Plan,
+        plan: &NodePlan,
         step: &Step,
         why: &str,
         fault: Option<&Fault>,

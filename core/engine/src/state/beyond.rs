@@ -1,7 +1,7 @@
 //! Runs in which a later version has written something unknown (ADR 0022). This version can tell whether such a run has
 //! ended, but never continues it.
 
-use belay_plan::Plan;
+use belay_plan::NodePlan;
 
 use super::RunState;
 use crate::{Event, Record};
@@ -21,7 +21,7 @@ impl RunState {
 
     /// Whether a record does not change the state of the steps. It may only inform, or it may follow something unknown,
     /// after which only the end of the run matters.
-    pub(super) fn skips_record(&mut self, plan: &Plan, record: &Record) -> bool {
+    pub(super) fn skips_record(&mut self, plan: &NodePlan, record: &Record) -> bool {
         let unknown = match &record.event {
             Event::Unknown(unknown) => match unknown.needed_to_continue() {
                 None => return true,

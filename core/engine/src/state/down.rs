@@ -1,13 +1,13 @@
 //! Whether K3s may be down because of this run.
 
-use belay_plan::{Plan, Step, StepKind};
+use belay_plan::{NodePlan, Step, StepKind};
 
 use super::{RunState, StepState};
 
 impl RunState {
     /// Whether the way forward has yet to stop K3s, for the first time or again after a boot.
     #[must_use]
-    pub fn has_stop_ahead(&self, plan: &Plan) -> bool {
+    pub fn has_stop_ahead(&self, plan: &NodePlan) -> bool {
         let is_ahead = |step: &Step| match step.kind {
             StepKind::Stop => !self.is_done(&step.id),
             StepKind::Reboot => !self.has_begun(&step.id),
@@ -19,7 +19,7 @@ impl RunState {
     /// Whether K3s may be down because of this run: from the beginning of a `stop` until the proof of a `start`. In
     /// this time Belay does not halt, not even if it cannot write its journal.
     #[must_use]
-    pub fn may_be_down(&self, plan: &Plan) -> bool {
+    pub fn may_be_down(&self, plan: &NodePlan) -> bool {
         if self.end.is_some() {
             return false;
         }

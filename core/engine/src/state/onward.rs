@@ -2,7 +2,7 @@
 //! moved on, or because the node has rebooted.
 
 use belay_facts::WayClass;
-use belay_plan::{Goal, Plan, Step, StepKind};
+use belay_plan::{Goal, NodePlan, Step, StepKind};
 
 use super::RunState;
 use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES};
@@ -10,7 +10,7 @@ use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES};
 impl RunState {
     /// What follows a failed step: another attempt if that can help, otherwise a human. If a gate said no, K3s stays
     /// up, because even so it is better than a server that cannot start.
-    pub(super) fn failed_onward(&self, plan: &Plan, step: Step, fault: &Fault) -> Command {
+    pub(super) fn failed_onward(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
         let is_gate = matches!(step.kind, StepKind::Gate | StepKind::Soak);
         if fault.kind.is_worth_retrying()
             && fault.kind != FaultKind::GateNo

@@ -1,7 +1,7 @@
 //! How far a run has gone on its node.
 
 use belay_facts::{Mutant, mutated};
-use belay_plan::{Plan, Reached, Step, StepKind};
+use belay_plan::{NodePlan, Reached, Step, StepKind};
 
 use super::{RunState, StepState};
 use crate::FaultKind;
@@ -9,7 +9,7 @@ use crate::cluster::{FIRST_OF_TURN, GIVE_UP_DATA};
 
 impl RunState {
     /// Whether this run may hold the node: `fence` was begun, and the node did not refuse it because of another run.
-    pub(super) fn took_the_node(&self, plan: &Plan) -> bool {
+    pub(super) fn took_the_node(&self, plan: &NodePlan) -> bool {
         plan.steps().filter(|step| step.kind == StepKind::Fence).any(|step| match self.step(&step.id) {
             StepState::Pending => self.begun.contains(&step.id),
             StepState::Failed { fault } => fault.kind != FaultKind::Refused,
@@ -32,12 +32,12 @@ impl RunState {
 
     /// Whether the node may have rebooted for this run.
     #[must_use]
-    pub fn has_begun_reboot(&self, plan: &Plan) -> bool {
+    pub fn has_begun_reboot(&self, plan: &NodePlan) -> bool {
         plan.steps().any(|step| step.kind == StepKind::Reboot && self.begun.contains(&step.id))
     }
 
     /// A reboot that was refused has left the node alone, so the run can still end without it.
-    pub(super) fn forget_refused_reboot(&mut self, plan: &Plan, id: &str) {
+    pub(super) fn forget_refused_reboot(&mut self, plan: &NodePlan, id: &str) {
         let is_refused = matches!(self.step(id), StepState::Failed { fault } if fault.kind == FaultKind::Refused);
         if is_refused && plan.steps().any(|step| step.id == id && step.kind == StepKind::Reboot) {
             self.begun.remove(id);
@@ -46,7 +46,7 @@ impl RunState {
 
     /// How far the run has gone forward. A step counts as soon as it was begun, because it may have had its effect.
     #[must_use]
-    pub fn reached(&self, plan: &Plan) -> Reached {
+    pub fn reached(&self, plan: &NodePlan) -> Reached {
         let is_done = |step: &Step| matches!(self.step(&step.id), StepState::Done { .. });
         let begun = |kind| {
             let counts = |step: &Step| {

@@ -9,7 +9,7 @@ use belay_engine::{
 };
 use belay_facts::{CopyKind, DatastoreKind, Facts, NodeRole, Span};
 use belay_plan::{
-    Artifact, BinaryRestoreRequest, ClusterPlan, ClusterRequest, Plan, PlanRequest, RebootRequest, RestoreRequest,
+    Artifact, BinaryRestoreRequest, ClusterRequest, NodePlan, Plan, PlanRequest, RebootRequest, RestoreRequest,
     RestoreSource, Server, StepKind, Together, WayClass, binary_restore_plan, plan_cluster, plan_reboot, plan_rollback,
     plan_whole_restore, restore_plan,
 };
@@ -32,7 +32,7 @@ fn facts_with(agents: &[&str]) -> Facts {
 }
 
 /// A rollback of all nodes to an earlier version.
-fn made_back() -> ClusterPlan {
+fn made_back() -> Plan {
     let (facts, date) = (facts_with(&AGENTS), "2026-11-24".parse().unwrap());
     let RestoreRequest { to, source, soak, .. } = restore_request(None);
     let of_agent = |name: &&str| {
@@ -44,11 +44,11 @@ fn made_back() -> ClusterPlan {
     plan_rollback(vec![Server { name: "n1".into(), ssh: None }], vec![server], agents, AT_ONCE, date).unwrap()
 }
 
-fn made() -> ClusterPlan {
+fn made() -> Plan {
     made_for(&facts_with(&AGENTS))
 }
 
-fn made_for(facts: &Facts) -> ClusterPlan {
+fn made_for(facts: &Facts) -> Plan {
     let artifact = Artifact {
         name: "k3s".into(),
         arch: "amd64".into(),
@@ -76,7 +76,7 @@ fn made_for(facts: &Facts) -> ClusterPlan {
     plan_cluster(facts, &[], &request).unwrap()
 }
 
-fn made_reboot() -> ClusterPlan {
+fn made_reboot() -> Plan {
     let request = RebootRequest {
         survey: belay_plan::RebootSurvey::default(),
         all: true,
@@ -93,7 +93,7 @@ fn made_reboot() -> ClusterPlan {
 }
 
 /// Restores three servers at the same time, and an agent after them.
-fn made_together() -> ClusterPlan {
+fn made_together() -> Plan {
     let (facts, date) = (facts_with(&AGENTS), "2026-11-24".parse().unwrap());
     let names = ["n1", "n2", "n3"];
     let servers: Vec<Server> = names.iter().map(|name| Server { name: (*name).into(), ssh: None }).collect();
@@ -115,7 +115,7 @@ fn made_together() -> ClusterPlan {
     let agents = AGENTS.iter().take(1).map(|name| of_agent(name).unwrap()).collect();
     let plan = plan_whole_restore(servers, names.iter().map(of_server).collect(), agents, Vec::new(), date).unwrap();
     assert_eq!(plan.lint(), []);
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     plan
 }
 
@@ -147,7 +147,7 @@ fn restore_request(together: Option<Together>) -> RestoreRequest {
 
 /// The run of one node, with a host that does nothing but answer.
 struct NodeRun {
-    plan: Plan,
+    plan: NodePlan,
     driver: Driver,
     answer: Answer,
     is_down: bool,
@@ -212,11 +212,11 @@ impl NodeRun {
 }
 
 /// Plays one run. Each number chooses a node, and whether its next step fails.
-fn play(plan: &ClusterPlan, choices: &[u8]) -> (NodeStates, ClusterEnd) {
+fn play(plan: &Plan, choices: &[u8]) -> (NodeStates, ClusterEnd) {
     play_and_watch(plan, choices, |_| {})
 }
 
-fn play_and_watch(plan: &ClusterPlan, choices: &[u8], mut watch: impl FnMut(&NodeStates)) -> (NodeStates, ClusterEnd) {
+fn play_and_watch(plan: &Plan, choices: &[u8], mut watch: impl FnMut(&NodeStates)) -> (NodeStates, ClusterEnd) {
     let mut runs: Vec<NodeRun> = Vec::new();
     let mut states = NodeStates::new();
     for node in &plan.nodes {
@@ -283,7 +283,7 @@ fn play_and_watch(plan: &ClusterPlan, choices: &[u8], mut watch: impl FnMut(&Nod
         }
         if taken == Some(StepKind::Restore) {
             let servers = plan.nodes.iter().filter(|plan| plan.is_restored_together());
-            let stopped = |other: &Plan| states[other.node()].is_done(&format!("{}.stop", other.node()));
+            let stopped = |other: &NodePlan| states[other.node()].is_done(&format!("{}.stop", other.node()));
             assert!(servers.into_iter().all(stopped), "{node} gives up its data while another server still serves");
         }
         let down = runs.iter().filter(|run| run.is_down).count();

@@ -3,18 +3,18 @@
 use crate::model;
 
 use belay_engine::{Event, NodeTale, ProbeState, Record, RunState, TurnCause};
-use belay_plan::{Plan, Reached, StepKind, WayClass};
+use belay_plan::{NodePlan, Reached, StepKind, WayClass};
 use model::{binary, made};
 use serde_json::json;
 
 /// A run that was left after the step `last` was begun.
 struct OpenRun<'a> {
-    plan: &'a Plan,
+    plan: &'a NodePlan,
     state: RunState,
 }
 
 impl<'a> OpenRun<'a> {
-    fn new(plan: &'a Plan, last: StepKind) -> Self {
+    fn new(plan: &'a NodePlan, last: StepKind) -> Self {
         let mut run = Self { plan, state: RunState::default() };
         let (from, to) = (plan.from.clone(), plan.to.clone());
         run.record(Event::Open { plan: plan.digest, from, to, by: "t".into(), belay: "0".into() });

@@ -2,7 +2,7 @@ use belay_facts::{NodeFacts, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::planner::Measures;
-use crate::{MeasuredRun, Plan, StepKind};
+use crate::{MeasuredRun, NodePlan, StepKind};
 
 /// How long the API will be away, how long the run will take, and how Belay knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ impl Range {
 const ELSEWHERE: &str = "7.58 s (median of 5, K3s 1.35.4 to 1.35.12, SQLite, 2 processors; docs/performance.md)";
 
 impl Expected {
-    pub(super) fn of(node: &NodeFacts, plan: Option<&Plan>, measured: &[MeasuredRun]) -> Self {
+    pub(super) fn of(node: &NodeFacts, plan: Option<&NodePlan>, measured: &[MeasuredRun]) -> Self {
         let soak = plan.and_then(|plan| plan.steps().find(|step| step.kind == StepKind::Soak)?.length);
         let gaps = Range::of_all(measured.iter().map(|run| run.api_gap));
         let durations = Range::of_all(measured.iter().map(|run| run.duration));

@@ -1,7 +1,7 @@
 //! What a reboot takes away from the cluster.
 
 use belay_facts::{DisruptionBudget, NodePod, NodePods, Span, Surroundings};
-use belay_plan::{ClusterPlan, RebootRequest, RebootSurvey, plan_reboot};
+use belay_plan::{Plan, RebootRequest, RebootSurvey, plan_reboot};
 use serde_json::json;
 
 use crate::given::cluster::{OLD, database_and_backup, facts};
@@ -88,7 +88,7 @@ fn the_plan_names_what_is_away_what_ends_and_what_is_mounted() {
     let facts = facts(3, OLD);
     let survey = survey(vec![player(), pod("Job import", &[]), pod("DaemonSet logs", &[])]);
     let plan = plan_reboot(&facts, &RebootRequest { survey, ..request(&facts, true, false) }, None).unwrap();
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     assert_eq!(
         json!(plan.node("a1").unwrap().host.reboot.as_ref().unwrap().absence),
         json!({ "away": ["StatefulSet shop/player"], "ended-jobs": ["Job shop/import"],

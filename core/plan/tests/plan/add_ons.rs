@@ -3,7 +3,7 @@
 use crate::given;
 
 use belay_facts::{Chart, ChartValues, ConfigKey, Facts, Workload};
-use belay_plan::{AddOns, ClusterPlan, GateName, Plan, SpareDns, StepKind, plan_cluster};
+use belay_plan::{AddOns, GateName, NodePlan, Plan, SpareDns, StepKind, plan_cluster};
 
 const LIST: [&str; 7] = [
     "docker.io/rancher/klipper-helm:v2",
@@ -110,7 +110,7 @@ fn every_node_has_its_images_before_anything_is_asked_and_the_soak_of_a_server_j
     let (facts, mut request) = (given::facts(1), given::request());
     request.each.add_ons = [("n1".to_owned(), add_ons(&facts, 0)), ("a1".to_owned(), add_ons(&facts, 1))].into();
     let plan = plan_cluster(&facts, &[], &request).unwrap();
-    let kinds = |plan: &Plan| -> Vec<StepKind> {
+    let kinds = |plan: &NodePlan| -> Vec<StepKind> {
         plan.steps()
             .map(|step| step.kind)
             .filter(|it| [Fence, Stage, Images, Baseline, SparePods, ArmGuard].contains(it))
@@ -118,9 +118,9 @@ fn every_node_has_its_images_before_anything_is_asked_and_the_soak_of_a_server_j
     };
     assert_eq!(kinds(&plan.nodes[0]), [Fence, Stage, Images, Baseline, SparePods, ArmGuard]);
     assert_eq!(kinds(&plan.nodes[1]), [Fence, Stage, Images, Baseline, ArmGuard]);
-    let asking = plan.nodes.iter().flat_map(Plan::steps).filter(|step| step.gates.contains(&GateName::AddOns));
+    let asking = plan.nodes.iter().flat_map(NodePlan::steps).filter(|step| step.gates.contains(&GateName::AddOns));
     assert_eq!(asking.map(|step| step.id.as_str()).collect::<Vec<_>>(), ["n1.soak"]);
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
 }
 
 #[test]

@@ -3,12 +3,10 @@
 use crate::given;
 
 use belay_facts::{Digest, NodeRole};
-use belay_plan::{
-    Artifact, ClusterLint, ClusterPlan, PlanError, Reached, Refusal, StepKind, WayClass, plan, plan_cluster,
-};
+use belay_plan::{Artifact, ClusterLint, Plan, PlanError, Reached, Refusal, StepKind, WayClass, plan, plan_cluster};
 use given::{facts, request};
 
-fn order(plan: &ClusterPlan) -> Vec<(&str, Vec<&str>, usize)> {
+fn order(plan: &Plan) -> Vec<(&str, Vec<&str>, usize)> {
     let groups = plan.order.iter();
     groups.map(|group| (group.name.as_str(), group.nodes.iter().map(String::as_str).collect(), group.at_once)).collect()
 }
@@ -39,9 +37,9 @@ fn an_agent_gets_its_old_binary_back_and_has_no_backup() {
 fn the_file_is_read_back_and_an_edit_is_noticed() {
     let plan = plan_cluster(&facts(2), &[], &request()).unwrap();
     let yaml = plan.to_yaml().unwrap();
-    assert_eq!(ClusterPlan::from_yaml(&yaml).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&yaml).unwrap(), plan);
     let edited = yaml.replace("root@a2", "root@a9");
-    assert!(matches!(ClusterPlan::from_yaml(&edited), Err(PlanError::Edited { .. })), "another machine");
+    assert!(matches!(Plan::from_yaml(&edited), Err(PlanError::Edited { .. })), "another machine");
 }
 
 #[test]
@@ -56,7 +54,7 @@ fn an_encrypted_plan_is_another_valid_plan() {
             ["age1key"],
             "agents have no backup"
         );
-        assert_eq!(ClusterPlan::from_yaml(&encrypted.to_yaml().unwrap()).unwrap(), encrypted);
+        assert_eq!(Plan::from_yaml(&encrypted.to_yaml().unwrap()).unwrap(), encrypted);
     }
 }
 
@@ -66,7 +64,7 @@ fn one_node_has_the_file_of_a_plan_of_one_node() {
     let one = plan(&facts, &[], &request.each).unwrap().to_yaml().unwrap();
     let cluster = plan_cluster(&facts, &[], &request).unwrap();
     assert_eq!(cluster.to_yaml().unwrap(), one);
-    assert_eq!(ClusterPlan::from_yaml(&one).unwrap(), cluster);
+    assert_eq!(Plan::from_yaml(&one).unwrap(), cluster);
 }
 
 #[test]

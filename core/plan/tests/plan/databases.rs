@@ -1,15 +1,15 @@
 //! Tests the plans for servers on an external database.
 
 use belay_facts::{DatastoreKind, ExternalFacts, Span};
-use belay_plan::{ClusterPlan, Plan, Refusal, StepKind, WayClass, plan_cluster};
+use belay_plan::{NodePlan, Plan, Refusal, StepKind, WayClass, plan_cluster};
 
 use crate::given::cluster::{OLD, backup, database_and_backup, facts, on_database, upgrade_request};
 
-fn has(plan: &Plan, kind: StepKind) -> bool {
+fn has(plan: &NodePlan, kind: StepKind) -> bool {
     plan.steps().any(|step| step.kind == kind)
 }
 
-fn upgrade(servers: usize) -> ClusterPlan {
+fn upgrade(servers: usize) -> Plan {
     plan_cluster(&on_database(facts(servers, OLD)), &[], &upgrade_request(true)).unwrap()
 }
 
@@ -18,7 +18,7 @@ fn each_server_has_a_backup_and_goes_back_by_its_binary() {
     for servers in [1, 2] {
         let plan = upgrade(servers);
         assert_eq!(plan.lint(), vec![]);
-        assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+        assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
         for server in &plan.nodes[..servers] {
             assert_eq!((server.way_back.class, &server.way_back.point_of_no_return), (WayClass::External, &None));
             assert!(has(server, StepKind::ProveBackup) && !has(server, StepKind::Keep));
@@ -34,7 +34,7 @@ fn one_server_exchanges_the_rows_and_all_are_held_down() {
     let members = back.adopt_earlier_nodes(&backup, &[]).unwrap();
     let plan = back.plan_servers(&backup, &members, Vec::new()).unwrap();
     assert_eq!(plan.lint(), vec![]);
-    let with = |kind| plan.nodes.iter().filter(|node| has(node, kind)).map(Plan::node).collect::<Vec<_>>();
+    let with = |kind| plan.nodes.iter().filter(|node| has(node, kind)).map(NodePlan::node).collect::<Vec<_>>();
     assert_eq!((with(StepKind::ExchangeRows), with(StepKind::Hold)), (vec!["n1"], vec!["n1", "n2"]));
     assert_eq!(plan.nodes[0].way_back.point_of_no_return.as_deref(), Some("exchange-rows"));
 }

@@ -1,11 +1,11 @@
 //! Tests the plans that take a cluster back, and each reason to refuse one.
 
 use belay_facts::{DatastoreKind, Facts};
-use belay_plan::{ClusterPlan, GoingBack, Plan, Refusal, StepKind, nodes_to_roll_back};
+use belay_plan::{GoingBack, NodePlan, Plan, Refusal, StepKind, nodes_to_roll_back};
 
 use crate::given::cluster::{AGENTS, NEW, OLD, REVISIONS, backup, facts, going_back, upgrade};
 
-fn order(plan: &ClusterPlan) -> Vec<&str> {
+fn order(plan: &Plan) -> Vec<&str> {
     plan.order.iter().flat_map(|group| &group.nodes).map(String::as_str).collect()
 }
 
@@ -13,13 +13,13 @@ fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-fn roll_back(run: &ClusterPlan, now: &Facts, without: &[&str]) -> Result<Vec<String>, Refusal> {
-    let committed: Vec<&Plan> = run.nodes.iter().collect();
+fn roll_back(run: &Plan, now: &Facts, without: &[&str]) -> Result<Vec<String>, Refusal> {
+    let committed: Vec<&NodePlan> = run.nodes.iter().collect();
     nodes_to_roll_back(&committed, Some(&facts(3, OLD)), now, &names(without)).map(|nodes| names(&nodes))
 }
 
 /// The restore of three servers, after `change`.
-fn restore(change: impl FnOnce(&mut GoingBack), without: &[&str]) -> Result<(ClusterPlan, GoingBack), Refusal> {
+fn restore(change: impl FnOnce(&mut GoingBack), without: &[&str]) -> Result<(Plan, GoingBack), Refusal> {
     let mut back = going_back(3, &AGENTS);
     change(&mut back);
     let members = back.adopt_earlier_nodes(&backup(3), &names(without))?;
@@ -104,13 +104,13 @@ fn the_backup_of_the_present_and_the_copies_are_steps_of_a_restore() {
         ("/backups/r1-of-n1/files/k3s", Some(("n1".into(), "r1".into())))
     );
     assert_eq!(source.together.unwrap().revision, REVISIONS.0 + 1_000_000);
-    assert_eq!((ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), back.warnings), (plan, vec![]));
+    assert_eq!((Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), back.warnings), (plan, vec![]));
 }
 
 #[test]
 fn a_cluster_that_does_not_serve_is_restored_without_a_backup_and_says_so() {
     let (plan, back) = restore(|back| back.facts.cluster = None, &["n3"]).unwrap();
-    assert!(plan.nodes.iter().flat_map(Plan::steps).all(|step| step.kind != StepKind::Backup));
+    assert!(plan.nodes.iter().flat_map(NodePlan::steps).all(|step| step.kind != StepKind::Backup));
     assert!(back.warnings[0].starts_with("n3 will not take part") && back.warnings[1].contains("cannot back it up"));
 }
 

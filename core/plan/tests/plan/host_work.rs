@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Digest, DisruptionBudget, Facts, HookFacts, NodePod, NodePods, Span};
-use belay_plan::{ClusterPlan, DrainRequest, PlanError, StorageKind};
+use belay_plan::{DrainRequest, Plan, PlanError, StorageKind};
 use serde_json::{Value, json};
 
 use crate::given::cluster::{OLD, facts, upgrade};
 
-fn planned(facts: &Facts, drain: Option<&DrainRequest>) -> ClusterPlan {
+fn planned(facts: &Facts, drain: Option<&DrainRequest>) -> Plan {
     let plan = upgrade(3, false).with_host_work(facts, drain, "2026-11-23".parse().unwrap()).unwrap();
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     plan
 }
 
-fn steps(plan: &ClusterPlan, node: &str) -> String {
+fn steps(plan: &Plan, node: &str) -> String {
     plan.node(node).unwrap().steps().map(|step| step.kind.name()).collect::<Vec<_>>().join(" ")
 }
 

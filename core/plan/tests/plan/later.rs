@@ -2,10 +2,10 @@
 
 use belay_checks::Finding;
 use belay_facts::{Digest, Facts, Span};
-use belay_plan::{Plan, PlanError, PlanRequest, StepKind, WayClass, plan};
+use belay_plan::{NodePlan, PlanError, PlanRequest, StepKind, WayClass, plan};
 use serde_json::{Value, json};
 
-fn made() -> Plan {
+fn made() -> NodePlan {
     let base: Value = serde_json::from_str(include_str!("../../../checks/fixtures/base.json")).unwrap();
     let facts = Facts::from_json(&base["facts"].to_string()).unwrap();
     let request = PlanRequest {
@@ -47,10 +47,10 @@ fn plan_of_later_version(change: impl FnOnce(&mut Value)) -> String {
 
 /// The error that names what this version does not know.
 fn refusal(text: &str) -> String {
-    for read in [Plan::from_yaml(text), Plan::from_run_yaml(text)] {
+    for read in [NodePlan::from_yaml(text), NodePlan::from_run_yaml(text)] {
         assert!(matches!(read, Err(PlanError::LaterVersion(_))), "{read:?}");
     }
-    Plan::from_yaml(text).unwrap_err().to_string()
+    NodePlan::from_yaml(text).unwrap_err().to_string()
 }
 
 #[test]
@@ -61,13 +61,13 @@ fn unknown_parts_are_named_and_the_others_are_read() {
         plan["waves"][0]["steps"][11]["gates"].as_array_mut().unwrap().push(json!("ingress"));
         plan["pause-between"] = json!("5s");
     });
-    let outline = Plan::outline(&text).unwrap();
+    let outline = NodePlan::outline(&text).unwrap();
     let known = outline.plan.unwrap();
     assert_eq!(
         outline.unknown,
         ["the step n1.defrag", "the gate ingress of the step n1.gate", "the field `pause-between`"]
     );
-    assert_eq!(known.waves[0].steps, made().waves[0].steps);
+    assert_eq!(known.work.steps, made().work.steps);
     assert_eq!((&known.from, &known.to, &known.cluster), (&made().from, &made().to, &made().cluster));
     let error = refusal(&text);
     assert!(
@@ -80,24 +80,24 @@ fn unknown_parts_are_named_and_the_others_are_read() {
 #[test]
 fn a_plan_with_an_unknown_goal_is_not_read_at_all() {
     let text = plan_of_later_version(|plan| plan["goal"] = json!("move"));
-    assert_eq!(Plan::outline(&text).unwrap().plan, None);
+    assert_eq!(NodePlan::outline(&text).unwrap().plan, None);
     assert!(refusal(&text).contains("the goal move"));
 }
 
 /// This also shows that the digest of the text and that of the plan are the same.
 #[test]
 fn a_known_plan_has_nothing_unknown() {
-    let outline = Plan::outline(&plan_of_later_version(|_| {})).unwrap();
+    let outline = NodePlan::outline(&plan_of_later_version(|_| {})).unwrap();
     assert_eq!((outline.plan, outline.unknown.as_slice()), (Some(made()), [].as_slice()));
 }
 
 #[test]
 fn an_edited_plan_is_not_mistaken_for_a_later_one() {
     let text = made().to_yaml().unwrap();
-    assert!(matches!(Plan::outline(&format!("{text}pause-between: 5s\n")), Err(PlanError::Yaml(_))));
+    assert!(matches!(NodePlan::outline(&format!("{text}pause-between: 5s\n")), Err(PlanError::Yaml(_))));
     let unknown = text.replacen(&format!("kind: {}", StepKind::Keep), "kind: juggle", 1);
     assert_ne!(unknown, text);
-    assert!(matches!(Plan::outline(&unknown), Err(PlanError::Yaml(_))));
+    assert!(matches!(NodePlan::outline(&unknown), Err(PlanError::Yaml(_))));
     let edited = plan_of_later_version(|plan| plan["pause-between"] = json!("5s")).replacen("5s", "6s", 1);
-    assert!(Plan::outline(&edited).is_err());
+    assert!(NodePlan::outline(&edited).is_err());
 }

@@ -3,7 +3,7 @@
 use belay_checks::{Finding, Severity, Verdict};
 use belay_facts::{ConfigKey, DatastoreKind, Digest, Facts, Span};
 use belay_plan::{
-    Artifact, BackupRequest, GateName, Goal, Lint, Part, Plan, PlanError, PlanRequest, Reached, Refusal, StepKind,
+    Artifact, BackupRequest, GateName, Goal, Lint, NodePlan, Part, PlanError, PlanRequest, Reached, Refusal, StepKind,
     WayClass, backup_plan, plan,
 };
 use proptest::prelude::*;
@@ -38,7 +38,7 @@ fn request() -> PlanRequest {
     }
 }
 
-fn made() -> Plan {
+fn made() -> NodePlan {
     plan(&facts(), &[], &request()).unwrap()
 }
 
@@ -57,7 +57,7 @@ fn the_posture_is_asked_on_the_way_forward_and_on_no_way_back() {
 
 #[test]
 fn only_the_soak_asks_for_charts_and_only_if_the_user_did_not_accept_that_they_fail() {
-    let steps_with_charts = |plan: &Plan| -> Vec<StepKind> {
+    let steps_with_charts = |plan: &NodePlan| -> Vec<StepKind> {
         plan.steps().filter(|step| step.gates.contains(&GateName::Charts)).map(|step| step.kind).collect()
     };
     assert_eq!(steps_with_charts(&made()), [StepKind::Soak]);
@@ -69,7 +69,7 @@ fn only_the_soak_asks_for_charts_and_only_if_the_user_did_not_accept_that_they_f
 fn a_plan_breaks_no_rule_and_reads_back_unchanged() {
     let plan = made();
     assert_eq!(plan.lint(), []);
-    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     assert_eq!(plan.id, format!("2026-11-23-{}", plan.digest.short(4)));
 }
 
@@ -78,19 +78,21 @@ fn an_edited_plan_is_refused() {
     let text = made().to_yaml().unwrap();
     let edited = text.replacen("60s", "1s", 1);
     assert_ne!(edited, text);
-    assert!(matches!(Plan::from_yaml(&edited), Err(PlanError::Edited { .. })));
-    assert!(matches!(Plan::from_yaml("belay: plan/v9\n"), Err(PlanError::Format(_))));
-    assert!(matches!(Plan::from_yaml("<!DOCTYPE html>"), Err(PlanError::Yaml(_))));
+    assert!(matches!(NodePlan::from_yaml(&edited), Err(PlanError::Edited { .. })));
+    assert!(matches!(NodePlan::from_yaml("belay: plan/v9\n"), Err(PlanError::Format(_))));
+    assert!(matches!(NodePlan::from_yaml("<!DOCTYPE html>"), Err(PlanError::Yaml(_))));
 }
 
 #[test]
 fn a_plan_with_a_forged_digest_must_still_keep_the_rules() {
     let mut plan = made();
-    plan.waves[0].steps.retain(|step| step.kind != StepKind::ProveBackup);
+    plan.work.steps.retain(|step| step.kind != StepKind::ProveBackup);
     plan.digest = plan.content_digest();
     plan.id = format!("2026-11-23-{}", plan.digest.short(4));
     let text = plan.to_yaml().unwrap();
-    let Err(PlanError::Lint(lints)) = Plan::from_yaml(&text) else { panic!("a plan without a receipt was accepted") };
+    let Err(PlanError::Lint(lints)) = NodePlan::from_yaml(&text) else {
+        panic!("a plan without a receipt was accepted")
+    };
     assert!(lints.iter().any(|lint| matches!(lint, Lint::Order { .. })), "{lints:?}");
 }
 
@@ -98,7 +100,7 @@ fn a_plan_with_a_forged_digest_must_still_keep_the_rules() {
 fn an_id_that_is_a_path_is_refused() {
     let mut plan = made();
     plan.id = format!("../../etc-{}", plan.digest.short(4));
-    assert!(matches!(Plan::from_yaml(&plan.to_yaml().unwrap()), Err(PlanError::Lint(_))));
+    assert!(matches!(NodePlan::from_yaml(&plan.to_yaml().unwrap()), Err(PlanError::Lint(_))));
 }
 
 #[test]
@@ -112,14 +114,14 @@ fn deadlines_depend_on_the_node() {
 }
 
 /// The file of a changed plan, with a digest that matches, as a forger would write it.
-fn with_new_digest(mut plan: Plan) -> String {
+fn with_new_digest(mut plan: NodePlan) -> String {
     plan.digest = plan.content_digest();
     plan.id = format!("2026-11-23-{}", plan.digest.short(4));
     plan.to_yaml().unwrap()
 }
 
-fn arm_guard_step(plan: &mut Plan) -> &mut belay_plan::Step {
-    plan.waves[0].steps.iter_mut().find(|step| step.kind == StepKind::ArmGuard).unwrap()
+fn arm_guard_step(plan: &mut NodePlan) -> &mut belay_plan::Step {
+    plan.work.steps.iter_mut().find(|step| step.kind == StepKind::ArmGuard).unwrap()
 }
 
 /// The guard must not act while the coordinator only waits for a step.
@@ -135,7 +137,7 @@ fn the_lease_is_longer_than_every_deadline_after_it_and_the_lint_finds_a_shorter
     assert!(plan.lint().iter().any(short), "{:?}", plan.lint());
     arm_guard_step(&mut plan).lease = None;
     assert!(plan.lint().iter().any(|lint| matches!(lint, Lint::ShortLease { .. })), "a missing lease is too short");
-    assert!(matches!(Plan::from_yaml(&with_new_digest(plan)), Err(PlanError::Lint(_))));
+    assert!(matches!(NodePlan::from_yaml(&with_new_digest(plan)), Err(PlanError::Lint(_))));
 }
 
 /// The coordinator keeps asking the node during a soak, so the lease need not cover the length of the soak.
@@ -156,11 +158,11 @@ fn the_lease_grows_with_a_long_start_but_not_with_a_long_soak() {
 #[test]
 fn a_plan_without_a_guard_is_read_for_an_existing_run_but_not_applied() {
     let mut plan = made();
-    plan.waves[0].steps.retain(|step| step.kind != StepKind::ArmGuard);
+    plan.work.steps.retain(|step| step.kind != StepKind::ArmGuard);
     let text = with_new_digest(plan);
-    let Err(PlanError::Lint(lints)) = Plan::from_yaml(&text) else { panic!("it was accepted") };
+    let Err(PlanError::Lint(lints)) = NodePlan::from_yaml(&text) else { panic!("it was accepted") };
     assert_eq!(lints, [Lint::Unguarded { node: "n1".into() }]);
-    let read = Plan::from_run_yaml(&text).unwrap();
+    let read = NodePlan::from_run_yaml(&text).unwrap();
     assert!(!text.contains("lease:") && read.to_yaml().unwrap() == text, "reading adds nothing to it");
 }
 
@@ -197,7 +199,7 @@ fn class_binary_has_a_second_way_back_with_other_step_ids() {
     use StepKind::{Gate, Keep, PutBack, Release, Start, Stop, SwapBack};
     let plan = plan(&facts(), &[], &binary()).unwrap();
     assert_eq!(plan.lint(), []);
-    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     assert!(plan.to_yaml().unwrap().contains("class: binary"));
     assert!(plan.steps().any(|step| step.kind == Keep), "the stopped copy is always made");
     let back = |reached| plan.inverse(reached).into_iter().map(|step| step.kind).collect::<Vec<_>>();
@@ -327,7 +329,7 @@ fn the_way_back_depends_on_how_far_the_run_went() {
 proptest! {
     #[test]
     fn any_text_is_refused_or_is_a_plan_with_a_valid_digest(text in "\\PC{0,200}") {
-        if let Ok(plan) = Plan::from_yaml(&text) {
+        if let Ok(plan) = NodePlan::from_yaml(&text) {
             prop_assert_eq!(plan.content_digest(), plan.digest);
         }
     }
@@ -355,7 +357,7 @@ fn backup(to: Option<&str>) -> BackupRequest {
 fn a_backup_is_booted_only_if_the_user_wants_it() {
     let plan = backup_plan(&facts(), BackupRequest { boots: true, ..backup(None) }).unwrap();
     assert_eq!(plan.lint(), []);
-    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     use StepKind::{Backup, BootBackup, Commit, Fence, ProveBackup};
     let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
     assert_eq!(kinds, [Fence, Backup, ProveBackup, BootBackup, Commit]);
@@ -368,7 +370,7 @@ fn a_backup_is_booted_only_if_the_user_wants_it() {
 fn a_backup_plan_has_the_backup_steps_of_an_upgrade_and_none_that_touches_k3s() {
     let plan = backup_plan(&facts(), backup(Some("/mnt/share"))).unwrap();
     assert_eq!(plan.lint(), []);
-    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
     use StepKind::{Backup, Commit, CopyBackup, Fence, ProveBackup, Release};
     assert_eq!(kinds, [Fence, Backup, ProveBackup, CopyBackup, Commit]);

@@ -1,7 +1,7 @@
 //! The plan of a reboot.
 
 use belay_facts::{Destination, Digest, Facts, HookFacts, Span};
-use belay_plan::{ClusterPlan, GateName, RebootRequest, Refusal, plan_reboot};
+use belay_plan::{GateName, Plan, RebootRequest, Refusal, plan_reboot};
 
 use crate::given::cluster::{NEW, OLD, facts};
 
@@ -22,13 +22,13 @@ pub fn request(facts: &Facts, all: bool, update: bool) -> RebootRequest {
     }
 }
 
-fn planned(facts: &Facts, all: bool, update: bool) -> Result<ClusterPlan, Refusal> {
+fn planned(facts: &Facts, all: bool, update: bool) -> Result<Plan, Refusal> {
     let plan = plan_reboot(facts, &request(facts, all, update), None)?;
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     Ok(plan)
 }
 
-fn steps(plan: &ClusterPlan, node: &str) -> String {
+fn steps(plan: &Plan, node: &str) -> String {
     plan.node(node).unwrap().steps().map(|step| step.kind.name()).collect::<Vec<_>>().join(" ")
 }
 

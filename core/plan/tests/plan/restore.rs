@@ -2,7 +2,7 @@
 
 use belay_facts::{CopyKind, DatastoreKind, Digest, Facts, NodeRole, Span};
 use belay_plan::{
-    BinaryRestoreRequest, ClusterLint, ClusterPlan, GateName, Goal, Lint, NodeMaterial, Plan, Reached, Refusal,
+    BinaryRestoreRequest, ClusterLint, GateName, Goal, Lint, NodeMaterial, NodePlan, Plan, Reached, Refusal,
     RestoreRequest, RestoreSource, Server, StepKind, Unread, WayClass, binary_restore_plan, plan_rollback,
     restore_plan,
 };
@@ -42,7 +42,7 @@ fn request(datastore: DatastoreKind) -> RestoreRequest {
     }
 }
 
-fn made(datastore: DatastoreKind) -> Result<Plan, Refusal> {
+fn made(datastore: DatastoreKind) -> Result<NodePlan, Refusal> {
     restore_plan(&facts(), request(datastore))
 }
 
@@ -54,7 +54,7 @@ fn a_restore_first_backs_up_the_present_state_and_can_go_back_to_it() {
     };
     let plan = made(DatastoreKind::Sqlite).unwrap();
     assert_eq!(plan.lint(), []);
-    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
     assert_eq!(
         kinds,
@@ -115,7 +115,7 @@ fn a_restore_over_an_unreadable_server_makes_no_backup_and_cannot_go_back() {
         let unread = Some(Unread { why: "the present datastore could not be read".into(), earlier_k3s: earlier_k3s() });
         let plan = restore_plan(&facts, RestoreRequest { unread, ..request(DatastoreKind::Sqlite) }).unwrap();
         assert_eq!(plan.lint(), []);
-        assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+        assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
         let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
         assert_eq!(kinds, [Fence, Stage, Rebuild, Stop, Restore, Start, Gate, Soak, Commit]);
         let back = |reached| plan.inverse(reached).iter().map(|step| step.kind).collect::<Vec<_>>();
@@ -128,7 +128,7 @@ fn a_restore_over_an_unreadable_server_makes_no_backup_and_cannot_go_back() {
     }
 }
 
-fn agent_plan(name: &str) -> Plan {
+fn agent_plan(name: &str) -> NodePlan {
     let mut facts = facts();
     let agent = &mut facts.nodes[0];
     (agent.name, agent.role, agent.datastore) = (name.into(), NodeRole::Agent, None);
@@ -143,7 +143,7 @@ fn a_rollback_takes_the_agents_back_before_their_server() {
     let of_server = made(DatastoreKind::Sqlite).unwrap();
     let plan = plan_rollback(vec![server.clone()], vec![of_server.clone()], agents(), 1, date).unwrap();
     assert_eq!(plan.lint(), []);
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
     let order: Vec<&str> = plan.order.iter().map(|group| group.name.as_str()).collect();
     assert_eq!(order, ["canary", "agents", "server"]);
     assert_eq!(plan.nodes[0].node(), "n1", "what belongs to the whole run is kept under its server");

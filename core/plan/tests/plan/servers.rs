@@ -3,7 +3,7 @@
 use crate::given;
 
 use belay_facts::{DatastoreKind, EtcdMember, Facts, Span};
-use belay_plan::{ClusterPlan, GateName, Part, Reached, Refusal, StepKind, WayClass, plan_cluster};
+use belay_plan::{GateName, Part, Plan, Reached, Refusal, StepKind, WayClass, plan_cluster};
 use given::request;
 
 /// Servers n1 and so on, of which `leader` leads etcd, and one agent.
@@ -27,7 +27,7 @@ fn servers(count: usize, leader: &str) -> Facts {
     facts
 }
 
-fn order(plan: &ClusterPlan) -> Vec<String> {
+fn order(plan: &Plan) -> Vec<String> {
     plan.order.iter().flat_map(|group| group.nodes.clone()).collect()
 }
 
@@ -42,9 +42,9 @@ fn servers_go_one_at_a_time_and_the_leader_of_etcd_last() {
     assert_eq!((plan.order[0].name.as_str(), plan.order[0].at_once), ("servers", 1));
     assert_eq!(plan.lint(), []);
     // The run asks the server that the user named, whichever goes first.
-    assert_eq!(plan.server.as_ref().unwrap().name, "n1");
+    assert_eq!(plan.server.name, "n1");
     assert_eq!(plan.servers.iter().map(|server| server.name.as_str()).collect::<Vec<_>>(), ["n1", "n2", "n3"]);
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn two_servers_announce_an_outage_for_each() {
 fn only_the_last_server_with_an_old_etcd_has_no_way_back_after_its_start() {
     let mut request = request();
     request.each.parts = vec![new_etcd()];
-    let classes = |plan: &ClusterPlan| -> Vec<WayClass> {
+    let classes = |plan: &Plan| -> Vec<WayClass> {
         ["n2", "n3", "n1"].iter().filter_map(|node| Some(plan.node(node)?.way_back.class)).collect()
     };
     let plan = plan_cluster(&servers(3, "n1"), &[], &request).unwrap();
@@ -143,7 +143,7 @@ fn a_run_of_the_only_server_that_is_left_knows_the_others() {
     facts.nodes.iter_mut().skip(1).for_each(|node| node.binary.as_mut().unwrap().version = Some(to.clone()));
     let plan = plan_cluster(&facts, &[], &request()).unwrap();
     assert_eq!((order(&plan), plan.servers.len()), (vec!["n1".into()], 3));
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests the plans for servers with only etcd or only the control plane.
 
 use belay_facts::{ConfigKey, DatastoreKind, Facts, Span};
-use belay_plan::{ClusterPlan, GateName, Plan, WayClass, plan_cluster};
+use belay_plan::{GateName, NodePlan, Plan, WayClass, plan_cluster};
 
 use crate::given::cluster::{OLD, facts, upgrade_request};
 
@@ -22,12 +22,12 @@ fn split() -> Facts {
     facts
 }
 
-fn upgrade(moves_etcd: bool) -> ClusterPlan {
+fn upgrade(moves_etcd: bool) -> Plan {
     plan_cluster(&split(), &[], &upgrade_request(moves_etcd)).unwrap()
 }
 
-fn nodes_with(plan: &ClusterPlan, is: impl Fn(&Plan) -> bool) -> String {
-    let mut names: Vec<&str> = plan.nodes.iter().filter(|node| is(node)).map(Plan::node).collect();
+fn nodes_with(plan: &Plan, is: impl Fn(&NodePlan) -> bool) -> String {
+    let mut names: Vec<&str> = plan.nodes.iter().filter(|node| is(node)).map(NodePlan::node).collect();
     names.sort_unstable();
     names.join(" ")
 }
@@ -44,17 +44,17 @@ fn etcd_goes_first_and_its_leader_last() {
 #[test]
 fn each_server_has_only_the_gates_and_the_backup_of_its_role() {
     let plan = upgrade(false);
-    assert_eq!(nodes_with(&plan, Plan::has_api), "n1 n5");
-    assert_eq!(nodes_with(&plan, Plan::has_only_etcd), "n2 n3 n4");
-    assert_eq!(nodes_with(&plan, Plan::backs_up), "n2 n3 n4");
-    let asks_charts = |node: &Plan| node.steps().any(|step| step.gates.contains(&GateName::Charts));
+    assert_eq!(nodes_with(&plan, NodePlan::has_api), "n1 n5");
+    assert_eq!(nodes_with(&plan, NodePlan::has_only_etcd), "n2 n3 n4");
+    assert_eq!(nodes_with(&plan, NodePlan::backs_up), "n2 n3 n4");
+    let asks_charts = |node: &NodePlan| node.steps().any(|step| step.gates.contains(&GateName::Charts));
     assert!(plan.nodes.iter().filter(|node| node.has_only_etcd()).all(|node| !asks_charts(node)));
     assert_eq!(nodes_with(&plan, |node| node.expect.api_gap != Span::ZERO), "");
 }
 
 #[test]
 fn the_last_member_of_etcd_is_the_point_of_no_return() {
-    let has_no_return = |node: &Plan| node.way_back.class == WayClass::LastMember;
+    let has_no_return = |node: &NodePlan| node.way_back.class == WayClass::LastMember;
     assert_eq!(nodes_with(&upgrade(true), has_no_return), "n2");
     assert_eq!(nodes_with(&upgrade(false), has_no_return), "");
 }

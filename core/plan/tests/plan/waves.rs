@@ -1,12 +1,12 @@
 //! Tests who is a canary, what the soak of a wave asks, and which drains wait for each other.
 
 use belay_facts::{NodePod, NodePods};
-use belay_plan::{AtOnce, ClusterPlan, ClusterRequest, GateName, Moving, StepKind, plan_cluster};
+use belay_plan::{AtOnce, ClusterRequest, GateName, Moving, Plan, StepKind, plan_cluster};
 
 use crate::given::{facts, request};
 
 /// The cluster has five agents, and a4 has another system.
-fn planned(canaries: &[&str]) -> ClusterPlan {
+fn planned(canaries: &[&str]) -> Plan {
     let mut facts = facts(5);
     facts.nodes[4].os = "Alpine".into();
     let canaries = canaries.iter().map(|name| (*name).to_owned()).collect();
@@ -26,12 +26,12 @@ fn a_soak_beside_other_agents_leaves_the_whole_cluster_to_the_gate() {
     let plan = planned(&[]);
     let asks = |kind| {
         let has =
-            |node: &&belay_plan::Plan| node.steps().any(|it| it.kind == kind && it.gates.contains(&GateName::Dns));
+            |node: &&belay_plan::NodePlan| node.steps().any(|it| it.kind == kind && it.gates.contains(&GateName::Dns));
         plan.nodes.iter().filter(has).map(|node| node.node()).collect::<Vec<_>>()
     };
     assert_eq!(asks(StepKind::Soak), ["n1", "a1", "a4", "a5"]);
     assert!(["a2", "a3"].iter().all(|node| asks(StepKind::Gate).contains(node)));
-    assert_eq!(ClusterPlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
 }
 
 #[test]

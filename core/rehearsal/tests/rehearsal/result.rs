@@ -3,7 +3,7 @@
 use belay_engine::{Command, Event, Fault, FaultKind, Record, RunState};
 use belay_facts::RehearsalOutcome::{Failed, Halted, Held, NotTried};
 use belay_facts::{Digest, Facts, Rehearsal, Span};
-use belay_plan::{Artifact, Plan, RehearsalRequest, rehearsal_plan};
+use belay_plan::{Artifact, NodePlan, RehearsalRequest, rehearsal_plan};
 use belay_rehearsal::result;
 use serde_json::Value;
 
@@ -12,8 +12,8 @@ fn facts() -> Facts {
     Facts::from_json(&base["facts"].to_string()).unwrap()
 }
 
-fn plan(to: Option<&str>) -> Plan {
-    Plan::from_yaml(&rehearsal_plan(&facts(), request(to)).unwrap().0.to_yaml().unwrap()).unwrap()
+fn plan(to: Option<&str>) -> NodePlan {
+    NodePlan::from_yaml(&rehearsal_plan(&facts(), request(to)).unwrap().0.to_yaml().unwrap()).unwrap()
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn request(to: Option<&str>) -> RehearsalRequest {
 }
 
 /// Runs a plan in which the step `at` fails with a fault, or is preceded by Ctrl-C. Also returns the steps taken.
-fn run(plan: &Plan, at: &str, fault: Option<FaultKind>) -> (Rehearsal, String) {
+fn run(plan: &NodePlan, at: &str, fault: Option<FaultKind>) -> (Rehearsal, String) {
     let (facts, mut records, mut taken) = (facts(), Vec::new(), Vec::new());
     let (from, to) = (plan.from.clone(), plan.to.clone());
     let mut events = vec![Event::Open { plan: plan.digest, from, to, by: String::new(), belay: String::new() }];

@@ -1,14 +1,14 @@
 //! Makes sure that only one run at a time works on a cluster.
 
 use belay_node::Link;
-use belay_plan::Plan;
+use belay_plan::NodePlan;
 use belay_runner::{Holding, RunError};
 
 use crate::context::Context;
 use crate::error::Error;
 
 /// Fails if this machine's records have an unfinished run of the cluster.
-pub fn ensure_no_open_run_here(context: &Context, wanted: &Plan) -> Result<(), Error> {
+pub fn ensure_no_open_run_here(context: &Context, wanted: &NodePlan) -> Result<(), Error> {
     for run in context.state.runs()?.iter().filter(|run| !run.is_over()) {
         // Skip a run that cannot be read: its node knows whether it has ended, and refuses a second run.
         let Ok(story) = run.story() else { continue };

@@ -68,7 +68,7 @@ fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, Error> {
     let logs: BTreeMap<String, String> = dir.logs().unwrap_or_default().into_iter().collect();
     let log_of = |node: &str| logs.get(node).map_or("", String::as_str);
     // The plan of a later version may have something that this version does not know.
-    let Some(plan) = dir.cluster_plan().ok().filter(|plan| plan.server.is_some()) else {
+    let Some(plan) = dir.plan().ok().filter(|plan| !plan.is_single_server()) else {
         let log = log_of(&report.subject());
         return Ok(report.with_log(log));
     };
@@ -77,11 +77,7 @@ fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, Error> {
         states.insert(node.node().to_owned(), RunState::replay(node, &records).unwrap_or_default());
         nodes.push(NodeReport::from_journal(node, &records, log_of(node.node())));
     }
-    Ok(Report { ssh: plan.server.and_then(|server| server.ssh), ..report }.with_nodes(
-        nodes,
-        cluster_end(&states),
-        plan.without,
-    ))
+    Ok(Report { ssh: plan.server.ssh, ..report }.with_nodes(nodes, cluster_end(&states), plan.without))
 }
 
 /// The report of a run does without a file that is missing or damaged. It steers nothing.

@@ -64,7 +64,7 @@ fn last_good<'a>(context: &Context, copies: &'a [StoredCopy], from: &Copies) -> 
     let mut known: Vec<KnownBackup> = copies.iter().map(|copy| as_known(context, copy)).collect();
     // A copy does not know that the cluster went back to it.
     for run in context.state.runs().unwrap_or_default() {
-        let Some(source) = run.plan().ok().and_then(|plan| plan.restore) else { continue };
+        let Some(source) = run.first_node_plan().ok().and_then(|plan| plan.restore) else { continue };
         let (Ok(Some(ClusterEnd::Whole(EndState::Committed))), Ok((_, Some(at)))) = (run.end(), run.replayed()) else {
             continue;
         };
@@ -98,11 +98,11 @@ fn last_good<'a>(context: &Context, copies: &'a [StoredCopy], from: &Copies) -> 
 /// The copy of an earlier version has its cluster in its path, and its reason in the plan of its run.
 fn as_known(context: &Context, copy: &StoredCopy) -> KnownBackup {
     let origin = copy.origin.clone().unwrap_or_else(|| {
-        let plan = context.state.run(&copy.run).plan().ok();
+        let plan = context.state.run(&copy.run).first_node_plan().ok();
         let is_uid = |name: &&str| name.len() == 36 && name.matches('-').count() == 4;
         let folder = copy.path.iter().rev().take(3).filter_map(|name| name.to_str()).find(is_uid).unwrap_or_default();
         BackupOrigin {
-            reason: plan.as_ref().map_or(BackupReason::Unknown, belay_plan::Plan::backup_reason),
+            reason: plan.as_ref().map_or(BackupReason::Unknown, belay_plan::NodePlan::backup_reason),
             cluster: plan.map_or_else(|| folder.to_owned(), |plan| plan.cluster.id),
             order: copy.taken_at_unix,
             unconfirmed: false,

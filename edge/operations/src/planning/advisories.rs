@@ -17,7 +17,7 @@ pub fn count_advisories(facts: &Facts, to: Option<&K3sVersion>, knowledge: &Know
 
 /// Counts again when an upgrade has ended. `None` for any other run, and if no API has told what runs.
 pub fn count_advisories_after(context: &Context, run: &RunDir, after: &Facts) -> Option<AdvisoryBalance> {
-    let plan = run.plan().ok().filter(|plan| plan.goal == Goal::Upgrade && after.cluster.is_some())?;
+    let plan = run.first_node_plan().ok().filter(|plan| plan.goal == Goal::Upgrade && after.cluster.is_some())?;
     let (before, knowledge) = (run.facts("facts.json")?, &mut context.known().ok()?.knowledge.clone());
     learn_cached_contents(context, &before, Some(&plan.to), knowledge);
     let edge = Edge { from: running_version(&before).ok()?, to: Some(plan.to) };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 use belay_runner::{encryptor, read_recipients};
 
 use crate::context::Context;
@@ -20,7 +20,7 @@ pub fn keys_of_request(context: &Context, request: &Request) -> Result<Vec<Strin
         Request::Rollback { run, .. } | Request::Restore { run: run @ Some(_), .. } => run.as_deref(),
         _ => return Ok(Vec::new()),
     };
-    let plans = context.state.find(run).and_then(|dir| dir.cluster_plan()).map(|plan| plan.nodes).unwrap_or_default();
+    let plans = context.state.find(run).and_then(|dir| dir.plan()).map(|plan| plan.nodes).unwrap_or_default();
     Ok(plans.into_iter().map(|plan| plan.encrypt_to).find(|keys| !keys.is_empty()).unwrap_or_default())
 }
 
@@ -50,7 +50,7 @@ fn public_keys(named: &[String]) -> Result<Vec<String>, Error> {
 }
 
 /// Whoever has made a plan must not choose who can read the backup.
-pub fn ensure_encrypted_to(plan: &ClusterPlan, keys: &[String]) -> Result<(), Error> {
+pub fn ensure_encrypted_to(plan: &Plan, keys: &[String]) -> Result<(), Error> {
     if keys.is_empty() || plan.nodes.iter().all(|node| !node.backs_up() || node.encrypt_to == keys) {
         return Ok(());
     }
@@ -59,7 +59,7 @@ pub fn ensure_encrypted_to(plan: &ClusterPlan, keys: &[String]) -> Result<(), Er
 }
 
 /// `is_remote` says whether this machine reaches a node over SSH. It then keeps a copy of that node's backup in `own`.
-pub fn warn_of_clear_copies(plan: &ClusterPlan, own: &Path, is_remote: impl Fn(&str) -> bool) {
+pub fn warn_of_clear_copies(plan: &Plan, own: &Path, is_remote: impl Fn(&str) -> bool) {
     let in_clear = || plan.nodes.iter().filter(|node| node.backs_up() && node.encrypt_to.is_empty());
     let here = in_clear().any(|node| is_remote(node.node())).then(|| own.display().to_string());
     let places: Vec<String> = in_clear().find_map(|node| node.backup_to.clone()).into_iter().chain(here).collect();

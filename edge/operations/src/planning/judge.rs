@@ -65,7 +65,7 @@ fn unsupported_service(node: &NodeFacts) -> Option<Error> {
 /// The hint to use root, if facts are missing because Belay runs without it (ADR 0020). It comes before other hints,
 /// which may be unnecessary once root can read the facts.
 pub fn root_hint(facts: &Facts) -> Option<String> {
-    let lacks_root = facts.nodes.first().is_some_and(|node| node.helper.uid != 0) && !facts.unread.is_empty();
+    let lacks_root = facts.asked_node().is_some_and(|node| node.helper.uid != 0) && !facts.unread.is_empty();
     let unread = count(facts.unread.len(), "fact", "facts");
     lacks_root.then(|| format!("type the same command as root, with sudo in front: {unread} could not be read"))
 }

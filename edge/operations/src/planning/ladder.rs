@@ -38,7 +38,7 @@ pub fn ensure_can_climb(
     first: &K3sVersion,
     later: &[K3sVersion],
 ) -> Result<(), Error> {
-    let (Some(to), Some(node), count) = (later.last(), facts.nodes.first(), later.len() + 1) else { return Ok(()) };
+    let (Some(to), Some(node), count) = (later.last(), facts.asked_node(), later.len() + 1) else { return Ok(()) };
     if request.plan_file.is_some() {
         return Err(Error::usage(format!("{to} needs {count} upgrades, and a plan file has one"))
             .with_hint(format!("write the plan of the first one: belay plan --to {first} -o plan.yaml")));

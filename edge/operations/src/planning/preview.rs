@@ -2,7 +2,7 @@
 
 use belay_checks::Finding;
 use belay_facts::{Facts, K3sVersion};
-use belay_plan::{Goal, MeasuredRun, Plan, Preview, PreviewRequest};
+use belay_plan::{Goal, MeasuredRun, NodePlan, Preview, PreviewRequest};
 
 use crate::context::Context;
 use crate::error::Error;
@@ -19,10 +19,10 @@ pub fn make_preview(
     facts: &Facts,
     findings: &[Finding],
     to: &K3sVersion,
-    plan: Option<&Plan>,
+    plan: Option<&NodePlan>,
 ) -> Result<Option<Preview>, Error> {
     let knowledge = &context.known()?.knowledge;
-    let node = plan.map(Plan::node).or_else(|| Some(&facts.nodes.first()?.name));
+    let node = plan.map(NodePlan::node).or_else(|| Some(&facts.asked_node()?.name));
     let own = node.and_then(|node| facts.of_node(node));
     let facts = own.as_ref().unwrap_or(facts);
     let measured = measured_runs(context, facts);
@@ -32,12 +32,14 @@ pub fn make_preview(
 /// The upgrades of this node that were started on this machine, the latest first. Skips runs that cannot be read.
 fn measured_runs(context: &Context, facts: &Facts) -> Vec<MeasuredRun> {
     let (Some(cluster), [node]) = (&facts.cluster, facts.nodes.as_slice()) else { return Vec::new() };
-    let of_this_node = |plan: &Plan| {
-        let mut nodes = plan.waves.iter().flat_map(|wave| &wave.nodes);
-        plan.goal == Goal::Upgrade && plan.cluster.id == cluster.id && nodes.all(|name| *name == node.name)
-    };
+    let of_this_node =
+        |plan: &NodePlan| plan.goal == Goal::Upgrade && plan.cluster.id == cluster.id && plan.node() == node.name;
     let runs = context.state.runs().unwrap_or_default();
-    let runs = runs.into_iter().rev().take(MAX_SEARCHED).filter(|run| run.plan().is_ok_and(|plan| of_this_node(&plan)));
+    let runs = runs
+        .into_iter()
+        .rev()
+        .take(MAX_SEARCHED)
+        .filter(|run| run.first_node_plan().is_ok_and(|plan| of_this_node(&plan)));
     runs.filter_map(|run| belay_report::measured_run(&read_report(&run).ok()?)).take(MAX_MEASURED).collect()
 }
 

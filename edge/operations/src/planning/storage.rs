@@ -2,7 +2,7 @@
 
 use belay_engine::{ClusterEnd, EndState};
 use belay_facts::{ClusterFacts, Destination, Facts};
-use belay_plan::{ClusterPlan, StorageKind};
+use belay_plan::{Plan, StorageKind};
 use belay_runner::{Clock, add_healthy_storage};
 use jiff::SignedDuration;
 
@@ -38,7 +38,7 @@ pub async fn read_storage(
 }
 
 /// A plan from a file may be older than the storage, or than this feature.
-pub fn warn_of_unplanned_storage(plan: &ClusterPlan, facts: &Facts) {
+pub fn warn_of_unplanned_storage(plan: &Plan, facts: &Facts) {
     let is_there =
         |kind: &&StorageKind| facts.cluster.as_ref().is_some_and(|it| it.healthy_storage.contains_key(&kind.name));
     let is_planned =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_facts::Digest;
-use belay_plan::{Artifact, ClusterPlan};
+use belay_plan::{Artifact, Plan};
 use belay_runner::knowledge::TrustedKey;
 use belay_runner::vault::{Origin, Trust, Witnessed, ask_witness};
 
@@ -30,11 +30,8 @@ fn read_release_key(named: &str) -> Result<String, Error> {
 }
 
 /// Asks the witness about each binary of a plan. A plan only says what its maker has seen, and anybody can make one.
-pub async fn ask_witness_again<'a>(
-    plan: &'a ClusterPlan,
-    witness: &Origin,
-) -> Vec<(&'a Artifact, Result<Witnessed, Error>)> {
-    let archive_of = |node: &'a belay_plan::Plan| {
+pub async fn ask_witness_again<'a>(plan: &'a Plan, witness: &Origin) -> Vec<(&'a Artifact, Result<Witnessed, Error>)> {
+    let archive_of = |node: &'a belay_plan::NodePlan| {
         node.add_ons.as_ref().and_then(|it| it.archive.as_ref()).map(|it| (it.name.as_str(), it.sha256))
     };
     let of_nodes = plan

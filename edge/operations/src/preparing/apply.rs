@@ -5,7 +5,7 @@ use std::path::Path;
 
 use belay_checks::{DROPS_ACCESS_LIMIT, Policy};
 use belay_facts::Facts;
-use belay_plan::{Plan, PlanError};
+use belay_plan::{NodePlan, PlanError};
 use belay_runner::vault::{GITHUB, Origin, Release, Trust};
 
 use crate::context::{Context, today};
@@ -88,7 +88,12 @@ pub async fn prepare(
 }
 
 /// Brings the release of a plan into the cache. Wherever it comes from, it must have the digest in the reviewed plan.
-async fn fetch_again(context: &Context, mirror: Option<&Origin>, trust: &Trust, plan: &Plan) -> Result<Release, Error> {
+async fn fetch_again(
+    context: &Context,
+    mirror: Option<&Origin>,
+    trust: &Trust,
+    plan: &NodePlan,
+) -> Result<Release, Error> {
     let artifact = plan.artifacts.first().ok_or_else(|| Error::refused("the plan has no artifact"))?;
     let github = || GITHUB.parse::<Origin>().map_err(Error::internal);
     let origin = match mirror {
@@ -107,7 +112,7 @@ async fn fetch_again(context: &Context, mirror: Option<&Origin>, trust: &Trust, 
 }
 
 /// The mirror from which the plan took the release: the part of the address before `/<tag>/k3s`.
-fn mirror_of_source(source: &str, plan: &Plan) -> Option<Origin> {
+fn mirror_of_source(source: &str, plan: &NodePlan) -> Option<Origin> {
     let tag = plan.to.tag();
     let folders = [format!("/{}/", tag.replace('+', "%2B")), format!("/{tag}/")];
     let base = folders.iter().find_map(|folder| source.rfind(folder.as_str()).and_then(|at| source.get(..at)))?;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use belay_facts::{BackupReason, NodeFacts};
-use belay_plan::{BackupRequest, ClusterPlan, backup_plan};
+use belay_plan::{BackupRequest, Plan, backup_plan};
 use belay_report::size;
 
 use crate::context::{Context, today};
@@ -25,7 +25,7 @@ pub async fn prepare(
     facts.nodes.iter().filter(|_| reason == Some(BackupReason::Regular)).try_for_each(ensure_room)?;
     let plan =
         backup_plan(&facts, BackupRequest { ssh: context.node().cloned(), backup_to, boots, reason, date: today() })?;
-    Ok(Prepared::new(ClusterPlan::of_one(plan), facts))
+    Ok(Prepared::new(Plan::of_one(plan), facts))
 }
 
 /// Nobody watches a regular backup, and it must not make the kubelet evict pods, which that does below 5 % free.

@@ -1,9 +1,7 @@
 //! Plans a rehearsal or a drill, on a clone of the live server or of a backup.
 
 use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, Facts, NodeRole, Span, why_no_room};
-use belay_plan::{
-    ClusterPlan, NodeMaterial, Refusal, RehearsalRequest, earlier_node, rehearsal_plan, with_earlier_cluster,
-};
+use belay_plan::{NodeMaterial, Plan, Refusal, RehearsalRequest, earlier_node, rehearsal_plan, with_earlier_cluster};
 use belay_runner::StoredCopy;
 
 use crate::context::{Context, today};
@@ -39,7 +37,7 @@ pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Optio
     };
     let mut target = None;
     if let Some((to, source)) = wanted {
-        let arch = facts.nodes.first().map_or("", |node| node.arch.as_str());
+        let arch = facts.asked_node().map_or("", |node| node.arch.as_str());
         let binary = download_trusted(context, &to, arch, source).await?;
         add_dropped_values(&mut facts, Some(&binary)).await;
         target = Some((to, artifact(&binary)));
@@ -48,7 +46,7 @@ pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Optio
     let request =
         RehearsalRequest { target, copy, ssh: context.node().cloned(), soak, stays, own_checks, date: today() };
     let (plan, facts) = rehearsal_plan(&facts, request)?;
-    Ok(Prepared { copy: stored, ..Prepared::new(ClusterPlan::of_one(plan), facts) })
+    Ok(Prepared { copy: stored, ..Prepared::new(Plan::of_one(plan), facts) })
 }
 
 async fn read_server(context: &Context) -> Result<CloneSource, Error> {

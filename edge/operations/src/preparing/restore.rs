@@ -47,7 +47,7 @@ pub async fn prepare(
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let mut back = read_cluster(context.node(), asked, backup_directory(backup_to)?).await?;
-    if let Some(node) = back.facts.nodes.first().filter(|node| node.has_only_control_plane()) {
+    if let Some(node) = back.facts.asked_node().filter(|node| node.has_only_control_plane()) {
         return Err(Refusal::no_data(&back.facts, node).into());
     }
     let mut link = open_link(context.node()).await?;
@@ -72,7 +72,7 @@ pub async fn read_cluster(
     for node in &mut facts.nodes {
         open_link(server).await?.finish_integrity_check(node).await;
     }
-    let ssh = facts.nodes.first().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
+    let ssh = facts.asked_node().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
     let (binaries, warnings) = Default::default();
     Ok(GoingBack { facts, ssh, binaries, backup_to, soak: asked.soak, date: today(), warnings })
 }
@@ -118,7 +118,7 @@ pub async fn ensure_loss_is_confirmed(
         None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
     };
     let server =
-        back.facts.nodes.first().and_then(|node| back.ssh.get(&node.name)).filter(|_| copy.what == CopyKind::Backup);
+        back.facts.asked_node().and_then(|node| back.ssh.get(&node.name)).filter(|_| copy.what == CopyKind::Backup);
     let node = server.map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);

@@ -3,7 +3,7 @@
 
 use belay_engine::{EndState, RunState};
 use belay_facts::CopyKind;
-use belay_plan::{ClusterPlan, Goal, GoingBack, Plan, StepKind, nodes_to_roll_back};
+use belay_plan::{Goal, GoingBack, NodePlan, Plan, StepKind, nodes_to_roll_back};
 use belay_runner::{RunDir, RunError};
 
 use super::restore::{ensure_loss_is_confirmed, hint_for_other_rollback, read_cluster, read_earlier};
@@ -23,18 +23,19 @@ use crate::running::since::commit_time;
 /// that works on several clusters stays with that of its last run.
 pub fn last_to_roll_back(context: &Context) -> Option<String> {
     let last = context.state.find(None).ok()?;
-    let (cluster, runs) = (last.plan().ok()?.cluster, context.state.runs().ok()?);
+    let (cluster, runs) = (last.first_node_plan().ok()?.cluster, context.state.runs().ok()?);
     let is_passed_over = |run: &RunDir| {
         let has_ended = run
             .states()
             .is_ok_and(|states| states.values().all(|it| it.end().is_some_and(|end| end != EndState::NeedsHuman)));
         // With several nodes a rollback may ask nothing, and `upgrade || rollback` must not take back last month's upgrade.
-        let is_plain = run.cluster_plan().is_ok_and(|plan| {
-            plan.server.is_none() || plan.nodes.iter().all(|it| matches!(it.goal, Goal::Backup | Goal::Reboot))
+        let is_plain = run.plan().is_ok_and(|plan| {
+            plan.is_single_server() || plan.nodes.iter().all(|it| matches!(it.goal, Goal::Backup | Goal::Reboot))
         });
         has_ended && is_plain && matches!(commit_time(run), Ok(None))
     };
-    let mut of_cluster = runs.iter().rev().filter(|run| run.plan().is_ok_and(|plan| plan.cluster.id == cluster.id));
+    let mut of_cluster =
+        runs.iter().rev().filter(|run| run.first_node_plan().is_ok_and(|plan| plan.cluster.id == cluster.id));
     let run = of_cluster.find(|run| !is_passed_over(run))?.id();
     if run != last.id() {
         log::info!("Run {run} is meant, because the later ones have left K3s as it was.");
@@ -69,7 +70,7 @@ pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Res
     let (dir, ..) = find_run(context, run)?;
     let owed = if back { Vec::new() } else { owed_tasks(context, &dir, true)? };
     if !owed.is_empty() {
-        return Ok(Prepared::of(dir.cluster_plan()?, Begin::Close(owed)));
+        return Ok(Prepared::of(dir.plan()?, Begin::Close(owed)));
     }
     // The runner names the damage of a journal that cannot be read.
     if let Some(end) =
@@ -77,9 +78,9 @@ pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Res
     {
         return Err(RunError::Ended { run: dir.id(), state: end.name().to_owned() }.into());
     }
-    let (plan, states) = (dir.cluster_plan()?, dir.states().unwrap_or_default());
+    let (plan, states) = (dir.plan()?, dir.states().unwrap_or_default());
     if back && plan.nodes.iter().any(|node| belay_engine::must_finish(&plan, &states, node.node())) {
-        let has_database = plan.nodes.iter().flat_map(Plan::steps).any(|step| step.kind == StepKind::ExchangeRows);
+        let has_database = plan.nodes.iter().flat_map(NodePlan::steps).any(|step| step.kind == StepKind::ExchangeRows);
         let abandon =
             format!("if the database still has its earlier rows, this starts K3s on them: belay abandon {}", plan.id);
         return Err(Error::refused("a server has begun to give up its data, so this restore can only be finished")
@@ -96,12 +97,12 @@ async fn prepare_committed(
     asked: &GoBack,
     mode: Mode,
 ) -> Result<Prepared, Error> {
-    let (run, states) = (dir.cluster_plan()?, dir.states()?);
+    let (run, states) = (dir.plan()?, dir.states()?);
     let server = context.server_of(&run);
     let mut back = read_cluster(server.as_ref(), asked, None).await?;
-    let is_committed = |plan: &&Plan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
-    let committed: Vec<&Plan> = run.nodes.iter().filter(is_committed).collect();
-    if run.server.is_some() {
+    let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
+    let committed: Vec<&NodePlan> = run.nodes.iter().filter(is_committed).collect();
+    if !run.is_single_server() {
         add_nodes_of_run(&mut back, (dir, &run, &committed), asked, server.as_ref()).await?;
         let data_go_back = back.takes_data_back(&committed);
         if !data_go_back && back.binaries.is_empty() {
@@ -121,7 +122,7 @@ async fn prepare_committed(
 /// Logs in to the nodes that get only their binary back, and finds that.
 async fn add_nodes_of_run(
     back: &mut GoingBack,
-    (dir, run, committed): (&RunDir, &ClusterPlan, &[&Plan]),
+    (dir, run, committed): (&RunDir, &Plan, &[&NodePlan]),
     asked: &GoBack,
     server: Option<&belay_facts::Destination>,
 ) -> Result<(), Error> {
@@ -133,7 +134,7 @@ async fn add_nodes_of_run(
         return Ok(());
     };
     options.ensure_in_cluster(&cluster)?;
-    let known = back.facts.nodes.first().map(|node| node.name.clone()).unwrap_or_default();
+    let known = back.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
     let options = options.for_nodes(&[nodes.as_slice(), &[&known]].concat(), run, &cluster);
     back.ssh = add_other_nodes(&options, &mut back.facts, server).await?;
     add_binaries(back, &nodes, &run.id).await

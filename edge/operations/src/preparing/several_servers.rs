@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_facts::{Destination, Facts, KubeNode};
-use belay_plan::{ClusterPlan, EarlierState, GoingBack};
+use belay_plan::{EarlierState, GoingBack, Plan};
 
 use crate::error::Error;
 use crate::gathering::stored_copy::add_binaries;
@@ -17,7 +17,7 @@ pub async fn plan_servers(
     earlier: &EarlierState,
     nodes: &Nodes,
     server: Option<&Destination>,
-) -> Result<ClusterPlan, Error> {
+) -> Result<Plan, Error> {
     let options = NodeOptions::read(nodes)?;
     let nodes_in = |facts: &Facts| facts.cluster.iter().flat_map(|it| it.nodes.clone()).collect::<Vec<KubeNode>>();
     let now = nodes_in(&back.facts);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use belay_checks::{Finding, Knowledge, findings_before_download};
 use belay_facts::{Facts, NodeRole};
-use belay_plan::{ClusterPlan, ClusterRequest, PlanRequest, plan_cluster};
+use belay_plan::{ClusterRequest, Plan, PlanRequest, plan_cluster};
 use belay_runner::{add_unwatched, kured_hindrances, measured_start, survey_for_drain};
 
 use crate::context::{Context, today};
@@ -48,7 +48,7 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     add_rehearsals(&context.state, &mut facts)?;
     let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;
     let cluster = facts.cluster.as_ref().map(|cluster| cluster.id.clone()).unwrap_or_default();
-    if let Some(unit) = facts.nodes.first_mut().and_then(|node| node.unit.as_mut()) {
+    if let Some(unit) = facts.asked_node_mut().and_then(|node| node.unit.as_mut()) {
         unit.up_after = measured_start(&context.state, &cluster);
     }
     let judged = without_left_out(&facts, &options);
@@ -124,7 +124,7 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
 }
 
 /// Writes the plan to the file that the user has named.
-pub fn write_plan(asked: &Upgrade, plan: &ClusterPlan) -> Result<(), Error> {
+pub fn write_plan(asked: &Upgrade, plan: &Plan) -> Result<(), Error> {
     let Some(file) = &asked.plan_file else { return Ok(()) };
     std::fs::write(file, plan.to_yaml()?).map_err(|error| unwritable_plan(file, &error))
 }

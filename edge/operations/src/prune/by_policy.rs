@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use belay_engine::{EndState, RunState};
 use belay_facts::{BackupOrigin, BackupReason, Destination, K3sVersion, KnownBackup, Retention, choose_backups};
-use belay_plan::{Goal, Plan};
+use belay_plan::{Goal, NodePlan};
 use belay_runner::{RunDir, folder_of_copies, name_of_copy};
 use belay_steps::ProveBackup;
 
@@ -25,7 +25,7 @@ const UNUSED_DAYS: u64 = 45;
 /// A run of this machine's own cluster on one of its nodes.
 struct NodeRun {
     dir: RunDir,
-    plan: Plan,
+    plan: NodePlan,
     state: RunState,
 }
 
@@ -71,8 +71,7 @@ async fn clean_node(node: Option<&Destination>, keep: Retention) -> Result<(usiz
 /// The oldest first. A run that cannot be read is left out, so all of it stays.
 fn own_runs(context: &Context) -> Result<Vec<NodeRun>, Error> {
     let of_run = |dir: RunDir| {
-        let (plan, mut states) =
-            (dir.cluster_plan().ok().filter(|it| context.server_of(it).is_none())?, dir.states().ok()?);
+        let (plan, mut states) = (dir.plan().ok().filter(|it| context.server_of(it).is_none())?, dir.states().ok()?);
         Some(plan.nodes.into_iter().filter_map(move |plan| {
             Some(NodeRun { dir: dir.clone(), state: states.remove(plan.node()).filter(RunState::is_over)?, plan })
         }))

@@ -16,7 +16,7 @@ use crate::error::Error;
 #[must_use]
 pub fn without_left_out(facts: &Facts, options: &NodeOptions) -> Facts {
     let mut judged = facts.clone();
-    let first = facts.nodes.first().map(|node| node.name.clone());
+    let first = facts.asked_node().map(|node| node.name.clone());
     judged.nodes.retain(|node| Some(&node.name) == first.as_ref() || !options.is_left_out(&node.name));
     if let Some(cluster) = &mut judged.cluster {
         let asked = options.with_all_servers(&cluster.nodes);
@@ -35,17 +35,17 @@ pub async fn add_other_nodes(
     let nodes = || facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let asked = facts.cluster.as_ref().map_or_else(|| options.clone(), |it| options.with_all_servers(&it.nodes));
     // The server that was asked counts even if it is left out, or a single agent beside it would never be reached.
-    let is_asked = |node: &KubeNode| facts.nodes.first().is_some_and(|first| first.name == node.name);
+    let is_asked = |node: &KubeNode| facts.asked_node().is_some_and(|first| first.name == node.name);
     let others = nodes().filter(|node| is_asked(node) || !asked.is_left_out(&node.name)).count() > 1;
     let mut ssh: BTreeMap<String, Destination> =
-        facts.nodes.first().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
+        facts.asked_node().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
     // A rule refuses servers that share no datastore which Belay knows, and says why. No login would help.
     let is_alone = |node: &NodeFacts| match node.datastore.as_ref().map(DatastoreFacts::exact_kind) {
         Some(DatastoreKind::Sqlite) => true,
         Some(DatastoreKind::External) => !node.has_only_control_plane(),
         _ => false,
     };
-    let is_refused = nodes().filter(|node| node.has_api()).count() > 1 && facts.nodes.first().is_some_and(is_alone);
+    let is_refused = nodes().filter(|node| node.has_api()).count() > 1 && facts.asked_node().is_some_and(is_alone);
     if !others || is_refused {
         if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| !cluster.nodes.is_empty()) {
             options.ensure_in_cluster(&cluster.nodes)?;

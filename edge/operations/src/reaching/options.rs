@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Destination, KubeNode};
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 
 use super::inventory::Inventory;
 use crate::error::{Detail, Error};
@@ -33,7 +33,7 @@ impl NodeOptions {
     }
 
     /// The nodes of a plan, as it says that they are reached. All others are left out.
-    pub fn of_plan(plan: &ClusterPlan) -> Self {
+    pub fn of_plan(plan: &Plan) -> Self {
         let servers = plan.servers.iter().filter_map(|server| Some((server.name.to_lowercase(), server.ssh.clone()?)));
         let nodes = plan.nodes.iter().filter_map(|node| Some((node.node().to_lowercase(), node.ssh.clone()?)));
         Self { hosts: servers.chain(nodes).collect(), inventory: None, without: plan.without.iter().cloned().collect() }
@@ -41,7 +41,7 @@ impl NodeOptions {
 
     /// The same options for only these nodes of the cluster. What the options do not say about a node, the plan does.
     #[must_use]
-    pub fn for_nodes(mut self, names: &[&str], plan: &ClusterPlan, cluster: &[KubeNode]) -> Self {
+    pub fn for_nodes(mut self, names: &[&str], plan: &Plan, cluster: &[KubeNode]) -> Self {
         let wanted = |name: &str| names.iter().any(|one| one.eq_ignore_ascii_case(name));
         // The other servers are asked too.
         let is_asked = |name: &str| wanted(name) || plan.servers.iter().any(|it| it.name.eq_ignore_ascii_case(name));

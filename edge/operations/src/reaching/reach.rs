@@ -43,7 +43,7 @@ pub async fn reach_each(
     facts: &Facts,
     server: Option<&Destination>,
 ) -> Result<(Vec<ReachedNode>, Vec<Problem>), Error> {
-    let (Some(cluster), Some(known)) = (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.nodes.first())
+    let (Some(cluster), Some(known)) = (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.asked_node())
     else {
         return Err(Error::refused("Belay could not read which nodes the cluster has")
             .with_hint("see why: belay check, on a server of the cluster or with --node"));

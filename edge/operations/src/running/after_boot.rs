@@ -1,6 +1,6 @@
 //! Continues a run that has rebooted this machine.
 
-use belay_plan::Plan;
+use belay_plan::NodePlan;
 use belay_runner::{Clock, RunDir};
 
 use crate::context::Context;
@@ -15,17 +15,17 @@ pub async fn continue_after_boot(context: &Context) -> Result<Option<Exit>, Erro
     let Some(dir) = open_run(context).ok().flatten().filter(|dir| awaits_this_boot(context, dir)) else {
         return Ok(None);
     };
-    let ended = resume_run(context, &dir.cluster_plan()?, listen_for_signals(), false).await?;
+    let ended = resume_run(context, &dir.plan()?, listen_for_signals(), false).await?;
     context.screen.show_end(&ended);
     Ok(Some(ended.exit))
 }
 
 fn awaits_this_boot(context: &Context, dir: &RunDir) -> bool {
-    let (Ok(plan), Ok(states), Ok(records)) = (dir.cluster_plan(), dir.states(), dir.records_of_all()) else {
+    let (Ok(plan), Ok(states), Ok(records)) = (dir.plan(), dir.states(), dir.records_of_all()) else {
         return false;
     };
     let hosts = hosts(context, &plan);
-    let has_rebooted = |node: &Plan| {
+    let has_rebooted = |node: &NodePlan| {
         hosts.get(node.node()).is_some_and(|host| host.destination.is_none())
             && states.get(node.node()).is_some_and(|state| state.has_begun_reboot(node))
     };

@@ -2,7 +2,7 @@
 
 use belay_engine::{ClosingEvent, ClosingTask, ClusterEnd, EndState};
 use belay_journal::{Journal, JournalError};
-use belay_plan::{ClusterPlan, Goal};
+use belay_plan::{Goal, Plan};
 use belay_runner::{RunDir, RunError};
 
 use crate::context::Context;
@@ -32,12 +32,12 @@ impl ClosingJournal {
     }
 }
 
-pub fn planned_tasks(context: &Context, plan: &ClusterPlan) -> Vec<ClosingTask> {
+pub fn planned_tasks(context: &Context, plan: &Plan) -> Vec<ClosingTask> {
     ClosingTask::of_plan(plan, context.server_of(plan).is_none() && published_path().is_some())
 }
 
 /// Whoever begins or resumes a run calls this before its first step.
-pub fn record_intents(context: &Context, plan: &ClusterPlan) {
+pub fn record_intents(context: &Context, plan: &Plan) {
     let tasks = planned_tasks(context, plan);
     if !tasks.is_empty()
         && let Ok(mut journal) = ClosingJournal::open(&context.state.run(&plan.id))
@@ -56,25 +56,25 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
     }
     let (records, _) = belay_journal::read(&path).map_err(RunError::from)?;
     let events: Vec<ClosingEvent> = records.into_iter().map(|record| record.body).collect();
-    let (plan, states, mut tasks) = (dir.cluster_plan()?, dir.states()?, ClosingTask::unfinished(&events, with_failed));
+    let (plan, states, mut tasks) = (dir.plan()?, dir.states()?, ClosingTask::unfinished(&events, with_failed));
     let is_replaced = || next_change(context, &plan).is_some() && open_rollback(context, &plan).is_none();
     tasks.retain(|task| task.is_due(&plan, &states) && (*task == ClosingTask::Withdraw || !is_replaced()));
     Ok(tasks)
 }
 
 /// The rollback of this run, if it has begun and was interrupted.
-pub fn open_rollback(context: &Context, plan: &ClusterPlan) -> Option<ClusterPlan> {
-    let next = next_change(context, plan).filter(|next| matches!(next.end(), Ok(None)))?.cluster_plan().ok()?;
+pub fn open_rollback(context: &Context, plan: &Plan) -> Option<Plan> {
+    let next = next_change(context, plan).filter(|next| matches!(next.end(), Ok(None)))?.plan().ok()?;
     let is_of_task =
-        |node: &belay_plan::Plan| node.has_only_etcd() && node.restore.as_ref().is_some_and(|it| it.run == plan.id);
+        |node: &belay_plan::NodePlan| node.has_only_etcd() && node.restore.as_ref().is_some_and(|it| it.run == plan.id);
     next.nodes.iter().all(is_of_task).then_some(next)
 }
 
 /// The next upgrade, rollback or restore of the same cluster.
-fn next_change(context: &Context, plan: &ClusterPlan) -> Option<RunDir> {
+fn next_change(context: &Context, plan: &Plan) -> Option<RunDir> {
     let mut later = context.state.runs().ok()?.into_iter().skip_while(|run| run.id() != plan.id).skip(1);
     later.find(|run| {
-        run.plan().is_ok_and(|it| {
+        run.first_node_plan().is_ok_and(|it| {
             matches!(it.goal, Goal::Upgrade | Goal::Restore) && plan.nodes.iter().any(|own| own.cluster == it.cluster)
         })
     })

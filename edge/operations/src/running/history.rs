@@ -24,7 +24,7 @@ pub struct Accepted {
 /// node knows whether it has ended, and refuses a second one.
 pub fn read_history(context: &Context) -> Result<History, Error> {
     let read = |dir: &RunDir| {
-        let plan = dir.cluster_plan().ok().filter(|plan| context.server_of(plan).is_none())?;
+        let plan = dir.plan().ok().filter(|plan| context.server_of(plan).is_none())?;
         let (states, ended) = dir.replayed().ok()?;
         let aftermath = Aftermath {
             ended,

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use belay_engine::FollowUps;
 use belay_facts::{Destination, Facts, Span};
-use belay_plan::{ClusterPlan, Goal, Plan, Server};
+use belay_plan::{Goal, NodePlan, Plan, Server};
 use belay_report::Report;
 use belay_runner::messages::Recipient;
 use belay_runner::vault::cached_path;
@@ -25,10 +25,10 @@ use crate::running::telling::{reachable_recipients, tell_of_begin, tell_of_end, 
 use crate::running::tending::rest_if_done;
 
 /// Finds a run by its name, or the last one, and returns it with the plan of its first node and how to reach that.
-pub fn find_run(context: &Context, run: Option<&str>) -> Result<(RunDir, Plan, Option<Destination>), Error> {
+pub fn find_run(context: &Context, run: Option<&str>) -> Result<(RunDir, NodePlan, Option<Destination>), Error> {
     let found = context.state.find(run).and_then(|dir| {
         dir.ensure_known()?;
-        Ok((dir.plan()?, dir))
+        Ok((dir.first_node_plan()?, dir))
     });
     let node = context.node_for(found.as_ref().ok().map(|(plan, _)| plan));
     // Check for root before reporting a missing run: other users have a state directory of their own, without root's
@@ -75,12 +75,7 @@ pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) ->
 }
 
 /// Continues an interrupted run from the last record of its journal. `back`: the user wants it to turn around.
-pub async fn resume_run(
-    context: &Context,
-    plan: &ClusterPlan,
-    interrupt: Interrupt,
-    back: bool,
-) -> Result<Ended, Error> {
+pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, back: bool) -> Result<Ended, Error> {
     let dir = context.state.run(&plan.id);
     let runner = Runner::resume(&dir, &hosts(context, plan), context.screen.sinks(plan), interrupt, back).await?;
     if back && !runner.goes_back() {
@@ -138,7 +133,7 @@ fn left_open(dir: &RunDir, error: RunError) -> Error {
 /// Has `belay tend` look at the cluster again after the run, and tell people if nobody works on the run any more.
 fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(), RunError> {
     const UNTIL_SILENT: Span = Span::seconds(15 * 60);
-    if reboots_this_machine(context, &dir.cluster_plan()?) {
+    if reboots_this_machine(context, &dir.plan()?) {
         return timer::switch_on_for_boot(context.state.path());
     }
     let first = dir.follow_ups()?.and_then(|follow_ups| follow_ups.after.into_iter().min());
@@ -147,7 +142,7 @@ fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(),
         .map_or(Ok(()), |first| timer::switch_on(context.state.path(), first).map(drop))
 }
 
-fn reboots_this_machine(context: &Context, plan: &ClusterPlan) -> bool {
+fn reboots_this_machine(context: &Context, plan: &Plan) -> bool {
     plan.goal() == Goal::Reboot && hosts(context, plan).values().any(|host| host.destination.is_none())
 }
 
@@ -158,7 +153,7 @@ fn warn_of_no_follow_ups(why: RunError) {
 
 /// Reads the facts again, and writes the report beside the journal. The run has ended, so an error only leads to a note.
 async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], exit: Exit) -> Ended {
-    let after = match dir.plan() {
+    let after = match dir.first_node_plan() {
         Ok(plan) => gather_facts(context.node_for(Some(&plan)).as_ref()).await.ok().map(|gathered| gathered.facts),
         Err(_) => None,
     };
@@ -173,7 +168,8 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
             return Ended { exit, report: None, page: None };
         }
     };
-    let saved = save_lost_objects(context, context.node_for(dir.plan().ok().as_ref()).as_ref(), &report).await;
+    let saved =
+        save_lost_objects(context, context.node_for(dir.first_node_plan().ok().as_ref()).as_ref(), &report).await;
     // The report that is being written has it too.
     saved.iter().for_each(|saved| drop(dir.keep(SAVED_OBJECTS, saved)));
     let report = report.with_saved_objects(saved);
@@ -194,26 +190,24 @@ pub fn write_report(dir: &RunDir, report: &Report) -> Result<PathBuf, RunError> 
 }
 
 /// How a run reaches the nodes of its plan. `--node` names another address of the server.
-pub fn hosts(context: &Context, plan: &ClusterPlan) -> Hosts {
-    let named = plan.server.as_ref().map(|server| server.name.as_str());
-    let of_several = if plan.servers.is_empty() { plan.server.as_slice() } else { &plan.servers };
+pub fn hosts(context: &Context, plan: &Plan) -> Hosts {
+    let named = plan.server.name.as_str();
+    let of_several = if plan.servers.is_empty() { std::slice::from_ref(&plan.server) } else { &plan.servers };
     let server = |server: &Server| {
-        let is_named = named == Some(&server.name);
-        let other_address = context.node().filter(|_| is_named).cloned();
+        let other_address = context.node().filter(|_| named == server.name).cloned();
         ServerNode { name: server.name.clone(), destination: other_address.or_else(|| server.ssh.clone()) }
     };
-    let host = |node: &Plan| {
+    let host = |node: &NodePlan| {
         let servers: Vec<ServerNode> =
             of_several.iter().filter(|server| server.name != node.node()).map(server).collect();
-        let is_named = named.is_none_or(|named| named == node.node());
-        let destination = if is_named { context.node_for(Some(node)) } else { node.ssh.clone() };
+        let destination = if named == node.node() { context.node_for(Some(node)) } else { node.ssh.clone() };
         Host { destination, servers, artifact: cached_artifact(context, node), copy: None }
     };
     plan.nodes.iter().map(|node| (node.node().to_owned(), host(node))).collect()
 }
 
 /// The path of the plan's release in the cache. It may be missing by now; the step `stage` then reports that.
-fn cached_artifact(context: &Context, plan: &Plan) -> PathBuf {
+fn cached_artifact(context: &Context, plan: &NodePlan) -> PathBuf {
     let arch = plan.artifacts.first().map_or("", |artifact| artifact.arch.as_str());
     cached_path(&context.state.releases(), &plan.to, arch).unwrap_or_default()
 }

@@ -2,7 +2,7 @@
 
 use belay_checks::{Finding, Policy};
 use belay_engine::{ClusterEnd, EndState, Event};
-use belay_plan::{ClusterPlan, Goal};
+use belay_plan::{Goal, Plan};
 use belay_runner::{Gathered, Host, RunDir, ServerNode, gather_since};
 
 use crate::context::Context;
@@ -18,7 +18,7 @@ pub fn last_committed(context: &Context) -> Result<Option<RunDir>, Error> {
         .runs()?
         .into_iter()
         .rev()
-        .find(|run| run.plan().is_ok_and(|plan| changes_k3s(plan.goal)) && has_committed(run)))
+        .find(|run| run.first_node_plan().is_ok_and(|plan| changes_k3s(plan.goal)) && has_committed(run)))
 }
 
 /// When a run that has ended committed on its first node, or else on another: the first one of the plan need not go first. `None` if no
@@ -28,7 +28,7 @@ pub fn commit_time(run: &RunDir) -> Result<Option<jiff::Timestamp>, Error> {
     ends.retain(|it| matches!(it.record.event, Event::End { state: EndState::Committed, .. }));
     let end = ends.iter().rfind(|it| it.node.is_none()).or(ends.first());
     let Some(end) = end.map(|end| &end.record) else { return Ok(None) };
-    Ok((changes_k3s(run.plan()?.goal) && run.end()?.is_some()).then_some(end.at))
+    Ok((changes_k3s(run.first_node_plan()?.goal) && run.end()?.is_some()).then_some(end.at))
 }
 
 const fn changes_k3s(goal: Goal) -> bool {
@@ -41,12 +41,9 @@ pub fn has_committed(run: &RunDir) -> bool {
 
 /// Reads how the cluster has fared since the run, and returns what is worse.
 pub async fn judge_since(context: &Context, run: &RunDir, policy: &Policy) -> Result<(Gathered, Vec<Finding>), Error> {
-    let plan = run.cluster_plan()?;
-    let first = plan.nodes.first().map_or("", |node| node.node());
-    let server = ServerNode {
-        name: plan.server.as_ref().map_or(first, |server| &server.name).to_owned(),
-        destination: context.server_of(&plan),
-    };
+    let plan = run.plan()?;
+
+    let server = ServerNode { name: plan.server.name.clone(), destination: context.server_of(&plan) };
     let mut gathered = gather_facts(server.destination.as_ref()).await?;
     gather_since(run, &nodes_of(context, &plan), &server, &mut gathered).await?;
     let findings = judge(&gathered.facts, None, policy, &context.known()?.knowledge)?;
@@ -54,7 +51,7 @@ pub async fn judge_since(context: &Context, run: &RunDir, policy: &Policy) -> Re
 }
 
 /// The nodes of a run, and how Belay reaches them.
-pub fn nodes_of(context: &Context, plan: &ClusterPlan) -> Vec<ServerNode> {
+pub fn nodes_of(context: &Context, plan: &Plan) -> Vec<ServerNode> {
     let of_host = |(name, host): (String, Host)| ServerNode { name, destination: host.destination };
     hosts(context, plan).into_iter().map(of_host).collect()
 }

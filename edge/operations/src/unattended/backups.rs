@@ -68,9 +68,11 @@ pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Op
 }
 
 /// The plan of the attempt that `began` then, if a later pass has brought it to a good end.
-fn resumed_backup(context: &Context, began: jiff::Timestamp) -> Option<belay_plan::Plan> {
+fn resumed_backup(context: &Context, began: jiff::Timestamp) -> Option<belay_plan::NodePlan> {
     let run = context.state.runs().ok()?.into_iter().rfind(RunDir::is_regular_backup)?;
-    run.plan().ok().filter(|_| has_committed(&run) && run.replayed().is_ok_and(|(_, ended)| ended >= Some(began)))
+    run.first_node_plan()
+        .ok()
+        .filter(|_| has_committed(&run) && run.replayed().is_ok_and(|(_, ended)| ended >= Some(began)))
 }
 
 async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
@@ -85,7 +87,7 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
     };
     let ended = carry_out(context, prepare(context, &request, Mode::Yes).await?).await?;
     // The node's metrics are those of its last run, and this one must not end the alert of an upgrade.
-    if let Ok(plan) = context.state.find(None).and_then(|run| run.cluster_plan()) {
+    if let Ok(plan) = context.state.find(None).and_then(|run| run.plan()) {
         let own: Vec<_> = nodes_of(context, &plan).into_iter().filter(|node| node.destination.is_none()).collect();
         publish_worse(&plan.id, &own, None).await;
     }

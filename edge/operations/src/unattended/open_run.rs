@@ -25,7 +25,7 @@ pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
         let dir = context.state.run(&run.id);
         let owed = owed_tasks(context, &dir, false).inspect_err(|error| log::warn!("{}", error.message));
         if let Some(owed) = owed.ok().filter(|owed| !owed.is_empty()) {
-            match carry_out(context, Prepared::of(dir.cluster_plan()?, Begin::Close(owed))).await {
+            match carry_out(context, Prepared::of(dir.plan()?, Begin::Close(owed))).await {
                 Err(error) if !error.leaves_run_open() => log::warn!("{}", error.message),
                 closed => drop(closed?),
             }
@@ -36,7 +36,7 @@ pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
     if dir.is_held() {
         return Ok(None);
     }
-    Ok(Some(carry_out(context, Prepared::of(dir.cluster_plan()?, Begin::Resume { back: false })).await?.exit))
+    Ok(Some(carry_out(context, Prepared::of(dir.plan()?, Begin::Resume { back: false })).await?.exit))
 }
 
 /// What to say about a run that has not ended, or that needs a human.

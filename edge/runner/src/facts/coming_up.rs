@@ -38,7 +38,7 @@ impl Gathered {
     pub fn ensure_up(self) -> Result<Self, RunError> {
         match (self.starting, &self.facts.cluster) {
             (Some(since), None) => {
-                let node = self.facts.nodes.first().map(|node| node.name.clone()).unwrap_or_default();
+                let node = self.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
                 Err(RunError::Starting { node, since })
             }
             _ => Ok(self),
@@ -141,7 +141,7 @@ fn is_up(facts: &Facts) -> bool {
 /// What K3s is working on, and for how long it has been starting. `None` if it is not starting, or the node does not
 /// answer.
 async fn startup_progress(link: &mut Link, facts: &Facts) -> Option<(StartupWork, Span)> {
-    let node = facts.nodes.first()?;
+    let node = facts.asked_node()?;
     let unit = node.unit.as_ref()?.name.clone();
     let request = Request::StartupWork { unit, data_dir: node.data_dir.clone() };
     let Ok(Reply::StartupWork(seen)) = link.call(&request, "tell what K3s has under way", TIMEOUT, |_| {}).await else {
@@ -155,7 +155,7 @@ async fn startup_progress(link: &mut Link, facts: &Facts) -> Option<(StartupWork
 
 /// Whether the API answers its administrator and calls the node ready.
 async fn api_calls_node_ready(link: &mut Link, facts: &Facts) -> bool {
-    let Some(node) = facts.nodes.first() else { return true };
+    let Some(node) = facts.asked_node() else { return true };
     let asking = async {
         let credentials = link.credentials().await.ok()?;
         let endpoint = endpoint_of_route(link.api_route(&credentials.address).await.ok()?);

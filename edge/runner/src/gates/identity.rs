@@ -21,7 +21,7 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let mut nodes_before: Vec<String> = before.nodes.iter().map(|node| node.name.clone()).collect();
     nodes_before.sort();
     let etcd_id = |etcd: Option<&EtcdFacts>| etcd.and_then(|etcd| etcd.cluster.clone());
-    let datastore_before = session.cluster.before.nodes.first().and_then(|node| node.datastore.as_ref());
+    let datastore_before = session.cluster.before.asked_node().and_then(|node| node.datastore.as_ref());
     let etcd_before = etcd_id(datastore_before.and_then(|datastore| datastore.etcd.as_ref()));
     let etcd_now = match etcd_before {
         Some(_) => session.observe().await.ok().and_then(|seen| etcd_id(seen.etcd.as_ref())),

@@ -13,7 +13,7 @@ use belay_cluster::Probe;
 use belay_engine::{Command, EndState, Event, Halt, Permit, Proofs, Record, RunState};
 use belay_facts::{Coordinator, Span};
 use belay_journal::JournalError;
-use belay_plan::{Moving, Plan, Step, StepKind};
+use belay_plan::{Moving, NodePlan, Step, StepKind};
 use belay_steps::StepType;
 use belay_steps::stored::UnreadableProof;
 use tokio::sync::watch;
@@ -48,7 +48,7 @@ pub struct Shared {
 
 /// The journal of a run, its state, and the sinks that hear of each record.
 pub struct Book {
-    plan: Plan,
+    plan: NodePlan,
     journal: RunJournal,
     dir: RunDir,
     fleet: Fleet,
@@ -77,7 +77,7 @@ struct CurrentStep {
 impl Book {
     /// The book of a new run, whose journal has no records yet.
     #[must_use]
-    pub fn new(plan: Plan, shared: Shared, clock: Clock) -> Self {
+    pub fn new(plan: NodePlan, shared: Shared, clock: Clock) -> Self {
         let Shared { dir, journal, sinks, interrupt, fleet } = shared;
         // A request to halt that is still there was for an earlier process, which ended before it saw it.
         dir.remove_halt_request();
@@ -307,7 +307,7 @@ impl Book {
     }
 
     #[must_use]
-    pub const fn plan(&self) -> &Plan {
+    pub const fn plan(&self) -> &NodePlan {
         &self.plan
     }
 

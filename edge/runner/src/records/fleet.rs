@@ -7,14 +7,14 @@ use belay_engine::{
     Accord, ClusterEnd, Command, EndState, NodeStates, Permit, Proofs, RunState, WaysBack, cluster_end,
     has_passed_gates, is_turn_near, must_finish, permit,
 };
-use belay_plan::{ClusterPlan, Moving, Plan, StepKind};
+use belay_plan::{Moving, NodePlan, Plan, StepKind};
 use belay_steps::stored::UnreadableProof;
 use tokio::sync::watch;
 
 /// The states of all nodes of one run. Every book adds its own after each record.
 #[derive(Clone)]
 pub struct Fleet {
-    plan: Arc<ClusterPlan>,
+    plan: Arc<Plan>,
     states: Arc<Mutex<NodeStates>>,
     /// The nodes whose runs were left open, so that nobody may wait for them any longer.
     left: Arc<Mutex<BTreeSet<String>>>,
@@ -28,7 +28,7 @@ pub struct Fleet {
 
 impl Fleet {
     #[must_use]
-    pub fn new(plan: ClusterPlan) -> Self {
+    pub fn new(plan: Plan) -> Self {
         let states = plan.nodes.iter().map(|node| (node.node().to_owned(), RunState::default())).collect();
         Self {
             plan: Arc::new(plan),
@@ -98,7 +98,7 @@ impl Fleet {
         self.accord.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn read_proofs(&self, plan: &Plan, own: &RunState) -> Result<Proofs, UnreadableProof> {
+    pub(crate) fn read_proofs(&self, plan: &NodePlan, own: &RunState) -> Result<Proofs, UnreadableProof> {
         let (states, in_order) = (self.lock(), self.plan.order.iter().flat_map(|group| &group.nodes));
         let all: Vec<_> = in_order.filter_map(|node| Some((node.as_str(), states.get(node)?))).collect();
         Proofs::read(plan, own, &all)

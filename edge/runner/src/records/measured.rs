@@ -14,7 +14,7 @@ const SEARCHED_RUNS: usize = 10;
 #[must_use]
 pub fn measured_start(state: &StateDir, cluster: &str) -> Option<Span> {
     let runs = state.runs().ok()?.into_iter().rev().filter(|run| !run.is_regular_backup()).take(SEARCHED_RUNS);
-    let mut of_cluster = runs.filter(|run| run.plan().is_ok_and(|plan| plan.cluster.id == cluster));
+    let mut of_cluster = runs.filter(|run| run.first_node_plan().is_ok_and(|plan| plan.cluster.id == cluster));
     of_cluster.find_map(|run| first_start_time(&run.records().ok()?))
 }
 

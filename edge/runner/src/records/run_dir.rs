@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use belay_engine::{FollowUps, Record};
 use belay_facts::Facts;
 use belay_journal::{Journal, durable};
-use belay_plan::{ClusterPlan, Outline, Plan, PlanError};
+use belay_plan::{NodePlan, Outline, Plan, PlanError};
 use jiff::Timestamp;
 
 use crate::records::error::RunError;
@@ -55,7 +55,7 @@ impl RunDir {
     /// `backups/<cluster>/<run>`, or `backups/<cluster>/<node>/<run>` for one of several servers. `None` if the cluster's ID
     /// cannot be the name of a directory.
     #[must_use]
-    pub fn backup_copy(&self, plan: &Plan) -> Option<PathBuf> {
+    pub fn backup_copy(&self, plan: &NodePlan) -> Option<PathBuf> {
         let cluster = &plan.cluster.id;
         let is_plain = !cluster.is_empty() && cluster.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         if !is_plain {
@@ -182,26 +182,8 @@ impl RunDir {
     ///
     /// # Errors
     /// If it is missing, was edited, has another format, or has something that this version does not know.
-    pub fn cluster_plan(&self) -> Result<ClusterPlan, RunError> {
-        static PLANS: Memo<ClusterPlan> = Memo::new();
-        let text = self.plan_text()?;
-        PLANS.get_or_parse(&self.0, text.as_bytes(), || match ClusterPlan::is_for_several(&text) {
-            true => ClusterPlan::from_yaml(&text).map_err(|error| self.plan_error(&error)),
-            false => self.plan_of_one(&text).map(ClusterPlan::of_one),
-        })
-    }
-
-    /// The plan for the first node of the run.
-    ///
-    /// # Errors
-    /// If it is missing, was edited, has another format, or has something that this version does not know.
     pub fn plan(&self) -> Result<Plan, RunError> {
-        let first = self.cluster_plan()?.nodes.into_iter().next();
-        first.ok_or_else(|| RunError::Plan { run: self.id(), why: "it has no nodes".to_owned() })
-    }
-
-    fn plan_of_one(&self, text: &str) -> Result<Plan, RunError> {
-        Plan::from_run_yaml(text).map_err(|error| match error {
+        self.parse_plan(&self.plan_text()?).map_err(|error| match error {
             PlanError::LaterVersion(_) | PlanError::Lint(_) => {
                 self.ensure_known().err().unwrap_or_else(|| self.plan_error(&error))
             }
@@ -209,13 +191,29 @@ impl RunDir {
         })
     }
 
+    /// The plan for the first node of the run.
+    ///
+    /// # Errors
+    /// If it is missing, was edited, has another format, or has something that this version does not know.
+    pub fn first_node_plan(&self) -> Result<NodePlan, RunError> {
+        self.first_of(self.plan()?)
+    }
+
+    pub(super) fn first_of(&self, plan: Plan) -> Result<NodePlan, RunError> {
+        let first = plan.nodes.into_iter().next();
+        first.ok_or_else(|| RunError::Plan { run: self.id(), why: "it has no nodes".to_owned() })
+    }
+
+    fn parse_plan(&self, text: &str) -> Result<Plan, PlanError> {
+        static PLANS: Memo<Plan> = Memo::new();
+        PLANS.get_or_parse(&self.0, text.as_bytes(), || Plan::from_run_yaml(text))
+    }
+
     /// The parts of the plan that this version knows.
-    pub(crate) fn outline(&self) -> Result<Outline, RunError> {
+    pub(crate) fn outline(&self) -> Result<Outline<Plan>, RunError> {
         let text = self.plan_text()?;
-        if ClusterPlan::is_for_several(&text) {
-            return self.plan().map(|plan| Outline { plan: Some(plan), unknown: Vec::new() });
-        }
-        Plan::outline(&text).map_err(|error| self.plan_error(&error))
+        let whole = self.parse_plan(&text).map(|plan| Outline { plan: Some(plan), unknown: Vec::new() });
+        whole.or_else(|_| Plan::outline(&text)).map_err(|error| self.plan_error(&error))
     }
 
     fn plan_text(&self) -> Result<String, RunError> {
@@ -260,7 +258,7 @@ impl RunDir {
     ///
     /// # Errors
     /// If the journal cannot be read or is damaged.
-    pub fn records_by_node(&self, plan: &ClusterPlan) -> Result<Vec<Vec<Record>>, RunError> {
+    pub fn records_by_node(&self, plan: &Plan) -> Result<Vec<Vec<Record>>, RunError> {
         let mut by_name: BTreeMap<String, Vec<Record>> = BTreeMap::new();
         for record in self.records_of_all()? {
             by_name.entry(record.node_in(plan).to_owned()).or_default().push(record.record);
@@ -270,7 +268,7 @@ impl RunDir {
 
     #[must_use]
     pub fn is_regular_backup(&self) -> bool {
-        self.plan().is_ok_and(|plan| plan.reason == Some(belay_facts::BackupReason::Regular))
+        self.first_node_plan().is_ok_and(|plan| plan.reason == Some(belay_facts::BackupReason::Regular))
     }
 
     /// Whether it is a regular backup that has ended. Nobody means that by "the last run".
@@ -338,7 +336,7 @@ pub(crate) fn log_name(node: &str) -> String {
 /// The folder for copies of a node's backups, relative to the one for all clusters. The servers of one cluster have
 /// backups of the same run, so each has a folder of its own.
 #[must_use]
-pub fn folder_of_copies(plan: &Plan) -> PathBuf {
+pub fn folder_of_copies(plan: &NodePlan) -> PathBuf {
     let cluster = PathBuf::from(&plan.cluster.id);
     if plan.way_back.class.is_of_member() { cluster.join(plan.node()) } else { cluster }
 }
@@ -347,7 +345,7 @@ pub fn folder_of_copies(plan: &Plan) -> PathBuf {
 pub const ENCRYPTED: &str = ".tar.age";
 
 /// The name of the folder with a copy of the run's backup, or of the file if that is encrypted.
-pub fn name_of_copy(plan: &Plan) -> String {
+pub fn name_of_copy(plan: &NodePlan) -> String {
     format!("{}{}", plan.id, if plan.encrypt_to.is_empty() { "" } else { ENCRYPTED })
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use belay_engine::Record;
 use belay_journal::{Journal, JournalError};
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::{NodePlan, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::records::run_dir::RunDir;
@@ -25,8 +25,8 @@ pub struct NodeRecord {
 impl NodeRecord {
     /// The name of the node, in a run with this plan.
     #[must_use]
-    pub fn node_in<'a>(&'a self, plan: &'a ClusterPlan) -> &'a str {
-        self.node.as_deref().or_else(|| plan.nodes.first().map(Plan::node)).unwrap_or_default()
+    pub fn node_in<'a>(&'a self, plan: &'a Plan) -> &'a str {
+        self.node.as_deref().or_else(|| plan.nodes.first().map(NodePlan::node)).unwrap_or_default()
     }
 }
 

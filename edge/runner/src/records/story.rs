@@ -1,5 +1,5 @@
 use belay_engine::{ClusterEnd, Event, IllegalEvent, NodeStates, Record, RunState, cluster_end};
-use belay_plan::{ClusterPlan, Outline, Plan};
+use belay_plan::{NodePlan, Outline, Plan};
 use belay_wire::LaterVersion;
 
 use crate::records::error::RunError;
@@ -10,7 +10,7 @@ use crate::records::run_dir::RunDir;
 /// 0022).
 #[derive(Clone, Debug)]
 pub struct Story {
-    pub plan: Plan,
+    pub plan: NodePlan,
     pub records: Vec<Record>,
     /// The state after all records, or why the records cannot follow each other.
     pub state: Result<RunState, IllegalEvent>,
@@ -36,7 +36,7 @@ impl RunDir {
     /// If one of them is missing, damaged or edited, or if this version cannot read anything of a later version's plan.
     pub fn story(&self) -> Result<Story, RunError> {
         let (plan, mut unknown) = self.known_part()?;
-        let records = self.records()?;
+        let (plan, records) = (self.first_of(plan)?, self.records()?);
         let state = RunState::replay(&plan, &records);
         if let Some(what) = state.as_ref().ok().and_then(RunState::unknown).filter(|what| !contains(&unknown, what)) {
             unknown.push(what.to_owned());
@@ -81,7 +81,7 @@ impl RunDir {
 
     fn replay(&self) -> Result<Replayed, RunError> {
         let (mut states, mut last) = (NodeStates::new(), None);
-        let plan = self.cluster_plan()?;
+        let plan = self.plan()?;
         for (node, records) in plan.nodes.iter().zip(self.records_by_node(&plan)?) {
             let state =
                 RunState::replay(node, &records).map_err(|source| RunError::Story { run: self.id(), source })?;
@@ -95,8 +95,8 @@ impl RunDir {
     ///
     /// # Errors
     /// Like [`RunDir::story`], but not for a damaged journal.
-    pub fn shown_plan(&self) -> Result<ClusterPlan, RunError> {
-        self.cluster_plan().or_else(|_| self.known_part().map(|(plan, _)| ClusterPlan::of_one(plan)))
+    pub fn shown_plan(&self) -> Result<Plan, RunError> {
+        self.known_part().map(|(plan, _)| plan)
     }
 
     fn known_part(&self) -> Result<(Plan, Vec<String>), RunError> {

@@ -16,7 +16,7 @@ use crate::run::node_runner::{current_user, open_event};
 /// # Errors
 /// If the run has ended, another process carries it out, or its directory cannot be read or written.
 pub fn abandon(dir: &RunDir, why: &str) -> Result<(), RunError> {
-    let plan = dir.cluster_plan()?;
+    let plan = dir.plan()?;
     let journal = match Journal::open_exclusive(&dir.journal_path()) {
         Err(JournalError::Locked(LockError::Held { .. })) => return Err(dir.in_use_error()),
         opened => RunJournal::new(opened?, dir),

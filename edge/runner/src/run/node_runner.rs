@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use belay_engine::{Act, Answer, Circumstances, Command, Driver, Event, Fault, FaultKind, NodeTale, Record, RunState};
 use belay_facts::{Facts, Mutant, mutated};
-use belay_plan::Plan;
+use belay_plan::NodePlan;
 use belay_wire::Op;
 use serde_json::Value;
 
@@ -39,7 +39,7 @@ pub(super) struct NodeRunner {
 
 impl NodeRunner {
     /// Opens the link and the probe for a new run.
-    pub(super) async fn connect(plan: &Plan, host: &Host, facts: Facts, dir: &RunDir) -> Result<Session, RunError> {
+    pub(super) async fn connect(plan: &NodePlan, host: &Host, facts: Facts, dir: &RunDir) -> Result<Session, RunError> {
         let mut session = open_session(plan, host, facts, 1, dir).await?;
         // A node has one open run at a time. Refuse a second one before anything is written.
         match session.open_run().await?.filter(|held| held.run != plan.id) {
@@ -49,7 +49,7 @@ impl NodeRunner {
     }
 
     /// Begins the run of a node with its first record.
-    pub(super) fn begin(plan: Plan, session: Session, common: Shared) -> Result<Self, RunError> {
+    pub(super) fn begin(plan: NodePlan, session: Session, common: Shared) -> Result<Self, RunError> {
         let opened = open_event(&plan);
         let mut book = Book::new(plan, common, session.clock.clone());
         book.record(opened)?;
@@ -59,7 +59,7 @@ impl NodeRunner {
     /// Resumes the run of a node: raises the node's fence, and takes over what the node did alone meanwhile. `before`
     /// has the records so far and the state after them.
     pub(super) async fn resume(
-        plan: &Plan,
+        plan: &NodePlan,
         host: &Host,
         facts: Facts,
         (records, state): (Vec<Record>, RunState),
@@ -253,7 +253,7 @@ fn outcome(taken: Taken<Value>) -> Result<Result<Value, Fault>, RunError> {
 
 /// Opens the connections to a node, and says where the copy of its backup belongs.
 async fn open_session(
-    plan: &Plan,
+    plan: &NodePlan,
     host: &Host,
     facts: Facts,
     generation: u64,
@@ -269,7 +269,7 @@ async fn open_session(
 }
 
 /// The first record of a run.
-pub(super) fn open_event(plan: &Plan) -> Event {
+pub(super) fn open_event(plan: &NodePlan) -> Event {
     Event::Open {
         plan: plan.digest,
         from: plan.from.clone(),

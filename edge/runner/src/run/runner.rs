@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use belay_engine::{ClusterEnd, EndState, RunState};
 use belay_facts::{Destination, Facts};
 use belay_journal::{Journal, JournalError, LockError};
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::{NodePlan, Plan};
 use tokio::task::JoinSet;
 
 use crate::records::book::{Shared, Sinks, share_sinks};
@@ -69,7 +69,7 @@ impl Runner {
     /// # Errors
     /// If one of them cannot be opened. Nothing has changed on any node then.
     pub async fn open(
-        plan: ClusterPlan,
+        plan: Plan,
         hosts: &Hosts,
         facts: &Facts,
         dir: &RunDir,
@@ -108,7 +108,7 @@ impl Runner {
     ) -> Result<Self, RunError> {
         // Check this first: opening a journal for writing already changes it.
         dir.ensure_known()?;
-        let plan = dir.cluster_plan()?;
+        let plan = dir.plan()?;
         let journal = match Journal::open_exclusive(&dir.journal_path()) {
             Err(JournalError::Locked(LockError::Held { .. })) => return Err(dir.in_use_error()),
             opened => RunJournal::new(opened?, dir),
@@ -196,7 +196,7 @@ impl Runner {
 fn shared(
     dir: &RunDir,
     journal: &RunJournal,
-    plan: &Plan,
+    plan: &NodePlan,
     is_first: bool,
     (sinks, interrupt, fleet): (&Sinks, &Interrupt, &Fleet),
 ) -> Shared {
@@ -209,10 +209,10 @@ fn shared(
     }
 }
 
-fn host<'a>(hosts: &'a Hosts, plan: &Plan) -> Result<&'a Host, RunError> {
+fn host<'a>(hosts: &'a Hosts, plan: &NodePlan) -> Result<&'a Host, RunError> {
     hosts.get(plan.node()).ok_or_else(|| missing(plan, "nothing says how to reach it"))
 }
 
-fn missing(plan: &Plan, why: &str) -> RunError {
+fn missing(plan: &NodePlan, why: &str) -> RunError {
     RunError::Plan { run: plan.id.clone(), why: format!("{}: {why}", plan.node()) }
 }

@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use belay_cluster::ClusterError;
 use belay_facts::RehearsedStart;
-use belay_plan::{Goal, Plan};
+use belay_plan::{Goal, NodePlan};
 use belay_rehearsal::{Census, Revisions, Seen, Webhook};
 use belay_wire::{Credentials, MakeClone};
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -52,7 +52,7 @@ pub struct Rehearsing {
 }
 
 impl Rehearsing {
-    pub(super) fn of(plan: &Plan) -> Self {
+    pub(super) fn of(plan: &NodePlan) -> Self {
         let original = plan.material.touched.first().filter(|_| plan.goal.is_on_clone());
         let request = original.map(|original| MakeClone {
             unit: original.unit.clone(),

@@ -2,7 +2,7 @@ use std::time::Instant;
 
 use belay_facts::{Destination, Facts};
 use belay_node::Link;
-use belay_plan::{Artifact, Goal, Plan};
+use belay_plan::{Artifact, Goal, NodePlan};
 use belay_vitals::LoadMeter;
 use belay_wire::{CLONE_UNIT, NodeTarget};
 
@@ -43,7 +43,7 @@ impl NodeHelper {
 }
 
 /// What each request tells the helper about the node, and the binary that `stage` puts there.
-pub(super) fn node_target(plan: &Plan, before: &Facts) -> Result<(NodeTarget, Option<Artifact>), RunError> {
+pub(super) fn node_target(plan: &NodePlan, before: &Facts) -> Result<(NodeTarget, Option<Artifact>), RunError> {
     let plan_error = |why: &str| RunError::Plan { run: plan.id.clone(), why: why.to_owned() };
     let node = plan.material.touched.first().ok_or_else(|| plan_error("it touches no node"))?;
     let node_facts = before.nodes.iter().find(|facts| facts.name == node.name);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use belay_cluster::ClusterError;
 use belay_engine::{Fault, FaultKind, Patience};
 use belay_facts::Workload;
-use belay_plan::{GateName, Plan, Step, StepKind};
+use belay_plan::{GateName, NodePlan, Step, StepKind};
 use belay_steps::{Baseline, BaselineProof, Stage, StageProof, Unsettled};
 use belay_vitals::find_worse;
 use tokio::task::JoinHandle;
@@ -31,7 +31,7 @@ type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
 
 /// Starts the canary pod of the baseline before that step, because a pod takes longer than all other gates. It tries once. The gate
 /// starts another pod if there is none, or if this one is too old by then.
-pub async fn begin_canary_ahead(session: &mut Session, plan: &Plan) {
+pub async fn begin_canary_ahead(session: &mut Session, plan: &NodePlan) {
     let is_asked =
         plan.steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::CanaryPod));
     if !is_asked || std::mem::replace(&mut session.cluster.has_begun_canary_ahead, true) {

@@ -67,7 +67,7 @@ pub async fn ensure_images(session: &mut Session, book: &mut Book) -> Taken<()> 
 pub(super) fn wanted_images(session: &Session) -> Option<Images> {
     let add_ons = session.add_ons.as_ref()?;
     // The backup follows. The room for the stopped copy is reserved already.
-    let node = session.cluster.before.nodes.first().filter(|node| node.datastore.is_some());
+    let node = session.cluster.before.asked_node().filter(|node| node.datastore.is_some());
     let sizes = node.map(|node| [node.binary.as_ref().map(|it| it.size), node.datastore.as_ref().map(|it| it.size)]);
     Some(Images {
         wanted: add_ons.images.clone(),

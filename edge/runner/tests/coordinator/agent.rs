@@ -6,7 +6,7 @@ use std::path::Path;
 use belay_checks::Acceptance;
 use belay_engine::{Event, Verdict};
 use belay_facts::{Digest, Facts, NodeRole};
-use belay_plan::{Plan, plan};
+use belay_plan::{NodePlan, plan};
 
 use crate::api::MockApi;
 use crate::made::{facts, upgrade_request};
@@ -21,7 +21,7 @@ const ACCEPTS_UNTIL: &str = "accepts-until";
 pub const AGENT: &str = "a1";
 
 /// The facts and the plan of the node in `dir`.
-pub fn made_for(dir: &Path) -> (Facts, Plan) {
+pub fn made_for(dir: &Path) -> (Facts, NodePlan) {
     let mut facts = facts();
     if dir.join(IS_AGENT).exists() {
         let (node, cluster) = (&mut facts.nodes[0], facts.cluster.as_mut().unwrap());

@@ -2,7 +2,7 @@
 
 use belay_engine::{Event, Record};
 use belay_facts::{Digest, Facts, Span};
-use belay_plan::{Artifact, Part, Plan, PlanRequest, StepKind, WayClass, plan};
+use belay_plan::{Artifact, NodePlan, Part, PlanRequest, StepKind, WayClass, plan};
 use belay_runner::{RunDir, StateDir};
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ pub fn facts() -> Facts {
     Facts::from_json(&facts.to_string()).unwrap()
 }
 
-pub fn upgrade_plan() -> Plan {
+pub fn upgrade_plan() -> NodePlan {
     plan(&facts(), &[], &upgrade_request()).unwrap()
 }
 

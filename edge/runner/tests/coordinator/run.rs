@@ -10,7 +10,7 @@ use std::process::{Child, Command, ExitCode, Output, Stdio};
 use std::time::Duration;
 
 use belay_engine::{EndState, Event, FaultKind, Record};
-use belay_plan::{ClusterPlan, Reached, StepKind};
+use belay_plan::{Plan, Reached, StepKind};
 use belay_runner::{Host, Hosts, Interrupt, RunDir, Runner, ServerNode, StateDir};
 
 use crate::agent::{IS_AGENT, made_for};
@@ -41,7 +41,7 @@ pub fn run_coordinator(dir: &Path, what: &str) -> ExitCode {
             from_shutdown.request_leave();
         });
         let runner = match what {
-            "new" => Runner::open(ClusterPlan::of_one(plan), &hosts, &facts, &run, Vec::new(), interrupt).await,
+            "new" => Runner::open(Plan::of_one(plan), &hosts, &facts, &run, Vec::new(), interrupt).await,
             _ => Runner::resume(&run, &hosts, Vec::new(), interrupt, what == "rollback").await,
         };
         runner?.run().await

@@ -2,7 +2,7 @@
 
 use belay_engine::{Peer, keeps_quorum};
 use belay_facts::{EtcdFacts, EtcdMember};
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 
 use crate::given::{self, REVISIONS};
 use crate::node::{Data, Node};
@@ -30,7 +30,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(scenario: Scenario, plan: &ClusterPlan) -> Self {
+    pub fn new(scenario: Scenario, plan: &Plan) -> Self {
         let node = |name: String| {
             let (is_server, writes) = (name.starts_with('n'), AT_THE_BEGINNING.to_vec());
             let mut node = Node {
@@ -192,7 +192,7 @@ impl Cluster {
     }
 
     /// What must hold when the run has ended, and the faults are over.
-    pub fn check_end(&self, plan: &ClusterPlan) -> Result<(), String> {
+    pub fn check_end(&self, plan: &Plan) -> Result<(), String> {
         ensure(
             self.nodes.iter().all(|node| !node.is_cordoned || node.is_left_to_tend),
             "a node stays cordoned, and nobody is told",

@@ -7,7 +7,7 @@ use belay_engine::{
     Record, RunState, WaysBack, must_finish, permit,
 };
 use belay_facts::Span;
-use belay_plan::{ClusterPlan, Plan, Step, StepKind};
+use belay_plan::{NodePlan, Plan, Step, StepKind};
 use belay_sim::Dice;
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ struct Part {
 }
 
 pub struct Coordinator {
-    pub plan: Rc<ClusterPlan>,
+    pub plan: Rc<Plan>,
     /// What the journal says. It outlives the process.
     pub states: NodeStates,
     /// Empty while no process works on the run.
@@ -41,7 +41,7 @@ fn fault<T>(kind: FaultKind, message: &str) -> Result<T, Fault> {
 }
 
 impl Coordinator {
-    pub fn begin(plan: Rc<ClusterPlan>) -> Self {
+    pub fn begin(plan: Rc<Plan>) -> Self {
         let mut new = Self {
             plan,
             states: NodeStates::new(),
@@ -87,7 +87,7 @@ impl Coordinator {
         }
     }
 
-    fn record(&mut self, node: &Plan, event: Event) {
+    fn record(&mut self, node: &NodePlan, event: Event) {
         if !matches!(event, Event::Measured { .. } | Event::Open { .. } | Event::Outcome { ok: true, .. }) {
             self.trace.push(format!("{} {event:?}", node.node()));
         }
@@ -220,7 +220,7 @@ impl Coordinator {
 }
 
 /// What a step waits for, as the fault with which it ends if that takes too long.
-fn what_is_missing(cluster: &Cluster, n: usize, plan: &Plan, step: &Step, goes_back: bool) -> Option<Fault> {
+fn what_is_missing(cluster: &Cluster, n: usize, plan: &NodePlan, step: &Step, goes_back: bool) -> Option<Fault> {
     let node = &cluster.nodes[n];
     let serves = if node.is_server {
         cluster.serves(node.data)
@@ -248,7 +248,7 @@ fn what_is_missing(cluster: &Cluster, n: usize, plan: &Plan, step: &Step, goes_b
 fn take(
     cluster: &mut Cluster,
     n: usize,
-    plan: &Plan,
+    plan: &NodePlan,
     step: &Step,
     goes_back: bool,
 ) -> Result<Result<(), Fault>, String> {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use belay_facts::Span;
 use belay_plan::{
-    ClusterPlan, ClusterRequest, DrainRequest, Plan, RebootRequest, nodes_to_roll_back, plan_cluster, plan_reboot,
+    ClusterRequest, DrainRequest, NodePlan, Plan, RebootRequest, nodes_to_roll_back, plan_cluster, plan_reboot,
 };
 use belay_sim::Dice;
 
@@ -41,10 +41,10 @@ pub struct Scenario {
 
 /// The plans that were made so far. `None` if Belay refuses.
 #[derive(Default)]
-pub struct Plans(BTreeMap<Scenario, Option<Rc<ClusterPlan>>>);
+pub struct Plans(BTreeMap<Scenario, Option<Rc<Plan>>>);
 
 impl Plans {
-    pub fn of(&mut self, scenario: &Scenario) -> Option<Rc<ClusterPlan>> {
+    pub fn of(&mut self, scenario: &Scenario) -> Option<Rc<Plan>> {
         self.0.entry(scenario.clone()).or_insert_with(|| scenario.plan().map(Rc::new)).clone()
     }
 }
@@ -104,7 +104,7 @@ impl Scenario {
         !is_first_broken && self.servers - left_out.values().filter(|runs| !**runs).count() > self.servers / 2
     }
 
-    fn plan(&self) -> Option<ClusterPlan> {
+    fn plan(&self) -> Option<Plan> {
         let servers = self.servers;
         match &self.task {
             Task::Upgrade { moves_etcd } => {
@@ -140,7 +140,7 @@ impl Scenario {
             }
             Task::Rollback => {
                 let run = given::upgrade(servers, false);
-                let committed: Vec<&Plan> = run.nodes.iter().collect();
+                let committed: Vec<&NodePlan> = run.nodes.iter().collect();
                 let (before, now) = (given::facts(servers, OLD), given::facts(servers, NEW));
                 let nodes = nodes_to_roll_back(&committed, Some(&before), &now, &[]).unwrap();
                 Some(given::going_back(servers, &nodes).plan_binaries().unwrap())

@@ -32,7 +32,7 @@ pub async fn halt(context: &Context, args: &HaltArgs) -> Result<Exit, Error> {
         Err(error) => return Err(no_run_here(context, error).await),
     };
     dir.ensure_known()?;
-    let plan = dir.cluster_plan()?;
+    let plan = dir.plan()?;
     let to = find_coordinator(&dir)?;
     let request = dir.request_halt(to)?;
     let mut halted = Halted { run: dir.id(), by: request.by, to: request.to, state: None, why: None };

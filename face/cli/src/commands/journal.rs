@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use belay_facts::Destination;
 use belay_journal::{JournalError, Tail};
 use belay_operations::{Context, Error, Exit, node_name, open_link};
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::Plan;
 use belay_runner::{NodeAccount, NodeRecord, RunDir};
 use serde_json::Value;
 
@@ -125,12 +125,9 @@ fn show(found: &JournalBytes) -> Result<Exit, Error> {
 }
 
 /// The plan that a coordinator keeps beside its journal.
-fn plan_beside(journal: &Path) -> Option<ClusterPlan> {
+fn plan_beside(journal: &Path) -> Option<Plan> {
     let text = std::fs::read_to_string(journal.with_file_name("plan.yaml")).ok()?;
-    if ClusterPlan::is_for_several(&text) {
-        return ClusterPlan::from_yaml(&text).ok();
-    }
-    Plan::outline(&text).ok()?.plan.map(ClusterPlan::of_one)
+    Plan::outline(&text).ok()?.plan
 }
 
 fn record_time(account: &NodeAccount) -> jiff::Timestamp {

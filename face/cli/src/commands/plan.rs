@@ -6,7 +6,7 @@ use belay_operations::{Context, Error, Exit, Mode, Outcome, Request, operate, re
 
 use crate::args::{PlanCommand, PlanVerb};
 use crate::output;
-use crate::terminal::{details_hint, plan_text, show_outcome, show_plan};
+use crate::terminal::{details_hint, plan_text, show_outcome};
 
 pub async fn plan(context: &Context, args: PlanVerb) -> Result<Exit, Error> {
     if let Some(PlanCommand::Show { plan }) = args.verb {
@@ -18,7 +18,7 @@ pub async fn plan(context: &Context, args: PlanVerb) -> Result<Exit, Error> {
         other => return show_outcome(other),
     };
     let (summary, yaml) = (plan_text(&prepared), prepared.plan.to_yaml()?);
-    show_plan(&prepared.plan, || match file {
+    output::show(&prepared.plan, || match file {
         Some(file) if prepared.needing_approval().next().is_some() => {
             format!("{summary}\nWritten to {0}. It needs an approval: belay approve {0} --key KEY\n", file.display())
         }
@@ -46,9 +46,9 @@ fn show_again(context: &Context, name: &str) -> Result<Exit, Error> {
         let found = context.state.find_to_show(Some(name)).map_err(|error| {
             Error::from(error).with_hint("name the run of the plan, or the file that `belay plan -o` wrote")
         })?;
-        found.cluster_plan()?
+        found.plan()?
     };
     let style = output::style();
     let verdict = style.paragraph(belay_report::Mark::Yes, "The digest fits the content: nobody edited the plan.");
-    show_plan(&plan, || format!("{verdict}\n{}{}", belay_report::cluster_plan_text(&plan, style), details_hint()))
+    output::show(&plan, || format!("{verdict}\n{}{}", belay_report::cluster_plan_text(&plan, style), details_hint()))
 }

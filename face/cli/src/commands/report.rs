@@ -66,14 +66,14 @@ fn run_line(dir: &RunDir) -> RunLine {
 /// Fills in what can be read. An error keeps the fields that were filled before it.
 fn fill_run_line(line: &mut RunLine, dir: &RunDir) -> Result<(), RunError> {
     let plan = dir.shown_plan()?;
-    let nodes = plan.nodes.iter().flat_map(|plan| &plan.waves).flat_map(|wave| wave.nodes.iter().cloned()).collect();
+    let nodes = plan.nodes.iter().map(|plan| plan.node().to_owned()).collect();
     let first = plan.nodes.first();
     line.about = first.map(|plan| RunAbout { goal: plan.goal, from: plan.from.clone(), to: plan.to.clone(), nodes });
     let story = dir.story()?;
     line.started = story.records.first().map(|record| record.at);
     line.why = story.later.map(|later| later.to_string());
     let state = story.state.map_err(|source| RunError::Story { run: dir.id(), source })?;
-    let end = if plan.server.is_some() { dir.end()? } else { state.end().map(ClusterEnd::Whole) };
+    let end = if plan.is_single_server() { state.end().map(ClusterEnd::Whole) } else { dir.end()? };
     line.result = match end {
         Some(end) => match dir.rehearsal()? {
             Some(result) if result.outcome == RehearsalOutcome::Held => RunResult::Held,

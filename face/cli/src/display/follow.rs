@@ -6,7 +6,7 @@ use std::time::Duration;
 use belay_engine::{Event, Record};
 use belay_facts::Span;
 use belay_operations::Error;
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::{NodePlan, Plan};
 use belay_runner::{Clock, Progress, RunDir, Sink};
 
 use crate::display::Display;
@@ -16,7 +16,7 @@ use crate::output;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Shows a run until it ends. With `until_released`, also returns if the process that works on the run is gone.
-pub async fn follow(dir: &RunDir, plan: &ClusterPlan, until_released: bool) -> Result<(), Error> {
+pub async fn follow(dir: &RunDir, plan: &Plan, until_released: bool) -> Result<(), Error> {
     let mut display = output::is_text().then(|| Display::new(plan));
     let clock = Clock::of_this_machine();
     let mut seen = 0;
@@ -81,7 +81,7 @@ fn update_current(current: &mut BTreeMap<String, Record>, node: &str, record: &R
 }
 
 /// The duration of the current step. The journal does not say what the step is doing, nor whether the API answers.
-fn step_progress(plan: &Plan, intent: &Record, clock: &Clock) -> Option<Progress> {
+fn step_progress(plan: &NodePlan, intent: &Record, clock: &Clock) -> Option<Progress> {
     let Event::Intent { step, .. } = &intent.event else { return None };
     // Uptimes can only be compared within one boot of one machine.
     let elapsed = (intent.boot == clock.boot_id())

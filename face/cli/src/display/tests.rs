@@ -2,7 +2,7 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 
 use belay_engine::{Event, Verdict};
-use belay_plan::ClusterPlan;
+use belay_plan::Plan;
 use belay_report::Style;
 
 use super::*;
@@ -24,11 +24,8 @@ impl Write for Captured {
 
 fn plain(story: &story::Story, style: Style) -> String {
     let captured = Captured::default();
-    let mut display = Display::with_screen(
-        &ClusterPlan::of_one(story.plan.clone()),
-        style,
-        Screen::Plain(Box::new(captured.clone())),
-    );
+    let mut display =
+        Display::with_screen(&Plan::of_one(story.plan.clone()), style, Screen::Plain(Box::new(captured.clone())));
     story.records.iter().for_each(|record| display.event(story.plan.node(), record));
     let written = captured.0.lock().unwrap().clone();
     String::from_utf8(written).unwrap().replace(&story.plan.id, "2026-11-23-3fa9")

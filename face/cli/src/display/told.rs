@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use belay_engine::{EndState, Event, Fault, GateAnswer, ProbeState, Record, TurnCause, Unknown, Verdict};
 use belay_facts::Span;
-use belay_plan::{Goal, Plan, Reached, StepKind, WayClass};
+use belay_plan::{Goal, NodePlan, Reached, StepKind, WayClass};
 use belay_report::{Mark, Style, clock, count, duration, planned_duration, proof_summary, title};
 use belay_runner::Progress;
 
@@ -41,8 +41,7 @@ pub(super) struct RecordLines {
 }
 
 impl RecordLines {
-    pub fn new(plan: &Plan, style: Style) -> Self {
-        let nodes: Vec<&str> = plan.waves.iter().flat_map(|wave| wave.nodes.iter().map(String::as_str)).collect();
+    pub fn new(plan: &NodePlan, style: Style) -> Self {
         let back = Reached::ALL.into_iter().flat_map(|reached| plan.inverse(reached));
         Self {
             style,
@@ -51,7 +50,7 @@ impl RecordLines {
             column: NAME_WIDTH,
             end: None,
             is_the_api: !plan.way_back.class.is_of_member() || plan.expect.api_gap != Span::ZERO,
-            title: title(plan.goal, &plan.from, &plan.to, &nodes.join(", ")),
+            title: title(plan.goal, &plan.from, &plan.to, plan.node()),
             turn: if plan.goal == Goal::Reboot {
                 "ending without a reboot".to_owned()
             } else {

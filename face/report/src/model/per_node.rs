@@ -1,6 +1,6 @@
 use belay_engine::{DnsProbe, EndState, Record};
 use belay_facts::{K3sVersion, Span};
-use belay_plan::{Plan, StepKind};
+use belay_plan::{NodePlan, StepKind};
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -34,7 +34,7 @@ pub struct NodeReport {
 impl NodeReport {
     /// `log` is what K3s logged on the node.
     #[must_use]
-    pub fn from_journal(plan: &Plan, records: &[Record], log: &str) -> Self {
+    pub fn from_journal(plan: &NodePlan, records: &[Record], log: &str) -> Self {
         let report = Report::from_journal(plan, records, None, None, &[]).with_log(log);
         Self {
             node: plan.node().to_owned(),

@@ -1,5 +1,5 @@
 use belay_engine::{Event, Record};
-use belay_plan::{GateName, Plan};
+use belay_plan::{GateName, NodePlan};
 use belay_posture::Comparison;
 use belay_steps::Evidence;
 use serde::Serialize;
@@ -13,7 +13,7 @@ pub struct NodePosture {
 }
 
 /// The last comparison of the run. `None` if the run did not come so far, or has no gate `posture`.
-pub(super) fn posture(plan: &Plan, records: &[Record]) -> Option<NodePosture> {
+pub(super) fn posture(plan: &NodePlan, records: &[Record]) -> Option<NodePosture> {
     let of_record = |record: &Record| match &record.event {
         Event::Gate { answer, .. } if answer.name == GateName::Posture => Evidence::shown_in(&answer.evidence).posture,
         _ => record.impact()?.posture,

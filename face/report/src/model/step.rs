@@ -2,7 +2,7 @@
 
 use belay_engine::{Event, Fault, ProbeState, Record};
 use belay_facts::Span;
-use belay_plan::{GateName, Plan, Reached, Step, StepKind};
+use belay_plan::{GateName, NodePlan, Reached, Step, StepKind};
 use belay_steps::{StepType, stored};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -178,7 +178,7 @@ impl StepReport {
 }
 
 /// All steps of the plan, those of the way back if the run went back, and any other steps that the journal names.
-pub(super) fn steps(plan: &Plan, records: &[Record], turn_at: Option<usize>) -> Vec<StepReport> {
+pub(super) fn steps(plan: &NodePlan, records: &[Record], turn_at: Option<usize>) -> Vec<StepReport> {
     let mut steps: Vec<StepReport> = plan.steps().map(|step| StepReport::from_plan(step, false)).collect();
     for reached in records.iter().filter_map(turning_point) {
         steps.extend(plan.inverse(reached).iter().map(|step| StepReport::from_plan(step, true)));
@@ -226,7 +226,7 @@ fn turning_point(record: &Record) -> Option<Reached> {
 }
 
 /// The step with this id. If it is not in the list yet, it is added.
-fn step_with_id<'a>(steps: &'a mut Vec<StepReport>, plan: &Plan, id: &str, back: bool) -> &'a mut StepReport {
+fn step_with_id<'a>(steps: &'a mut Vec<StepReport>, plan: &NodePlan, id: &str, back: bool) -> &'a mut StepReport {
     let known = steps.iter().position(|step| step.id == id);
     let index = known.unwrap_or_else(|| match plan.any_step(id) {
         // The step belongs to another way back than the one that was planned first, because the new version had run

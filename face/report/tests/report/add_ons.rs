@@ -24,7 +24,7 @@ fn the_plan_names_the_add_ons_that_are_replaced_or_says_that_it_cannot() {
     let facts = belay_facts::Facts::from_json(&base["facts"].to_string()).unwrap();
     let shown = |list: Option<&[String]>| {
         let add_ons = AddOns::of(facts.cluster.as_ref().unwrap(), &facts.nodes[0], list, None);
-        words(&plan_text(&belay_plan::Plan { add_ons, ..Story::begin().plan }, Style::default()))
+        words(&plan_text(&belay_plan::NodePlan { add_ons, ..Story::begin().plan }, Style::default()))
     };
     let known = shown(Some(&["docker.io/rancher/mirrored-coredns-coredns:1.14.4".to_owned()]));
     assert!(

@@ -1,11 +1,11 @@
 use belay_engine::{Event, Record, RunState};
-use belay_plan::{Plan, Reached};
+use belay_plan::{NodePlan, Reached};
 
 use super::World;
 
 /// A coordinator with its journal.
 pub struct Life<'a> {
-    pub plan: &'a Plan,
+    pub plan: &'a NodePlan,
     pub records: Vec<Record>,
     pub state: RunState,
     pub generation: u64,

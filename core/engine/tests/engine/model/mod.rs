@@ -11,7 +11,7 @@
 
 use belay_engine::{Command, EndState, Event, Fault, FaultKind, ProbeState, Record, RunState};
 use belay_facts::Span;
-use belay_plan::{Plan, Reached, StepKind};
+use belay_plan::{NodePlan, Reached, StepKind};
 
 mod fate;
 mod life;
@@ -28,13 +28,13 @@ pub fn fault(kind: FaultKind) -> Option<Fault> {
 }
 
 /// Carries out a run with these faults, one for each step, until it ends.
-pub fn live(plan: &Plan, new_is_good: bool, fates: &[Fate]) -> (World, EndState, Vec<Record>) {
+pub fn live(plan: &NodePlan, new_is_good: bool, fates: &[Fate]) -> (World, EndState, Vec<Record>) {
     live_on(plan, (new_is_good, true), fates)
 }
 
 /// Like `live`, but the old version may fail with the data that the new one wrote.
 pub fn live_on(
-    plan: &Plan,
+    plan: &NodePlan,
     (new_is_good, old_runs_on_new_data): (bool, bool),
     fates: &[Fate],
 ) -> (World, EndState, Vec<Record>) {

@@ -1,6 +1,6 @@
 use belay_facts::{CopyKind, DatastoreKind, Digest, Facts, Span};
 use belay_plan::{
-    Artifact, Part, Plan, PlanRequest, RestoreRequest, RestoreSource, StepKind, WayClass, plan, restore_plan,
+    Artifact, NodePlan, Part, PlanRequest, RestoreRequest, RestoreSource, StepKind, WayClass, plan, restore_plan,
 };
 
 pub fn facts() -> Facts {
@@ -9,16 +9,16 @@ pub fn facts() -> Facts {
     Facts::from_json(&facts.to_string()).unwrap()
 }
 
-pub fn made() -> Plan {
+pub fn made() -> NodePlan {
     upgrading("v1.36.3+k3s1", WayClass::Keep)
 }
 
 /// The plan of an upgrade within a minor version, with the way back `binary`.
-pub fn binary() -> Plan {
+pub fn binary() -> NodePlan {
     upgrading("v1.35.5+k3s1", WayClass::Binary)
 }
 
-fn upgrading(to: &str, class: WayClass) -> Plan {
+fn upgrading(to: &str, class: WayClass) -> NodePlan {
     let facts = facts();
     let artifact = Artifact {
         name: "k3s".into(),
@@ -48,7 +48,7 @@ fn upgrading(to: &str, class: WayClass) -> Plan {
 }
 
 /// The plan of a restore that takes back a committed upgrade.
-pub fn restoring() -> Plan {
+pub fn restoring() -> NodePlan {
     let source = RestoreSource {
         what: CopyKind::Kept,
         run: "2026-11-22-aaaa".into(),
@@ -76,6 +76,6 @@ pub fn restoring() -> Plan {
 }
 
 /// The position of a step in the plan.
-pub fn at(plan: &Plan, kind: StepKind) -> usize {
+pub fn at(plan: &NodePlan, kind: StepKind) -> usize {
     plan.steps().position(|step| step.kind == kind).unwrap()
 }

@@ -1,5 +1,5 @@
 use belay_engine::{FaultKind, NodeTale};
-use belay_plan::{Plan, StepKind, WayClass};
+use belay_plan::{NodePlan, StepKind, WayClass};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Binary {
@@ -44,7 +44,7 @@ pub struct World {
 
 impl World {
     /// A node on which the old version runs.
-    pub fn new(plan: &Plan, (new_is_good, old_runs_on_new_data): (bool, bool)) -> Self {
+    pub fn new(plan: &NodePlan, (new_is_good, old_runs_on_new_data): (bool, bool)) -> Self {
         Self {
             path: Binary::Old,
             running: Some(Binary::Old),

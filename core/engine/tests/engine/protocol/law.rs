@@ -10,7 +10,7 @@ use belay_engine::{
     RunState, StepState,
 };
 use belay_facts::Span;
-use belay_plan::{Plan, Reached, Step, StepKind};
+use belay_plan::{NodePlan, Reached, Step, StepKind};
 
 /// The number of a state of a run.
 pub type Fold = u16;
@@ -181,7 +181,7 @@ pub struct Standing {
 }
 
 pub struct Law {
-    plan: Plan,
+    plan: NodePlan,
     steps: Vec<Step>,
     memo: Mutex<Memo>,
 }
@@ -196,7 +196,7 @@ struct Memo {
 }
 
 impl Law {
-    pub fn of(plan: Plan) -> Self {
+    pub fn of(plan: NodePlan) -> Self {
         let mut steps: Vec<Step> = plan.steps().cloned().collect();
         for step in Reached::ALL.iter().flat_map(|reached| plan.inverse(*reached)) {
             if !steps.iter().any(|known| known.id == step.id) {

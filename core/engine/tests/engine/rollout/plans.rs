@@ -1,10 +1,10 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{DatastoreKind, Digest, EtcdMember, Facts, NodeRole, Span};
-use belay_plan::{Artifact, ClusterPlan, ClusterRequest, Part, PlanRequest, WayClass, plan_cluster};
+use belay_plan::{Artifact, ClusterRequest, Part, Plan, PlanRequest, WayClass, plan_cluster};
 
 /// An upgrade of the servers `n1`, `n2` and `n3`, and of the agent `a1`.
-pub fn made(parts: Vec<Part>) -> ClusterPlan {
+pub fn made(parts: Vec<Part>) -> Plan {
     let artifact = Artifact {
         name: "k3s".into(),
         arch: "amd64".into(),

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 
 use belay_engine::{NodeStates, Permit, permit};
-use belay_plan::{ClusterPlan, StepKind};
+use belay_plan::{Plan, StepKind};
 use stateright::{Model, Property};
 
 use crate::protocol::law::{End, Fold, Heard, Law, Loop, Next, No, Tale, Todo, Wish};
@@ -84,7 +84,7 @@ pub enum Action {
 }
 
 pub struct Rollout {
-    plan: ClusterPlan,
+    plan: Plan,
     laws: Vec<Law>,
     faults: u8,
     flaw: Option<Flaw>,

@@ -2,12 +2,12 @@
 
 use belay_engine::{Command, EndState, Event, FaultKind, Record, RunState};
 use belay_facts::Span;
-use belay_plan::{Plan, StepKind};
+use belay_plan::{NodePlan, StepKind};
 
 use super::model::{Binary, Fate, fault, live, made};
 
 /// A run that has begun to commit, and its last record.
-fn committing(plan: &Plan) -> (RunState, Record) {
+fn committing(plan: &NodePlan) -> (RunState, Record) {
     let (_, _, records) = live(plan, true, &[]);
     let commit = |r: &Record| matches!(&r.event, Event::Intent { step, .. } if step == "n1.commit");
     let begun = records.iter().position(commit).unwrap();

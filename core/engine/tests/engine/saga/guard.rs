@@ -44,7 +44,7 @@ fn the_guard_ends_a_run_according_to_how_far_it_has_gone() {
 #[test]
 fn a_run_without_a_guard_can_be_replayed() {
     let mut plan = made();
-    plan.waves[0].steps.retain(|step| step.kind != StepKind::ArmGuard);
+    plan.work.steps.retain(|step| step.kind != StepKind::ArmGuard);
     for good in [true, false] {
         let (world, end, records) = live(&plan, good, &[Fate::Fine, Fate::KilledAfter]);
         assert_eq!(end, if good { EndState::Committed } else { EndState::Restored });

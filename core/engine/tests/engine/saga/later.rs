@@ -1,7 +1,7 @@
 //! Tests journals that contain records of a later version (ADR 0022).
 
 use belay_engine::{Command, EndState, Event, Record, RunState};
-use belay_plan::Plan;
+use belay_plan::NodePlan;
 use serde_json::{Value, json};
 
 use super::model::{live, made};
@@ -17,7 +17,7 @@ fn record_with(like: &Record, event: Value) -> Record {
 }
 
 /// The journal of a run that was left on its way forward.
-fn open_run(plan: &Plan) -> Vec<Record> {
+fn open_run(plan: &NodePlan) -> Vec<Record> {
     live(plan, true, &[]).2.into_iter().take(8).collect()
 }
 

@@ -14,7 +14,7 @@ mod overtaken;
 mod way_back;
 
 use belay_engine::{EndState, Event, RunState, StepState};
-use belay_plan::{Plan, Reached, WayClass};
+use belay_plan::{NodePlan, Reached, WayClass};
 use model::{Binary, Fate, binary, fate, live, live_on, made, restoring, turns};
 use proptest::prelude::*;
 
@@ -115,7 +115,7 @@ proptest! {
 }
 
 /// The plan of an upgrade, of a restore, or of an upgrade with the way back `binary`.
-fn cached_plan(index: usize) -> &'static Plan {
-    static PLANS: std::sync::OnceLock<[Plan; 3]> = std::sync::OnceLock::new();
+fn cached_plan(index: usize) -> &'static NodePlan {
+    static PLANS: std::sync::OnceLock<[NodePlan; 3]> = std::sync::OnceLock::new();
     &PLANS.get_or_init(|| [made(), restoring(), binary()])[index]
 }

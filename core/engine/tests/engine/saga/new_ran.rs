@@ -3,11 +3,11 @@
 use super::model::{binary, fault, live, made};
 use belay_engine::{Command, EndState, Event, FaultKind, ProbeState, Record, RunState};
 use belay_facts::Span;
-use belay_plan::{Plan, Reached, StepKind};
+use belay_plan::{NodePlan, Reached, StepKind};
 use serde_json::json;
 
 /// A run that turned back between `stop` and `start` and has begun its `swap-back`.
-fn swapping_back(plan: &Plan) -> (RunState, Record) {
+fn swapping_back(plan: &NodePlan) -> (RunState, Record) {
     let (_, _, records) = live(plan, true, &[]);
     let start = |r: &Record| matches!(&r.event, Event::Intent { step, .. } if step == "n1.start");
     let start = records.iter().position(start).unwrap();

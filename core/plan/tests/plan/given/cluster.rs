@@ -1,7 +1,7 @@
 //! A cluster of several servers and two agents, and what its nodes have kept to go back with.
 
 use belay_facts::{CopyKind, DatastoreKind, Digest, EtcdMember, Facts, K3sVersion, NodeRole, Span, WayClass};
-use belay_plan::{Artifact, ClusterPlan, ClusterRequest, EarlierState, GoingBack, Part, PlanRequest, plan_cluster};
+use belay_plan::{Artifact, ClusterRequest, EarlierState, GoingBack, Part, Plan, PlanRequest, plan_cluster};
 use belay_steps::{Credentials, Earlier, EarlierNode, NodeTarget, Restorable};
 
 pub const OLD: &str = "v1.35.4+k3s1";
@@ -56,7 +56,7 @@ pub fn facts_with_agents(servers: usize, agents: usize, version: &str) -> Facts 
 }
 
 /// The upgrade from `OLD` to `NEW`. `moves_etcd`: it brings a new minor version of etcd.
-pub fn upgrade(servers: usize, moves_etcd: bool) -> ClusterPlan {
+pub fn upgrade(servers: usize, moves_etcd: bool) -> Plan {
     plan_cluster(&facts(servers, OLD), &[], &upgrade_request(moves_etcd)).unwrap()
 }
 

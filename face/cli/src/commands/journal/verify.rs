@@ -9,7 +9,7 @@ use belay_engine::RunState;
 use belay_journal::audit::Audited;
 use belay_journal::{JournalError, Tail};
 use belay_operations::{Context, Error, Exit};
-use belay_plan::{ClusterPlan, Plan};
+use belay_plan::{NodePlan, Plan};
 use belay_runner::{NodeAccount, NodeRecord, RunDir, disagreements};
 use serde::Serialize;
 use serde_json::Value;
@@ -76,13 +76,13 @@ struct Compared {
 pub async fn verify(context: &Context, args: &JournalSource, export: Option<&Path>) -> Result<Exit, Error> {
     let journal = read_journal(context, args).await?;
     let known = context.state.find(args.run.as_deref()).ok().filter(|_| args.node_side);
-    let known_plan = known.as_ref().and_then(|dir| dir.plan().ok());
+    let known_plan = known.as_ref().and_then(|dir| dir.first_node_plan().ok());
     let machine = context.node_for(known_plan.as_ref()).filter(|_| args.node_side);
     let named = journal.dir.as_ref().or(known.as_ref()).map(RunDir::id).or(args.run.clone().filter(|_| args.node_side));
     let run = named.or(examine(&journal)?.run).unwrap_or_default();
     let trail = Trail::read(export, machine.as_ref(), &run).await?;
     let journal = read_journal(context, args).await?;
-    let coordinator = trail.examine(&journal, known_plan.as_ref().map(Plan::node))?;
+    let coordinator = trail.examine(&journal, known_plan.as_ref().map(NodePlan::node))?;
     let mut nodes = Vec::new();
     if let Some(dir) = &journal.dir {
         // The plan may be damaged as well. The journal then still shows which of its records is.
@@ -91,7 +91,7 @@ pub async fn verify(context: &Context, args: &JournalSource, export: Option<&Pat
         let others = plans.iter().skip(1).map(|plan| (plan.ssh.clone(), Some(plan.node())));
         for (over, name) in std::iter::once((first, None)).chain(others) {
             let (trail, node) =
-                (Trail::read(export, over.as_ref(), &run).await?, name.or(plans.first().map(Plan::node)));
+                (Trail::read(export, over.as_ref(), &run).await?, name.or(plans.first().map(NodePlan::node)));
             nodes.push(match read_journal_of_node(over.as_ref(), &run).await {
                 Ok(Some(found)) => compare(&coordinator, dir, name, (&found, trail.examine(&found, node)?))?,
                 Ok(None) if trail.compare(&[], Side::Node, node).contradicts() => {
@@ -204,8 +204,8 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, Error> {
 }
 
 /// The first record that cannot follow those before it on the same node, and why.
-fn first_illegal(plan: &ClusterPlan, records: &[belay_journal::Record<NodeRecord>]) -> Option<(u64, String)> {
-    let of_node = |node: &Plan| {
+fn first_illegal(plan: &Plan, records: &[belay_journal::Record<NodeRecord>]) -> Option<(u64, String)> {
+    let of_node = |node: &NodePlan| {
         let own: Vec<_> = records.iter().filter(|record| record.body.node_in(plan) == node.node()).collect();
         let illegal = RunState::replay(node, own.iter().map(|record| &record.body.record)).err()?;
         let seq = illegal.record.checked_sub(1).and_then(|index| own.get(index)).map_or(u64::MAX, |record| record.seq);

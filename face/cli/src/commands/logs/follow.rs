@@ -30,9 +30,9 @@ struct NodeLog {
 /// Never returns, except with an error: Ctrl-C ends the process.
 pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<Exit, Error> {
     let (run, ..) = find_run(context, args.run.as_deref())?;
-    let plan = run.cluster_plan()?;
+    let plan = run.plan()?;
     let hosts = hosts(context, &plan);
-    let log_of = |node: &belay_plan::Plan| {
+    let log_of = |node: &belay_plan::NodePlan| {
         let touched = node.material.touched.first()?;
         Some(NodeLog {
             name: node.node().to_owned(),

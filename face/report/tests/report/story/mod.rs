@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use belay_engine::{EndState, Event, Fault, FaultKind, GateAnswer, Outage, Record, TurnCause, Verdict};
 use belay_facts::Span;
-use belay_plan::{GateName, Plan, Reached, StepKind};
+use belay_plan::{GateName, NodePlan, Reached, StepKind};
 use jiff::Timestamp;
 pub use proofs::{answer, proof};
 pub use runs::*;
@@ -25,7 +25,7 @@ pub use server::{facts, plan, within_a_minor};
 
 /// A plan and the journal of its run so far.
 pub struct Story {
-    pub plan: Plan,
+    pub plan: NodePlan,
     pub records: Vec<Record>,
     /// Milliseconds since the run started.
     pub now: u64,
@@ -37,7 +37,7 @@ impl Story {
         Self::with_plan(plan())
     }
 
-    pub fn with_plan(plan: Plan) -> Self {
+    pub fn with_plan(plan: NodePlan) -> Self {
         let mut story = Self { plan, records: Vec::new(), now: 0, generation: 7 };
         let (digest, from, to) = (story.plan.digest, story.plan.from.clone(), story.plan.to.clone());
         story.event(Event::Open { plan: digest, from, to, by: "root@n1".to_owned(), belay: "0.1.0".to_owned() });

@@ -1,5 +1,5 @@
 use belay_facts::{Digest, Facts, Span};
-use belay_plan::{Artifact, Part, Plan, PlanRequest, WayClass};
+use belay_plan::{Artifact, NodePlan, Part, PlanRequest, WayClass};
 use serde_json::json;
 
 /// The facts of a server with SQLite that runs `version`, with `ready` of 3 replicas of a workload.
@@ -41,16 +41,16 @@ pub fn facts(version: &str, ready: u32) -> Facts {
     Facts::from_json(&value.to_string()).unwrap()
 }
 
-pub fn plan() -> Plan {
+pub fn plan() -> NodePlan {
     upgrading("v1.36.3+k3s1", WayClass::Keep)
 }
 
 /// The plan of an upgrade within a minor, whose way back keeps the data (class binary).
-pub fn within_a_minor() -> Plan {
+pub fn within_a_minor() -> NodePlan {
     upgrading("v1.35.5+k3s1", WayClass::Binary)
 }
 
-fn upgrading(to: &str, class: WayClass) -> Plan {
+fn upgrading(to: &str, class: WayClass) -> NodePlan {
     let same = |name: &str| Part { name: name.to_owned(), from: Some("1.2".into()), to: Some("1.2".into()) };
     let request = PlanRequest {
         charts_may_fail: false,

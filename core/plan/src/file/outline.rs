@@ -4,15 +4,15 @@ use belay_facts::Digest;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::yaml::read_plan_yaml;
-use crate::{GateName, Goal, Plan, PlanError, Step};
+use super::yaml::read_plan_yaml;
+use crate::{GateName, Goal, NodePlan, PlanError, Step};
 
 /// A plan without its unknown parts. The plan of a later version may have steps, gates and fields that this version
 /// does not know. This version can then report on its run, but not carry it out (ADR 0022).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outline {
+pub struct Outline<P = NodePlan> {
     /// The known part; `None` if nothing useful is left.
-    pub plan: Option<Plan>,
+    pub plan: Option<P>,
     /// The unknown parts, each as a noun phrase such as `the step n1.defrag`.
     pub unknown: Vec<String>,
 }
@@ -34,7 +34,7 @@ impl Outline {
                 steps.retain_mut(|step| keep_known_parts(step, &mut unknown));
             }
         }
-        match Plan::deserialize(&value) {
+        match NodePlan::deserialize(&value) {
             Ok(plan) => {
                 collect_unknown_fields(&value, &serde_json::to_value(&plan).unwrap_or_default(), &mut unknown);
                 Some(Self { plan: Some(plan), unknown })
@@ -47,7 +47,7 @@ impl Outline {
     }
 
     /// The plan, if this version knows all of it.
-    pub(crate) fn into_plan(self) -> Result<Plan, PlanError> {
+    pub(crate) fn into_plan(self) -> Result<NodePlan, PlanError> {
         match self {
             Self { plan: Some(plan), unknown } if unknown.is_empty() => Ok(plan),
             Self { unknown, .. } => Err(PlanError::LaterVersion(unknown)),

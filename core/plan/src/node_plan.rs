@@ -1,0 +1,174 @@
+//! The part of a plan for one node. `lint.rs` has its rules, and `inverse.rs` derives its way back.
+
+use belay_checks::{Acceptance, Finding};
+use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion};
+use serde::{Deserialize, Serialize};
+
+use crate::{AddOns, Expect, Goal, HostWork, LastDrill, Material, OwnCheck, PlanError, RestoreSource, Step, WayBack};
+
+/// What a run will do on one node, in which order, and how it goes back. Plans are immutable: a change makes another plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct NodePlan {
+    pub belay: String,
+    /// The date and the first 4 hex digits of the digest. The run of the plan has the same id.
+    pub id: String,
+    #[serde(default, skip_serializing_if = "Goal::is_upgrade")]
+    pub goal: Goal,
+    /// Digest of the facts from which the plan was made.
+    pub parent: Digest,
+    pub cluster: ClusterRef,
+    /// How Belay reaches the node. `None` if the node is the machine on which the plan was made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ssh: Option<Destination>,
+    pub from: K3sVersion,
+    pub to: K3sVersion,
+    pub artifacts: Vec<Artifact>,
+    /// The state to restore. Exactly the plans with the goal `restore` have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreSource>,
+    /// What an upgrade or its rollback does to K3s' add-ons. `None` in other plans, and in those of early versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub add_ons: Option<AddOns>,
+    pub way_back: WayBack,
+    pub expect: Expect,
+    /// The directory on the coordinator for a copy of the backup, so that it is not lost with the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_to: Option<String>,
+    /// The public keys (age) to which every copy of the backup is encrypted that leaves the node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub encrypt_to: Vec<String>,
+    /// Whether the run starts the K3s in the backup as an isolated clone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub boot_backup: bool,
+    /// Why a backup is taken, if the goal does not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<BackupReason>,
+    /// The copy of a backup on the coordinator from which the clone is made. `None`: from a new backup of the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clone_from: Option<String>,
+    /// How the last drill of the way back went. Only the plan of an upgrade says it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_drill: Option<LastDrill>,
+    pub accepted: Vec<Acceptance>,
+    /// The checks of the user's applications.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<OwnCheck>,
+    /// The names of those that the user left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_checks: Vec<String>,
+    /// What the gate `routes` cannot see as visitors do, each as a sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched: Vec<String>,
+    #[serde(default, skip_serializing_if = "HostWork::is_empty")]
+    pub host: HostWork,
+    #[serde(rename = "waves", with = "crate::file::one_wave")]
+    pub work: NodeWork,
+    pub material: Material,
+    /// SHA-256 of the canonical JSON of this plan without `id` and `digest`.
+    pub digest: Digest,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ClusterRef {
+    /// UID of the namespace kube-system.
+    pub id: String,
+    pub ca: Digest,
+}
+
+/// The K3s binary for an architecture, identified by its digest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Artifact {
+    pub name: String,
+    pub arch: String,
+    pub sha256: Digest,
+    /// Bytes.
+    pub size: u64,
+    /// Where it came from. Only shown to users; the digest decides.
+    pub source: String,
+    /// What the trust in its digest rests on, such as `digest pinned by hand`.
+    pub trust: String,
+}
+
+/// A node and its way forward.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeWork {
+    /// Such as `server`. It names the only group of a plan that has no other node.
+    pub group: String,
+    pub node: String,
+    pub steps: Vec<Step>,
+}
+
+impl NodePlan {
+    /// Checks that the facts on which the plan is based are unchanged and that no finding blocks it.
+    ///
+    /// # Errors
+    /// `Stale` lists everything that changed, `Blocked` the findings.
+    pub fn ensure_still_valid(&self, facts: &Facts, findings: &[Finding]) -> Result<(), PlanError> {
+        let now = Material::of(facts).ok_or(PlanError::Facts)?;
+        let mut changed = self.material.changed(&now);
+        changed.extend(self.host.changed_hooks(self.node(), facts).filter(|_| self.goal == Goal::Upgrade));
+        if !changed.is_empty() {
+            return Err(PlanError::Stale(changed));
+        }
+        let blocking: Vec<Finding> =
+            findings.iter().filter(|finding| belay_checks::blocks(std::slice::from_ref(*finding))).cloned().collect();
+        if blocking.is_empty() { Ok(()) } else { Err(PlanError::Blocked(blocking)) }
+    }
+
+    /// The name of the node that this plan is for.
+    #[must_use]
+    pub fn node(&self) -> &str {
+        &self.work.node
+    }
+
+    /// All steps of the way forward, in order.
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.work.steps.iter()
+    }
+
+    /// Whether the plan restores one of several servers, which begin a new cluster of etcd together, or a
+    /// server of an external database.
+    #[must_use]
+    pub fn is_restored_together(&self) -> bool {
+        self.restore.as_ref().is_some_and(|source| source.together.is_some())
+    }
+
+    /// Whether the node has an API that the gates ask.
+    #[must_use]
+    pub fn has_api(&self) -> bool {
+        self.steps().any(|step| step.gates.contains(&crate::GateName::Readyz))
+    }
+
+    /// Whether the node is a server with only etcd.
+    #[must_use]
+    pub fn has_only_etcd(&self) -> bool {
+        self.way_back.class.is_of_member() && !self.has_api()
+    }
+
+    /// Whether the run makes a backup on the node.
+    #[must_use]
+    pub fn backs_up(&self) -> bool {
+        self.steps().any(|step| step.kind == crate::StepKind::Backup)
+    }
+
+    /// Why the run makes that backup.
+    #[must_use]
+    pub fn backup_reason(&self) -> BackupReason {
+        self.reason.unwrap_or(match self.goal {
+            Goal::Backup => BackupReason::ByHand,
+            Goal::Upgrade => BackupReason::Upgrade,
+            Goal::Reboot => BackupReason::Reboot,
+            Goal::Restore => BackupReason::Restore,
+            Goal::Rehearse | Goal::Drill => BackupReason::Unknown,
+        })
+    }
+
+    /// The artifact for a node's architecture.
+    #[must_use]
+    pub fn artifact(&self, arch: &str) -> Option<&Artifact> {
+        self.artifacts.iter().find(|artifact| artifact.arch == arch)
+    }
+}
