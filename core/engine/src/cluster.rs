@@ -229,7 +229,12 @@ impl ClusterEnd {
 /// How the run of a cluster has ended. `None` while the run of a node is open.
 #[must_use]
 pub fn cluster_end(states: &NodeStates) -> Option<ClusterEnd> {
-    let ends: Vec<EndState> = states.values().map(RunState::end).collect::<Option<_>>()?;
+    end_of_all(states.values().map(RunState::end))
+}
+
+/// The same, from the end of each node.
+pub fn end_of_all(ends: impl Iterator<Item = Option<EndState>>) -> Option<ClusterEnd> {
+    let ends: Vec<EndState> = ends.collect::<Option<_>>()?;
     let any = |state| ends.contains(&state);
     let all = |state| ends.iter().all(|end| *end == state);
     Some(ClusterEnd::Whole(match () {

@@ -6,7 +6,6 @@ use crate::Report;
 
 /// Who has approved the binaries of a run, as its nodes have verified it. `None` if no node has approvers.
 pub(crate) fn approval_sentence(report: &Report) -> Option<String> {
-    let steps = report.per_node.iter().flat_map(|node| &node.report.steps).chain(&report.steps);
-    let approvers: BTreeSet<String> = steps.filter_map(|step| step.proof_of::<Stage>()?.approver).collect();
+    let approvers: BTreeSet<String> = report.steps().filter_map(|step| step.proof_of::<Stage>()?.approver).collect();
     (!approvers.is_empty()).then(|| format!("approved by {}", approvers.into_iter().collect::<Vec<_>>().join(", ")))
 }

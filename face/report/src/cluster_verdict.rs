@@ -10,7 +10,7 @@ use crate::{count, names, reboot_text};
 /// Says what happened to the worst node, and then how all nodes stand.
 pub(crate) fn verdict(report: &Report) -> String {
     let Some(worst) = report.worst_node() else { return String::new() };
-    let others = report.per_node.iter().filter(|node| node.has_trouble() && node.node != worst.node);
+    let others = report.nodes.iter().filter(|node| node.has_trouble() && node.node != worst.node);
     let others: Vec<String> = others.map(|node| format!("{} ({})", node.node, node.result_name())).collect();
     let sentences = [
         about_node(worst),
@@ -23,24 +23,24 @@ pub(crate) fn verdict(report: &Report) -> String {
 
 /// The verdict of one node, without its claims about the cluster. `None` if it has committed.
 fn about_node(node: &NodeReport) -> Option<String> {
-    let (own, name) = (&node.report, &node.node);
-    let cause = own.turn.as_ref().map_or_else(|| node.why.clone(), cause);
-    let back = not_well_yet(own).map_or_else(String::new, |wrong| format!(", but the cluster is {wrong}"));
-    Some(match node.result {
+    let name = &node.node;
+    let cause = node.turn.as_ref().map_or_else(|| node.why().to_owned(), cause);
+    let back = not_well_yet(node).map_or_else(String::new, |wrong| format!(", but the cluster is {wrong}"));
+    Some(match node.state() {
         Some(EndState::Committed) => return None,
         Some(EndState::Restored)
-            if node.is_at_fault() && !own.turn.as_ref().is_some_and(TurnReport::is_before_start) =>
+            if node.is_at_fault() && !node.turn.as_ref().is_some_and(TurnReport::is_before_start) =>
         {
             format!("{} failed on {name}: {cause}. {name} is back on {}{back}.", node.to, node.from)
         }
         Some(EndState::Restored) => format!("{name} went back: {cause}. It runs {}{back}.", node.from),
-        _ => own.verdict.clone(),
+        _ => node.verdict.clone(),
     })
 }
 
 fn tally(report: &Report) -> String {
-    let nodes = &report.per_node;
-    let done = nodes.iter().filter(|node| node.result == Some(EndState::Committed)).count();
+    let nodes = &report.nodes;
+    let done = nodes.iter().filter(|node| node.state() == Some(EndState::Committed)).count();
     let is_same = nodes.iter().all(|node| node.to == report.to);
     let version = if is_same { report.to.to_string() } else { "the version from before the upgrade".to_owned() };
     let gates = if done == nodes.len() && report.passed_every_gate() { ", and every gate said yes" } else { "" };
@@ -57,11 +57,12 @@ pub(crate) const BEFORE_COMMAND: &str = "goes on with the rest: ";
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
-    let Some(worst) = report.worst_node().map(|node| &node.report) else { return Vec::new() };
+    let Some(worst) = report.worst_node() else { return Vec::new() };
+    let completed = |next| on_same_nodes(&report.nodes, report.ssh.as_ref(), &report.without, next);
     if !report.is_halted() || report.goal == Goal::Reboot {
-        return on_same_nodes(report, next_for_node(worst));
+        return completed(next_for_node(worst));
     }
-    let command = match &report.restore {
+    let command = match &worst.restore {
         Some(source) => format!("belay rollback {}", source.run),
         None => format!("belay upgrade --to {}", report.to),
     };
@@ -71,7 +72,7 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
     let go_on = format!(
         "{when}the same command, with all options that you gave it, {BEFORE_COMMAND}{}",
-        on_same_nodes(report, vec![command]).concat()
+        completed(vec![command]).concat()
     );
     [next_for_sites(worst), hint, Some(go_on)].into_iter().flatten().collect()
 }

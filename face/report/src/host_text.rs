@@ -53,7 +53,7 @@ fn drain_rows(node: &str, drain: &Drain) -> Vec<(&'static str, String)> {
 
 /// The last line of each call of a hook. A resumed run notes some of them twice.
 pub(crate) fn hook_lines(report: &Report) -> Vec<&str> {
-    let notes = report.per_node.iter().flat_map(|node| &node.report.notes).chain(&report.notes);
+    let notes = report.nodes.iter().flat_map(|node| &node.notes);
     let mut seen = BTreeSet::new();
     notes.filter_map(|note| note.says.strip_prefix(HookFacts::NOTE)).filter(|says| seen.insert(*says)).collect()
 }

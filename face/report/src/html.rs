@@ -1,12 +1,11 @@
 //! The report of a run as one HTML page, without scripts and without anything loaded from elsewhere.
 
+use belay_engine::EndState;
 use belay_facts::Author;
+use belay_plan::Goal;
 use maud::{DOCTYPE, Markup, PreEscaped, html as markup};
 
-use belay_engine::EndState;
-use belay_plan::Goal;
-
-use crate::model::Report;
+use crate::model::{NodeReport, Report};
 use crate::quantity::planned_duration;
 use crate::{count, date_and_time, duration};
 
@@ -51,9 +50,9 @@ pub fn html(report: &Report) -> String {
                 main {
                     (head(report))
                     (add_ons::left_open(report))
-                    @if report.per_node.is_empty() {
+                    @if let Some(own) = report.single_server() {
                         (rehearsal::rehearsal(report))
-                        (course(report))
+                        (course(own, report.rehearsal.as_ref()))
                     } @else {
                         (nodes::table(report))
                         (timeline::lanes(report))
@@ -68,7 +67,8 @@ pub fn html(report: &Report) -> String {
                     (advisories::advisories(report))
                     (risks::artifacts(report))
                     (risks::risks(report))
-                    @if report.per_node.is_empty() { (journal::journal(report)) } @else { (nodes::later_notes(report)) }
+                    @if let Some(own) = report.single_server() { (journal::journal(own)) }
+                    (nodes::later_notes(report))
                     footer { "Made by Belay from the plan, the journal and the facts of this run. All times are UTC." }
                 }
             }
@@ -78,10 +78,10 @@ pub fn html(report: &Report) -> String {
 }
 
 /// The sections about what happened on one node.
-fn course(report: &Report) -> Markup {
+fn course(report: &NodeReport, rehearsal: Option<&belay_facts::Rehearsal>) -> Markup {
     markup! {
         (timeline::timeline(report))
-        (gates::turn(report))
+        (gates::turn(report, rehearsal))
         (steps::steps(report))
         (gates::gates(report))
         (changes::changes(report))
@@ -116,29 +116,29 @@ fn head(report: &Report) -> Markup {
             p.verdict { span.pill { (word) } " " (report.verdict) }
             dl.figures {
                 @if let Some(gap) = &report.client_gap {
-                    @let note = if report.way_back.class.is_of_member() { "for a client that knows all servers" } else { "of the server" };
+                    @let note = if report.has_several_servers() { "for a client that knows all servers" } else { "of the server" };
                     (figure("API gap", &gap.figure(), note))
-                } @else if report.per_node.is_empty() && !report.goal.is_on_clone() {
-                    @let (gaps, remark) = report.api.parts();
-                    @let alone = report.way_back.class.is_of_member();
-                    (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(report.expect.api_gap))))
+                } @else if let Some(own) = report.single_server().filter(|_| !report.goal.is_on_clone()) {
+                    @let (gaps, remark) = own.api.parts();
+                    @let alone = own.way_back.class.is_of_member();
+                    (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(own.expect.api_gap))))
                 }
                 @if let Some(dns) = report.dns {
                     @let away = if dns.failed == 0 { "never".to_owned() } else { duration(dns.away) };
                     (figure("DNS away", &away, &format!("{} of {} questions failed", dns.failed, dns.asked)))
                 }
                 @if let Some(took) = report.took {
-                    @let expected = format!("expected about {}", planned_duration(report.expect.duration));
-                    (figure("Took", &duration(took), if report.per_node.is_empty() { &expected } else { "the whole run" }))
+                    @let expected = report.single_server().map(|own| format!("expected about {}", planned_duration(own.expect.duration)));
+                    (figure("Took", &duration(took), expected.as_deref().unwrap_or("the whole run")))
                 }
-                @if let Some(lost) = &report.lost {
+                @if let Some(lost) = report.lost() {
                     @if lost.given_up {
                         (figure("Given up", &if lost.present_lost { "not known".to_owned() } else { count(lost.objects.iter().filter(|it| it.can_be_applied()).count(), "object of yours", "objects of yours") }, "written since then"))
                     } @else {
                         (figure("Set aside", &count(lost.by(Author::User).count(), "object of yours", "objects of yours"), "written after the swap"))
                     }
                 }
-                @if let Some(level) = report.receipt.as_ref().and_then(|receipt| receipt.level.as_ref()) {
+                @if let Some(level) = report.nodes.iter().find_map(|own| own.receipt.as_ref()?.level.as_ref()) {
                     (figure("Backup", level, "proven before the stop"))
                 }
                 @if !report.resumes.is_empty() {
@@ -153,7 +153,7 @@ fn head(report: &Report) -> Markup {
                     @else { ul { @for step in &report.next { li { (steps::with_code(step)) } } } }
                 }
             }
-            @if let Some(unsound) = &report.journal.unsound {
+            @if let Some(unsound) = report.unsound() {
                 p.alarm { b { "The journal is not valid. " } (unsound) }
             }
         }

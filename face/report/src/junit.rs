@@ -6,7 +6,7 @@ use belay_engine::{EndState, Verdict};
 use belay_facts::Span;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 
-use crate::model::{Report, StepOutcome, StepReport};
+use crate::model::{NodeReport, Report, StepOutcome, StepReport};
 
 /// Writes a test case for each step, for each gate of a step (with its last answer), and for the end of the run.
 ///
@@ -14,14 +14,10 @@ use crate::model::{Report, StepOutcome, StepReport};
 /// time is a failure of type `inconclusive`. A step with an unknown outcome is an `error`.
 #[must_use]
 pub fn junit(report: &Report) -> String {
-    let mut nodes: Vec<&Report> = report.per_node.iter().map(|node| &node.report).collect();
-    if nodes.is_empty() {
-        nodes.push(report);
-    }
     let mut all = quick_junit::Report::new(format!("belay {}", report.run));
     all.set_time(report.took.unwrap_or_default().duration()).add_test_suites([
-        suite("steps", report, nodes.iter().flat_map(|own| &own.steps).map(step_case).collect()),
-        suite("gates", report, nodes.iter().flat_map(|own| gates(own)).collect()),
+        suite("steps", report, report.steps().map(step_case).collect()),
+        suite("gates", report, report.nodes.iter().flat_map(gates).collect()),
         suite("run", report, vec![end_case(report)]),
     ]);
     // Writing to a String cannot fail.
@@ -37,7 +33,7 @@ fn suite(name: &str, report: &Report, cases: Vec<TestCase>) -> TestSuite {
         ("cluster", report.cluster.as_str()),
         ("from", &report.from.to_string()),
         ("to", &report.to.to_string()),
-        ("plan", &report.plan.to_string()),
+        ("plan", &report.nodes.first().map(|it| it.plan.to_string()).unwrap_or_default()),
     ]);
     suite
 }
@@ -56,7 +52,7 @@ fn step_case(step: &StepReport) -> TestCase {
 }
 
 /// A case for each gate of each step: with its last answer, or `skipped` if the gate was not asked.
-fn gates(report: &Report) -> Vec<TestCase> {
+fn gates(report: &NodeReport) -> Vec<TestCase> {
     let mut cases = Vec::new();
     for step in &report.steps {
         let answers = report.gates.iter().filter(|gate| gate.step == step.id);

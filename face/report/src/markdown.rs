@@ -3,7 +3,7 @@ use std::fmt::Write as _;
 use belay_facts::defused;
 
 use crate::advisories_text::{advisories_sentence, in_effect};
-use crate::model::{Report, StepOutcome};
+use crate::model::{NodeReport, Report, StepOutcome};
 use crate::{date_and_time, duration, nodes_text};
 
 /// How many lost objects are named. The HTML and JSON reports have all.
@@ -18,9 +18,9 @@ pub fn markdown(report: &Report) -> String {
     let _ = writeln!(out, "{}\n", cell(&report.verdict));
     let state = report.result.unwrap_or("open");
     let at = report.started.map(date_and_time).unwrap_or_default();
-    let (by, figures) = if report.per_node.is_empty() {
-        let by = report.went_back_by.map(|class| format!(" by class {class}"));
-        (by.unwrap_or_default(), format!("API gap {}", report.api.sentence().replace('\u{a0}', " ")))
+    let (by, figures) = if let Some(own) = report.single_server() {
+        let by = own.went_back_by.map(|class| format!(" by class {class}"));
+        (by.unwrap_or_default(), format!("API gap {}", own.api.sentence().replace('\u{a0}', " ")))
     } else {
         let figures = [report.took.map(|took| format!("took {}", duration(took))), nodes_text::gap_sentence(report)];
         (String::new(), figures.into_iter().flatten().collect::<Vec<_>>().join(" · "))
@@ -28,8 +28,8 @@ pub fn markdown(report: &Report) -> String {
     let _ = writeln!(out, "Run `{}` · {state}{by} · {at} · {figures}\n", report.run);
     out.extend(crate::dns_text::dns_sentence(report).map(|says| format!("{}.\n\n", says.replace('\u{a0}', " "))));
     out.extend(in_effect(report).map(|balance| format!("{}\n\n", cell(&advisories_sentence(balance)))));
-    if report.per_node.is_empty() {
-        out.push_str(&steps(report));
+    if let Some(own) = report.single_server() {
+        out.push_str(&steps(own));
     } else {
         out.push_str(&nodes(report));
         out.extend(nodes_text::with_trouble(report).map(|own| format!("\n{}", steps(own))));
@@ -41,7 +41,7 @@ pub fn markdown(report: &Report) -> String {
         out.push('\n');
         out.extend(posture.iter().map(|line| format!("- {}\n", cell(line))));
     }
-    if let Some(lost) = &report.lost {
+    if let Some(lost) = report.lost() {
         let (named, more) = lost.first(MAX_OBJECTS);
         let what = if lost.given_up { "Given up" } else { "Set aside" };
         let none = if named.is_empty() && more == 0 { " nothing but heartbeats" } else { "" };
@@ -60,7 +60,7 @@ pub fn markdown(report: &Report) -> String {
     out
 }
 
-fn steps(report: &Report) -> String {
+fn steps(report: &NodeReport) -> String {
     let rows = report.steps.iter().filter(|step| step.state != StepOutcome::NotReached).map(|step| {
         let took = step.took.map(duration).unwrap_or_default();
         format!("| {} | {} | {took} | {} |\n", cell(&step.id), step.state.name(), cell(&step.says))
@@ -69,8 +69,8 @@ fn steps(report: &Report) -> String {
 }
 
 fn nodes(report: &Report) -> String {
-    let rows = report.per_node.iter().map(|node| {
-        let (name, took) = (cell(&node.node), node.turn_took.map(duration).unwrap_or_default());
+    let rows = report.nodes.iter().map(|node| {
+        let (name, took) = (cell(&node.node), node.turn_took().map(duration).unwrap_or_default());
         format!("| {name} | {} | {} | {} | {took} |\n", node.from, node.to, node.result_name())
     });
     std::iter::once("| node | from | to | result | took |\n|---|---|---|---|--:|\n".to_owned()).chain(rows).collect()

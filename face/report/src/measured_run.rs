@@ -8,7 +8,7 @@ use crate::{Report, StepOutcome};
 /// upgrade that succeeded without an interruption, with its API probed the whole time.
 #[must_use]
 pub fn measured_run(report: &Report) -> Option<MeasuredRun> {
-    let report = report.per_node.first().map_or(report, |first| &first.report);
+    let report = report.nodes.first()?;
     let was_direct = report.goal == Goal::Upgrade && report.turn.is_none() && report.resumes.is_empty();
     let api = &report.api;
     if !was_direct || report.state() != Some(EndState::Committed) || !api.complete {

@@ -10,8 +10,8 @@ use crate::{Mark, Style, duration};
 /// The text tells why this many nodes went back. The table and the HTML page have all.
 const MAX_TOLD: usize = 3;
 
-const fn mark(node: &NodeReport) -> Mark {
-    match node.result {
+fn mark(node: &NodeReport) -> Mark {
+    match node.state() {
         Some(EndState::Committed) => Mark::Yes,
         Some(EndState::NeedsHuman) => Mark::No,
         Some(EndState::Restored | EndState::Unchanged) => Mark::Back,
@@ -21,37 +21,37 @@ const fn mark(node: &NodeReport) -> Mark {
 
 /// A line for each node.
 pub(crate) fn table(report: &Report, style: Style) -> String {
-    let width = report.per_node.iter().map(|node| node.node.chars().count()).max().unwrap_or_default();
+    let width = report.nodes.iter().map(|node| node.node.chars().count()).max().unwrap_or_default();
     let line = |node: &NodeReport| {
         // `paragraph` would shrink ordinary spaces.
         let name = format!("{:width$} ", node.node).replace(' ', "\u{a0}");
-        let change = match node.result {
+        let change = match node.state() {
             Some(EndState::Committed | EndState::Unchanged) if report.goal == Goal::Reboot => {
-                what_was_done(&node.report).to_owned()
+                what_was_done(node).to_owned()
             }
             _ if report.goal == Goal::Reboot => "reboot".to_owned(),
             _ => format!("{} → {}", node.from, node.to),
         };
         let mut parts = vec![format!("{name} {change}"), node.result_name().to_owned()];
-        parts.extend(node.turn_took.map(duration));
+        parts.extend(node.turn_took().map(duration));
         parts
             .extend(node.disturbed.as_ref().map(|found| format!("{} of {} pods disturbed", found.count(), found.pods)));
         style.paragraph(mark(node), &parts.join(" · "))
     };
-    report.per_node.iter().map(line).collect::<String>() + "\n"
+    report.nodes.iter().map(line).collect::<String>() + "\n"
 }
 
 /// The reports of the nodes whose trouble the text tells, the worst first.
-pub(crate) fn with_trouble(report: &Report) -> impl Iterator<Item = &Report> {
-    let mut nodes: Vec<&NodeReport> = report.per_node.iter().filter(|node| node.has_trouble()).collect();
+pub(crate) fn with_trouble(report: &Report) -> impl Iterator<Item = &NodeReport> {
+    let mut nodes: Vec<&NodeReport> = report.nodes.iter().filter(|node| node.has_trouble()).collect();
     nodes.sort_by_key(|node| std::cmp::Reverse(node.urgency()));
-    nodes.into_iter().take(MAX_TOLD).map(|node| &node.report)
+    nodes.into_iter().take(MAX_TOLD)
 }
 
 /// The result with the sign of the worst node, the time and the outage.
 pub(crate) fn result(report: &Report, style: Style, place: Option<&str>) -> String {
     let mut parts = vec![report.verdict.clone()];
-    parts.extend(report.lost.as_ref().and_then(Lost::given_up_sentence));
+    parts.extend(report.lost().and_then(Lost::given_up_sentence));
     parts.extend(report.end.as_ref().and(report.took).map(|took| format!("Took {}.", duration(took))));
     parts.extend(gap_sentence(report).map(|says| format!("{says}.")));
     parts.extend(place.map(|place| format!("Report: {place}")));
@@ -61,8 +61,7 @@ pub(crate) fn result(report: &Report, style: Style, place: Option<&str>) -> Stri
 /// How long the API was away, as a sentence without its full stop. `None` if the run has no server.
 pub(crate) fn gap_sentence(report: &Report) -> Option<String> {
     let gap = report.client_gap.as_ref()?.figure();
-    let has_others = report.way_back.class.is_of_member();
-    Some(if has_others {
+    Some(if report.has_several_servers() {
         format!("API gap for a client that knows all servers: {gap}")
     } else {
         format!("API gap {gap}")

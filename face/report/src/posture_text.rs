@@ -27,7 +27,7 @@ pub(crate) fn posture_lines(report: &Report) -> Vec<String> {
             None => shared.push((line, vec![node.clone()])),
         }
     }
-    let named = |(line, nodes): (String, Vec<String>)| match report.per_node.is_empty() {
+    let named = |(line, nodes): (String, Vec<String>)| match report.is_single_server {
         true => line,
         false => format!("{line} (on {})", crate::names(&nodes)),
     };

@@ -4,7 +4,7 @@ use belay_engine::EndState;
 use belay_plan::{NodePlan, StepKind, USUAL_BOOT};
 use belay_steps::Reboot;
 
-use crate::model::{Report, StepOutcome, StepReport};
+use crate::model::{NodeReport, Report, StepOutcome, StepReport};
 use crate::quantity::planned_duration;
 use crate::verdict::cause;
 use crate::{count, names};
@@ -37,12 +37,12 @@ pub(crate) fn absence_rows(plan: &NodePlan) -> Vec<(&'static str, String)> {
     rows.chain(absence.blocks.iter().map(|block| ("  blocks", block.clone()))).collect()
 }
 
-fn step_of(report: &Report, kind: StepKind) -> Option<&StepReport> {
+fn step_of(report: &NodeReport, kind: StepKind) -> Option<&StepReport> {
     report.steps.iter().find(|step| step.kind == Some(kind) && step.state != StepOutcome::NotReached)
 }
 
 /// What the run of one node has done to its system, such as `updated and rebooted`.
-pub(crate) fn what_was_done(report: &Report) -> &'static str {
+pub(crate) fn what_was_done(report: &NodeReport) -> &'static str {
     let has_rebooted = report.steps.iter().find_map(|step| step.proof_of::<Reboot>()?.boot_id).is_some();
     match (step_of(report, StepKind::Update).map(|step| step.state == StepOutcome::Done), has_rebooted) {
         (Some(true), true) => "updated and rebooted",
@@ -54,8 +54,8 @@ pub(crate) fn what_was_done(report: &Report) -> &'static str {
 }
 
 /// The result of one node. `None` if the sentence of other runs fits.
-pub(crate) fn verdict(report: &Report) -> Option<String> {
-    let (node, done, end) = (report.subject(), what_was_done(report), report.end.as_ref()?);
+pub(crate) fn verdict(report: &NodeReport) -> Option<String> {
+    let (node, done, end) = (&report.node, what_was_done(report), report.end.as_ref()?);
     let cause = report.turn.as_ref().map_or_else(|| end.why.clone(), cause);
     Some(match end.state {
         EndState::Committed => format!("{node} was {done}, and every gate said yes through the soak."),
@@ -73,34 +73,34 @@ pub(crate) fn verdict(report: &Report) -> Option<String> {
     })
 }
 
-fn is_back(report: &Report) -> bool {
+fn is_back(report: &NodeReport) -> bool {
     step_of(report, StepKind::Reboot).is_some_and(|step| step.state == StepOutcome::Done)
 }
 
 /// How all nodes stand.
 pub(crate) fn tally(report: &Report) -> String {
     let (done, rest): (Vec<_>, Vec<_>) =
-        report.per_node.iter().partition(|node| node.result == Some(EndState::Committed));
-    let untouched = rest.iter().filter(|node| node.result == Some(EndState::Unchanged) && node.turn_took.is_none());
+        report.nodes.iter().partition(|node| node.state() == Some(EndState::Committed));
+    let untouched = rest.iter().filter(|node| node.state() == Some(EndState::Unchanged) && node.turn_took().is_none());
     let untouched: Vec<String> = untouched.map(|node| node.node.clone()).collect();
     let gates = if rest.is_empty() { ", and every gate said yes" } else { "" };
     let untouched = if untouched.is_empty() { String::new() } else { format!(" Not begun: {}.", names(&untouched)) };
     format!(
         "`belay reboot` has finished {} of {}{gates}.{untouched}",
         done.len(),
-        count(report.per_node.len(), "node", "nodes")
+        count(report.nodes.len(), "node", "nodes")
     )
 }
 
 /// What the user should do next. `None` if the advice of other runs fits.
-pub(crate) fn next(report: &Report) -> Option<Vec<String>> {
+pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
     let (run, failed) = (&report.run, report.steps.iter().rev().find_map(StepReport::fault));
     let advice = match report.state() {
         None if step_of(report, StepKind::Reboot).is_some() => vec![format!("`belay resume {run}` continues it.")],
         Some(EndState::Committed) => return Some(vec!["nothing.".to_owned()]),
         Some(EndState::Unchanged) => vec![again(report)],
         Some(EndState::NeedsHuman) => vec![
-            format!("when {} works again, `belay resume {run}` asks its gates and ends the run.", report.subject()),
+            format!("when {} works again, `belay resume {run}` asks its gates and ends the run.", report.node),
             format!("or end the run without them: `belay abandon {run}`."),
         ],
         _ => return None,
@@ -109,7 +109,7 @@ pub(crate) fn next(report: &Report) -> Option<Vec<String>> {
 }
 
 /// How to go on after a run that has left nodes out.
-fn again(worst: &Report) -> String {
+fn again(worst: &NodeReport) -> String {
     let is_at_fault = worst.turn.as_ref().is_some_and(|turn| turn.step.is_some() && turn.halted.is_none());
     format!("{}type the same `belay reboot` again.", if is_at_fault { "mend the cause, then " } else { "to go on, " })
 }

@@ -116,7 +116,7 @@ fn add_list(rows: &mut Vec<(&'static str, String)>, label: &'static str, list: &
 
 /// How long the new version took to start in an upgrade, and in its rehearsal.
 pub(crate) fn both_starts(report: &Report) -> Option<String> {
-    let start = report.steps.iter().find(|step| step.kind == Some(StepKind::Start) && !step.back)?;
+    let start = report.nodes.first()?.steps.iter().find(|step| step.kind == Some(StepKind::Start) && !step.back)?;
     let real = start.proof_of::<Start>()?.took;
     Some(format!(
         "{} was ready after {}, and after {} in the rehearsal.",

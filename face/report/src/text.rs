@@ -8,7 +8,7 @@ use crate::advisories_text::{advisories_text, in_effect};
 use crate::changes_text::changes_text;
 use crate::cluster_verdict::BEFORE_COMMAND;
 use crate::dns_text::dns_sentence;
-use crate::model::{GateReport, Lost, PortReport, Report, StepOutcome, StepReport, TurnReport};
+use crate::model::{GateReport, Lost, NodeReport, PortReport, Report, StepOutcome, StepReport, TurnReport};
 use crate::posture_text::posture_text;
 use crate::quantity::planned_duration;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
@@ -23,9 +23,9 @@ pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     if report.goal.is_on_clone() {
         return out + &rehearsal_text(report, style, place) + &next_steps(report, style);
     }
-    if report.per_node.is_empty() {
-        out.push_str(&finished_steps(report, style));
-        out.push_str(&trouble(report, style));
+    if let Some(own) = report.single_server() {
+        out.push_str(&finished_steps(own, style));
+        out.push_str(&trouble(own, style));
     } else {
         out.push_str(&nodes_text::table(report, style));
         out.extend(nodes_text::with_trouble(report).map(|own| trouble(own, style)));
@@ -42,25 +42,28 @@ pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     );
     out.push_str(&posture_text(report, style));
     out.extend(in_effect(report).map(|balance| advisories_text(balance, style)));
-    out.push_str(&report.changes.as_ref().map(|changes| changes_text(changes, style)).unwrap_or_default());
-    if report.per_node.is_empty() {
-        out.push_str(&shortages(report, style));
-        out.push_str(&result(report, style, place));
-    } else {
-        out.extend(report.per_node.iter().map(|node| shortages(&node.report, style)));
-        out.push_str(&nodes_text::result(report, style, place));
-    }
-    if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
-        out.push_str(&lost_objects(report, style));
-    }
-    if let Some(unsound) = &report.journal.unsound {
+    out.push_str(
+        &report
+            .nodes
+            .first()
+            .and_then(|own| own.changes.as_ref())
+            .map(|changes| changes_text(changes, style))
+            .unwrap_or_default(),
+    );
+    out.extend(report.nodes.iter().map(|own| shortages(own, style)));
+    out.push_str(&match report.single_server() {
+        Some(own) => result(own, &report.verdict, style, place),
+        None => nodes_text::result(report, style, place),
+    });
+    out.push_str(&lost_objects(report.lost().filter(|lost| lost.given_up), style));
+    if let Some(unsound) = report.unsound() {
         out.push_str(&style.paragraph(Mark::No, &format!("the journal is not valid: {unsound}")));
     }
     out + &next_steps(report, style) + &follow_ups_text(&report.follow_ups, style)
 }
 
 /// Why a node went back and how, or the step at which it failed.
-fn trouble(report: &Report, style: Style) -> String {
+fn trouble(report: &NodeReport, style: Style) -> String {
     match (&report.turn, report.steps.iter().rfind(|step| step.state == StepOutcome::Failed)) {
         (Some(turn), _) => why_it_turned(report, turn, style) + &going_back(report, turn, style),
         (None, Some(failed)) => failure(failed, style),
@@ -69,10 +72,10 @@ fn trouble(report: &Report, style: Style) -> String {
 }
 
 /// What the node was short of while the run worked on it.
-fn shortages(report: &Report, style: Style) -> String {
+fn shortages(report: &NodeReport, style: Style) -> String {
     let long = report.loads.iter().flat_map(|load| load.short.long());
     let lines = long.map(|(what, time)| {
-        let says = format!("programs on {} waited for the {what} for {}", report.subject(), duration(time));
+        let says = format!("programs on {} waited for the {what} for {}", report.node, duration(time));
         style.paragraph(Mark::Unsure, &says)
     });
     lines.collect()
@@ -101,7 +104,7 @@ fn sites(report: &Report, style: Style) -> String {
 
 /// Belay watches the sites from a server in its turn, and only while that machine is up.
 fn has_unwatched_outages(report: &Report) -> bool {
-    let agents = report.per_node.iter().map(|node| &node.report).filter(|own| own.way_back.class == WayClass::Swap);
+    let agents = report.nodes.iter().filter(|own| own.way_back.class == WayClass::Swap);
     let is_drain = |step: &StepReport| step.kind == Some(StepKind::Drain) && step.state != StepOutcome::NotReached;
     report.goal == Goal::Reboot || agents.flat_map(|own| &own.steps).any(is_drain)
 }
@@ -118,7 +121,7 @@ fn head(report: &Report, style: Style) -> String {
 }
 
 /// The finished steps of the way forward with their durations, in one paragraph.
-fn finished_steps(report: &Report, style: Style) -> String {
+fn finished_steps(report: &NodeReport, style: Style) -> String {
     let parts: Vec<String> = report
         .steps
         .iter()
@@ -135,7 +138,7 @@ fn finished_steps(report: &Report, style: Style) -> String {
 
 /// Why the run went back: a user's request, else the gates that did not say yes with their evidence, else the fault of
 /// the step.
-fn why_it_turned(report: &Report, turn: &TurnReport, style: Style) -> String {
+fn why_it_turned(report: &NodeReport, turn: &TurnReport, style: Style) -> String {
     if turn.asked {
         return style.paragraph(Mark::Unsure, &format!("asked to go back: {}", turn.why));
     }
@@ -153,7 +156,7 @@ fn why_it_turned(report: &Report, turn: &TurnReport, style: Style) -> String {
 }
 
 /// A gate that did not say yes, with its evidence.
-fn failed_gate(report: &Report, gate: &GateReport, style: Style) -> String {
+fn failed_gate(report: &NodeReport, gate: &GateReport, style: Style) -> String {
     let node = report.steps.iter().find(|step| step.id == gate.step).map_or(gate.step.as_str(), |step| &step.node);
     let (mark, verdict) = match gate.answer.verdict {
         Verdict::Yes => (Mark::Yes, "yes"),
@@ -199,7 +202,7 @@ fn evidence(value: &Value) -> String {
 }
 
 /// The steps of the way back, and what became of the objects that the new version wrote.
-fn going_back(report: &Report, turn: &TurnReport, style: Style) -> String {
+fn going_back(report: &NodeReport, turn: &TurnReport, style: Style) -> String {
     let back: Vec<&StepReport> = report.steps.iter().filter(|step| step.back).collect();
     if back.iter().all(|step| matches!(step.kind, Some(StepKind::Release))) {
         // K3s was never changed, so there was nothing to do except to remove Belay's own files.
@@ -243,7 +246,7 @@ fn going_back(report: &Report, turn: &TurnReport, style: Style) -> String {
         }
     }
     let mut out = style.paragraph(Mark::Back, &line);
-    out.push_str(&lost_objects(report, style));
+    out.push_str(&lost_objects(report.lost.as_ref(), style));
     for step in back.iter().filter(|step| step.state == StepOutcome::Failed) {
         let gates: Vec<&GateReport> =
             report.gates.iter().filter(|gate| gate.step == step.id && gate.answer.verdict != Verdict::Yes).collect();
@@ -259,9 +262,9 @@ fn going_back(report: &Report, turn: &TurnReport, style: Style) -> String {
 }
 
 /// Names the first objects that are no longer in the cluster.
-fn lost_objects(report: &Report, style: Style) -> String {
+fn lost_objects(lost: Option<&Lost>, style: Style) -> String {
     const MAX_OBJECTS: usize = 8;
-    let (mut named, more) = report.lost.as_ref().map(|lost| lost.first(MAX_OBJECTS)).unwrap_or_default();
+    let (mut named, more) = lost.map(|lost| lost.first(MAX_OBJECTS)).unwrap_or_default();
     if named.is_empty() {
         return String::new();
     }
@@ -272,13 +275,13 @@ fn lost_objects(report: &Report, style: Style) -> String {
 }
 
 /// The result and the API gap.
-fn result(report: &Report, style: Style, place: Option<&str>) -> String {
+fn result(report: &NodeReport, verdict: &str, style: Style, place: Option<&str>) -> String {
     let mut parts: Vec<String> = Vec::new();
     let mut mark = Mark::Plain;
     match report.state() {
         Some(EndState::Committed) if report.goal == Goal::Backup => {
             mark = Mark::Yes;
-            parts.push(report.verdict.clone());
+            parts.push(verdict.to_owned());
             parts.extend(report.receipt.as_ref().map(|receipt| {
                 let field = |value: &Option<String>| value.clone().unwrap_or_else(|| "unknown".to_owned());
                 let number = |value: Option<u64>| value.map_or_else(|| "unknown".to_owned(), |n| n.to_string());
@@ -294,12 +297,12 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
         }
         Some(EndState::Committed) => {
             mark = if report.left_open.is_empty() { Mark::Yes } else { Mark::Unsure };
-            parts.push(report.verdict.clone());
+            parts.push(verdict.to_owned());
             parts.extend(report.lost.as_ref().and_then(Lost::given_up_sentence));
             parts.push(format!("Took {}.", report.took.map(duration).unwrap_or_default()));
             let expected = planned_duration(report.expect.api_gap);
             parts.push(match report.way_back.class.is_of_member() {
-                true => format!("API gap of {} alone {}.", report.subject(), report.api.sentence()),
+                true => format!("API gap of {} alone {}.", report.node, report.api.sentence()),
                 false => format!("API gap {} (expected about {expected}).", report.api.sentence()),
             });
             parts.extend(report.api.on_node.as_ref().map(PortReport::sentence));
@@ -309,13 +312,13 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
             parts.push(format!("API gap {}.", report.api.sentence()));
             parts.extend(report.api.on_node.as_ref().map(PortReport::sentence));
         }
-        Some(EndState::Unchanged) if report.goal == Goal::Reboot => parts.push(report.verdict.clone()),
+        Some(EndState::Unchanged) if report.goal == Goal::Reboot => parts.push(verdict.to_owned()),
         Some(EndState::Unchanged) => {
-            parts.push(format!("Nothing was changed: {} still runs {}.", report.subject(), report.from));
+            parts.push(format!("Nothing was changed: {} still runs {}.", report.node, report.from));
         }
         Some(EndState::NeedsHuman) => {
             mark = Mark::No;
-            parts.push(report.verdict.clone());
+            parts.push(verdict.to_owned());
             // The reason is usually the fault of a step, which is already shown above. Another one, such as too many
             // resumes, is added here.
             let is_shown = |why: &str| {
@@ -329,7 +332,7 @@ fn result(report: &Report, style: Style, place: Option<&str>) -> String {
         }
         Some(EndState::Abandoned) | None => {
             mark = Mark::Unsure;
-            parts.push(report.verdict.clone());
+            parts.push(verdict.to_owned());
         }
     }
     parts.extend(place.map(|place| format!("Report: {place}")));
@@ -342,7 +345,7 @@ fn next_steps(report: &Report, style: Style) -> String {
     for step in &report.next {
         let label = if first { "Next: " } else { "      " };
         // A command that is broken over two lines cannot be copied.
-        let command = report.lost.as_ref().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
+        let command = report.lost().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
         let command = command.filter(|it| !it.is_empty() && step.ends_with(it));
         let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
         let words = style.wrap(step.trim_end_matches(command.unwrap_or("\n")), style.width.saturating_sub(8));

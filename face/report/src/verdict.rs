@@ -1,17 +1,17 @@
 //! The sentences of a report: how the run ended, why it went back, and what the user should do next.
 
 use belay_engine::{EndState, Verdict};
-use belay_facts::DatastoreKind;
+use belay_facts::{DatastoreKind, Destination};
 use belay_plan::{Goal, Reached, StepKind, WayClass, etcd_restore_commands};
 use belay_steps::{ExchangeRows, Impact, Keep, ProveBackup, Swap};
 use serde::Deserialize as _;
 
-use crate::model::{Report, StepOutcome, StepReport, TurnReport};
+use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
 use crate::{count, reboot_text};
 
 /// Describes the result of the run in one or two sentences.
-pub(crate) fn verdict(report: &Report) -> String {
-    let (node, from, to) = (report.subject(), &report.from, &report.to);
+pub(crate) fn verdict(report: &NodeReport) -> String {
+    let (node, from, to) = (&report.node, &report.from, &report.to);
     let Some(end) = &report.end else { return interrupted(report) };
     if report.goal == Goal::Reboot
         && let Some(verdict) = reboot_text::verdict(report)
@@ -27,7 +27,7 @@ pub(crate) fn verdict(report: &Report) -> String {
             let copied = report.copied.as_ref().map_or_else(String::new, |copied| format!(" and in {copied}"));
             format!("{node} is backed up in {path}{copied}; proven: {level}.")
         }
-        EndState::Committed if !report.passed_every_gate() => format!("{node} runs {to}."),
+        EndState::Committed if !report.left_open.is_empty() => format!("{node} runs {to}."),
         EndState::Committed => format!("{node} runs {to}, and every gate said yes through the soak."),
         EndState::Restored if turn.is_some_and(|turn| turn.asked) => {
             format!("{node} is back on {from}, as asked. The cluster is {}.", as_it_was(report))
@@ -64,7 +64,7 @@ pub(crate) fn verdict(report: &Report) -> String {
 }
 
 /// What is still wrong after a way back.
-pub(crate) fn not_well_yet(report: &Report) -> Option<String> {
+pub(crate) fn not_well_yet(report: &NodeReport) -> Option<String> {
     if let [first, more @ ..] = sites_away(report).as_slice() {
         let others = if more.is_empty() {
             String::new()
@@ -79,7 +79,7 @@ pub(crate) fn not_well_yet(report: &Report) -> Option<String> {
 }
 
 /// Completes "the cluster is …" for a run that went back.
-pub(crate) fn as_it_was(report: &Report) -> String {
+pub(crate) fn as_it_was(report: &NodeReport) -> String {
     if let Some(wrong) = not_well_yet(report) {
         return wrong;
     }
@@ -94,7 +94,7 @@ pub(crate) fn as_it_was(report: &Report) -> String {
 }
 
 /// The sites that answered before the run, and did not when they were last asked.
-fn sites_away(report: &Report) -> Vec<String> {
+fn sites_away(report: &NodeReport) -> Vec<String> {
     report.sites.iter().filter(|site| site.is_worse()).map(ToString::to_string).collect()
 }
 
@@ -115,8 +115,8 @@ pub(crate) fn cause(turn: &TurnReport) -> String {
 }
 
 /// Says where a run was interrupted.
-fn interrupted(report: &Report) -> String {
-    let node = report.subject();
+fn interrupted(report: &NodeReport) -> String {
+    let node = &report.node;
     let last = report.steps.iter().rfind(|step| step.state != StepOutcome::NotReached);
     let place = match (&report.turn, last) {
         (_, None) => "before its first step".to_owned(),
@@ -128,16 +128,21 @@ fn interrupted(report: &Report) -> String {
 }
 
 /// What the user should do next, in order.
-pub(crate) fn next(report: &Report) -> Vec<String> {
-    on_same_nodes(report, next_for_node(report))
+pub(crate) fn next(report: &NodeReport) -> Vec<String> {
+    on_same_nodes(std::slice::from_ref(report), report.ssh.as_ref(), &[], next_for_node(report))
 }
 
 /// Adds the options without which a command would act on this machine, on a node that was left out, or without its drain. A command
 /// that takes a run finds them in its plan.
-pub(crate) fn on_same_nodes(report: &Report, next: Vec<String>) -> Vec<String> {
-    let node = report.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
-    let without: String = report.without.iter().flat_map(|name| [" --without ", name]).collect();
-    let mut steps = report.steps.iter().chain(report.per_node.iter().flat_map(|node| &node.report.steps));
+pub(crate) fn on_same_nodes(
+    nodes: &[NodeReport],
+    server: Option<&Destination>,
+    without: &[String],
+    next: Vec<String>,
+) -> Vec<String> {
+    let node = server.map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
+    let without: String = without.iter().flat_map(|name| [" --without ", name]).collect();
+    let mut steps = nodes.iter().flat_map(|node| &node.steps);
     let drain = steps.find(|step| step.kind == Some(StepKind::Drain)).and_then(|step| step.deadline);
     let drain = drain.map(|within| format!(" --drain={within}")).unwrap_or_default();
     let complete = |part: &str| match part.strip_prefix("belay ").map(|rest| rest.split_once(' ').unwrap_or((rest, "")))
@@ -150,7 +155,7 @@ pub(crate) fn on_same_nodes(report: &Report, next: Vec<String>) -> Vec<String> {
     next.iter().map(|line| line.split('`').map(complete).collect::<Vec<_>>().join("`")).collect()
 }
 
-pub(crate) fn next_for_node(report: &Report) -> Vec<String> {
+pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
     let mut next = next_for_run(report);
     next.extend(next_for_external_datastore(report));
     if let Some(look) = next_for_sites(report) {
@@ -163,7 +168,7 @@ pub(crate) fn next_for_node(report: &Report) -> Vec<String> {
 }
 
 /// What Belay leaves to people: the restore of an external etcd, and the rows that a restore has kept in a database.
-fn next_for_external_datastore(report: &Report) -> Option<String> {
+fn next_for_external_datastore(report: &NodeReport) -> Option<String> {
     if let Some(path) = snapshot_of_external_etcd(report) {
         let commands = etcd_restore_commands(&format!("{path}/{}", DatastoreKind::ExternalEtcd.stored_name()));
         let is_of_use = matches!(report.state(), Some(EndState::Committed | EndState::NeedsHuman));
@@ -174,17 +179,17 @@ fn next_for_external_datastore(report: &Report) -> Option<String> {
     Some(format!("when all is well, remove the table of the earlier rows: `DROP TABLE {table};`"))
 }
 
-fn snapshot_of_external_etcd(report: &Report) -> Option<&str> {
+fn snapshot_of_external_etcd(report: &NodeReport) -> Option<&str> {
     report.receipt.as_ref().filter(|receipt| receipt.kind.as_deref() == Some("external-etcd"))?.path.as_deref()
 }
 
 /// What to do about a site that the way back did not bring back.
-pub(crate) fn next_for_sites(report: &Report) -> Option<String> {
+pub(crate) fn next_for_sites(report: &NodeReport) -> Option<String> {
     let site = sites_away(report).into_iter().next().filter(|_| report.state() == Some(EndState::Restored))?;
     Some(format!("find out why {site} is away. Begin with: k3s kubectl get pods -A"))
 }
 
-fn next_for_run(report: &Report) -> Vec<String> {
+fn next_for_run(report: &NodeReport) -> Vec<String> {
     if report.goal == Goal::Reboot
         && let Some(next) = reboot_text::next(report)
     {
@@ -268,7 +273,7 @@ fn next_for_run(report: &Report) -> Vec<String> {
 }
 
 /// How to do the same again, after a run that was not at fault.
-fn how_to_repeat(report: &Report) -> String {
+fn how_to_repeat(report: &NodeReport) -> String {
     let to = &report.to;
     match report.goal {
         Goal::Upgrade => format!(
@@ -281,12 +286,11 @@ fn how_to_repeat(report: &Report) -> String {
 }
 
 /// What to do after a run that needs a human.
-fn repair(report: &Report) -> Vec<String> {
+fn repair(report: &NodeReport) -> Vec<String> {
     let failed = report.steps.iter().rev().find_map(|step| step.fault());
     let mut next: Vec<String> = failed.and_then(|fault| fault.hint.clone()).into_iter().collect();
-    for node in &report.nodes {
-        next.push(format!("look at the unit on {node} with `systemctl status` and `journalctl -u`: K3s may be down, or run without having passed its gates."));
-    }
+    let node = &report.node;
+    next.push(format!("look at the unit on {node} with `systemctl status` and `journalctl -u`: K3s may be down, or run without having passed its gates."));
     let run = &report.run;
     next.push(format!("when the cause is fixed, `belay resume {run}` tries again."));
     let abandon = format!("or abandon the run with `belay abandon {run}`. After that ");
@@ -304,7 +308,7 @@ fn repair(report: &Report) -> Vec<String> {
 }
 
 /// The run whose backup the user can restore: this one, or, if it made no backup, the one that it restored.
-fn backup_to_restore(report: &Report) -> Option<&str> {
+fn backup_to_restore(report: &NodeReport) -> Option<&str> {
     let own =
         report.receipt.as_ref().filter(|_| snapshot_of_external_etcd(report).is_none()).map(|_| report.run.as_str());
     own.or_else(|| report.restore.as_ref().map(|source| source.run.as_str()))
@@ -318,7 +322,7 @@ fn kept_for_way_back(step: &StepReport) -> Option<String> {
 }
 
 /// Whether K3s was stopped and has not been started successfully since.
-fn may_be_down(report: &Report) -> bool {
+fn may_be_down(report: &NodeReport) -> bool {
     use StepKind::{Start, Stop};
     let last = report
         .steps

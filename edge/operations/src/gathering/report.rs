@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_checks::Finding;
-use belay_engine::{NodeStates, RunState, cluster_end};
 use belay_facts::{Coordinator, Facts, Life};
-use belay_plan::Preview;
 use belay_report::{NodeReport, Noted, Report};
 use belay_runner::{Clock, RunDir};
 
@@ -23,17 +20,25 @@ pub fn read_report(dir: &RunDir) -> Result<Report, Error> {
 
 /// The report with these facts from after the run instead of the saved ones.
 pub fn report_with(dir: &RunDir, after: Option<&Facts>) -> Result<Report, Error> {
-    let story = dir.story()?;
-    let findings: Vec<Finding> = read_saved(dir, "findings.json").unwrap_or_default();
-    let preview: Option<Preview> = read_saved(dir, "preview.json").unwrap_or_default();
-    let before = dir.facts("facts.json");
-    let report =
-        Report::from_journal(&story.plan, &story.records, before.as_ref(), after, &findings).with_preview(preview);
-    let report =
-        report.with_follow_ups(dir.follow_ups().ok().flatten().map(|follow_ups| follow_ups.done).unwrap_or_default());
-    let report = report.with_advisories(read_saved(dir, "advisories.json"));
-    let notes: Vec<Noted> = read_saved(dir, NOTES).unwrap_or_default();
-    let report = with_all_nodes(dir, report.with_notes(notes))?;
+    let (story, plan, before) = (dir.story()?, dir.shown_plan()?, dir.facts("facts.json"));
+    // The run can be told without its logs.
+    let logs: BTreeMap<String, String> = dir.logs().unwrap_or_default().into_iter().collect();
+    let nodes = plan.nodes.iter().zip(dir.records_by_node(&plan)?).map(|(node, records)| {
+        NodeReport::from_journal(node, &records, logs.get(node.node()).map_or("", String::as_str))
+    });
+    let report = Report::new(&plan, nodes.collect()).ok_or_else(|| Error::refused("the plan has no node"))?;
+    let report = Report {
+        findings: read_saved(dir, "findings.json").unwrap_or_default(),
+        preview: read_saved(dir, "preview.json"),
+        advisories: read_saved(dir, "advisories.json"),
+        follow_ups: dir.follow_ups().ok().flatten().unwrap_or_default().done,
+        later_notes: read_saved(dir, NOTES).unwrap_or_default(),
+        ..report.with_facts(
+            before.as_ref(),
+            after,
+            belay_rehearsal::result(&story.plan, &story.records, before.as_ref()),
+        )
+    };
     let report = match story.later {
         Some(later) => report.with_later_version(&later.belay, &later.what, &later.hint(&dir.id())),
         None => report,
@@ -60,24 +65,6 @@ pub fn keep_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
 /// Whether the run has ended, and no note says that somebody did not get the message about that.
 pub fn is_end_told(dir: &RunDir) -> bool {
     matches!(dir.end(), Ok(Some(_))) && !dir.path().join(NOTES).exists()
-}
-
-/// Adds the logs to the report, and the other nodes if the run has several.
-fn with_all_nodes(dir: &RunDir, report: Report) -> Result<Report, Error> {
-    // The run can be told without its logs.
-    let logs: BTreeMap<String, String> = dir.logs().unwrap_or_default().into_iter().collect();
-    let log_of = |node: &str| logs.get(node).map_or("", String::as_str);
-    // The plan of a later version may have something that this version does not know.
-    let Some(plan) = dir.plan().ok().filter(|plan| !plan.is_single_server()) else {
-        let log = log_of(&report.subject());
-        return Ok(report.with_log(log));
-    };
-    let (mut nodes, mut states) = (Vec::new(), NodeStates::new());
-    for (node, records) in plan.nodes.iter().zip(dir.records_by_node(&plan)?) {
-        states.insert(node.node().to_owned(), RunState::replay(node, &records).unwrap_or_default());
-        nodes.push(NodeReport::from_journal(node, &records, log_of(node.node())));
-    }
-    Ok(Report { ssh: plan.server.ssh, ..report }.with_nodes(nodes, cluster_end(&states), plan.without))
 }
 
 /// The report of a run does without a file that is missing or damaged. It steers nothing.

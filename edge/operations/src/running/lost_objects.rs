@@ -18,7 +18,7 @@ const FIRST: [&str; 3] = ["namespaces", "serviceaccounts", "persistentvolumes"];
 
 /// `None` if the run has lost nothing that could be applied.
 pub async fn save_lost_objects(context: &Context, node: Option<&Destination>, report: &Report) -> Option<SavedObjects> {
-    let mut objects: Vec<&LostObject> = report.lost.as_ref()?.objects.iter().filter(|it| it.can_be_applied()).collect();
+    let mut objects: Vec<&LostObject> = report.lost()?.objects.iter().filter(|it| it.can_be_applied()).collect();
     objects.sort_by_key(|it| FIRST.iter().position(|first| *first == it.resource).unwrap_or(FIRST.len()));
     objects.first()?;
     let unsaved = |error: Error| SavedObjects {

@@ -172,9 +172,9 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
         save_lost_objects(context, context.node_for(dir.first_node_plan().ok().as_ref()).as_ref(), &report).await;
     // The report that is being written has it too.
     saved.iter().for_each(|saved| drop(dir.keep(SAVED_OBJECTS, saved)));
-    let report = report.with_saved_objects(saved);
+    let mut report = report.with_saved_objects(saved);
     let untold = tell_of_end(&context.state, recipients, &report).await;
-    let report = report.with_notes(keep_notes(dir, untold));
+    report.later_notes.extend(keep_notes(dir, untold));
     let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
     let page = write_report(dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
         let next =
@@ -227,7 +227,7 @@ mod tests {
         // Even root cannot replace a directory with a file.
         std::fs::create_dir_all(dir.path().join("report.json/in-the-way")).unwrap();
         let story = crate::story::committed();
-        let report = Report::from_journal(&story.plan, &story.records, None, None, &[]);
+        let report = story.report();
         let error = write_report(&dir, &report).unwrap_err().to_string();
         assert!(error.contains("report.json"), "{error}");
         assert!(std::fs::read_to_string(dir.report_path("html")).unwrap().contains(&story.plan.id));

@@ -94,9 +94,13 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
     if ended.exit == Exit::Done {
         return Ok(());
     }
-    let why = ended
-        .report
-        .map(|report| format!("run {}: {}", report.run, report.turn.map_or(report.verdict, |turn| turn.why)));
+    let why = ended.report.map(|report| {
+        format!(
+            "run {}: {}",
+            report.run,
+            report.nodes.into_iter().find_map(|node| node.turn).map_or(report.verdict, |turn| turn.why)
+        )
+    });
     Err(Error::refused(why.unwrap_or_else(|| "its run has left no report".to_owned())))
 }
 

@@ -3,11 +3,11 @@ use maud::{Markup, html as markup};
 use super::section;
 use crate::changes_text::{figure, growth};
 use crate::date_and_time;
-use crate::model::Report;
+use crate::model::{NodeReport, Report};
 use crate::quantity::planned_duration;
 
 /// What the new version does differently: latencies, errors and memory.
-pub(super) fn changes(report: &Report) -> Markup {
+pub(super) fn changes(report: &NodeReport) -> Markup {
     let content = report.changes.as_ref().map(|changes| {
         markup! {
             @if !changes.compared.is_empty() {

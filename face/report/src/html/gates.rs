@@ -4,15 +4,14 @@ use belay_plan::Reached;
 use maud::{Markup, html};
 
 use super::{section, steps, value};
-use crate::model::{GateReport, Report, TurnReport};
+use crate::model::{GateReport, NodeReport, TurnReport};
 use crate::{clock, date_and_time, duration};
 
 /// Why the run went back.
-pub(super) fn turn(report: &Report) -> Markup {
+pub(super) fn turn(report: &NodeReport, rehearsal: Option<&belay_facts::Rehearsal>) -> Markup {
     // A rehearsal goes back by plan after its last step, so nobody decided that.
-    let is_planned = |turn: &TurnReport| {
-        turn.asked && report.rehearsal.as_ref().is_some_and(|result| result.outcome != RehearsalOutcome::Halted)
-    };
+    let is_planned =
+        |turn: &TurnReport| turn.asked && rehearsal.is_some_and(|result| result.outcome != RehearsalOutcome::Halted);
     let content = report.turn.as_ref().filter(|turn| !is_planned(turn)).map(|turn| {
         html! {
             (decision(turn))
@@ -58,7 +57,7 @@ const fn reached(reached: Reached) -> &'static str {
     }
 }
 
-pub(super) fn gates(report: &Report) -> Markup {
+pub(super) fn gates(report: &NodeReport) -> Markup {
     let mut order: Vec<&str> = Vec::new();
     for gate in &report.gates {
         if !order.contains(&gate.step.as_str()) {

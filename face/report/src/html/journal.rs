@@ -1,11 +1,11 @@
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Direction, Report};
+use crate::model::{Direction, NodeReport};
 use crate::{clock, count, date_and_time, duration};
 
 /// Notes, resumes, the results of the API probe, and details of the journal.
-pub(super) fn journal(report: &Report) -> Markup {
+pub(super) fn journal(report: &NodeReport) -> Markup {
     let journal = &report.journal;
     let content = html! {
         @if !report.notes.is_empty() {
@@ -35,7 +35,7 @@ pub(super) fn journal(report: &Report) -> Markup {
     section("journal", "Journal", "", Some(content))
 }
 
-fn probe(report: &Report) -> Markup {
+fn probe(report: &NodeReport) -> Markup {
     let api = &report.api;
     html! {
         @if !api.complete {
@@ -73,7 +73,7 @@ fn probe(report: &Report) -> Markup {
 }
 
 /// The last lines that K3s logged on the node.
-pub(super) fn log(report: &Report) -> Markup {
+pub(super) fn log(report: &NodeReport) -> Markup {
     let content = (!report.log.is_empty()).then(|| {
         html! {
             details.more {

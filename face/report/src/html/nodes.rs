@@ -11,7 +11,7 @@ pub(super) fn table(report: &Report) -> Markup {
     let content = html! {
         div.scroll { table {
             thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "its turn" } th { "its own API away" } th { "pods disturbed" } } }
-            tbody { @for (index, node) in report.per_node.iter().enumerate() { (row(index, node)) } }
+            tbody { @for (index, node) in report.nodes.iter().enumerate() { (row(index, node)) } }
         } }
     };
     section("nodes", "Nodes", "", Some(content))
@@ -21,9 +21,9 @@ fn row(index: usize, node: &NodeReport) -> Markup {
     html! {
         tr {
             td { a href={ "#node" (index) } { b { (node.node) } } } td { (node.from) } td { (node.to) }
-            td.(class_and_name(node.result).0) { span.sign { (node.result_name()) } }
-            td { @if let Some(took) = node.turn_took { (duration(took)) } }
-            td { @if node.report.api.shots > 0 { (node.report.api.parts().0) } }
+            td.(class_and_name(node.state()).0) { span.sign { (node.result_name()) } }
+            td { @if let Some(took) = node.turn_took() { (duration(took)) } }
+            td { @if node.api.shots > 0 { (node.api.parts().0) } }
             td { @if let Some(found) = &node.disturbed { (found.count()) " of " (found.pods) } }
         }
     }
@@ -33,10 +33,10 @@ fn row(index: usize, node: &NodeReport) -> Markup {
 pub(super) fn details(report: &Report) -> Markup {
     let open = report.worst_node().filter(|node| node.has_trouble()).map(|node| &node.node);
     let content = html! {
-        @for (index, node) in report.per_node.iter().enumerate() {
-            @let own = html! { (course(&node.report)) (journal::journal(&node.report)) }.into_string();
-            details.node.(class_and_name(node.result).0) id={ "node" (index) } open[open == Some(&node.node)] {
-                summary { b { (node.node) } " " span.sign { (node.result_name()) } " " span.says { (node.why) } }
+        @for (index, node) in report.nodes.iter().enumerate() {
+            @let own = html! { (course(node, None)) (journal::journal(node)) }.into_string();
+            details.node.(class_and_name(node.state()).0) id={ "node" (index) } open[open == Some(&node.node)] {
+                summary { b { (node.node) } " " span.sign { (node.result_name()) } " " span.says { (node.why()) } }
                 // An id may stand only once in a page. Escaped text has no `<`, so this finds only our own tags.
                 (PreEscaped(own.replace("<section id=\"", &format!("<section id=\"node{index}-"))))
             }
@@ -47,8 +47,7 @@ pub(super) fn details(report: &Report) -> Markup {
 
 /// The notes from after the end of the run, which belong to no node.
 pub(super) fn later_notes(report: &Report) -> Markup {
-    let of_first = report.per_node.first().map_or(0, |first| first.report.notes.len());
-    let notes = report.notes.get(of_first..).unwrap_or_default();
+    let notes = &report.later_notes;
     let content = html! { ul.log { @for note in notes { li { time { (clock(note.at)) } " " (note.says) } } } };
     section("notes", "Notes", "", (!notes.is_empty()).then_some(content))
 }
@@ -60,6 +59,6 @@ pub(super) fn class_and_name_of_all(report: &Report) -> (&'static str, &'static 
         Some(RehearsalOutcome::Failed) => ("bad", "failed"),
         Some(RehearsalOutcome::NotTried | RehearsalOutcome::Halted) => ("calm", "no result"),
         None if report.is_halted() => ("back", "halted"),
-        None => class_and_name(report.worst_node().map_or(report.state(), |node| node.result)),
+        None => class_and_name(report.worst_node().map_or(report.state(), |node| node.state())),
     }
 }

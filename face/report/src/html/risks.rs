@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 
 use super::{section, steps, value};
@@ -5,11 +7,13 @@ use crate::model::Report;
 use crate::size;
 
 pub(super) fn artifacts(report: &Report) -> Markup {
-    let content = (!report.artifacts.is_empty()).then(|| {
+    let artifacts: BTreeMap<_, _> =
+        report.nodes.iter().rev().flat_map(|own| &own.artifacts).map(|it| (it.sha256, it)).collect();
+    let content = (!artifacts.is_empty()).then(|| {
         html! {
             div.scroll { table {
                 thead { tr { th { "file" } th { "size" } th { "digest" } th { "from" } th { "trust" } } }
-                tbody { @for artifact in &report.artifacts {
+                tbody { @for artifact in artifacts.values() {
                     tr {
                         td { (artifact.name) " " span.quiet { (artifact.arch) } }
                         td { (size(artifact.size)) }
@@ -25,9 +29,11 @@ pub(super) fn artifacts(report: &Report) -> Markup {
 }
 
 pub(super) fn risks(report: &Report) -> Markup {
-    let content = (!report.accepted.is_empty() || !report.findings.is_empty()).then(|| {
+    // The plans of all nodes have the same ones.
+    let accepted = report.nodes.first().map_or(&[][..], |own| &own.accepted);
+    let content = (!accepted.is_empty() || !report.findings.is_empty()).then(|| {
         html! {
-            @for risk in &report.accepted {
+            @for risk in accepted {
                 p { b { (risk.rule) } " was accepted by " (risk.by) " until " (risk.until) ": " (risk.reason) }
             }
             @for finding in &report.findings {

@@ -2,11 +2,11 @@ use belay_engine::{FaultKind, ProbeState};
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Attempt, Report, StepOutcome, StepReport};
+use crate::model::{Attempt, NodeReport, StepOutcome, StepReport};
 use crate::quantity::planned_duration;
 use crate::{clock, duration};
 
-pub(super) fn steps(report: &Report) -> Markup {
+pub(super) fn steps(report: &NodeReport) -> Markup {
     let lead = "Belay writes every step to its journal before it begins, and again with its proof. Open one to see the evidence.";
     let content = html! {
         div.steps {

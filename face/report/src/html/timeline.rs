@@ -1,18 +1,18 @@
 //! The timeline of a run as an SVG drawing.
 
+use axis::Axis;
 use belay_plan::StepKind;
 use jiff::Timestamp;
 use maud::{Markup, html};
 
 use super::section;
-use crate::model::{Report, StepOutcome, StepReport};
+use crate::model::{NodeReport, StepOutcome, StepReport};
 use crate::{clock, duration};
 
 mod axis;
 mod lanes;
 mod load;
 
-use axis::Axis;
 pub(super) use lanes::lanes;
 
 /// The width of the drawing in pixels, before the browser scales it to the page. The other sizes are in the same unit.
@@ -25,7 +25,7 @@ const ROW: f64 = 24.0;
 const MIN_BAR: f64 = 3.0;
 
 /// Draws the steps over time. The time in which the API did not answer is shaded.
-pub(super) fn timeline(report: &Report) -> Markup {
+pub(super) fn timeline(report: &NodeReport) -> Markup {
     let rows: Vec<Row> = report.steps.iter().filter_map(Row::of_step).collect();
     let content = axis(report, &rows).map(|axis| drawing(report, &rows, &axis));
     section("timeline", "Timeline", "", content)
@@ -53,7 +53,7 @@ impl<'a> Row<'a> {
     }
 }
 
-fn axis(report: &Report, rows: &[Row<'_>]) -> Option<Axis> {
+fn axis(report: &NodeReport, rows: &[Row<'_>]) -> Option<Axis> {
     let (first, last) = (report.journal.first?, report.journal.last?);
     let mut busy: Vec<(Timestamp, Timestamp)> =
         rows.iter().flat_map(|row| row.attempts.iter().map(|(from, to, _)| (*from, *to))).collect();
@@ -61,7 +61,7 @@ fn axis(report: &Report, rows: &[Row<'_>]) -> Option<Axis> {
     if busy.is_empty() { None } else { Axis::new(first, last, busy, LEFT, WIDTH - LEFT - RIGHT) }
 }
 
-fn drawing(report: &Report, rows: &[Row<'_>], axis: &Axis) -> Markup {
+fn drawing(report: &NodeReport, rows: &[Row<'_>], axis: &Axis) -> Markup {
     let below_steps = TOP + rows.len() as f64 * ROW;
     let bottom = below_steps + load::height(&report.loads);
     let height = bottom + 28.0;
@@ -114,7 +114,7 @@ fn legend() -> Markup {
     }
 }
 
-fn outages(report: &Report, axis: &Axis, bottom: f64) -> Markup {
+fn outages(report: &NodeReport, axis: &Axis, bottom: f64) -> Markup {
     html! {
         @for outage in &report.api.outages {
             @let from = axis.x(outage.from);

@@ -3,12 +3,12 @@ use belay_plan::WayClass;
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Lost, Report};
+use crate::model::{Lost, NodeReport};
 use crate::quantity::planned_duration;
 use crate::{count, date_and_time, size};
 
 /// The objects that the abandoned version wrote, or that a restore gave up.
-pub(super) fn lost(report: &Report) -> Markup {
+pub(super) fn lost(report: &NodeReport) -> Markup {
     let content = report.lost.as_ref().map(|lost| {
         html! {
             @if lost.given_up {
@@ -80,7 +80,7 @@ fn lost_details(lost: &Lost) -> Markup {
 }
 
 /// The planned way back, the receipt of the backup, and the files that stay on the node.
-pub(super) fn receipt(report: &Report) -> Markup {
+pub(super) fn receipt(report: &NodeReport) -> Markup {
     let way = &report.way_back;
     let class = match way.class {
         WayClass::Keep => "keep: the copy of the stopped server is put back",

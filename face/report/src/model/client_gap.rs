@@ -5,7 +5,7 @@ use belay_plan::WayClass;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::{NodeReport, Report};
+use super::NodeReport;
 use crate::{duration, quantity};
 
 type Period = (Timestamp, Timestamp);
@@ -40,8 +40,7 @@ impl ClientGap {
 
 /// `None` if the run has only agents.
 pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
-    let reports = nodes.iter().map(|node| &node.report);
-    let servers: Vec<&Report> = reports.filter(|own| own.way_back.class != WayClass::Swap).collect();
+    let servers: Vec<&NodeReport> = nodes.iter().filter(|own| own.way_back.class != WayClass::Swap).collect();
     let mut complete = servers.iter().all(|server| server.api.complete);
     let mut periods = Vec::new();
     for server in &servers {
@@ -51,8 +50,8 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
                 periods.push(outage);
                 continue;
             }
-            let is_probed = |other: &&&Report| other.api.shots > 0 && other.journal.last >= Some(outage.1);
-            let others: Vec<_> = servers.iter().filter(|other| other.nodes != server.nodes).filter(is_probed).collect();
+            let is_probed = |other: &&&NodeReport| other.api.shots > 0 && other.journal.last >= Some(outage.1);
+            let others: Vec<_> = servers.iter().filter(|other| other.node != server.node).filter(is_probed).collect();
             complete &= !others.is_empty();
             if !others.is_empty() {
                 periods.extend(others.iter().fold(vec![outage], |shared, other| overlaps(&shared, &outages(other))));
@@ -65,7 +64,7 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
     (!servers.is_empty()).then_some(ClientGap { gap, outages, complete, interrupted })
 }
 
-fn outages(server: &Report) -> Vec<Period> {
+fn outages(server: &NodeReport) -> Vec<Period> {
     let seen = server.api.outages.iter().filter(|outage| !outage.is_unseen());
     seen.filter_map(|outage| Some((outage.from, outage.to.or(server.journal.last)?))).collect()
 }

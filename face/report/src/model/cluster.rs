@@ -1,47 +1,83 @@
-//! Makes the report of the first node that of the whole cluster.
+//! Makes the report of a run from those of its nodes.
 
 use std::collections::BTreeMap;
 
-use belay_engine::{ClusterEnd, EndState, WatchedSite};
+use belay_engine::{ClusterEnd, EndState, WatchedSite, end_of_all};
+use belay_plan::Plan;
 
 use super::{EndReport, NodeReport, Report, client_gap, dns};
-use crate::{cluster_verdict, quantity, verdict};
+use crate::quantity;
 
 impl Report {
-    /// Adds how the run went on each of several nodes. `end` is that of the whole run, and `without` are the nodes that
-    /// the user left out.
+    /// `None` if there are no nodes.
     #[must_use]
-    pub fn with_nodes(mut self, per_node: Vec<NodeReport>, end: Option<ClusterEnd>, without: Vec<String>) -> Self {
-        let reports = || per_node.iter().map(|node| &node.report);
-        let asked = reports().any(|own| own.state() != Some(EndState::Committed) && own.exit_code == Some(0));
-        let last = reports().filter_map(|own| own.journal.last).max();
-        self.nodes = per_node.iter().map(|node| node.node.clone()).collect();
-        self.result = end.map(ClusterEnd::name);
-        self.exit_code = end.map(|end| end.exit_code(asked));
-        self.took = self.started.zip(last).map(|(first, last)| quantity::between(first, last));
-        self.client_gap = client_gap::client_gap(&per_node);
-        self.dns = dns::total(per_node.iter().filter_map(|node| node.dns));
-        self.sites = sites(&per_node);
-        self.posture = reports().flat_map(|own| own.posture.clone()).collect();
-        // One `belay resume` writes a record for each open node, so the node that stayed open longest has them all.
-        self.resumes = reports().map(|own| &own.resumes).max_by_key(|all| all.len()).cloned().unwrap_or_default();
-        self.journal.unsound = reports().find_map(|own| own.journal.unsound.clone());
-        (self.per_node, self.without) = (per_node, without);
-        let worst = self.worst_node().and_then(|node| node.report.end.clone());
-        self.end = end.and(worst).map(|own| EndReport { at: last.unwrap_or(own.at), ..own });
-        let looked = |own: &Self| own.last_look.as_ref().map(|(at, _)| *at);
-        let newest = self.per_node.iter().filter_map(|node| looked(&node.report)).max();
-        for own in self.per_node.iter_mut().map(|node| &mut node.report).filter(|own| looked(own) < newest) {
-            own.last_look = None;
-            own.conclude(verdict::verdict, verdict::next);
+    pub fn new(plan: &Plan, nodes: Vec<NodeReport>) -> Option<Self> {
+        let sum = Self { ssh: plan.server.ssh.clone(), without: plan.without.clone(), ..Self::sum(nodes)? };
+        Some(if plan.is_single_server() { sum } else { sum.with_verdict_of_cluster() })
+    }
+
+    /// Adds the figures up. The end and the sentences are those of the node that fared worst.
+    pub(super) fn sum(nodes: Vec<NodeReport>) -> Option<Self> {
+        let (first, worst) = (nodes.first()?, worst_of(&nodes)?);
+        let asked = nodes.iter().any(|own| own.state() != Some(EndState::Committed) && own.exit_code == Some(0));
+        let last = nodes.iter().filter_map(|own| own.journal.last).max();
+        let end = end_of_all(nodes.iter().map(NodeReport::state));
+        Some(Self {
+            is_single_server: true,
+            run: first.run.clone(),
+            cluster: first.cluster.clone(),
+            ssh: first.ssh.clone(),
+            goal: first.goal,
+            from: first.from.clone(),
+            to: first.to.clone(),
+            started: first.started,
+            took: first.started.zip(last).map(|(first, last)| quantity::between(first, last)),
+            end: end.and(worst.end.clone()).map(|own| EndReport { at: last.unwrap_or(own.at), ..own }),
+            result: end.map(ClusterEnd::name),
+            exit_code: end.map(|end| end.exit_code(asked)),
+            verdict: worst.verdict.clone(),
+            next: worst.next.clone(),
+            left_open: worst.left_open.clone(),
+            dns: dns::total(nodes.iter().filter_map(|own| own.dns)),
+            sites: if nodes.len() == 1 { first.sites.clone() } else { sites(&nodes) },
+            posture: nodes.iter().flat_map(|own| own.posture.clone()).collect(),
+            // One `belay resume` writes a record for each open node, so the node that stayed open longest has them all.
+            resumes: nodes.iter().map(|own| &own.resumes).max_by_key(|all| all.len())?.clone(),
+            nodes,
+            add_ons: Vec::new(),
+            client_gap: None,
+            findings: Vec::new(),
+            advisories: None,
+            preview: None,
+            disturbed: None,
+            rehearsal: None,
+            rehearsed_start: None,
+            facts: None,
+            follow_ups: Vec::new(),
+            without: Vec::new(),
+            later: None,
+            later_notes: Vec::new(),
+        })
+    }
+
+    fn with_verdict_of_cluster(mut self) -> Self {
+        (self.is_single_server, self.client_gap) = (false, client_gap::client_gap(&self.nodes));
+        if self.unsound().is_some() {
+            (self.end, self.result, self.exit_code) = (None, None, None);
         }
-        self.conclude(cluster_verdict::verdict, cluster_verdict::next);
+        // Add-ons belong to the whole cluster, so a later look replaces an earlier one.
+        let looked = |own: &NodeReport| own.last_look.as_ref().map(|(at, _)| *at);
+        let newest = self.nodes.iter().filter_map(looked).max();
+        for own in self.nodes.iter_mut().filter(|own| looked(own) < newest) {
+            own.last_look = None;
+            own.conclude();
+        }
+        self.conclude();
         self
     }
 
-    /// The first of the nodes that fared worst. `None` in the report of one node.
     pub(crate) fn worst_node(&self) -> Option<&NodeReport> {
-        self.per_node.iter().rev().max_by_key(|node| node.urgency())
+        worst_of(&self.nodes)
     }
 
     /// Whether some nodes have the new version and some the old one, and all are healthy.
@@ -50,9 +86,14 @@ impl Report {
     }
 }
 
+/// The first of the nodes that fared worst.
+fn worst_of(nodes: &[NodeReport]) -> Option<&NodeReport> {
+    nodes.iter().rev().max_by_key(|node| node.urgency())
+}
+
 /// How each site answered before the first node and after the last one, and how long it was away in all.
 fn sites(nodes: &[NodeReport]) -> Vec<WatchedSite> {
-    let mut reports: Vec<&Report> = nodes.iter().map(|node| &node.report).collect();
+    let mut reports: Vec<&NodeReport> = nodes.iter().collect();
     reports.sort_by_key(|own| own.journal.last);
     let mut sites: BTreeMap<String, WatchedSite> = BTreeMap::new();
     for site in reports.iter().flat_map(|own| &own.sites) {

@@ -6,7 +6,8 @@ use belay_plan::Goal;
 use belay_vitals::full_name;
 use serde::Serialize;
 
-use super::Report;
+use super::{EndReport, NodeReport, Report};
+use crate::{cluster_verdict, verdict};
 
 /// How many open things the verdict names.
 const MAX_NAMED: usize = 3;
@@ -29,74 +30,84 @@ pub(super) fn last_look(records: &[Record]) -> Option<(jiff::Timestamp, Vec<Left
     records.iter().rev().find_map(|record| Some((record.at, record.impact()?.left_open?)))
 }
 
-impl Report {
+impl NodeReport {
     /// Sets `verdict` and `next`, with all that the run has left open.
-    pub(super) fn conclude(&mut self, verdict: fn(&Self) -> String, next: fn(&Self) -> Vec<String>) {
-        self.left_open = if self.end.is_some() { self.find_left_open() } else { Vec::new() };
-        let has_passed = self.passed_every_gate();
-        if let Some(end) = self.end.as_mut().filter(|end| !has_passed && end.state == belay_engine::EndState::Committed)
-        {
-            "the soak has ended, and something is left open".clone_into(&mut end.why);
-        }
-        (self.verdict, self.next) = (verdict(self), next(self));
-        // The verdict has named the nodes, and after a way back the first thing that is not well.
-        let untold = self.left_open.iter().filter(|it| it.what != OpenKind::Node && !self.verdict.contains(&it.says));
-        let mut says: Vec<String> = untold.map(|it| it.says.trim_end_matches('.').to_owned()).collect();
-        if says.len() > MAX_NAMED {
-            let more = says.split_off(MAX_NAMED).len();
-            says.push(format!("and {more} more"));
-        }
-        if !says.is_empty() {
-            self.verdict += &format!(" Left open: {}.", says.join("; "));
-        }
-        self.put_first(self.left_open.iter().map(|it| it.next.clone()).collect());
+    pub(super) fn conclude(&mut self) {
+        self.left_open = if self.end.is_some() { left_by_gates(std::slice::from_ref(self)) } else { Vec::new() };
+        correct_end(&mut self.end, &self.left_open);
+        (self.verdict, self.next) = with_left_open(verdict::verdict(self), verdict::next(self), &self.left_open);
     }
+}
 
-    /// Puts these things to do before the others, which then no longer begin with "nothing".
-    pub(super) fn put_first(&mut self, mut first: Vec<String>) {
-        if !first.is_empty() {
-            first.dedup();
-            let rest = self.next.iter().map(|it| it.trim_start_matches("nothing.").trim_start().to_owned());
-            self.next = first.into_iter().chain(rest.filter(|it| !it.is_empty())).collect();
+impl Report {
+    /// The same for several nodes.
+    pub(super) fn conclude(&mut self) {
+        self.left_open = if self.end.is_some() { left_by_gates(&self.nodes) } else { Vec::new() };
+        correct_end(&mut self.end, &self.left_open);
+        if self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot {
+            let next = match self.goal {
+                Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
+                _ => "look at the nodes that were left out: belay status".to_owned(),
+            };
+            let next = self.ssh.iter().fold(next, |next, ssh| format!("{next} --node {ssh}"));
+            self.left_open.extend(self.without.iter().map(|name| LeftOpen {
+                what: OpenKind::Node,
+                name: name.clone(),
+                says: format!("{name} was left out"),
+                next: next.clone(),
+            }));
         }
+        (self.verdict, self.next) =
+            with_left_open(cluster_verdict::verdict(self), cluster_verdict::next(self), &self.left_open);
     }
 
     /// Whether no gate has let anything pass.
     pub(crate) fn passed_every_gate(&self) -> bool {
         self.left_open.iter().all(|it| it.what == OpenKind::Node)
     }
+}
 
-    fn find_left_open(&self) -> Vec<LeftOpen> {
-        let nodes: Vec<&Self> =
-            if self.per_node.is_empty() { vec![self] } else { self.per_node.iter().map(|it| &it.report).collect() };
-        // Add-ons belong to the whole cluster, so a later look replaces an earlier one.
-        let last = nodes.iter().filter_map(|own| own.last_look.as_ref()).max_by_key(|(at, _)| at);
-        let mut open = last.map(|(_, open)| open.clone()).unwrap_or_default();
-        let committed = nodes.iter().filter(|own| own.state() == Some(EndState::Committed));
-        for change in committed.flat_map(|own| &own.posture).flat_map(|it| &it.comparison.worse) {
+fn correct_end(end: &mut Option<EndReport>, left_by_gates: &[LeftOpen]) {
+    if let Some(end) = end.as_mut().filter(|end| !left_by_gates.is_empty() && end.state == EndState::Committed) {
+        "the soak has ended, and something is left open".clone_into(&mut end.why);
+    }
+}
+
+fn with_left_open(mut verdict: String, mut next: Vec<String>, open: &[LeftOpen]) -> (String, Vec<String>) {
+    // The verdict has named the nodes, and after a way back the first thing that is not well.
+    let untold = open.iter().filter(|it| it.what != OpenKind::Node && !verdict.contains(&it.says));
+    let mut says: Vec<String> = untold.map(|it| it.says.trim_end_matches('.').to_owned()).collect();
+    if says.len() > MAX_NAMED {
+        let more = says.split_off(MAX_NAMED).len();
+        says.push(format!("and {more} more"));
+    }
+    if !says.is_empty() {
+        verdict += &format!(" Left open: {}.", says.join("; "));
+    }
+    put_first(&mut next, open.iter().map(|it| it.next.clone()).collect());
+    (verdict, next)
+}
+
+/// Puts these things to do before the others, which then no longer begin with "nothing".
+pub(super) fn put_first(next: &mut Vec<String>, mut first: Vec<String>) {
+    if !first.is_empty() {
+        first.dedup();
+        let rest = next.iter().map(|it| it.trim_start_matches("nothing.").trim_start().to_owned());
+        *next = first.into_iter().chain(rest.filter(|it| !it.is_empty())).collect();
+    }
+}
+
+fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {
+    let last = nodes.iter().filter_map(|own| own.last_look.as_ref()).max_by_key(|(at, _)| at);
+    let mut open = last.map(|(_, open)| open.clone()).unwrap_or_default();
+    for own in nodes.iter().filter(|own| own.state() == Some(EndState::Committed)) {
+        for change in own.posture.iter().flat_map(|it| &it.comparison.worse) {
             if open.iter().all(|it| it.says != change.says) {
-                let next = format!("decide whether security may stay worse. To go back: belay rollback {}", self.run);
-                open.push(LeftOpen {
-                    what: OpenKind::Control,
-                    name: change.control.clone(),
-                    says: change.says.clone(),
-                    next,
-                });
+                let next = format!("decide whether security may stay worse. To go back: belay rollback {}", own.run);
+                let (name, says) = (change.control.clone(), change.says.clone());
+                open.push(LeftOpen { what: OpenKind::Control, name, says, next });
             }
         }
-        let next = match self.goal {
-            Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
-            _ => "look at the nodes that were left out: belay status".to_owned(),
-        };
-        let next = self.ssh.iter().fold(next, |next, ssh| format!("{next} --node {ssh}"));
-        let left_out =
-            self.without.iter().filter(|_| self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot);
-        open.extend(left_out.map(|name| LeftOpen {
-            what: OpenKind::Node,
-            name: name.clone(),
-            says: format!("{name} was left out"),
-            next: next.clone(),
-        }));
-        open
     }
+    open
 }

@@ -7,6 +7,7 @@ use belay_plan::StepKind;
 use belay_steps::ExchangeRows;
 use serde::{Deserialize, Serialize};
 
+use super::left_open::put_first;
 use super::{Report, StepReport};
 use crate::count;
 
@@ -179,10 +180,18 @@ pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool
 }
 
 impl Report {
+    /// What the cluster's data have lost. A plan that replaces them begins with the server that compares both states.
+    #[must_use]
+    pub fn lost(&self) -> Option<&Lost> {
+        self.nodes.first()?.lost.as_ref()
+    }
+
     /// Adds the file with the lost objects of the user, and the command that applies it.
     #[must_use]
     pub fn with_saved_objects(mut self, saved: Option<SavedObjects>) -> Self {
-        let (Some(lost), Some(saved)) = (&mut self.lost, saved) else { return self };
+        let (Some(lost), Some(saved)) = (self.nodes.first_mut().and_then(|it| it.lost.as_mut()), saved) else {
+            return self;
+        };
         let objects = |n| count(n, "object", "objects");
         let apply =
             (saved.objects > 0).then(|| format!("to get {} of yours back: {}", objects(saved.objects), saved.command));
@@ -192,7 +201,7 @@ impl Report {
         lost.saved = Some(saved);
         let more: Vec<String> = apply.into_iter().chain(lacks).collect();
         if self.next.first().is_some_and(|first| first.starts_with("nothing.")) {
-            self.put_first(more)
+            put_first(&mut self.next, more)
         } else {
             self.next.extend(more)
         }

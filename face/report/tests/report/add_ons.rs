@@ -10,7 +10,7 @@ use serde_json::json;
 use story::Story;
 
 fn report(story: &Story) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[])
+    story.report()
 }
 
 fn words(text: &str) -> String {

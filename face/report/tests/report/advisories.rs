@@ -21,8 +21,7 @@ fn balance() -> AdvisoryBalance {
 }
 
 fn report(story: &Story, seen: bool) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[])
-        .with_advisories(Some(AdvisoryBalance { seen, ..balance() }))
+    Report { advisories: Some(AdvisoryBalance { seen, ..balance() }), ..story.report() }
 }
 
 fn words(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! Tests the report of a run on several nodes, in every form.
 
-use belay_engine::{EndState, Event, NodeStates, RunState, cluster_end};
+use belay_engine::{EndState, Event};
 use belay_facts::{Span, WayClass};
 use belay_plan::StepKind;
 use belay_report::{NodeReport, Report, Style};
@@ -20,22 +20,19 @@ fn on(node: &str, later: i64, mut story: Story) -> Story {
 }
 
 fn report_with(stories: &[Story], change: impl Fn(&mut NodeReport)) -> Report {
-    let state = |it: &Story| (it.plan.node().to_owned(), RunState::replay(&it.plan, &it.records).unwrap());
-    let states: NodeStates = stories.iter().map(state).collect();
     let mut nodes: Vec<NodeReport> = stories
         .iter()
         .map(|it| NodeReport::from_journal(&it.plan, &it.records, &format!("<b>{}", it.plan.node())))
         .collect();
     nodes.iter_mut().for_each(change);
-    let first = Report::from_journal(&stories[0].plan, &stories[0].records, None, None, &[]);
-    first.with_nodes(nodes, cluster_end(&states), Vec::new())
+    stories[0].report_of_cluster(nodes)
 }
 
 /// The first node is the only server.
 fn report(stories: &[Story]) -> Report {
     report_with(stories, |node| {
         if node.node != "n1" {
-            node.report.way_back.class = WayClass::Swap;
+            node.way_back.class = WayClass::Swap;
         }
     })
 }
@@ -53,7 +50,7 @@ fn a_release_that_never_ran_is_not_blamed() {
     );
     let alone = story::refused_at_the_stop();
     assert_eq!(
-        Report::from_journal(&alone.plan, &alone.records, None, None, &[]).verdict,
+        alone.report().verdict,
         "n1 is back on v1.35.4+k3s1: the step n1.stop failed. The cluster is as it was."
     );
 }
@@ -61,7 +58,7 @@ fn a_release_that_never_ran_is_not_blamed() {
 #[test]
 fn the_command_for_the_rest_keeps_the_drain() {
     let report = report_with(&[story::committed(), on("a1", 500, story::kubelet_no())], |node| {
-        let step = &mut node.report.steps[0];
+        let step = &mut node.steps[0];
         (step.kind, step.deadline) = (Some(StepKind::Drain), Some(Span::seconds(45)));
     });
     assert!(text(&report).ends_with("belay upgrade --to v1.36.3+k3s1 --drain=45s\n"), "{:?}", report.next);
@@ -71,7 +68,7 @@ fn the_command_for_the_rest_keeps_the_drain() {
 fn a_node_that_went_back_decides_sign_headline_and_next() {
     let report = report(&[story::committed(), on("a1", 500, story::kubelet_no())]);
     assert_eq!((report.exit_code, report.result, report.state()), (Some(3), Some("halted"), Some(EndState::Restored)));
-    assert_eq!(report.nodes, ["n1", "a1"]);
+    assert_eq!(serde_json::json!(report)["nodes"], serde_json::json!(["n1", "a1"]));
     let verdict = "v1.36.3+k3s1 failed on a1: the gate kubelet said no. a1 is back on v1.35.4+k3s1. \
                    1 of 2 nodes run v1.36.3+k3s1.";
     assert_eq!(report.verdict, verdict);
@@ -131,7 +128,7 @@ fn client_gap(outages: [&[(u64, u64)]; 3], expected: Span) -> String {
     };
     let stories: Vec<Story> = outages.into_iter().enumerate().map(server).collect();
     let report = report_with(&stories, |node| {
-        (node.report.way_back.class, node.report.expect.api_gap) = (WayClass::Member, expected);
+        (node.way_back.class, node.expect.api_gap) = (WayClass::Member, expected);
     });
     report.client_gap.unwrap().figure()
 }
@@ -152,9 +149,9 @@ fn the_outage_of_servers_without_a_majority_counts_once() {
 fn an_interrupted_run_claims_no_gap_and_counts_its_resume_once() {
     let stories = [story::resumed(), on("a1", 0, story::resumed())];
     let report = report_with(&stories, |node| {
-        node.report.api.outages.clear();
+        node.api.outages.clear();
         // A guard that has acted raises the generation of its own node only.
-        node.report.resumes[0].generation += u64::from(node.node == "n1");
+        node.resumes[0].generation += u64::from(node.node == "n1");
     });
     assert_eq!((report.client_gap.unwrap().figure().as_str(), report.resumes.len()), ("not measured", 1));
 }

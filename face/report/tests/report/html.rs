@@ -5,7 +5,7 @@ use crate::story;
 use belay_engine::{Event, FaultKind, GateAnswer, ProbeState, Verdict};
 use belay_facts::Span;
 use belay_plan::{GateName, Reached, StepKind};
-use belay_report::{Report, html, markdown};
+use belay_report::{html, markdown};
 use serde_json::{Value, json};
 use story::Story;
 
@@ -20,7 +20,7 @@ fn texts(value: &Value, into: &mut Vec<String>) {
 }
 
 fn page(story: &Story) -> String {
-    html(&Report::from_journal(&story.plan, &story.records, None, None, &[]))
+    html(&story.report())
 }
 
 /// A run in whose journal each text field has a unique text, and the list of these texts.
@@ -80,7 +80,7 @@ fn run_with_unique_texts() -> (Story, Vec<String>) {
 #[test]
 fn every_text_of_the_journal_is_in_the_report() {
     let (story, wanted) = run_with_unique_texts();
-    let report = Report::from_journal(&story.plan, &story.records, None, None, &[]);
+    let report = story.report();
     let (page, json) = (html(&report), serde_json::to_string(&report).unwrap());
     assert!(wanted.len() > 30, "{wanted:?}");
     for canary in wanted {
@@ -147,7 +147,7 @@ fn texts_from_the_cluster_are_escaped() {
     story.plan.accepted[0].reason = EVIL.into();
     let mut facts = story::facts("v1.35.4+k3s1", 3);
     facts.cluster.as_mut().unwrap().workloads.as_mut().unwrap()[0].name = EVIL.into();
-    let report = Report::from_journal(&story.plan, &story.records, Some(&facts), Some(&facts), &[]);
+    let report = story.report().with_facts(Some(&facts), Some(&facts), None);
     let page = html(&report);
     assert!(page.contains("&lt;script&gt;"));
     for tag in ["<script", "<img", "<iframe", "<object", "<link", "<form", "\"><img"] {

@@ -3,11 +3,11 @@
 use crate::story;
 
 use belay_engine::Event;
-use belay_report::{Report, junit};
+use belay_report::junit;
 use story::Story;
 
 fn junit_of(story: &Story) -> String {
-    junit(&Report::from_journal(&story.plan, &story.records, None, None, &[]))
+    junit(&story.report())
 }
 
 /// The suite, class, name and result of every test case.

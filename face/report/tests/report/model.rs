@@ -8,7 +8,7 @@ use belay_report::{Direction, Report, StepOutcome};
 use story::Story;
 
 fn report(story: &Story) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[])
+    story.report()
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn every_run_has_a_valid_journal_and_the_right_end() {
         (story::open(), None, None),
     ] {
         let report = report(&story);
-        assert_eq!(report.journal.unsound, None);
+        assert_eq!(report.nodes[0].journal.unsound, None);
         assert_eq!((report.state(), report.exit_code), (state, code));
         assert!(!report.next.is_empty());
     }
@@ -46,7 +46,11 @@ fn a_running_run_is_not_called_interrupted() {
 fn the_class_of_the_way_back_and_the_failure_of_another_are_reported() {
     let way_back = |story: &Story| {
         let report = report(story);
-        (report.went_back_by, report.fall.and_then(|fall| fall.step), report.lost.is_some())
+        (
+            report.nodes[0].clone().went_back_by,
+            report.nodes[0].clone().fall.and_then(|fall| fall.step),
+            report.nodes[0].clone().lost.is_some(),
+        )
     };
     assert_eq!(way_back(&story::committed()), (None, None, false));
     assert_eq!(way_back(&story::unchanged()), (None, None, false), "nothing could be lost");
@@ -55,9 +59,12 @@ fn the_class_of_the_way_back_and_the_failure_of_another_are_reported() {
     let fell = report(&story::fell());
     assert_eq!(way_back(&story::fell()), (Some(WayClass::Keep), Some("n1.back.gate".into()), true));
     assert!(fell.verdict.contains("the gate datastore said no, so the stopped copy was put back"), "{}", fell.verdict);
-    let ids: Vec<&str> = fell.steps.iter().filter(|step| step.back).map(|step| step.id.as_str()).collect();
+    let ids: Vec<&str> = fell.nodes[0].steps.iter().filter(|step| step.back).map(|step| step.id.as_str()).collect();
     assert_eq!(ids.len(), 10, "{ids:?}");
-    assert!(fell.steps.iter().all(|step| step.kind.is_some()), "the plan knows every step that the journal names");
+    assert!(
+        fell.nodes[0].steps.iter().all(|step| step.kind.is_some()),
+        "the plan knows every step that the journal names"
+    );
     let page = belay_report::html(&fell);
     assert!(page.contains("Why the stopped copy was put back") && page.contains("because binary failed"));
     assert!(belay_report::markdown(&fell).contains("restored by class keep"));
@@ -65,10 +72,10 @@ fn the_class_of_the_way_back_and_the_failure_of_another_are_reported() {
 
 #[test]
 fn outages_are_assigned_to_the_way_forward_or_back() {
-    let both = report(&story::kubelet_no()).api;
+    let both = report(&story::kubelet_no()).nodes[0].clone().api;
     assert_eq!((both.forward, both.back, both.through), (Some(Span::millis(8_120)), Some(Span::millis(7_910)), None));
     assert!(both.complete);
-    let one = report(&story::never_ready()).api;
+    let one = report(&story::never_ready()).nodes[0].clone().api;
     assert_eq!((one.forward, one.back, one.through), (None, None, Some(Span::millis(131_000))));
     assert_eq!(one.outages[0].direction, Direction::Through);
 }
@@ -78,13 +85,13 @@ fn a_process_that_measures_twice_is_not_counted_twice() {
     let mut story = story::committed();
     let measured = story.records.iter().position(|r| matches!(r.event, Event::Measured { .. })).unwrap();
     story.records.insert(measured, story.records[measured].clone());
-    assert_eq!(report(&story).api.forward, Some(Span::millis(8_120)));
+    assert_eq!(report(&story).nodes[0].api.forward, Some(Span::millis(8_120)));
 }
 
 #[test]
 fn the_closed_time_of_the_port_is_shown_beside_the_gap_and_never_added() {
     let mut story = story::kubelet_no();
-    let alone = report(&story).api;
+    let alone = report(&story).nodes[0].clone().api;
     assert_eq!(alone.on_node, None, "on this machine the prober itself runs on the node");
     for record in &mut story.records {
         if let Event::Measured { outages, on_node, .. } = &mut record.event {
@@ -99,8 +106,8 @@ fn the_closed_time_of_the_port_is_shown_beside_the_gap_and_never_added() {
         }
     }
     let report = report(&story);
-    assert_eq!((report.api.forward, report.api.back), (alone.forward, alone.back));
-    let port = report.api.on_node.as_ref().unwrap();
+    assert_eq!((report.nodes[0].api.forward, report.nodes[0].api.back), (alone.forward, alone.back));
+    let port = report.nodes[0].api.on_node.as_ref().unwrap();
     assert_eq!((port.forward, port.back, port.complete), (Some(Span::millis(7_120)), Some(Span::millis(6_910)), true));
     let sentence = "On the node, port 6443 was closed for 7.1 s + 6.9 s.";
     let text = belay_report::text(&report, belay_report::Style { width: 400, ..Default::default() }, None);
@@ -111,9 +118,9 @@ fn the_closed_time_of_the_port_is_shown_beside_the_gap_and_never_added() {
 
 #[test]
 fn the_gap_of_an_interrupted_run_is_marked_as_incomplete() {
-    assert!(!report(&story::resumed()).api.complete);
-    assert!(!report(&story::open()).api.complete);
-    let api = report(&story::resumed()).api;
+    assert!(!report(&story::resumed()).nodes[0].api.complete);
+    assert!(!report(&story::open()).nodes[0].api.complete);
+    let api = report(&story::resumed()).nodes[0].clone().api;
     let at = |record: &belay_engine::Record| record.at;
     let records = story::resumed().records;
     let resumed_at = records.iter().find(|record| matches!(record.event, Event::Resumed { .. })).map(at);
@@ -122,16 +129,16 @@ fn the_gap_of_an_interrupted_run_is_marked_as_incomplete() {
     assert_eq!((part.killed, part.down), (true, true), "killed in the swap");
     assert_eq!(api.sentence(), "none seen (not measured until the run was resumed, and K3s was down then)");
     assert!(belay_report::html(&report(&story::resumed())).contains("; K3s was down at that time."));
-    let guarded = report(&story::guarded("the guard of n1 acted")).api;
+    let guarded = report(&story::guarded("the guard of n1 acted")).nodes[0].clone().api;
     assert_eq!(guarded.sentence(), "none seen (not measured until the run was resumed)");
-    assert_eq!(report(&story::open()).api.sentence(), "not measured");
-    assert!(!report(&story::needs_human()).api.complete, "the API was still down when the probe ended");
+    assert_eq!(report(&story::open()).nodes[0].api.sentence(), "not measured");
+    assert!(!report(&story::needs_human()).nodes[0].api.complete, "the API was still down when the probe ended");
 }
 
 #[test]
 fn a_step_that_a_later_check_found_done_has_the_proof_of_that_check() {
     let report = report(&story::resumed());
-    let swap = report.steps.iter().find(|step| step.id == "n1.swap").unwrap();
+    let swap = report.nodes[0].steps.iter().find(|step| step.id == "n1.swap").unwrap();
     assert_eq!(swap.state, StepOutcome::Done);
     assert_eq!(swap.proof().unwrap()["path"], "/usr/local/bin/k3s");
     assert!(swap.says.contains("/usr/local/bin/k3s"), "{}", swap.says);
@@ -162,7 +169,11 @@ fn every_incomplete_journal_gives_a_report() {
     ];
     for story in all {
         for length in 0..=story.records.len() {
-            let report = Report::from_journal(&story.plan, &story.records[..length], None, None, &[]);
+            let report = Report::new(
+                &belay_plan::Plan::of_one(story.plan.clone()),
+                vec![belay_report::NodeReport::from_journal(&story.plan, &story.records[..length], "")],
+            )
+            .unwrap();
             assert_eq!(report.state().is_some(), length == story.records.len());
             assert!(!report.verdict.is_empty() && !report.next.is_empty());
             let page = belay_report::html(&report);
@@ -176,7 +187,7 @@ fn an_invalid_journal_is_shown_and_marked() {
     let mut story = story::committed();
     story.records.remove(1);
     let report = report(&story);
-    assert!(report.journal.unsound.is_some());
+    assert!(report.nodes[0].journal.unsound.is_some());
     assert!(belay_report::html(&report).contains("The journal is not valid"));
 }
 
@@ -184,12 +195,12 @@ fn an_invalid_journal_is_shown_and_marked() {
 fn changed_and_unchanged_facts_are_shown() {
     let story = story::committed();
     let (before, after) = (story::facts("v1.35.4+k3s1", 3), story::facts("v1.36.3+k3s1", 2));
-    let facts = Report::from_journal(&story.plan, &story.records, Some(&before), Some(&after), &[]).facts.unwrap();
+    let facts = story.report().with_facts(Some(&before), Some(&after), None).facts.unwrap();
     let row = |what: &str| facts.rows.iter().find(|row| row.what == what).unwrap();
     assert!(row("K3s version").changed && row("kubelet").changed && row("Deployment default/web").changed);
     assert_eq!(row("Deployment default/web").after.as_deref(), Some("2 of 3 ready"));
     assert!(!row("StatefulSet shop/db").changed && !row("identity").changed);
-    let alone = Report::from_journal(&story.plan, &story.records, Some(&before), None, &[]).facts.unwrap();
+    let alone = story.report().with_facts(Some(&before), None, None).facts.unwrap();
     assert!(alone.rows.iter().all(|row| !row.changed), "without the later facts nothing can have changed");
 }
 
@@ -204,7 +215,7 @@ fn an_unreadable_list_of_lost_objects_is_marked_as_incomplete() {
         }
     }
     let report = report(&story);
-    assert!(!report.lost.as_ref().unwrap().complete);
+    assert!(!report.nodes[0].lost.as_ref().unwrap().complete);
     let shown = belay_report::text(&report, belay_report::Style::default(), None);
     assert!(shown.contains("is incomplete"), "{shown}");
     assert!(belay_report::html(&report).contains("this list is incomplete"));

@@ -27,7 +27,7 @@ fn story() -> Story {
 }
 
 fn report(story: &Story) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[])
+    story.report()
 }
 
 #[test]
@@ -54,10 +54,10 @@ fn nodes_with_the_same_change_share_a_line() {
     let story = story();
     let node = |name: &str| {
         let mut node = NodeReport::from_journal(&story.plan, &story.records, "");
-        (node.node, node.report.posture[0].node) = (name.to_owned(), name.to_owned());
+        (node.node, node.posture[0].node) = (name.to_owned(), name.to_owned());
         node
     };
-    let report = report(&story).with_nodes(vec![node("n1"), node("n2")], None, Vec::new());
+    let report = story.report_of_cluster(vec![node("n1"), node("n2")]);
     let shown = text(&report, Style::default(), None);
     assert_eq!(shown.matches("better: a lock").count(), 1, "{shown}");
     assert!(shown.contains("better: a lock (on n1, n2)"), "{shown}");

@@ -35,7 +35,7 @@ fn preview(facts: &Facts, measured: &[MeasuredRun]) -> Preview {
 }
 
 fn report(story: &story::Story) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[])
+    story.report()
 }
 
 #[test]
@@ -90,13 +90,12 @@ fn restarted_and_replaced_pods_are_reported() {
     let (restarted, replaced) = (pods[0].name.clone(), pods[1].name.clone());
     let deleted = pods.pop().unwrap();
     let story = story::committed();
-    let report_with =
-        |after: Option<&Facts>| Report::from_journal(&story.plan, &story.records, Some(&before), after, &[]);
+    let report_with = |after: Option<&Facts>| story.report().with_facts(Some(&before), after, None);
     let found = report_with(Some(&after)).disturbed.unwrap();
     assert_eq!((found.pods, found.restarted), (12, vec![format!("cert/{restarted}")]));
     assert_eq!(found.replaced, [format!("default/{replaced}"), format!("shop/{}", deleted.name)]);
     assert_eq!(report_with(None).disturbed, None);
-    let page = html(&report_with(Some(&after)).with_preview(Some(preview(&before, &[]))));
+    let page = html(&Report { preview: Some(preview(&before, &[])), ..report_with(Some(&after)) });
     assert!(page.contains("Of 12 pods that ran before, 1 had a restart of a container"), "{page}");
 }
 
@@ -106,7 +105,7 @@ fn the_page_contains_the_preview_and_escapes_it() {
     assert!(!html(&report(&story)).contains("Expected effect"));
     let mut preview = preview(&facts(1), &[]);
     preview.workloads[0].workload = "Deployment <b>/x".to_owned();
-    let page = html(&report(&story).with_preview(Some(preview)));
+    let page = html(&Report { preview: Some(preview), ..report(&story) });
     assert!(page.contains("Expected effect on workloads") && page.contains("StatefulSet shop/db"));
     assert!(page.contains("Deployment &lt;b&gt;/x") && !page.contains("<b>/x"));
 }

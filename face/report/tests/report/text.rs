@@ -9,7 +9,7 @@ use story::Story;
 const HTML_PATH: &str = "/var/lib/belay/runs/2026-11-23-3fa9/report.html";
 
 fn report(story: &Story) -> Report {
-    Report::from_journal(&story.plan, &story.records, None, None, &[])
+    story.report()
 }
 
 fn shown(story: &Story) -> String {
@@ -60,7 +60,11 @@ fn after_a_halt_the_release_is_not_blamed() {
         let story = story::halted(&halt);
         let report = report(&story);
         assert_eq!(report.verdict, format!("n1 is back on v1.35.4+k3s1: it was {halt}. The cluster is as it was."));
-        assert_eq!((report.exit_code, report.journal.unsound), (Some(3), None), "the upgrade did not happen");
+        assert_eq!(
+            (report.exit_code, report.nodes[0].clone().journal.unsound),
+            (Some(3), None),
+            "the upgrade did not happen"
+        );
         let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(text.contains(&format!("Next: nothing was at fault: it was {halt}.")), "{text}");
         assert!(text.contains("you can run `belay upgrade --to v1.36.3+k3s1` again with the same options."), "{text}");

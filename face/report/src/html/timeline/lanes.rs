@@ -15,9 +15,9 @@ const NAME_WIDTH: usize = 17;
 /// Draws the steps of all nodes over time. A lane is shaded where the API of its server did not answer.
 pub(in crate::html) fn lanes(report: &Report) -> Markup {
     let lanes: Vec<Vec<Row<'_>>> =
-        report.per_node.iter().map(|node| node.report.steps.iter().filter_map(Row::of_step).collect()).collect();
+        report.nodes.iter().map(|node| node.steps.iter().filter_map(Row::of_step).collect()).collect();
     let busy = lanes.iter().flatten().flat_map(|row| &row.attempts).map(|(from, to, _)| (*from, *to)).collect();
-    let last = report.per_node.iter().filter_map(|node| node.report.journal.last).max();
+    let last = report.nodes.iter().filter_map(|node| node.journal.last).max();
     let axis =
         report.started.zip(last).and_then(|(first, last)| Axis::new(first, last, busy, LEFT, WIDTH - LEFT - RIGHT));
     let bottom = TOP + lanes.len() as f64 * ROW;
@@ -29,7 +29,7 @@ pub(in crate::html) fn lanes(report: &Report) -> Markup {
                     @for outage in report.client_gap.iter().flat_map(|gap| &gap.outages) {
                         (shade(&axis, *outage, (TOP, bottom), "no server answered"))
                     }
-                    @for (index, (node, rows)) in report.per_node.iter().zip(&lanes).enumerate() { (lane(index, node, rows, &axis)) }
+                    @for (index, (node, rows)) in report.nodes.iter().zip(&lanes).enumerate() { (lane(index, node, rows, &axis)) }
                 }
                 (legend())
             }
@@ -45,8 +45,8 @@ fn lane(index: usize, node: &NodeReport, rows: &[Row<'_>], axis: &Axis) -> Marku
             a href={ "#node" (index) } {
                 text.name x=(LEFT - 10.0) y=(y + 16.0) { (Style::default().cut(&node.node, NAME_WIDTH)) title { (node.node) } }
             }
-            @for outage in &node.report.api.outages {
-                @let to = outage.to.or(node.report.journal.last).unwrap_or(outage.from);
+            @for outage in &node.api.outages {
+                @let to = outage.to.or(node.journal.last).unwrap_or(outage.from);
                 (shade(axis, (outage.from, to), (y, y + ROW), &format!("its API did not answer for {}", duration(outage.gap))))
             }
             @for row in rows { (bars(row, axis, y)) }

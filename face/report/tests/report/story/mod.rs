@@ -33,6 +33,20 @@ pub struct Story {
 }
 
 impl Story {
+    pub fn report(&self) -> belay_report::Report {
+        let node = belay_report::NodeReport::from_journal(&self.plan, &self.records, "");
+        belay_report::Report::new(&belay_plan::Plan::of_one(self.plan.clone()), vec![node]).unwrap()
+    }
+
+    /// The report of these nodes in a cluster whose server has this story.
+    pub fn report_of_cluster(&self, nodes: Vec<belay_report::NodeReport>) -> belay_report::Report {
+        let plan = belay_plan::Plan {
+            belay: belay_plan::CLUSTER_FORMAT.into(),
+            ..belay_plan::Plan::of_one(self.plan.clone())
+        };
+        belay_report::Report::new(&plan, nodes).unwrap()
+    }
+
     pub fn begin() -> Self {
         Self::with_plan(plan())
     }

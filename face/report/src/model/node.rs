@@ -1,0 +1,195 @@
+use belay_checks::Acceptance;
+use belay_engine::{DnsProbe, EndState, Event, LeftOpen, Record, RunState, WatchedSite};
+use belay_facts::{Destination, Digest, K3sVersion, Span};
+use belay_plan::{Artifact, Expect, Goal, NodePlan, RestoreSource, WayBack, WayClass};
+use belay_vitals::{Changes, Load};
+
+use super::{
+    ApiGap, Disturbed, EndReport, GateReport, JournalReport, Lost, NodePosture, Noted, Receipt, ResumeReport,
+    StepOutcome, StepReport, TurnReport, api, dns, gate, journal, left_open, load, lost, posture, receipt, sites, step,
+    turn,
+};
+use crate::quantity;
+
+const LOG_LINES: usize = 200;
+
+/// How a run went on one node.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NodeReport {
+    pub node: String,
+    pub run: String,
+    pub cluster: String,
+    pub ssh: Option<Destination>,
+    pub goal: Goal,
+    pub from: K3sVersion,
+    pub to: K3sVersion,
+    pub plan: Digest,
+    pub verdict: String,
+    pub end: Option<EndReport>,
+    pub exit_code: Option<u8>,
+    pub next: Vec<String>,
+    pub left_open: Vec<LeftOpen>,
+    pub last_look: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
+    pub started: Option<jiff::Timestamp>,
+    pub took: Option<Span>,
+    /// The steps of the way forward. If the run went back, the steps of the way back follow.
+    pub steps: Vec<StepReport>,
+    pub gates: Vec<GateReport>,
+    pub turn: Option<TurnReport>,
+    /// Why class binary failed, so that the stopped copy was put back.
+    pub fall: Option<TurnReport>,
+    /// The class of the way back, if the new version may have written to the datastore. After a failure of class binary
+    /// it is `keep`.
+    pub went_back_by: Option<WayClass>,
+    pub api: ApiGap,
+    pub dns: Option<DnsProbe>,
+    pub way_back: WayBack,
+    /// The backup or copy that this run restores; `None` if it restores nothing.
+    pub restore: Option<RestoreSource>,
+    pub expect: Expect,
+    pub receipt: Option<Receipt>,
+    /// Where the backup was copied to, on another machine if possible.
+    pub copied: Option<String>,
+    pub lost: Option<Lost>,
+    /// The files for a rollback that stay on the nodes.
+    pub stays: Vec<String>,
+    pub artifacts: Vec<Artifact>,
+    pub accepted: Vec<Acceptance>,
+    pub sites: Vec<WatchedSite>,
+    /// What the new version does differently. `None` if the run did not get to the end of its soak.
+    pub changes: Option<Changes>,
+    pub posture: Vec<NodePosture>,
+    /// How busy the node was, for each process that has worked on the run.
+    pub loads: Vec<Load>,
+    pub resumes: Vec<ResumeReport>,
+    pub notes: Vec<Noted>,
+    pub journal: JournalReport,
+    /// The last lines that K3s logged. Only the HTML page has them.
+    pub log: Vec<String>,
+    /// What happened to the pods of the node. `None` if the run did not come so far, or the API did not tell.
+    pub disturbed: Option<Disturbed>,
+}
+
+impl NodeReport {
+    /// This never fails: if the journal is incomplete or does not fit the plan, the report says so. `log` is what K3s logged.
+    #[must_use]
+    pub fn from_journal(plan: &NodePlan, records: &[Record], log: &str) -> Self {
+        let mut turns = records.iter().enumerate().filter(|(_, record)| matches!(record.event, Event::Turn { .. }));
+        let (turn_at, fall_at) = (turns.next().map(|(index, _)| index), turns.next().map(|(index, _)| index));
+        let mut steps = step::steps(plan, records, turn_at);
+        let gates = gate::gates(&steps, records);
+        gate::summarise(&mut steps, &gates);
+        let turn = turn::turn(records, turn_at, &gates);
+        let fall = turn::turn(records, fall_at, &gates);
+        let went_back_by = turn::class(plan.way_back.class, &steps);
+        let end = journal::end(records);
+        let is_requested = records.iter().any(|record| matches!(record.event, Event::Resumed { back: true, .. }));
+        let mut report = Self {
+            run: plan.id.clone(),
+            cluster: plan.cluster.id.clone(),
+            node: plan.node().to_owned(),
+            goal: plan.goal,
+            ssh: plan.ssh.clone(),
+            from: plan.from.clone(),
+            to: plan.to.clone(),
+            plan: plan.digest,
+            verdict: String::new(),
+            exit_code: end
+                .as_ref()
+                .map(|end| end.state.exit_code(is_requested || turn.as_ref().is_some_and(|turn| turn.asked))),
+            next: Vec::new(),
+            left_open: Vec::new(),
+            last_look: left_open::last_look(records),
+            started: records.first().map(|record| record.at),
+            took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
+            api: api::api(records, turn_at, &steps),
+            dns: dns::dns(records),
+            way_back: plan.way_back.clone(),
+            restore: plan.restore.clone(),
+            expect: plan.expect.clone(),
+            receipt: receipt::receipt(&steps),
+            copied: receipt::copy_path(&steps),
+            lost: lost::lost(&steps, turn_at.is_some()),
+            stays: receipt::kept_files(&steps),
+            artifacts: plan.artifacts.clone(),
+            accepted: plan.accepted.clone(),
+            disturbed: records.iter().rev().find_map(|record| record.impact()?.disturbed),
+            sites: sites::sites(records),
+            changes: sites::changes(records),
+            posture: Vec::from_iter(posture::posture(plan, records)),
+            loads: load::loads(records),
+            resumes: journal::resumes(records),
+            notes: journal::notes(records),
+            journal: journal::journal(records, RunState::replay(plan, records).err()),
+            log: log.lines().rev().take(LOG_LINES).map(str::to_owned).collect(),
+            end,
+            steps,
+            gates,
+            turn,
+            fall,
+            went_back_by,
+        };
+        report.log.reverse();
+        if !plan.goal.is_on_clone() {
+            report.conclude();
+        }
+        report
+    }
+
+    /// `None` while the run of this node is open.
+    #[must_use]
+    pub fn state(&self) -> Option<EndState> {
+        self.end.as_ref().map(|end| end.state)
+    }
+
+    pub(crate) fn why(&self) -> &str {
+        self.end.as_ref().map_or("", |end| &end.why)
+    }
+
+    /// Its time without that in which it was prepared and waited for others. `None` if its turn never came.
+    pub(crate) fn turn_took(&self) -> Option<Span> {
+        use belay_plan::StepKind::{ArmGuard, Baseline, Stop};
+        let mut begun = self.steps.iter().filter(|step| !step.back && step.state != StepOutcome::NotReached);
+        let first = begun.find(|step| matches!(step.kind, Some(Baseline | ArmGuard | Stop)))?;
+        Some(quantity::between(first.started?, self.journal.last?))
+    }
+
+    /// Whether a step or a gate of this node made it go back. The others only follow.
+    pub(crate) fn is_at_fault(&self) -> bool {
+        self.turn.as_ref().is_some_and(|turn| !turn.asked && !turn.is_without_fault())
+    }
+
+    /// Whether the node has something to tell besides that it committed, or that it followed another one.
+    pub(crate) fn has_trouble(&self) -> bool {
+        match self.state() {
+            Some(EndState::Committed) => false,
+            Some(EndState::Unchanged) => self.is_at_fault(),
+            Some(EndState::Restored | EndState::NeedsHuman | EndState::Abandoned) => true,
+            None => self.turn_took().is_some() || self.is_at_fault(),
+        }
+    }
+
+    /// Sorts nodes by how urgently somebody must look at them.
+    pub(crate) fn urgency(&self) -> (u8, bool) {
+        let rank = match self.state() {
+            Some(EndState::Committed) => 0,
+            Some(EndState::Unchanged) if !self.is_at_fault() => 1,
+            Some(EndState::Unchanged) => 2,
+            Some(EndState::Restored) => 3,
+            Some(EndState::Abandoned) => 4,
+            None if !self.has_trouble() => 5,
+            None => 6,
+            Some(EndState::NeedsHuman) => 7,
+        };
+        (rank, self.is_at_fault())
+    }
+
+    /// The result in a word or two.
+    pub(crate) fn result_name(&self) -> &'static str {
+        match self.state() {
+            Some(EndState::NeedsHuman) => "needs a human",
+            Some(state) => state.name(),
+            None => "not finished",
+        }
+    }
+}
