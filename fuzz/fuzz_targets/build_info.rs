@@ -1,7 +1,7 @@
 //! A K3s binary, and the record of Go's build info in it. The parser's own file, as in `sums.rs`.
 #![no_main]
 
-#[path = "../../edge/runner/src/vault/build_info.rs"]
+#[path = "../../edge/releases/src/build_info.rs"]
 mod build_info;
 
 use libfuzzer_sys::fuzz_target;

@@ -2,7 +2,7 @@
 //! tags are. The parser's own file, for the reason in `sums.rs`.
 #![no_main]
 
-#[path = "../../edge/runner/src/vault/answer.rs"]
+#[path = "../../edge/releases/src/answer.rs"]
 mod answer;
 
 use belay_facts::K3sVersion;

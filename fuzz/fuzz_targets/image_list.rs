@@ -1,7 +1,7 @@
 //! `k3s-images.txt` of a mirror that may lie. The parser's own file, as in `sums.rs`.
 #![no_main]
 
-#[path = "../../edge/runner/src/vault/image_list.rs"]
+#[path = "../../edge/releases/src/image_list.rs"]
 mod image_list;
 
 use libfuzzer_sys::fuzz_target;

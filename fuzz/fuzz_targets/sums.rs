@@ -2,14 +2,14 @@
 //! along, which would be compiled for minutes.
 #![no_main]
 
-#[path = "../../edge/runner/src/vault/sums.rs"]
+#[path = "../../edge/releases/src/sums.rs"]
 mod sums;
 
 use libfuzzer_sys::fuzz_target;
 
 /// The errors of the vault that `sums.rs` knows.
 #[expect(dead_code, reason = "the messages are the vault's")]
-enum VaultError {
+enum ReleaseError {
     NoSums { origin: String, begins: String },
     NotListed { origin: String, name: String },
 }

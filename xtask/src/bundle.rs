@@ -62,9 +62,9 @@ fn secret_key(file: &str) -> Result<SecretKey, String> {
 
 #[cfg(test)]
 mod tests {
-    use belay_runner::StateDir;
-    use belay_runner::knowledge::{KnowledgeStore, Known, SignedBundle};
-    use belay_runner::vault::Origin;
+
+    use belay_knowledge::{KnowledgeStore, Known, SignedBundle};
+    use belay_releases::Origin;
     use minisign::KeyPair;
 
     use super::*;
@@ -90,7 +90,7 @@ mod tests {
         assert!(!dir.path().join("bundle").exists());
         make(RULE).unwrap();
 
-        let (state, today) = (StateDir::new(dir.path().join("state")), "2026-12-02".parse().unwrap());
+        let (state, today) = (dir.path().join("state"), "2026-12-02".parse().unwrap());
         let build = Knowledge::embedded().unwrap();
         let signed = SignedBundle::fetch(&Origin::Directory(path("bundle").into())).await.unwrap();
         let (store, key) = (KnowledgeStore::in_state_dir(&state).unwrap(), keys.pk.to_base64().parse().unwrap());

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 26] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 30] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -35,13 +35,28 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 26] = [
     ("belay-wire", &[]),
     ("belay-journal", &[]),
     ("belay-cluster", &[]),
+    ("belay-system", &[]),
+    ("belay-releases", &["belay-system", "belay-journal"]),
+    ("belay-knowledge", &["belay-releases", "belay-journal"]),
+    ("belay-messages", &["belay-system", "belay-journal"]),
     ("belay-helper", &["belay-wire", "belay-journal"]),
     // A coordinator identifies itself in requests as it does in its lock, which belay-journal defines (ADR 0011).
     ("belay-node", &["belay-wire", "belay-journal"]),
     // The runner decides which request belongs to which step, so it uses the types of the protocol (ADR 0003).
-    ("belay-runner", &["belay-wire", "belay-node", "belay-cluster", "belay-journal"]),
+    ("belay-runner", &["belay-wire", "belay-node", "belay-cluster", "belay-journal", "belay-system"]),
     // The one path of every operation. It alone begins runs.
-    ("belay-operations", &["belay-runner", "belay-node", "belay-journal"]),
+    (
+        "belay-operations",
+        &[
+            "belay-runner",
+            "belay-node",
+            "belay-journal",
+            "belay-releases",
+            "belay-knowledge",
+            "belay-messages",
+            "belay-system",
+        ],
+    ),
     // Runs the real engine, planner and journal. Helper and runner are simulated there (ADR 0012).
     ("belay-sim", &["belay-journal"]),
     ("belay-report", &[]),

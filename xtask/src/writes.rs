@@ -12,7 +12,18 @@ use crate::sources::rust_files;
 use allowed::{ALLOWED, Allowed};
 
 /// The crates that write files which must survive a power cut.
-const CRATES: [&str; 6] = ["edge/helper", "edge/runner", "edge/operations", "edge/journal", "edge/node", "face/cli"];
+const CRATES: [&str; 10] = [
+    "edge/helper",
+    "edge/releases",
+    "edge/knowledge",
+    "edge/messages",
+    "edge/system",
+    "edge/runner",
+    "edge/operations",
+    "edge/journal",
+    "edge/node",
+    "face/cli",
+];
 
 /// Functions of `std::fs` and similar modules that write.
 const FUNCTIONS: [&str; 19] = [

@@ -4,7 +4,6 @@
 //! attempts, and the end states. `belay-steps` declares what each step is. The engine does no I/O: others act and tell
 //! it the result.
 
-mod accord;
 mod add_ons;
 mod budget;
 mod charts;
@@ -26,11 +25,11 @@ mod node_status;
 mod outage;
 mod patience;
 mod quorum;
+mod restore_decision;
 mod state;
 mod status;
 mod unknown;
 
-pub use accord::Accord;
 pub use add_ons::{AddOnGate, AddOnReading};
 pub use belay_steps::{GateAnswer, LeftOpen, OpenKind, Site, SiteAnswer, Verdict, WatchedSite};
 pub use budget::{MAX_RESUMES, MAX_TRIES};
@@ -56,6 +55,7 @@ pub use node_status::{NodeState, NodeStatus};
 pub use outage::Outage;
 pub use patience::{Patience, WaitingIsPointless};
 pub use quorum::{Peer, keeps_api, keeps_quorum};
+pub use restore_decision::RestoreDecision;
 pub use state::{IllegalEvent, NodeTale, RunState, StepState};
 pub use status::{Advice, PolicyLine, Proven, RunStatus, Status};
 pub use unknown::Unknown;

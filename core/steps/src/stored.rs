@@ -56,9 +56,9 @@ pub fn owed_by_node(kind: StepKind, proof: &Value) -> Option<Value> {
         // The node writes no record if it finds nothing to do, and it starts K3s even if its disk takes no record.
         ArmGuard | Release | Start | SwapBack => None,
         // The coordinator proves the next boot, and the shutdown may end the helper before its record.
-Reboot => None,
-Images if proof.get("added").is_none_or(|added| added.get(0).is_none()) => None,
-PutBack if proof.get("abandoned").is_some_and(|path| path == "") => None,
+        Reboot => None,
+        Images if proof.get("added").is_none_or(|added| added.get(0).is_none()) => None,
+        PutBack if proof.get("abandoned").is_some_and(|path| path == "") => None,
         // The node keeps the list of lost objects in another file, and journals of Belay 0.1 lack a part of a backup's proof.
         Backup | Restore | PutBack => Some(Value::Null),
         _ => {

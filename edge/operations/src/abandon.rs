@@ -12,8 +12,8 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::gathering::held::find_open_run;
-use crate::reaching::link::open_link;
+use crate::logins::link::open_link;
+use crate::readers::held::find_open_run;
 use crate::request::Mode;
 use crate::root::ensure_root;
 

@@ -4,15 +4,15 @@ use belay_plan::Goal;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::gathering::held::{ensure_no_open_run_here, ensure_no_open_run_on_node};
 use crate::given_file::read_plan;
+use crate::logins::link::open_link;
 use crate::prepared::{Begin, Prepared};
-use crate::reaching::link::open_link;
+use crate::readers::held::{ensure_no_open_run_here, ensure_no_open_run_on_node};
 use crate::request::{Mode, Request};
 use crate::root::ensure_root;
-use crate::running::run::find_run;
-use crate::running::since::commit_time;
-use crate::running::telling::recipients;
+use crate::runs::notify::recipients;
+use crate::runs::run::find_run;
+use crate::runs::since::commit_time;
 
 pub mod approval;
 

@@ -9,8 +9,8 @@ use belay_facts::Digest;
 use belay_node::{APPROVAL_NAMESPACE, APPROVERS, ApprovalTerms};
 use belay_plan::Plan;
 use belay_policy::Approval;
+use belay_releases::Witnessed;
 use belay_runner::Clock;
-use belay_runner::vault::Witnessed;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
@@ -18,12 +18,12 @@ use crate::admission::approval::{approval_beside, read_approval};
 use crate::context::Context;
 use crate::error::Error;
 use crate::given_file::read_plan;
-use crate::planning::trust::ask_witness_again;
-use crate::reaching::link::open_link;
+use crate::logins::link::open_link;
+use crate::plan_inputs::trust::ask_witness_again;
 use crate::request::Witness;
 use crate::root::ensure_root_on_server;
-pub use crate::running::history::Accepted;
-use crate::running::history::{ACCEPTED, read_history};
+pub use crate::runs::history::Accepted;
+use crate::runs::history::{ACCEPTED, read_history};
 
 /// How long an approval is valid, unless the approver names an end. It then reaches the next weekly window.
 const USUAL_TIME: SignedDuration = SignedDuration::from_hours(8 * 24);

@@ -7,7 +7,7 @@ use belay_facts::Destination;
 use belay_journal::audit::AuditLine;
 
 use crate::error::Error;
-use crate::reaching::link::open_link;
+use crate::logins::link::open_link;
 
 /// In bytes. The rest of a longer line counts as a line of its own.
 const LONGEST_LINE: u64 = 1024 * 1024;

@@ -7,27 +7,28 @@ use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, api_users, block
 use belay_facts::{Facts, K3sVersion, ManifestFolder, NodeRole};
 use belay_plan::Preview;
 use belay_report::count;
-use belay_runner::{Clock, Gathered, Kubeconfig, manifest_folder, trace_of_k3s};
+use belay_runner::{Clock, Gathered, Kubeconfig, trace_of_k3s};
 use serde::Serialize;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::gathering::facts::{add_rehearsals, gather_facts_as, read_saved_facts};
 use crate::given_file::read_given;
-use crate::planning::accepted::accepted_risks;
-use crate::planning::advisories::{count_advisories, learn_cached_contents};
-use crate::planning::components::learn_from_cache;
-use crate::planning::judge::{describe_open_run, judge, ladder_hints};
-use crate::planning::preview::make_preview;
-use crate::planning::target::{may_exist, target_release, unknown_release};
-use crate::reaching::facts::{ask_for_lost_passwords, without_left_out};
-use crate::reaching::link::node_name;
-use crate::reaching::options::NodeOptions;
-use crate::reaching::problem::Problem;
-use crate::reaching::reach::{ReachedNode, reach_all, reach_each};
+use crate::logins::facts::{ask_for_lost_passwords, without_left_out};
+use crate::logins::link::node_name;
+use crate::logins::options::NodeOptions;
+use crate::logins::problem::Problem;
+use crate::logins::reach::{ReachedNode, reach_all, reach_each};
+use crate::plan_inputs::accepted::accepted_risks;
+use crate::plan_inputs::advisories::{count_advisories, learn_cached_contents};
+use crate::plan_inputs::components::learn_from_cache;
+use crate::plan_inputs::judge::{describe_open_run, judge, ladder_hints};
+use crate::plan_inputs::preview::make_preview;
+use crate::plan_inputs::target::{may_exist, target_release, unknown_release};
+use crate::readers::facts::{add_rehearsals, gather_facts_as, read_saved_facts};
+use crate::readers::manifest_folder::manifest_folder;
 use crate::request::{Nodes, Objects};
 use crate::root::ensure_root;
-use crate::running::since::{has_committed, judge_since, last_committed};
+use crate::runs::since::{has_committed, judge_since, last_committed};
 
 /// The fields are the options of `belay check`.
 pub struct Check {

@@ -7,11 +7,11 @@ use std::path::Path;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::gathering::facts::gather_facts;
-use crate::reaching::link::open_link;
-use crate::reaching::options::NodeOptions;
-use crate::reaching::problem::{Problem, refusal};
-use crate::reaching::reach::reach_all;
+use crate::logins::link::open_link;
+use crate::logins::options::NodeOptions;
+use crate::logins::problem::{Problem, refusal};
+use crate::logins::reach::reach_all;
+use crate::readers::facts::gather_facts;
 use crate::request::Nodes;
 use crate::root::is_root;
 pub use directory::Exported;

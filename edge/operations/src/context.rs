@@ -2,9 +2,9 @@ use std::sync::OnceLock;
 
 use belay_checks::Knowledge;
 use belay_facts::{Destination, K3sVersion};
+use belay_knowledge::Known;
 use belay_plan::{NodePlan, Plan};
-use belay_runner::knowledge::Known;
-use belay_runner::vault::Download;
+use belay_releases::Download;
 use belay_runner::{Clock, Sink, StateDir};
 
 use crate::error::Error;
@@ -70,7 +70,7 @@ impl Context {
             return Ok(known);
         }
         let build = Knowledge::embedded().map_err(Error::internal)?;
-        let known = Known::load(&self.state, build, today());
+        let known = Known::load(self.state.path(), build, today());
         known.notes.iter().for_each(|note| log::warn!("{note}"));
         Ok(self.known.get_or_init(|| known))
     }

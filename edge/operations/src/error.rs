@@ -2,11 +2,11 @@
 
 use belay_checks::Finding;
 use belay_facts::Author;
+use belay_knowledge::BundleError;
 use belay_node::{Difference, LinkError, Restorable};
 use belay_plan::{PlanError, Refusal};
+use belay_releases::ReleaseError;
 use belay_report::LostObject;
-use belay_runner::knowledge::BundleError;
-use belay_runner::vault::VaultError;
 use belay_runner::{ClusterError, KubeconfigError, RunError};
 
 use crate::exit::Exit;
@@ -136,7 +136,7 @@ impl From<RunError> for Error {
             RunError::ShutsDown { .. } => Kind::Left,
             RunError::Reboots { .. } => Kind::Reboots,
             RunError::Lost { .. }
-            | RunError::Story { .. }
+            | RunError::IllegalRecord { .. }
             | RunError::Superseded { .. }
             | RunError::Unwritten { .. } => Kind::NeedsHuman,
             _ => Kind::Refused,
@@ -156,7 +156,7 @@ macro_rules! refusals {
     )*};
 }
 
-refusals!(LinkError, VaultError, BundleError);
+refusals!(LinkError, ReleaseError, BundleError);
 
 impl From<KubeconfigError> for Error {
     fn from(error: KubeconfigError) -> Self {

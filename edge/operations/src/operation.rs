@@ -9,16 +9,16 @@ use crate::admission::{admit_plan, admit_request};
 use crate::context::{Context, today};
 use crate::error::{Error, Kind};
 use crate::exit::Exit;
-use crate::planning::encryption::{ensure_encrypted_to, keys_of_request, warn_of_clear_copies};
+use crate::plan_inputs::encryption::{ensure_encrypted_to, keys_of_request, warn_of_clear_copies};
+use crate::planners::{apply, backup, clone, reboot, restore, rollback, upgrade};
 use crate::prepared::{Begin, Ended, Prepared};
-use crate::preparing::{apply, backup, clone, reboot, restore, rollback, upgrade};
 use crate::request::{GoBack, Mode, Nodes, Request, Upgrade};
-use crate::running::channel_file::withdraw;
-use crate::running::closing::{ClosingJournal, open_rollback, planned_tasks};
-use crate::running::on_clone::run_on_clone;
-use crate::running::run::{hosts, read_end, resume_run, start_run};
-use crate::running::signals::listen_for_signals;
-use crate::running::telling::{reachable_recipients, tell_of_error};
+use crate::runs::channel_file::withdraw;
+use crate::runs::closing::{ClosingJournal, open_rollback, planned_tasks};
+use crate::runs::notify::{reachable_recipients, tell_of_error};
+use crate::runs::on_clone::run_on_clone;
+use crate::runs::run::{hosts, read_end, resume_run, start_run};
+use crate::runs::signals::listen_for_signals;
 
 /// How an operation has ended, if nothing refused it.
 pub enum Outcome {

@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::gathering::held::find_open_run;
-use crate::reaching::link::open_link;
+use crate::logins::link::open_link;
+use crate::readers::held::find_open_run;
 use crate::request::Mode;
 use crate::root::ensure_root;
 
@@ -95,7 +95,7 @@ impl Item {
 /// Fails if a run is unfinished, since it may need one of them.
 fn cached_files(context: &Context) -> Result<Vec<Item>, Error> {
     for run in context.state.runs()?.iter().filter(|run| !run.is_over()) {
-        let is_first_open = run.story().is_ok_and(|story| story.state.is_ok_and(|state| !state.is_over()));
+        let is_first_open = run.load().is_ok_and(|stored| stored.state.is_ok_and(|state| !state.is_over()));
         if is_first_open || run.states().is_ok_and(|states| states.values().any(|state| !state.is_over())) {
             return Err(open_run_error(&run.holding()));
         }

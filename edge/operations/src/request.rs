@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use belay_facts::{Destination, Digest, Span, WayClass};
 use belay_plan::AtOnce;
-use belay_runner::vault::Origin;
+use belay_releases::Origin;
 use jiff::Timestamp;
 
 /// How long an upgrade soaks, unless somebody names another time.

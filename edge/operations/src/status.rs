@@ -9,11 +9,11 @@ use belay_runner::{Clock, Holding, RunDir, gather, timer};
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::gathering::report::read_report;
-use crate::planning::judge::running_version;
-use crate::reaching::link::open_link;
+use crate::logins::link::open_link;
+use crate::plan_inputs::judge::running_version;
+use crate::readers::report::read_report;
 use crate::root::ensure_root;
-use crate::running::closing::owed_tasks;
+use crate::runs::closing::owed_tasks;
 
 pub async fn status(context: &Context) -> Result<Status, Error> {
     ensure_root(context.node())?;

@@ -3,9 +3,9 @@
 
 use belay_checks::{Finding, Policy, Severity, Verdict};
 use belay_engine::FollowUp;
+use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
 use belay_policy::{Outlook, State};
 use belay_report::{count, date_and_time, planned_duration};
-use belay_runner::messages::{Message, Mood, Recipient, Told, Topic, deliver, deliver_about};
 use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_worse, remove_leftover_pods};
 
 use crate::context::{Context, today};
@@ -13,10 +13,10 @@ use crate::error::Error;
 use crate::exit::Exit;
 use crate::request::Mode;
 use crate::root::ensure_root;
-use crate::running::after_boot::continue_after_boot;
-use crate::running::since::{judge_since, nodes_of};
-use crate::running::telling::{reachable_recipients, show_failures};
-use crate::running::tending::{Followed, followed_run, open_run, rest_if_done};
+use crate::runs::after_boot::continue_after_boot;
+use crate::runs::notify::{reachable_recipients, show_failures};
+use crate::runs::since::{judge_since, nodes_of};
+use crate::runs::tending::{Followed, followed_run, open_run, rest_if_done};
 use crate::unattended::{foresee_pass, make_pass};
 use crate::weekly::make_due_drill;
 
@@ -146,7 +146,7 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
         worse => format!("{when}, {} worse: {}", count(worse.len(), "thing is", "things are"), worse.join("; ")),
     };
     let text = done.noticed.iter().fold(text, |text, noticed| format!("{text}. Noticed: {noticed}"));
-    deliver_about(&context.state, Topic::FollowUp, recipients, &message_about(&run.id(), &done, &text)).await;
+    deliver_about(context.state.path(), Topic::FollowUp, recipients, &message_about(&run.id(), &done, &text)).await;
     rest_if_done(context);
     Ok(Some(Tended { follow_up: Some(done), ..Tended::saying(text) }))
 }
@@ -154,10 +154,11 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
 /// Tells those who can be reached, once, of a fault that stays until somebody mends it.
 async fn tell_once(context: &Context, recipients: &[Recipient], what: &str, fault: &Error) {
     let text = format!("{what}: {}", fault.message);
-    let mut told = Told::read(&context.state);
+    let mut told = SentMessages::read(context.state.path());
     if !told.has(&text) {
         let (run, state) = (String::new(), String::new());
-        let message = Message { event: "misconfigured", run, state, text, next: fault.hints.clone(), mood: Mood::Bad };
+        let message =
+            Message { event: "misconfigured", run, state, text, next: fault.hints.clone(), level: Level::Bad };
         if deliver(recipients, &message).await.iter().any(|delivery| delivery.error.is_none()) {
             told.remember(&message.text);
         }
@@ -167,7 +168,7 @@ async fn tell_once(context: &Context, recipients: &[Recipient], what: &str, faul
 /// Makes the weekly drill if one is due, and otherwise says `idle`.
 async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, Error> {
     let Some(message) = make_due_drill(context).await? else { return Ok(Tended::saying(idle)) };
-    show_failures(&deliver_about(&context.state, Topic::Drill, recipients, &message).await);
+    show_failures(&deliver_about(context.state.path(), Topic::Drill, recipients, &message).await);
     Ok(Tended::saying(message.text))
 }
 
@@ -180,13 +181,13 @@ fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
         state: "committed".to_owned(),
         text: text.to_owned(),
         next: if is_worse { next.to_vec() } else { Vec::new() },
-        mood: if is_worse { Mood::Bad } else { Mood::Routine },
+        level: if is_worse { Level::Bad } else { Level::Routine },
     }
 }
 
 /// Tells people once about a run that nobody works on. The exit code is 1 if nobody could be told, so that systemd calls again.
 async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: LeftRun) -> Result<Tended, Error> {
-    let mut told = Told::read(&context.state);
+    let mut told = SentMessages::read(context.state.path());
     let mut exit = Exit::Done;
     if !recipients.is_empty() && !told.has(&left.says) {
         let message = Message {
@@ -195,9 +196,9 @@ async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: Lef
             state: String::new(),
             text: left.says.clone(),
             next: vec![left.next],
-            mood: Mood::Bad,
+            level: Level::Bad,
         };
-        let deliveries = deliver_about(&context.state, Topic::Run, recipients, &message).await;
+        let deliveries = deliver_about(context.state.path(), Topic::Run, recipients, &message).await;
         if deliveries.iter().any(|delivery| delivery.error.is_none()) {
             told.remember(&left.says);
         } else {

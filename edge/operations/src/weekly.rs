@@ -1,7 +1,7 @@
 //! The weekly drills: `belay drill --weekly` begins them, and `belay tend` makes them.
 
+use belay_messages::{Level, Message};
 use belay_rehearsal::WeeklyDrill;
-use belay_runner::messages::{Message, Mood};
 use belay_runner::{Clock, timer};
 
 use crate::context::Context;
@@ -11,7 +11,7 @@ use crate::operation::{Outcome, carry_out, prepare};
 use crate::prepared::{Ended, Prepared};
 use crate::request::{Mode, Request};
 use crate::root::ensure_root;
-use crate::running::tending::rest_if_done;
+use crate::runs::tending::rest_if_done;
 
 const DRILL: Request = Request::Rehearse { release: None, from: None };
 
@@ -81,6 +81,6 @@ pub(crate) async fn make_due_drill(context: &Context) -> Result<Option<Message>,
         state: if held { "held" } else { "did-not-hold" }.to_owned(),
         text: format!("Weekly drill of {server}: {says}"),
         next: if held { Vec::new() } else { vec![again] },
-        mood: if held { Mood::Routine } else { Mood::Bad },
+        level: if held { Level::Routine } else { Level::Bad },
     }))
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use self::cause::record_failed_gate;
 use self::waiting::Waiting;
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 
@@ -58,13 +58,13 @@ pub async fn ask_all(
     session: &mut Session,
     step: &Step,
     expected: &Expectation,
-    book: &mut Book,
+    recorder: &mut Recorder,
 ) -> Taken<Vec<GateAnswer>> {
     let mut waiting = Waiting::begin(session, step.deadline);
     let mut answers = Vec::new();
     for &gate in &step.gates {
-        let answer = ask_until_yes(session, (step, gate), expected, book, &mut waiting).await?;
-        book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
+        let answer = ask_until_yes(session, (step, gate), expected, recorder, &mut waiting).await?;
+        recorder.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
         answers.push(answer);
         // It is the right cluster, so the canary pod may start now. It comes up while the next gates are asked.
         if gate == GateName::Identity && step.gates.contains(&GateName::CanaryPod) {
@@ -79,12 +79,12 @@ async fn ask_until_yes(
     session: &mut Session,
     (step, gate): (&Step, GateName),
     expected: &Expectation,
-    book: &mut Book,
+    recorder: &mut Recorder,
     waiting: &mut Waiting,
 ) -> Taken<GateAnswer> {
-    let answer = ask_until_settled(session, (step, gate), expected, book, waiting).await?;
+    let answer = ask_until_settled(session, (step, gate), expected, recorder, waiting).await?;
     if answer.verdict != Verdict::Yes {
-        return Err(record_failed_gate(session, (step, expected), answer, book).await?.into());
+        return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
     }
     Ok(answer)
 }
@@ -114,7 +114,7 @@ async fn ask_until_settled(
     session: &mut Session,
     (step, gate): (&Step, GateName),
     expected: &Expectation,
-    book: &mut Book,
+    recorder: &mut Recorder,
     waiting: &mut Waiting,
 ) -> Result<GateAnswer, Fault> {
     let asked = Instant::now();
@@ -135,7 +135,7 @@ async fn ask_until_settled(
             Some(answer) => answer,
             None => ask_once(gate, session, expected).await,
         };
-        charts::repeat_skipped_job(session, book).await;
+        charts::repeat_skipped_job(session, recorder).await;
         let settled =
             |verdict, says, evidence| GateAnswer { name, verdict, says, evidence, after: Span::from(asked.elapsed()) };
         match answer {
@@ -148,7 +148,7 @@ async fn ask_until_settled(
                 return Ok(settled(Verdict::No, says, evidence));
             }
             GateResult::Working { says, late: true } => return Ok(settled(Verdict::Yes, says, Value::Null)),
-            GateResult::Working { says, late: false } => book.set_activity(&says),
+            GateResult::Working { says, late: false } => recorder.set_activity(&says),
             GateResult::NotYet { .. } if session.is_connection_lost().await => {
                 return Err(connection_lost(session, gate));
             }
@@ -157,10 +157,10 @@ async fn ask_until_settled(
                     return Ok(settled(verdict, says, evidence));
                 }
                 let (doing, done, total) = waiting.activity(gate, &says);
-                book.set_progress(&doing, done, total);
+                recorder.set_progress(&doing, done, total);
             }
         }
-        if let Some(why) = book.forward_halt_reason() {
+        if let Some(why) = recorder.forward_halt_reason() {
             let message = format!("gate {gate} was not waited for: {why}");
             return Err(Fault::refused(message));
         }

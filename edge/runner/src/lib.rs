@@ -1,21 +1,13 @@
-//! The coordinator: carries out a run on a node, gathers facts, and keeps releases and knowledge.
+//! The coordinator: gathers facts, and carries out a run on its nodes.
 //!
-//! This crate owns the runs and their directories, the steps and the gates, the downloaded releases (`vault`), the
-//! installed knowledge (`knowledge`), and the reading of manifest folders. It decides nothing about a run: the engine
-//! does.
-//!
-//! Each module uses only those that come after it in this list: `run`, `steps`, `gates`, `since`, `session`, `own_checks`, `sites`, `facts`,
-//! `knowledge`, `vault`, `manifest_folder`, `stored_copy`, `left_run`, `messages`, `program`, `timer`, `records`. `cargo xtask layers` checks that.
+//! This crate owns the directories of runs, the steps and the gates. It decides nothing about a run: the engine does.
+//! `xtask/src/floors.rs` has the order of its folders.
 
 mod facts;
 mod gates;
-pub mod knowledge;
 mod left_run;
 mod leftover_pods;
-mod manifest_folder;
-pub mod messages;
 mod own_checks;
-mod program;
 mod records;
 mod run;
 mod session;
@@ -24,8 +16,6 @@ mod sites;
 mod steps;
 mod stored_copy;
 pub mod timer;
-pub mod vault;
-mod web;
 
 pub use belay_cluster::{Api, ClusterError, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition};
 pub use facts::admin_api::open_api;
@@ -37,9 +27,7 @@ pub use facts::host_work::{
 pub use facts::traces::{has_k3s_service, trace_of_k3s};
 pub use left_run::LeftRun;
 pub use leftover_pods::{lift_leftover_cordons, remove_leftover_pods};
-pub use manifest_folder::manifest_folder;
 pub use own_checks::{OwnAnswer, ask_own_checks};
-pub use program::run as run_program;
 pub use records::auto_dir::AutoDir;
 pub use records::clock::Clock;
 pub use records::error::RunError;
@@ -52,7 +40,7 @@ pub use records::run_dir::{RunDir, folder_of_copies, name_of_copy};
 pub use records::run_journal::NodeRecord;
 pub use records::sink::{Progress, Sink};
 pub use records::state_dir::StateDir;
-pub use records::story::Story;
+pub use records::stored_run::StoredRun;
 pub use run::abandon::abandon;
 pub use run::runner::{Host, Hosts, Outcome, Runner};
 pub use run::shutdown::shuts_down;

@@ -2,11 +2,8 @@
 
 mod audit;
 pub(crate) mod auto_dir;
-pub(crate) mod book;
 pub(crate) mod clock;
 pub(crate) mod error;
-pub(crate) mod file_digest;
-pub(crate) mod fleet;
 pub(crate) mod halt;
 pub(crate) mod holding;
 pub(crate) mod interrupt;
@@ -14,10 +11,12 @@ pub(crate) mod json_file;
 pub(crate) mod measured;
 mod memo;
 pub(crate) mod node_account;
+pub(crate) mod recorder;
 mod rehearsals;
 pub(crate) mod run_dir;
 pub(crate) mod run_journal;
+pub(crate) mod shared_states;
 pub(crate) mod sink;
 pub(crate) mod state_dir;
 pub(crate) mod step_error;
-pub(crate) mod story;
+pub(crate) mod stored_run;

@@ -45,7 +45,7 @@ impl Earlier {
     /// `None` if the run has not come so far on this node.
     fn read(plan: NodePlan, records: &[Record]) -> Result<Option<Self>, RunError> {
         let (run, step) = (plan.id.clone(), format!("{}.{}", plan.node(), StepKind::Baseline));
-        let state = RunState::replay(&plan, records).map_err(|source| RunError::Story { run, source })?;
+        let state = RunState::replay(&plan, records).map_err(|source| RunError::IllegalRecord { run, source })?;
         let proofs = state.proof::<Baseline>(plan.node())?.zip(state.proof::<Soak>(plan.node())?);
         let Some(((baseline, soak), begun)) = proofs.zip(done_at(records, &step)) else { return Ok(None) };
         let unreadable = |why| UnreadableProof { step: step.clone(), why };

@@ -47,18 +47,18 @@ fn refusal(dir: &RunDir, back: bool) -> String {
 fn a_run_with_an_unknown_step_in_its_journal_is_shown_but_not_resumed() {
     let temp = tempfile::tempdir().unwrap();
     let dir = made::run_left_in(&StateDir::new(temp.path()), StepKind::Keep);
-    assert_eq!(dir.story().unwrap().later, None);
+    assert_eq!(dir.load().unwrap().later, None);
     resume_with_0_9(&dir, json!({"ev": "warmed", "bytes": 7}));
-    assert_eq!(dir.story().unwrap().later, None, "an unknown event without a step does no harm");
+    assert_eq!(dir.load().unwrap().later, None, "an unknown event without a step does no harm");
     resume_with_0_9(&dir, json!({"ev": "defragged", "step": "n1.defrag"}));
     let journal = std::fs::read(dir.journal_path()).unwrap();
 
-    let story = dir.story().unwrap();
+    let stored = dir.load().unwrap();
     assert_eq!(
-        (story.later.unwrap().belay.as_str(), story.records.len()),
+        (stored.later.unwrap().belay.as_str(), stored.records.len()),
         ("0.9.0", journal.iter().filter(|b| **b == b'\n').count())
     );
-    assert!(story.state.is_ok_and(|state| !state.is_over()));
+    assert!(stored.state.is_ok_and(|state| !state.is_over()));
     for back in [false, true] {
         let said = refusal(&dir, back);
         for word in ["Belay 0.9.0", "n1.defrag", env!("CARGO_PKG_VERSION"), &format!("belay resume {}", dir.id())] {
@@ -84,7 +84,7 @@ fn an_unknown_step_in_the_plan_is_named_in_the_refusal() {
     drop(dir.create(&plan.to_string(), &made::facts()).unwrap());
     let (from, to) = (&plan["from"], &plan["to"]);
     append(&dir, &[json!({"ev": "open", "plan": digest, "from": from, "to": to, "by": "anna", "belay": "0.9.0"})]);
-    assert_eq!(dir.story().unwrap().plan.work, made::upgrade_plan().work, "all other steps are known");
+    assert_eq!(dir.load().unwrap().plan.work, made::upgrade_plan().work, "all other steps are known");
     assert!(refusal(&dir, true).contains("the step n1.defrag"));
     assert!(matches!(dir.first_node_plan(), Err(RunError::LaterVersion { .. })));
 }
@@ -99,10 +99,10 @@ fn every_run_of_a_released_version_can_be_read() {
     assert!(runs.len() >= 12, "{} runs in {}", runs.len(), samples.display());
     let (mut ended, mut left) = (0, 0);
     for dir in runs {
-        let story = dir.story().unwrap_or_else(|error| panic!("{}: {error}", dir.id()));
-        assert_eq!(NodePlan::from_run_yaml(&std::fs::read_to_string(dir.plan_path()).unwrap()).unwrap(), story.plan);
-        assert_eq!((story.later, dir.first_node_plan().unwrap().id), (None, dir.id()));
-        let state = story.state.unwrap_or_else(|error| panic!("{}: {error}", dir.id()));
+        let stored = dir.load().unwrap_or_else(|error| panic!("{}: {error}", dir.id()));
+        assert_eq!(NodePlan::from_run_yaml(&std::fs::read_to_string(dir.plan_path()).unwrap()).unwrap(), stored.plan);
+        assert_eq!((stored.later, dir.first_node_plan().unwrap().id), (None, dir.id()));
+        let state = stored.state.unwrap_or_else(|error| panic!("{}: {error}", dir.id()));
         if state.is_over() { ended += 1 } else { left += 1 }
     }
     assert!(ended > 0 && left > 0, "{ended} ended, {left} left");

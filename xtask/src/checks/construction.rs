@@ -15,7 +15,7 @@ pub const PREVENTED: [Prevented; 8] = [
     Prevented {
         case: "a download that is not the release",
         how: "Belay finds the checksum by the exact file name, and never keeps or runs a file that does not match it",
-        file: "edge/runner/src/vault/release.rs",
+        file: "edge/releases/src/release.rs",
         test: "what_is_not_what_its_sum_says_never_enters_the_cache",
     },
     Prevented {

@@ -19,7 +19,7 @@ pub const ALLOWED: [Allowed; 31] = [
         why: "fills an unfinished copy (`.partial`), which is synced and read back before a durable rename",
     },
     Allowed {
-        file: "edge/operations/src/gathering/facts.rs",
+        file: "edge/operations/src/readers/facts.rs",
         calls: &["write"],
         why: "writes the facts for a planner to a file in the memory of the helper",
     },
@@ -146,13 +146,13 @@ pub const ALLOWED: [Allowed; 31] = [
         why: "fills an unfinished copy (`.partial`); the final rename is durable",
     },
     Allowed {
-        file: "edge/runner/src/vault/download.rs",
+        file: "edge/releases/src/download.rs",
         calls: &["OpenOptions.append", "OpenOptions.create"],
         why: "fills a download (`.part`), which is verified and synced before a durable rename",
     },
     Allowed { file: "edge/node/src/fetch.rs", calls: NEW, why: "fills a file of an unfinished copy, and syncs it" },
     Allowed {
-        file: "edge/operations/src/preparing/upgrade.rs",
+        file: "edge/operations/src/planners/upgrade.rs",
         calls: &["write"],
         why: "writes the file that the user names with -o, which is not part of Belay's state and may be a pipe",
     },

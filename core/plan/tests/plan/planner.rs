@@ -8,6 +8,8 @@ use belay_plan::{
 };
 use proptest::prelude::*;
 
+mod backup;
+
 fn facts() -> Facts {
     let base: serde_json::Value = serde_json::from_str(include_str!("../../../checks/fixtures/base.json")).unwrap();
     let facts = base.get("facts").cloned().unwrap_or(base);
@@ -36,6 +38,11 @@ fn request() -> PlanRequest {
         backup_to: None,
         date: "2026-11-23".parse().unwrap(),
     }
+}
+
+fn backup(to: Option<&str>) -> BackupRequest {
+    let date = "2026-11-23".parse().unwrap();
+    BackupRequest { ssh: None, backup_to: to.map(str::to_owned), boots: false, reason: None, date }
 }
 
 fn made() -> NodePlan {
@@ -346,51 +353,6 @@ proptest! {
             prop_assert!(s.deadline <= l.deadline, "{}", s.id);
         }
     }
-}
-
-fn backup(to: Option<&str>) -> BackupRequest {
-    let date = "2026-11-23".parse().unwrap();
-    BackupRequest { ssh: None, backup_to: to.map(str::to_owned), boots: false, reason: None, date }
-}
-
-#[test]
-fn a_backup_is_booted_only_if_the_user_wants_it() {
-    let plan = backup_plan(&facts(), BackupRequest { boots: true, ..backup(None) }).unwrap();
-    assert_eq!(plan.lint(), []);
-    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
-    use StepKind::{Backup, BootBackup, Commit, Fence, ProveBackup};
-    let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
-    assert_eq!(kinds, [Fence, Backup, ProveBackup, BootBackup, Commit]);
-    let shorter = backup_plan(&facts(), backup(None)).unwrap();
-    assert!(plan.expect.disk > shorter.expect.disk && plan.expect.duration > shorter.expect.duration);
-    assert!(!shorter.to_yaml().unwrap().contains("boot"), "older versions of Belay read this plan");
-}
-
-#[test]
-fn a_backup_plan_has_the_backup_steps_of_an_upgrade_and_none_that_touches_k3s() {
-    let plan = backup_plan(&facts(), backup(Some("/mnt/share"))).unwrap();
-    assert_eq!(plan.lint(), []);
-    assert_eq!(NodePlan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
-    let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
-    use StepKind::{Backup, Commit, CopyBackup, Fence, ProveBackup, Release};
-    assert_eq!(kinds, [Fence, Backup, ProveBackup, CopyBackup, Commit]);
-    let back: Vec<StepKind> = plan.inverse(Reached::Prepared).iter().map(|step| step.kind).collect();
-    assert_eq!(back, [Release], "a backup that fails removes the fence");
-    let upgrade = made();
-    for step in plan.steps().filter(|step| step.kind != CopyBackup && step.kind != Backup) {
-        assert_eq!(upgrade.steps().find(|other| other.kind == step.kind), Some(step), "the same step");
-    }
-}
-
-#[test]
-fn the_step_copy_backup_exists_exactly_if_the_plan_names_a_directory() {
-    let mut plan = plan(&facts(), &[], &PlanRequest { backup_to: Some("/mnt/share".into()), ..request() }).unwrap();
-    assert_eq!(plan.lint(), []);
-    assert!(plan.steps().any(|step| step.kind == StepKind::CopyBackup));
-    plan.backup_to = None;
-    assert!(plan.lint().iter().any(|lint| matches!(lint, Lint::WrongWay(id) if id.ends_with(".copy-backup"))));
-    plan.goal = Goal::Backup;
-    assert!(plan.lint().iter().any(|lint| matches!(lint, Lint::WrongWay(id) if id.ends_with(".stop"))));
 }
 
 /// With the option `log`, K3s reports READY to systemd before anything has started. Belay took this half second for the

@@ -18,8 +18,10 @@ use crate::mutate::mutate;
 use crate::node::channel::Channel;
 use crate::node::run::NodeRun;
 
+mod listing;
 mod stubs;
 
+pub use listing::listing;
 pub use stubs::{hash_of, k3s};
 
 pub const RUN: &str = "2026-11-23-3fa9";
@@ -382,31 +384,4 @@ impl Node {
     pub fn jobs(&self) -> String {
         fs::read_to_string(self.path("unit/jobs")).unwrap_or_default()
     }
-}
-
-/// Every name below `dir` with its type and content, without the files of SQLite that change by themselves.
-pub fn listing(dir: &Path) -> Vec<String> {
-    let mut names = Vec::new();
-    let mut todo = vec![dir.to_path_buf()];
-    while let Some(path) = todo.pop() {
-        for entry in fs::read_dir(path).unwrap().map(Result::unwrap) {
-            let kind = entry.file_type().unwrap();
-            let name = entry.path().strip_prefix(dir).unwrap().to_string_lossy().into_owned();
-            if name.ends_with("-shm") || name.ends_with("-wal") {
-                continue;
-            }
-            if kind.is_dir() {
-                todo.push(entry.path());
-                names.push(format!("{name}/"));
-            } else if kind.is_symlink() {
-                names.push(format!("{name} -> {}", fs::read_link(entry.path()).unwrap().display()));
-            } else if name.ends_with("state.db") {
-                names.push(name);
-            } else {
-                names.push(format!("{name} {}", Digest::of(&fs::read(entry.path()).unwrap()).short(8)));
-            }
-        }
-    }
-    names.sort();
-    names
 }

@@ -11,10 +11,10 @@ use tokio::sync::Semaphore;
 use crate::context::Context;
 use crate::error::Error;
 use crate::given_file::read_given;
+use crate::logins::link::{LOGINS_AT_ONCE, open_link};
 use crate::prepared::Prepared;
-use crate::reaching::link::{LOGINS_AT_ONCE, open_link};
 use crate::request::Request;
-use crate::running::run::hosts;
+use crate::runs::run::hosts;
 
 /// Where `belay approve` writes the approval of a plan, and where `belay apply` looks for it.
 pub fn approval_beside(plan: &Path) -> PathBuf {

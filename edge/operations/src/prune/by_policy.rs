@@ -12,8 +12,8 @@ use belay_steps::ProveBackup;
 use super::{Item, cached_files};
 use crate::context::Context;
 use crate::error::Error;
-use crate::planning::backup_place::ensure_mounted;
-use crate::reaching::link::open_link;
+use crate::logins::link::open_link;
+use crate::plan_inputs::backup_place::ensure_mounted;
 
 /// So many runs of regular backups and reboots stay although their backups are gone.
 const RECENT_RUNS: usize = 3;

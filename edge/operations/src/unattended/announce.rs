@@ -5,13 +5,13 @@ use std::path::Path;
 use belay_engine::ClusterEnd;
 use belay_facts::K3sVersion;
 use belay_journal::metrics_file;
+use belay_messages::{Level, Message, Recipient, Topic, deliver_about};
 use belay_policy::{BackupMemory, History, Memory, Outlook, PolicyStatus, State};
-use belay_runner::messages::{Message, Mood, Recipient, Topic, deliver_about};
 use belay_runner::{Clock, StateDir, open_api};
 
 use crate::context::Context;
-use crate::running::history::read_history;
-use crate::running::telling::{reachable_recipients, show_failures};
+use crate::runs::history::read_history;
+use crate::runs::notify::{reachable_recipients, show_failures};
 
 const METRICS: &str = "belay-policy.prom";
 
@@ -33,9 +33,9 @@ pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
         state: state_name(outlook),
         text: format!("Policy of {}{release}: {}", belay_journal::this_process().host, outlook.says),
         next: outlook.next.clone(),
-        mood: if outlook.state.is_stalled() { Mood::Bad } else { Mood::Good },
+        level: if outlook.state.is_stalled() { Level::Bad } else { Level::Good },
     };
-    let deliveries = deliver_about(state, Topic::Policy, &recipients, &message).await;
+    let deliveries = deliver_about(state.path(), Topic::Policy, &recipients, &message).await;
     show_failures(&deliveries);
     is_news && deliveries.iter().any(|delivery| delivery.error.is_none())
 }

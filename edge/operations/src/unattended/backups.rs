@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use belay_facts::{BackupReason, KnownBackup, Retention, choose_backups};
+use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_node::Restorable;
 use belay_policy::{BackupMemory, Memory, Outlook, State, UpgradePolicy};
 use belay_report::{count, date_and_time};
-use belay_runner::messages::{Message, Mood, Topic, deliver_about};
 use belay_runner::{Clock, RunDir, open_api, publish_worse};
 use jiff::SignedDuration;
 
@@ -17,12 +17,12 @@ use crate::defaults::read_defaults;
 use crate::error::Error;
 use crate::exit::Exit;
 use crate::operation::{carry_out, prepare};
-use crate::planning::backup_place::ensure_mounted;
+use crate::plan_inputs::backup_place::ensure_mounted;
 use crate::prune::clean_up;
 use crate::request::{Mode, Request};
-use crate::running::history::read_history;
-use crate::running::since::{has_committed, nodes_of};
-use crate::running::telling::{reachable_recipients, show_failures};
+use crate::runs::history::read_history;
+use crate::runs::notify::{reachable_recipients, show_failures};
+use crate::runs::since::{has_committed, nodes_of};
 
 /// Makes the regular backup if it is due. Returns the policy, if that can be read.
 pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Option<UpgradePolicy>, Error> {
@@ -121,9 +121,10 @@ pub async fn tell_of_backups(context: &Context, memory: &mut Memory) {
             trouble.as_deref().unwrap_or("the regular backup works again")
         ),
         next: trouble.iter().map(|_| "belay status".to_owned()).collect(),
-        mood: if trouble.is_some() { Mood::Bad } else { Mood::Good },
+        level: if trouble.is_some() { Level::Bad } else { Level::Good },
     };
-    let deliveries = deliver_about(&context.state, Topic::RegularBackup, &reachable_recipients().0, &message).await;
+    let deliveries =
+        deliver_about(context.state.path(), Topic::RegularBackup, &reachable_recipients().0, &message).await;
     show_failures(&deliveries);
     state.is_told = trouble.is_some() && deliveries.iter().any(|delivery| delivery.error.is_none());
 }
@@ -165,7 +166,7 @@ pub async fn retention_here(context: &Context) -> Option<Retention> {
 
 /// After `belay auto disable`, this node no longer keeps what the policy kept. If it cannot be told, it only keeps more.
 pub async fn forget_retention() {
-    if let Ok(mut link) = crate::reaching::link::open_link(None).await {
+    if let Ok(mut link) = crate::logins::link::open_link(None).await {
         let _ = link.prune(Some(Retention::Least), Vec::new()).await;
     }
 }
@@ -174,7 +175,7 @@ pub async fn forget_retention() {
 pub async fn last_good_backup() -> Option<(KnownBackup, bool)> {
     let (mut link, present) = match open_api("this node", None).await {
         Ok((link, api)) => (link, api.cluster_id().await.unwrap_or_default()),
-        Err(_) => (crate::reaching::link::open_link(None).await.ok()?, String::new()),
+        Err(_) => (crate::logins::link::open_link(None).await.ok()?, String::new()),
     };
     let backups = Restorable::backups_among(&link.restorables().await.ok()?);
     let choice = choose_backups(&backups, Retention::All);

@@ -4,7 +4,7 @@ use belay_checks::Wanted;
 use belay_facts::{K3sVersion, KnownBackup};
 use belay_node::SignedApproval;
 use belay_policy::{Approval, ChannelFile, Decision, Memory, Outlook, Situation, State, decide};
-use belay_runner::vault::{CHANNELS, ChannelFileError, read_channel_file, resolve_channel};
+use belay_releases::{CHANNELS, ChannelFileError, read_channel_file, resolve_channel};
 use belay_runner::{Clock, open_api};
 
 use super::backups::{last_good_backup, outlook_of_another_cluster};
@@ -13,10 +13,10 @@ use super::source::Source;
 use crate::context::{Context, today};
 use crate::defaults::read_defaults;
 use crate::error::{Error, Kind};
-use crate::planning::target::stale_channel;
-use crate::running::history::read_history;
+use crate::plan_inputs::target::stale_channel;
+use crate::runs::history::read_history;
 
-pub struct Seen {
+pub struct Observation {
     pub decision: Decision,
     /// The generation of the policy, if it is an object.
     pub generation: Option<i64>,
@@ -26,14 +26,14 @@ pub struct Seen {
     pub backed_up: Option<jiff::Timestamp>,
 }
 
-impl Seen {
+impl Observation {
     /// Where the cluster stands if nothing more is done.
     pub fn outlook(self, memory: &Memory) -> Outlook {
         memory.with_failed_reboot(self.decision.outlook(memory), self.situation.as_ref())
     }
 }
 
-pub async fn look(context: &Context, memory: &mut Memory) -> Seen {
+pub async fn look(context: &Context, memory: &mut Memory) -> Observation {
     let source = Source::read().await;
     let generation = source.as_ref().ok().and_then(Source::generation);
     let good = Box::pin(last_good_backup()).await;
@@ -42,7 +42,7 @@ pub async fn look(context: &Context, memory: &mut Memory) -> Seen {
         let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
         (Decision::Rest(outlook_of_error(state, error)), None)
     });
-    Seen { decision, generation, situation, backed_up: good.map(|(backup, _)| backup.taken_at) }
+    Observation { decision, generation, situation, backed_up: good.map(|(backup, _)| backup.taken_at) }
 }
 
 pub fn outlook_of_error(state: State, error: Error) -> Outlook {

@@ -7,11 +7,11 @@ use belay_runner::Clock;
 use crate::context::Context;
 use crate::error::Error;
 use crate::exit::Exit;
-use crate::gathering::report::read_report;
 use crate::operation::carry_out;
 use crate::prepared::{Begin, Prepared};
-use crate::running::closing::owed_tasks;
-use crate::running::history::read_history;
+use crate::readers::report::read_report;
+use crate::runs::closing::owed_tasks;
+use crate::runs::history::read_history;
 
 fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
     run.is_for_a_pass(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())

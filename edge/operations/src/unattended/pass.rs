@@ -12,7 +12,7 @@ use belay_runner::{AutoDir, Clock, StateDir};
 
 use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
 use super::backups::{back_up_if_due, clean_up_if_due, tell_of_backups};
-use super::look::{Seen, look, outlook_of_error};
+use super::look::{Observation, look, outlook_of_error};
 use super::open_run::finish_open_run;
 use super::publish::publish;
 use super::reboot::{ensure_reboot_went_well, outlook_of_failed_reboot, prepare_reboot};
@@ -21,9 +21,9 @@ use crate::admission::approval::ensure_approved;
 use crate::context::Context;
 use crate::error::{Error, Kind};
 use crate::exit::Exit;
-use crate::gathering::report::is_end_told;
 use crate::operation::carry_out;
 use crate::prepared::Prepared;
+use crate::readers::report::is_end_told;
 use crate::request::Mode;
 
 const WITHOUT_DISK: &str = "/run/belay-policy";
@@ -278,7 +278,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn look(&mut self) -> Seen {
+    async fn look(&mut self) -> Observation {
         let seen = Box::pin(look(self.context, &mut self.memory)).await;
         (self.generation, self.situation, self.backed_up) = (seen.generation, seen.situation.clone(), seen.backed_up);
         seen

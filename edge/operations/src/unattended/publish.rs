@@ -8,8 +8,8 @@ use super::source::Source;
 use crate::context::Context;
 use crate::defaults::read_defaults;
 use crate::error::Error;
-use crate::running::channel_file::{not_published, published_path, withdraw, write_and_pass_on};
-use crate::running::history::read_history;
+use crate::runs::channel_file::{not_published, published_path, withdraw, write_and_pass_on};
+use crate::runs::history::read_history;
 
 /// Does nothing if the policy publishes nothing. Without policy, time or API it only withdraws. It is safe to repeat.
 ///

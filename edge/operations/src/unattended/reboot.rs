@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::operation::prepare;
 use crate::prepared::Prepared;
 use crate::request::{Mode, Reboot, Request, Upgrade};
-use crate::running::history::read_history;
+use crate::runs::history::read_history;
 
 pub async fn prepare_reboot(context: &Context, situation: &Situation) -> Result<Prepared, Error> {
     let Upgrade { soak, nodes, drain, checks, backup_to, encrypt_to, accept, .. } =

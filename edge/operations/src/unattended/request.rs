@@ -6,11 +6,11 @@ use std::str::FromStr;
 use belay_facts::{K3sVersion, WayClass};
 use belay_plan::AtOnce;
 use belay_policy::UpgradePolicy;
-use belay_runner::vault::{CHANNELS, GITHUB};
+use belay_releases::{CHANNELS, GITHUB};
 
 use crate::context::today;
 use crate::error::Error;
-use crate::planning::backup_place::ensure_mounted;
+use crate::plan_inputs::backup_place::ensure_mounted;
 use crate::request::{Checks, FOLLOW_UPS, Nodes, SOAK, Source, Upgrade, Vouchers};
 
 pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgrade, Error> {

@@ -9,13 +9,13 @@ use belay_policy::{Memory, OpenRehearsal, Outlook, State, Work};
 use super::request::upgrade_of_policy;
 use crate::context::Context;
 use crate::error::{Detail, Error, Kind};
-use crate::gathering::facts::gather_facts;
+use crate::logins::facts::add_other_nodes;
+use crate::logins::options::NodeOptions;
 use crate::operation::{carry_out, prepare};
-use crate::planning::download::download_release;
-use crate::planning::ladder::rungs;
+use crate::plan_inputs::download::download_release;
+use crate::plan_inputs::ladder::rungs;
 use crate::prepared::{Begin, Prepared};
-use crate::reaching::facts::add_other_nodes;
-use crate::reaching::options::NodeOptions;
+use crate::readers::facts::gather_facts;
 use crate::request::{Mode, Rehearsed, Request, Upgrade};
 
 const REHEARSAL_SOAK: Span = Span::seconds(20);

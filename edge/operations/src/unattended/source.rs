@@ -8,7 +8,7 @@ use belay_runner::{ClusterError, open_api};
 use crate::context::{Context, today};
 use crate::error::{Error, Kind};
 use crate::given_file::{ensure_only_owner_writes, read_given};
-use crate::planning::accepted::parse_acceptance;
+use crate::plan_inputs::accepted::parse_acceptance;
 
 const USUAL_FILE: &str = "/etc/belay/policy.yaml";
 const MANUAL: &str = "docs/auto/README.md has an example and all keys";

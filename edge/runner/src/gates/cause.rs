@@ -9,8 +9,8 @@ use belay_steps::Evidence;
 use belay_vitals::Stuck;
 
 use super::Expectation;
-use crate::records::book::Book;
 use crate::records::error::RunError;
+use crate::records::recorder::Recorder;
 use crate::session::Session;
 
 /// How long the API may take to tell the cause. The way back must not wait for an explanation.
@@ -21,7 +21,7 @@ pub async fn record_failed_gate(
     session: &mut Session,
     (step, expected): (&Step, &Expectation),
     mut answer: GateAnswer,
-    book: &mut Book,
+    recorder: &mut Recorder,
 ) -> Result<Fault, RunError> {
     use GateName::{AddOns, CanaryPod, Charts, Checks, Dns, Invocation, Kubelet, Network, Readyz, Routes, Workloads};
     let needs_pods = matches!(answer.name, Dns | Network | Workloads | AddOns | Charts | Routes);
@@ -29,7 +29,7 @@ pub async fn record_failed_gate(
     if let Some((pod, why)) = &stuck {
         answer.says = format!("{}; {}", answer.says.trim_end_matches('.'), why.describe(pod));
     }
-    book.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
+    recorder.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
 
     let (unit, containerd) = session.last_log_lines(5).await;
     let stop = if answer.says.ends_with(['.', '!', '?']) { "" } else { "." };

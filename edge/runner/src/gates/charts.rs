@@ -7,7 +7,7 @@ use belay_cluster::ClusterError;
 use belay_engine::{ChartReading, describe_skipped};
 
 use super::{Expectation, GateResult, servers};
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::session::Session;
 
 /// How long the API may take to send the log of a job.
@@ -56,15 +56,15 @@ async fn ask_cluster(session: &mut Session, expected: &Expectation) -> Result<Ga
 
 /// Has K3s run the job again that the gate has found. The journal has that first. It is safe to repeat, and needs no undo:
 /// the new job applies what the HelmChart names then.
-pub(super) async fn repeat_skipped_job(session: &mut Session, book: &mut Book) {
+pub(super) async fn repeat_skipped_job(session: &mut Session, recorder: &mut Recorder) {
     let Some(chart) = session.cluster.since_start.to_repeat.take() else { return };
     let says = format!("{}. Belay deletes the job, and so has K3s run it again", describe_skipped(&chart));
-    if book.note(says).is_err() || book.journal_error().is_some() {
+    if recorder.note(says).is_err() || recorder.journal_error().is_some() {
         return;
     }
     session.cluster.since_start.charts.note_repeat(&chart, session.clock.since_boot().duration());
     if let Err(error) = async { session.cluster.api().await?.delete_ended_job(&chart).await }.await {
         // An error of the journal comes again with the next record.
-        let _ = book.note(error.to_string());
+        let _ = recorder.note(error.to_string());
     }
 }

@@ -9,7 +9,7 @@ use belay_steps::{Evidence, Impact};
 use super::soak::PROGRESS_LIMIT;
 use super::waiting::Waiting;
 use super::{Expectation, ask_until_settled, ended_invocation, record_failed_gate};
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 
@@ -17,29 +17,29 @@ use crate::session::Session;
 pub async fn wait_for_applications(
     session: &mut Session,
     (step, expected): (&Step, &Expectation),
-    book: &mut Book,
+    recorder: &mut Recorder,
     proof: &mut Impact,
 ) -> Taken<()> {
-    let plan = book.plan();
+    let plan = recorder.plan();
     let is_planned = |gate| plan.steps().any(|step| step.gates.contains(&gate));
     let has_add_ons = is_planned(GateName::AddOns) || plan.goal == Goal::Restore && plan.has_api();
     let gates =
         [(GateName::AddOns, has_add_ons), (GateName::Routes, expected.goes_back && is_planned(GateName::Routes))];
     let (mut waiting, mut open) = (Waiting::begin(session, PROGRESS_LIMIT), Vec::new());
     for (gate, _) in gates.into_iter().filter(|(_, is_asked)| *is_asked) {
-        let answer = ask_until_settled(session, (step, gate), expected, book, &mut waiting).await?;
+        let answer = ask_until_settled(session, (step, gate), expected, recorder, &mut waiting).await?;
         if answer.verdict == Verdict::Yes {
             open.extend(Evidence::shown_in(&answer.evidence).left_open.unwrap_or_default());
         } else if ended_invocation(session, step, expected).await.is_some() {
             // The old K3s itself has ended meanwhile, so the step has failed after all.
             let answer = GateAnswer { name: GateName::Invocation, ..answer };
-            return Err(record_failed_gate(session, (step, expected), answer, book).await?.into());
+            return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
         } else if gate == GateName::AddOns {
             proof.unfinished = Some(answer.says.clone());
             let next = "look at the add-ons: k3s kubectl -n kube-system get pods".to_owned();
             open.push(LeftOpen { what: OpenKind::AddOn, name: LeftOpen::ROLLOUTS.to_owned(), says: answer.says, next });
         } else {
-            book.note(format!("the old version is back, but {}", answer.says))?;
+            recorder.note(format!("the old version is back, but {}", answer.says))?;
         }
     }
     for Change { control, says, .. } in super::posture::wider_services(session, expected).await {
@@ -48,7 +48,7 @@ pub async fn wait_for_applications(
         open.push(LeftOpen { what: OpenKind::Control, name: control, says, next });
     }
     for LeftOpen { says, .. } in &open {
-        book.note(format!("the old version is back, but {says}"))?;
+        recorder.note(format!("the old version is back, but {says}"))?;
     }
     proof.left_open = has_add_ons.then_some(open).or(proof.left_open.take());
     Ok(())

@@ -17,7 +17,7 @@ use super::{
     Expectation, GateResult, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up, give_up,
     record_failed_gate,
 };
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 
@@ -28,10 +28,15 @@ const MAX_REFUSALS: u32 = 30;
 
 /// Repeats the gates for the length of the soak, and until the work is done that the new version began. One "no" ends
 /// the soak; one slow answer does not.
-pub async fn soak(session: &mut Session, step: &Step, expected: &Expectation, book: &mut Book) -> Taken<SoakProof> {
+pub async fn soak(
+    session: &mut Session,
+    step: &Step,
+    expected: &Expectation,
+    recorder: &mut Recorder,
+) -> Taken<SoakProof> {
     let length = step.length.unwrap_or(Span::ZERO);
     let mut expected = expected.clone();
-    all_say_yes(session, step, &expected, book).await?;
+    all_say_yes(session, step, &expected, recorder).await?;
     // If the node has booted since the start, K3s runs with another invocation ID. From now on that one must run on.
     if expected.invocation.is_none()
         && let Ok(seen) = session.observe().await
@@ -43,13 +48,13 @@ pub async fn soak(session: &mut Session, step: &Step, expected: &Expectation, bo
     let mut pending = Pending::default();
     let (mut late_noted, mut refusals) = (false, 0);
     loop {
-        let working = ask_round(session, (step, began), &expected, book, &mut pending).await?;
+        let working = ask_round(session, (step, began), &expected, recorder, &mut pending).await?;
         if let Some(Working { says, late: true }) = &working
             && !late_noted
         {
             late_noted = true;
             let says = format!("after {} s of soak {says}: look after it", began.elapsed().as_secs());
-            book.note(says)?;
+            recorder.note(says)?;
         }
         let working = working.filter(|working| !working.late);
         rounds += 1;
@@ -60,9 +65,9 @@ pub async fn soak(session: &mut Session, step: &Step, expected: &Expectation, bo
                 Ok(false) => {
                     let mut impact = Impact { left_open: pending.left_open, ..Impact::default() };
                     if expected.is_earlier {
-                        super::wait_for_applications(session, (step, &expected), book, &mut impact).await?;
+                        super::wait_for_applications(session, (step, &expected), recorder, &mut impact).await?;
                     }
-                    impact.posture = compare_posture(session, step, &expected, book).await?;
+                    impact.posture = compare_posture(session, step, &expected, recorder).await?;
                     return Ok(SoakProof { rounds, soaked: passed, impact, ..SoakProof::default() });
                 }
                 Ok(true) => {}
@@ -73,7 +78,7 @@ pub async fn soak(session: &mut Session, step: &Step, expected: &Expectation, bo
                 }
             }
         }
-        if let Some(why) = book.forward_halt_reason() {
+        if let Some(why) = recorder.forward_halt_reason() {
             let message = format!("the soak was not finished: {why}");
             return Err(Fault::refused(message).into());
         }
@@ -81,7 +86,7 @@ pub async fn soak(session: &mut Session, step: &Step, expected: &Expectation, bo
             Some(working) if passed >= length => format!("soaking: {}", working.says),
             _ => "soaking: every gate is asked again and again".to_owned(),
         };
-        book.set_progress(&doing, passed.as_millis().min(length.as_millis()), length.as_millis());
+        recorder.set_progress(&doing, passed.as_millis().min(length.as_millis()), length.as_millis());
         let left = length.duration().saturating_sub(began.elapsed());
         tokio::time::sleep(Duration::from_secs(1).min(left.max(Duration::from_millis(100)))).await;
     }
@@ -92,15 +97,15 @@ async fn compare_posture(
     session: &mut Session,
     step: &Step,
     expected: &Expectation,
-    book: &mut Book,
+    recorder: &mut Recorder,
 ) -> Taken<Option<Comparison>> {
     if !step.gates.contains(&GateName::Posture) {
         return Ok(None);
     }
     let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
-    let answer = ask_until_yes(session, (step, GateName::Posture), expected, book, &mut waiting).await?;
+    let answer = ask_until_yes(session, (step, GateName::Posture), expected, recorder, &mut waiting).await?;
     // K3s may have ended while it was read.
-    ask_until_yes(session, (step, GateName::Invocation), expected, book, &mut waiting).await?;
+    ask_until_yes(session, (step, GateName::Invocation), expected, recorder, &mut waiting).await?;
     Ok(Evidence::shown_in(&answer.evidence).posture)
 }
 
@@ -120,10 +125,10 @@ struct Pending {
 }
 
 /// Waits until each gate has said yes once, except the slow ones. The soak runs while it waits for those.
-async fn all_say_yes(session: &mut Session, step: &Step, expected: &Expectation, book: &mut Book) -> Taken<()> {
+async fn all_say_yes(session: &mut Session, step: &Step, expected: &Expectation, recorder: &mut Recorder) -> Taken<()> {
     let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
     for &gate in step.gates.iter().filter(|gate| !gate.is_slow() && **gate != GateName::Posture) {
-        ask_until_yes(session, (step, gate), expected, book, &mut waiting).await?;
+        ask_until_yes(session, (step, gate), expected, recorder, &mut waiting).await?;
     }
     Ok(())
 }
@@ -133,7 +138,7 @@ async fn ask_round(
     session: &mut Session,
     (step, began): (&Step, Instant),
     expected: &Expectation,
-    book: &mut Book,
+    recorder: &mut Recorder,
     pending: &mut Pending,
 ) -> Taken<Option<Working>> {
     let mut working = None;
@@ -143,7 +148,7 @@ async fn ask_round(
     for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
         session.renew_lease().await?;
         let answer = ask_once(gate, session, expected).await;
-        super::charts::repeat_skipped_job(session, book).await;
+        super::charts::repeat_skipped_job(session, recorder).await;
         if !matches!(answer, GateResult::NotYet { .. })
             && pending.gates.remove(&gate)
             && let Some(waiting) = &mut pending.waiting
@@ -179,7 +184,7 @@ async fn ask_round(
             }
         };
         let answer = GateAnswer { name: gate, verdict, says, evidence, after: Span::from(began.elapsed()) };
-        return Err(record_failed_gate(session, (step, expected), answer, book).await?.into());
+        return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
     }
     if pending.gates.is_empty() {
         pending.waiting = None;

@@ -4,11 +4,11 @@ use std::time::Duration;
 use belay_checks::ObjectCondition;
 use belay_cluster::Api;
 use belay_plan::{OwnCheck, Question};
+use belay_system::program;
+use belay_system::web::{error_with_causes, trusting_tls};
 use reqwest::redirect::Policy;
 
 use super::OwnAnswer;
-use crate::program;
-use crate::web::{error_with_causes, trusting_tls};
 
 /// How long a web server may take for one answer.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);

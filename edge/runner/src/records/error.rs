@@ -20,7 +20,7 @@ pub enum RunError {
     #[error("the journal of the run: {0}")]
     Journal(#[from] JournalError),
     #[error("the records in the journal of run {run} cannot follow each other: {source}")]
-    Story { run: String, source: IllegalEvent },
+    IllegalRecord { run: String, source: IllegalEvent },
     #[error("{0}")]
     Proof(#[from] belay_steps::stored::UnreadableProof),
     #[error("{what} {path}: {source}")]
@@ -35,8 +35,7 @@ pub enum RunError {
         "the kubeconfig {file} is of another cluster than {node}: it does not have the CA in the node's server-ca.crt"
     )]
     OtherCluster { file: String, node: String },
-    #[error("could not read the manifests in {path}: {source}")]
-    Manifests { path: String, source: std::io::Error },
+
     #[error("there is no run {run}")]
     NoRun { run: String, last: Option<String> },
     #[error("{0}")]
@@ -76,9 +75,6 @@ impl RunError {
         match self {
             Self::Link(error) => error.hint(),
             Self::Damaged { path, .. } => Some(format!("look at the disk (dmesg), then remove the file: rm {}", path.display())),
-            Self::Manifests { .. } => {
-                Some("name an existing folder of manifests, or one file: --manifests DIR".to_owned())
-            }
             Self::OtherCluster { .. } => Some(
                 "name a kubeconfig of this cluster (docs/rbac/README.md), or none to use the administrator's credentials"
                     .to_owned(),
@@ -110,7 +106,7 @@ impl RunError {
             Self::Fleeting(_) => Some("install Belay in /usr/local/bin, and keep its state in /var/lib/belay".to_owned()),
             Self::Waited { run, .. } => Some(format!("`belay resume {run}`")),
             Self::Lost { run, .. } => Some(format!("when the node is back: `belay resume {run}`")),
-            Self::Story { .. } | Self::Proof(_) | Self::Journal(_) => {
+            Self::IllegalRecord { .. } | Self::Proof(_) | Self::Journal(_) => {
                 Some("Belay has stopped here; keep the directory of the run and ask for help with it".to_owned())
             }
             _ => None,

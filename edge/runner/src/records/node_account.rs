@@ -169,14 +169,14 @@ mod tests {
     }
 
     #[test]
-fn a_reboot_and_images_that_were_there_need_no_record_of_the_node() {
-let disagreed = |id, proof| disagreements(&step(id, proof), &[]).len();
-assert_eq!(disagreed("n1.reboot", json!({ "says": "n1 is back" })), 0);
-assert_eq!(disagreed("n1.images", json!({ "added": [], "says": "all 2 were there" })), 0);
-assert_eq!(disagreed("n1.images", json!({ "added": ["pause:3"], "says": "1 pulled" })), 1);
-}
+    fn a_reboot_and_images_that_were_there_need_no_record_of_the_node() {
+        let disagreed = |id, proof| disagreements(&step(id, proof), &[]).len();
+        assert_eq!(disagreed("n1.reboot", json!({ "says": "n1 is back" })), 0);
+        assert_eq!(disagreed("n1.images", json!({ "added": [], "says": "all 2 were there" })), 0);
+        assert_eq!(disagreed("n1.images", json!({ "added": ["pause:3"], "says": "1 pulled" })), 1);
+    }
 
-#[test]
+    #[test]
     fn each_contradiction_is_named() {
         let kept = json!({ "path": "/x", "bytes": 7 });
         let records = step("n1.keep", kept.clone()).to_vec();

@@ -77,8 +77,9 @@ impl RunDir {
     /// If its file is damaged, and the journal does not tell either.
     pub fn rehearsal(&self) -> Result<Option<Rehearsal>, RunError> {
         self.read(RESULT).or_else(|damaged| {
-            let (Ok(story), before) = (self.story(), self.facts("facts.json")) else { return Err(damaged) };
-            let result = before.and_then(|before| belay_rehearsal::result(&story.plan, &story.records, Some(&before)));
+            let (Ok(stored), before) = (self.load(), self.facts("facts.json")) else { return Err(damaged) };
+            let result =
+                before.and_then(|before| belay_rehearsal::result(&stored.plan, &stored.records, Some(&before)));
             result.map(Some).ok_or(damaged)
         })
     }

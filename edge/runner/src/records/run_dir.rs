@@ -1,7 +1,7 @@
 //! Where the coordinator keeps the files of one run.
 //!
 //! This file owns their names, their modes, and the order in which they are made. What the plan and the journal mean
-//! together is in `story.rs`, and [`crate::records::book`] writes the records.
+//! together is in `stored_run.rs`, and [`crate::records::recorder`] writes the records.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The journal of a run, in which the books of all its nodes write.
+//! The journal of a run, in which the recorders of all its nodes write.
 //!
 //! One file has the records of all nodes, so that their order is known. The first node of the plan needs no name in its
 //! records, so the journal of a run on one node is as it always was.

@@ -42,12 +42,6 @@ impl StateDir {
         self.0.join("transit")
     }
 
-    /// The directory of the installed knowledge bundles.
-    #[must_use]
-    pub fn knowledge(&self) -> PathBuf {
-        self.0.join("knowledge")
-    }
-
     #[must_use]
     pub fn run(&self, id: &str) -> RunDir {
         RunDir(self.0.join("runs").join(id))

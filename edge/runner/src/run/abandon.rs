@@ -1,13 +1,13 @@
 use belay_engine::{EndState, Event, RunState};
 use belay_journal::{Journal, JournalError, LockError};
 
-use crate::records::book::{Book, Shared, share_sinks};
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
-use crate::records::fleet::Fleet;
 use crate::records::interrupt::Interrupt;
+use crate::records::recorder::{Recorder, Shared, share_sinks};
 use crate::records::run_dir::RunDir;
 use crate::records::run_journal::RunJournal;
+use crate::records::shared_states::SharedStates;
 use crate::run::node_runner::{current_user, open_event};
 
 /// Ends a run in the coordinator's journal, because a user gives it up. The nodes have released the run before this, or
@@ -26,7 +26,7 @@ pub fn abandon(dir: &RunDir, why: &str) -> Result<(), RunError> {
     if let Some(end) = dir.end()?.filter(|_| states.values().all(is_over)) {
         return Err(RunError::Ended { run: plan.id, state: end.name().to_owned() });
     }
-    let fleet = Fleet::new(plan.clone());
+    let shared_states = SharedStates::new(plan.clone());
     let (sinks, interrupt) = (share_sinks(Vec::new()), Interrupt::default());
     for (position, node) in plan.nodes.into_iter().enumerate() {
         let state = states.remove(node.node()).unwrap_or_default();
@@ -36,16 +36,16 @@ pub fn abandon(dir: &RunDir, why: &str) -> Result<(), RunError> {
         let name = (position > 0).then(|| node.node().to_owned());
         let journal = name.as_deref().map_or_else(|| journal.clone(), |name| journal.for_node(name));
         let records = dir.records_of(name.as_deref())?;
-        let (sinks, interrupt, fleet) = (sinks.clone(), interrupt.clone(), fleet.clone());
-        let shared = Shared { dir: dir.clone(), journal, sinks, interrupt, fleet };
+        let (sinks, interrupt, shared_states) = (sinks.clone(), interrupt.clone(), shared_states.clone());
+        let shared = Shared { dir: dir.clone(), journal, sinks, interrupt, shared_states };
         let generation = state.generation() + 1;
         let opened = records.is_empty().then(|| open_event(&node));
-        let book = Book::new(node, shared, Clock::of_this_machine());
-        let mut book = book.continued(records, state, generation);
-        opened.map_or(Ok(()), |opened| book.record(opened))?;
+        let recorder = Recorder::new(node, shared, Clock::of_this_machine());
+        let mut recorder = recorder.continued(records, state, generation);
+        opened.map_or(Ok(()), |opened| recorder.record(opened))?;
         let (by, belay) = (current_user(), env!("CARGO_PKG_VERSION").to_owned());
-        book.record(Event::Resumed { by, belay, back: false })?;
-        book.record(Event::End { state: EndState::Abandoned, why: why.to_owned() })?;
+        recorder.record(Event::Resumed { by, belay, back: false })?;
+        recorder.record(Event::End { state: EndState::Abandoned, why: why.to_owned() })?;
     }
     dir.clean_up();
     Ok(())

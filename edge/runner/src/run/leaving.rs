@@ -34,21 +34,21 @@ impl NodeRunner {
     /// asked for nothing more.
     pub(super) fn leave_to_new_owner(&mut self, why: String) -> RunError {
         let measured = self.measured_by_probe(None);
-        if let Err(error) = self.book.record(measured) {
+        if let Err(error) = self.recorder.record(measured) {
             return error;
         }
-        RunError::Superseded { run: self.book.plan().id.clone(), why }
+        RunError::Superseded { run: self.recorder.plan().id.clone(), why }
     }
 
     /// Leaves the run because its journal cannot be written any more. K3s is up.
     pub(super) fn leave_unwritten(&mut self) -> RunError {
-        let instead = match (self.book.state().end(), self.book.state().turn()) {
+        let instead = match (self.recorder.state().end(), self.recorder.state().turn()) {
             (Some(end), _) => format!("The way back was tried without it, and ended: {end}."),
             (None, Some(_)) => "The old version was started without it; its gates were not asked yet.".to_owned(),
             (None, None) => "K3s is up.".to_owned(),
         };
-        let run = self.book.plan().id.clone();
-        match self.book.take_journal_error() {
+        let run = self.recorder.plan().id.clone();
+        match self.recorder.take_journal_error() {
             Some(source) => RunError::Unwritten { run, source, instead },
             None => RunError::Plan { run, why: "its journal can be written again".to_owned() },
         }
@@ -86,13 +86,13 @@ impl NodeRunner {
     pub(super) fn leave_for_shutdown(&mut self) -> RunError {
         // An error here does no harm: the resume after the boot finds out what was done.
         let measured = self.measured_by_probe(None);
-        let _ = self.book.record(measured);
-        let (run, node) = (self.book.plan().id.clone(), self.session.node().to_owned());
-        if !self.session.is_remote() && self.book.state().has_begun_reboot(self.book.plan()) {
+        let _ = self.recorder.record(measured);
+        let (run, node) = (self.recorder.plan().id.clone(), self.session.node().to_owned());
+        if !self.session.is_remote() && self.recorder.state().has_begun_reboot(self.recorder.plan()) {
             return RunError::Reboots { run, node };
         }
         let says = "this machine shuts down: the run is left as it is, and goes on after the boot".to_owned();
-        let _ = self.book.record(Event::Note { says });
+        let _ = self.recorder.record(Event::Note { says });
         RunError::ShutsDown { run }
     }
 
@@ -156,13 +156,13 @@ impl NodeRunner {
                 is_noted = true;
                 let node = self.session.node();
                 let says = format!("{node} is away ({last_error}); it may be booting, so the run waits for it");
-                self.book.record(Event::Note { says })?;
+                self.recorder.record(Event::Note { says })?;
             }
         }
         let measured = self.measure().await;
-        self.book.record(measured)?;
+        self.recorder.record(measured)?;
         Err(RunError::Lost {
-            run: self.book.plan().id.clone(),
+            run: self.recorder.plan().id.clone(),
             node: self.session.node().to_owned(),
             times: RECONNECTS + 1,
             last: last_error,

@@ -12,10 +12,10 @@ use belay_plan::NodePlan;
 use belay_wire::Op;
 use serde_json::Value;
 
-use crate::records::book::{Book, Shared};
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use crate::records::holding::Holding;
+use crate::records::recorder::{Recorder, Shared};
 use crate::records::run_dir::RunDir;
 use crate::records::step_error::{StepError, Taken};
 use crate::run::runner::Host;
@@ -29,7 +29,7 @@ const WAIT_FOR_OTHERS: Duration = Duration::from_millis(500);
 
 /// Carries out the run of one node: does each [`Act`] of the engine's [`Driver`], and tells it the result.
 pub(super) struct NodeRunner {
-    pub(super) book: Book,
+    pub(super) recorder: Recorder,
     pub(super) session: Session,
 
     driver: Driver,
@@ -51,9 +51,9 @@ impl NodeRunner {
     /// Begins the run of a node with its first record.
     pub(super) fn begin(plan: NodePlan, session: Session, common: Shared) -> Result<Self, RunError> {
         let opened = open_event(&plan);
-        let mut book = Book::new(plan, common, session.clock.clone());
-        book.record(opened)?;
-        Ok(Self { book, session, driver: Driver::default(), first_act: None })
+        let mut recorder = Recorder::new(plan, common, session.clock.clone());
+        recorder.record(opened)?;
+        Ok(Self { recorder, session, driver: Driver::default(), first_act: None })
     }
 
     /// Resumes the run of a node: raises the node's fence, and takes over what the node did alone meanwhile. `before`
@@ -78,34 +78,34 @@ impl NodeRunner {
         session.helper.generation = generation;
         let is_unopened = records.is_empty();
         let clock = session.clock.clone();
-        let mut book = Book::new(plan.clone(), common, clock.clone()).continued(records, state, generation);
+        let mut recorder = Recorder::new(plan.clone(), common, clock.clone()).continued(records, state, generation);
         if is_unopened {
             // The earlier process was killed after it made the directory and before its first record.
-            book.record(open_event(plan))?;
+            recorder.record(open_event(plan))?;
         }
-        book.record(Event::Resumed { by: current_user(), belay: env!("CARGO_PKG_VERSION").to_owned(), back })?;
+        recorder.record(Event::Resumed { by: current_user(), belay: env!("CARGO_PKG_VERSION").to_owned(), back })?;
 
-        let mut runner = Self { book, session, driver: Driver::resuming(), first_act: None };
+        let mut runner = Self { recorder, session, driver: Driver::resuming(), first_act: None };
         runner.take_over_from_node().await?;
         // Until here the run has waited only for the disk and the helper, because the API may be away for long.
         let says = format!(
             "went on {} after this process started, with the journal and what the node remembers",
             clock.process_age()
         );
-        runner.book.record(Event::Note { says })?;
+        runner.recorder.record(Event::Note { says })?;
         Ok(runner)
     }
 
     /// Whether this node goes back.
     pub(super) fn goes_back(&self) -> bool {
-        let (state, plan) = (self.book.state(), self.book.plan());
+        let (state, plan) = (self.recorder.state(), self.recorder.plan());
         state.turn().is_some() || matches!(state.next(plan), Command::Turn { .. })
     }
 
     /// Runs until the end. Returns whether a user asked the run to go back.
     pub(super) async fn run(mut self) -> Result<bool, RunError> {
-        let progress_reports = self.book.report_progress_to_sinks(self.session.cluster.latest_probe());
-        let interrupt = self.book.interrupt();
+        let progress_reports = self.recorder.report_progress_to_sinks(self.session.cluster.latest_probe());
+        let interrupt = self.recorder.interrupt();
         let ended = tokio::select! {
             ended = self.run_to_end() => Some(ended),
             // This stops the current step like a kill does. A resume after the boot finds out whether it was done.
@@ -128,7 +128,7 @@ impl NodeRunner {
                 } else {
                     self.tell_node_of_gap().await;
                 }
-                return Ok(self.book.state().asked());
+                return Ok(self.recorder.state().asked());
             }
             let answer = self.perform(act).await?;
             act = self.next_act(answer);
@@ -147,15 +147,15 @@ impl NodeRunner {
     }
 
     pub(super) fn name(&self) -> &str {
-        self.book.plan().node()
+        self.recorder.plan().node()
     }
 
     /// Tells the driver the result of the last act, and returns the next one.
     fn next_act(&mut self, answer: Answer) -> Act {
-        let (book, journal_failed) = (&self.book, self.book.journal_error().is_some());
-        book.decide(|halt| {
-            let now = Circumstances { halt, journal_failed, must_wait: book.must_wait() };
-            self.driver.next(book.plan(), book.state(), now, answer)
+        let (recorder, journal_failed) = (&self.recorder, self.recorder.journal_error().is_some());
+        recorder.decide(|halt| {
+            let now = Circumstances { halt, journal_failed, must_wait: recorder.must_wait() };
+            self.driver.next(recorder.plan(), recorder.state(), now, answer)
         })
     }
 
@@ -163,36 +163,36 @@ impl NodeRunner {
         Ok(match act {
             Act::Begin(_) | Act::Finished { .. } => Answer::Done,
             Act::Journal(event) => {
-                self.book.record(event)?;
+                self.recorder.record(event)?;
                 Answer::Done
             }
             Act::NoteOnce(says) => {
                 let note = Event::Note { says };
-                if !self.book.records().iter().any(|record| record.event == note) {
-                    self.book.record(note)?;
+                if !self.recorder.records().iter().any(|record| record.event == note) {
+                    self.recorder.record(note)?;
                 }
                 Answer::Done
             }
             Act::Take(step) => {
-                self.book.begin_step(&step);
+                self.recorder.begin_step(&step);
                 let began = Instant::now();
                 let result = if self.session.is_on_clone() {
-                    take_on_clone(&mut self.session, &step, &mut self.book).await
+                    take_on_clone(&mut self.session, &step, &mut self.recorder).await
                 } else {
-                    steps::take(&mut self.session, &step, &mut self.book).await
+                    steps::take(&mut self.session, &step, &mut self.recorder).await
                 };
                 let result = outcome(result)?;
-                self.book.end_step();
+                self.recorder.end_step();
                 Answer::Taken { result: self.blame_node_shutdown(result).await, took: began.elapsed().into() }
             }
             Act::FindOut(step) => Answer::Found(steps::probe(&mut self.session, &step).await),
             Act::Confirm(step) => {
                 let began = Instant::now();
-                let result = outcome(steps::confirm(&mut self.session, &step, &mut self.book).await)?;
+                let result = outcome(steps::confirm(&mut self.session, &step, &mut self.recorder).await)?;
                 Answer::Taken { result, took: began.elapsed().into() }
             }
             Act::TellTurn { class, why } => {
-                let seen = self.session.seen_revision().await.max(self.book.state().seen());
+                let seen = self.session.seen_revision().await.max(self.recorder.state().seen());
                 let step = format!("{}.turn", self.session.node());
                 let noted = self.session.note_on_node(&step, Op::Turn { seen, class, why }).await;
                 Answer::Told(noted.map_err(|error| link_fault(&error)))
@@ -202,7 +202,7 @@ impl NodeRunner {
                 let _ = self.session.note_on_node(&step, Op::StandDown { why }).await;
                 Answer::Done
             }
-            Act::CleanUp => Answer::Notes(steps::clean_up(&mut self.session, &self.book).await),
+            Act::CleanUp => Answer::Notes(steps::clean_up(&mut self.session, &self.recorder).await),
             Act::Measure => Answer::Measured(self.measure().await),
             Act::Reopen { fault, .. } if self.session.is_on_clone() => {
                 return Err(RunError::CloneLost { why: fault.message });
@@ -211,20 +211,20 @@ impl NodeRunner {
                 self.reopen_link(times, &fault).await?;
                 Answer::Done
             }
-            Act::Wait if self.book.is_left_by_others() => {
+            Act::Wait if self.recorder.is_left_by_others() => {
                 return Err(RunError::Waited {
-                    run: self.book.plan().id.clone(),
+                    run: self.recorder.plan().id.clone(),
                     node: self.session.node().to_owned(),
                 });
             }
             Act::Wait => {
                 // An agent that waits to go back has its guard armed. The next step meets any fault of this.
-                if self.book.state().turn().is_some() {
+                if self.recorder.state().turn().is_some() {
                     let _ = self.session.renew_lease().await;
-                } else if self.book.is_baseline_near() {
-                    begin_canary_ahead(&mut self.session, self.book.plan()).await;
+                } else if self.recorder.is_baseline_near() {
+                    begin_canary_ahead(&mut self.session, self.recorder.plan()).await;
                 }
-                self.book.wait_for_others(WAIT_FOR_OTHERS).await;
+                self.recorder.wait_for_others(WAIT_FOR_OTHERS).await;
                 Answer::Done
             }
             Act::AskNode => Answer::NodeMemory(self.ask_node().await),

@@ -12,12 +12,12 @@ use belay_journal::{Journal, JournalError, LockError};
 use belay_plan::{NodePlan, Plan};
 use tokio::task::JoinSet;
 
-use crate::records::book::{Shared, Sinks, share_sinks};
 use crate::records::error::RunError;
-use crate::records::fleet::Fleet;
 use crate::records::interrupt::Interrupt;
+use crate::records::recorder::{Shared, Sinks, share_sinks};
 use crate::records::run_dir::RunDir;
 use crate::records::run_journal::RunJournal;
+use crate::records::shared_states::SharedStates;
 use crate::records::sink::Sink;
 use crate::run::batches::in_batches;
 use crate::run::node_runner::NodeRunner;
@@ -57,7 +57,7 @@ pub type Hosts = BTreeMap<String, Host>;
 /// Carries out one run on all its nodes.
 pub struct Runner {
     dir: RunDir,
-    fleet: Fleet,
+    shared_states: SharedStates,
     nodes: Vec<NodeRunner>,
     /// Why the run of a node could not be resumed, if other nodes go on without it.
     left: Option<RunError>,
@@ -86,13 +86,13 @@ impl Runner {
         let yaml = plan.to_yaml().map_err(|error| RunError::Plan { run: plan.id.clone(), why: error.to_string() })?;
         let journal = RunJournal::new(dir.create(&yaml, facts)?, dir);
         let sinks = share_sinks(sinks);
-        let fleet = Fleet::new(plan.clone());
+        let shared_states = SharedStates::new(plan.clone());
         let mut nodes = Vec::new();
         for (plan, session) in plan.nodes.into_iter().zip(sessions) {
-            let shared = shared(dir, &journal, &plan, nodes.is_empty(), (&sinks, &interrupt, &fleet));
+            let shared = shared(dir, &journal, &plan, nodes.is_empty(), (&sinks, &interrupt, &shared_states));
             nodes.push(NodeRunner::begin(plan, session, shared)?);
         }
-        Ok(Self { dir: dir.clone(), fleet, nodes, left: None })
+        Ok(Self { dir: dir.clone(), shared_states, nodes, left: None })
     }
 
     /// Resumes a run that was left. `back` says that the user asked the run to go back.
@@ -113,42 +113,42 @@ impl Runner {
             Err(JournalError::Locked(LockError::Held { .. })) => return Err(dir.in_use_error()),
             opened => RunJournal::new(opened?, dir),
         };
-        let fleet = Fleet::new(plan.clone());
+        let shared_states = SharedStates::new(plan.clone());
         let mut open = Vec::new();
         for (position, (node, records)) in plan.nodes.iter().zip(dir.records_by_node(&plan)?).enumerate() {
-            let state =
-                RunState::replay(node, &records).map_err(|source| RunError::Story { run: node.id.clone(), source })?;
-            fleet.set_state(node.node(), &state);
+            let state = RunState::replay(node, &records)
+                .map_err(|source| RunError::IllegalRecord { run: node.id.clone(), source })?;
+            shared_states.set_state(node.node(), &state);
             if state.end().is_none_or(|end| end == EndState::NeedsHuman) {
                 open.push((position, node, records, state));
             }
         }
-        if let Some(end) = fleet.end().filter(|_| open.is_empty()) {
+        if let Some(end) = shared_states.end().filter(|_| open.is_empty()) {
             return Err(RunError::Ended { run: plan.id.clone(), state: end.name().to_owned() });
         }
         let facts = dir.facts("facts.json").ok_or_else(|| RunError::Plan {
             run: plan.id.clone(),
             why: "its facts.json is missing or cannot be read".to_owned(),
         })?;
-        let back = back && !plan.nodes.iter().any(|node| fleet.must_finish(node.node()));
+        let back = back && !plan.nodes.iter().any(|node| shared_states.must_finish(node.node()));
         let sinks = share_sinks(sinks);
         let (mut nodes, mut left) = (Vec::new(), None);
         for (position, node, records, state) in open {
             let facts = facts.of_node(node.node()).ok_or_else(|| missing(node, "it is not in the facts"))?;
-            let shared = shared(dir, &journal, node, position == 0, (&sinks, &interrupt, &fleet));
+            let shared = shared(dir, &journal, node, position == 0, (&sinks, &interrupt, &shared_states));
             let before = (records, state);
             match NodeRunner::resume(node, host(hosts, node)?, facts, before, shared, back).await {
                 Ok(node) => nodes.push(node),
                 // No node stays in the middle of its upgrade because another one is away.
                 Err(error) => {
-                    fleet.leave(node.node());
+                    shared_states.leave(node.node());
                     left.get_or_insert(error);
                 }
             }
         }
         match left {
             Some(error) if nodes.is_empty() => Err(error),
-            left => Ok(Self { dir: dir.clone(), fleet, nodes, left }),
+            left => Ok(Self { dir: dir.clone(), shared_states, nodes, left }),
         }
     }
 
@@ -164,7 +164,7 @@ impl Runner {
     /// # Errors
     /// If the journal cannot be written or a node is away for too long. The run stays open, and can be resumed.
     pub async fn run(self) -> Result<Outcome, RunError> {
-        let Self { dir, fleet, nodes, left } = self;
+        let Self { dir, shared_states, nodes, left } = self;
         let mut running = JoinSet::new();
         for node in nodes {
             let name = node.name().to_owned();
@@ -175,14 +175,14 @@ impl Runner {
             match ended {
                 Ok(Ok(by_user)) => asked |= by_user,
                 Ok(Err((node, error))) => {
-                    fleet.leave(&node);
+                    shared_states.leave(&node);
                     // The first error is the cause. Nodes that waited for others only say that they do not any more.
                     first_error.get_or_insert(error);
                 }
                 Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
             }
         }
-        match (first_error, fleet.end()) {
+        match (first_error, shared_states.end()) {
             (Some(error), _) => Err(error),
             (None, Some(end)) => {
                 dir.clean_up();
@@ -198,14 +198,14 @@ fn shared(
     journal: &RunJournal,
     plan: &NodePlan,
     is_first: bool,
-    (sinks, interrupt, fleet): (&Sinks, &Interrupt, &Fleet),
+    (sinks, interrupt, shared_states): (&Sinks, &Interrupt, &SharedStates),
 ) -> Shared {
     Shared {
         dir: dir.clone(),
         journal: if is_first { journal.clone() } else { journal.for_node(plan.node()) },
         sinks: sinks.clone(),
         interrupt: interrupt.clone(),
-        fleet: fleet.clone(),
+        shared_states: shared_states.clone(),
     }
 }
 

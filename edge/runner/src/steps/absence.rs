@@ -8,7 +8,7 @@ use belay_facts::Span;
 use belay_plan::{BUDGET_RULE, LAST_REPLICA_RULE, may_leave};
 
 use crate::facts::host_work::read_reboot_survey;
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::session::Session;
 use crate::session::short_deadlines::shortened_in_tests;
 use crate::steps::wait::{Wait, a_few};
@@ -18,21 +18,21 @@ const CURE: &str = "give it healthy replicas on other nodes, as --drain does for
 /// How long a run without a drain waits.
 const USUAL_WAIT: Span = Span::seconds(5 * 60);
 
-pub fn is_accepted(book: &Book, rule: &str) -> bool {
-    Expectation::accepted_rules(book.plan(), book.records()).iter().any(|it| it == rule)
+pub fn is_accepted(recorder: &Recorder, rule: &str) -> bool {
+    Expectation::accepted_rules(recorder.plan(), recorder.records()).iter().any(|it| it == rule)
 }
 
 /// A failure leaves the node as it is.
-pub async fn wait_until_node_can_go(session: &mut Session, book: &Book) -> Result<(), Fault> {
-    let within = book.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within);
+pub async fn wait_until_node_can_go(session: &mut Session, recorder: &Recorder) -> Result<(), Fault> {
+    let within = recorder.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within);
     let wait = Wait::begin(within, POLL).until_any_halt();
     loop {
-        let (waits, rule) = match obstacle(session, book, false).await {
+        let (waits, rule) = match obstacle(session, recorder, false).await {
             Ok(None) => return Ok(()),
             Ok(Some((waits, rule))) => (a_few(&waits), Some(rule)),
             Err(error) => (error.to_string(), None),
         };
-        wait.pause(book, &format!("waiting for {waits}")).await.map_err(|why| Fault {
+        wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| Fault {
             hint: rule.map(|rule| format!("{CURE}; or accept the loss: --accept '{rule}=REASON@DATE'")),
             ..Fault::refused(format!("{} was not rebooted, because it waits for {waits}; {why}", session.node()))
         })?;
@@ -42,7 +42,7 @@ pub async fn wait_until_node_can_go(session: &mut Session, book: &Book) -> Resul
 /// What keeps the node, and the rule that accepts it. `before_drain`: pods that can move do not count.
 pub async fn obstacle(
     session: &mut Session,
-    book: &Book,
+    recorder: &Recorder,
     before_drain: bool,
 ) -> Result<Option<(Vec<String>, &'static str)>, ClusterError> {
     if session.cluster.before.cluster.as_ref().is_none_or(|cluster| cluster.nodes.len() < 2) {
@@ -63,5 +63,5 @@ pub async fn obstacle(
         (replicas, LAST_REPLICA_RULE),
         (Vec::from_iter(survey.refusing_budgets(session.node(), before_drain)), BUDGET_RULE),
     ];
-    Ok(found.into_iter().find(|(waits, rule)| !waits.is_empty() && !is_accepted(book, rule)))
+    Ok(found.into_iter().find(|(waits, rule)| !waits.is_empty() && !is_accepted(recorder, rule)))
 }

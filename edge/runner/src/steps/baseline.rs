@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::gates;
 use crate::gates::workloads::{known_before, list, list_from};
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::disturbed::list_pods;
@@ -44,21 +44,21 @@ pub async fn begin_canary_ahead(session: &mut Session, plan: &NodePlan) {
 }
 
 impl Take for Stage {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<StageProof> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<StageProof> {
         // The only server goes first, so its canary pod can come up meanwhile. Any other node may wait long for its turn.
         if !session.lacks_api() && !session.is_member() {
-            begin_canary_ahead(session, book.plan()).await;
+            begin_canary_ahead(session, recorder.plan()).await;
         }
-        take_on_node(session, step, book).await
+        take_on_node(session, step, recorder).await
     }
 }
 
 impl Take for Baseline {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<BaselineProof> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<BaselineProof> {
         // The gates must not see a chart half installed.
-        wait_for_helm(session, book).await?;
-        ensure_images(session, book).await?;
-        let expected = expectation(session, step, book, book.proofs_for_gates()?);
+        wait_for_helm(session, recorder).await?;
+        ensure_images(session, recorder).await?;
+        let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
         if session.lacks_api() || session.is_member() {
             // This node was prepared before others were upgraded, so the connection to the API may be from before that. If
             // the credentials cannot be read now, the gates meet that error.
@@ -68,8 +68,8 @@ impl Take for Baseline {
         let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
         let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
         Ok(BaselineProof {
-            answers: gates::ask_all(session, step, &expected, book).await?,
-            workloads: Some(list_workloads(session, step, book, listing).await?),
+            answers: gates::ask_all(session, step, &expected, recorder).await?,
+            workloads: Some(list_workloads(session, step, recorder, listing).await?),
             unsettled: if session.add_ons.is_some() { Some(read_unsettled(session).await?) } else { None },
             pods: list_pods(session).await,
             known_errors: vitals::read_known_errors(session).await,
@@ -110,7 +110,7 @@ async fn list_unsettled(session: &mut Session) -> Result<Unsettled, ClusterError
 async fn list_workloads(
     session: &mut Session,
     step: &Step,
-    book: &Book,
+    recorder: &Recorder,
     mut listing: Option<Listing>,
 ) -> Result<Vec<Workload>, Fault> {
     let known = known_before(session);
@@ -135,11 +135,11 @@ async fn list_workloads(
             };
             return listed.map_err(inconclusive);
         }
-        if let Some(why) = book.forward_halt_reason() {
+        if let Some(why) = recorder.forward_halt_reason() {
             let message = format!("the run did not wait for the workloads: {why}");
             return Err(Fault::refused(message));
         }
-        book.set_activity(&format!("waiting for what ran when the plan was made: {waits}"));
+        recorder.set_activity(&format!("waiting for what ran when the plan was made: {waits}"));
         tokio::time::sleep(RETRY_INTERVAL).await;
         session.renew_lease().await?;
     }

@@ -12,10 +12,10 @@ use belay_facts::{Digest, Span};
 use belay_journal::durable;
 use belay_plan::Step;
 use belay_steps::{BootBackup, BootProof, CopyProof, ProveBackup, ProvenBackup};
+use belay_system::digest_of;
 use belay_wire::BackupReceipt;
 
-use crate::records::book::Book;
-use crate::records::file_digest::digest_of;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
 use crate::steps::Take;
@@ -31,10 +31,10 @@ const MANIFEST: &str = "manifest.json";
 impl Take for ProveBackup {
     const ENDS_HERE: bool = true;
 
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<ProvenBackup> {
-        let mut proof: ProvenBackup = take_on_node(session, step, book).await?;
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<ProvenBackup> {
+        let mut proof: ProvenBackup = take_on_node(session, step, recorder).await?;
         if let Some(to) = session.backup_copy.clone() {
-            proof.copy = Some(bring_backup(session, &proof.receipt, &to, book).await?);
+            proof.copy = Some(bring_backup(session, &proof.receipt, &to, recorder).await?);
         }
         Ok(proof)
     }
@@ -48,8 +48,8 @@ impl Take for ProveBackup {
 impl Take for BootBackup {
     const ENDS_HERE: bool = true;
 
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<BootProof> {
-        let proof = take_on_node(session, step, book).await?;
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<BootProof> {
+        let proof = take_on_node(session, step, recorder).await?;
         if let Some(copy) = session.backup_copy.clone() {
             renew_receipt(session, &copy).await?;
         }
@@ -68,14 +68,14 @@ async fn bring_backup(
     session: &mut Session,
     receipt: &BackupReceipt,
     to: &Path,
-    book: &Book,
+    recorder: &Recorder,
 ) -> Result<CopyProof, Fault> {
-    if !book.plan().encrypt_to.is_empty() {
-        return encrypt_backup(session, receipt, (to, None), book).await;
+    if !recorder.plan().encrypt_to.is_empty() {
+        return encrypt_backup(session, receipt, (to, None), recorder).await;
     }
     if !to.exists() {
         let partial = to.with_extension("partial");
-        fetch_and_verify(session, receipt, &partial, book).await?;
+        fetch_and_verify(session, receipt, &partial, recorder).await?;
         durable::rename(&partial, to).map_err(copy_fault("complete", to))?;
     }
     let bytes: u64 = file_sizes(to).map_err(copy_fault("read", to))?.values().sum();
@@ -101,7 +101,12 @@ fn has_latest_receipt(copy: &Path) -> bool {
     copy.is_file() || receipt.is_some_and(|receipt| receipt.level == "boots")
 }
 
-async fn fetch_and_verify(session: &mut Session, receipt: &BackupReceipt, to: &Path, book: &Book) -> Result<(), Fault> {
+async fn fetch_and_verify(
+    session: &mut Session,
+    receipt: &BackupReceipt,
+    to: &Path,
+    recorder: &Recorder,
+) -> Result<(), Fault> {
     durable::remove_tree(to).map_err(copy_fault("clear", to))?;
     durable::create_dir(to, 0o700).map_err(copy_fault("create", to))?;
     let run = session.run.clone();
@@ -110,7 +115,7 @@ async fn fetch_and_verify(session: &mut Session, receipt: &BackupReceipt, to: &P
     let mut done = 0;
     for (name, _) in &listing.files {
         let path = path_in_copy(to, name)?;
-        book.set_progress("copying the backup off the node", done, total);
+        recorder.set_progress("copying the backup off the node", done, total);
         done += session.helper.link.fetch(&run, name, &path, FILE_TIMEOUT).await.map_err(|error| link_fault(&error))?;
     }
     for (name, target) in &listing.links {

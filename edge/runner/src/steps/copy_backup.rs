@@ -14,9 +14,9 @@ use belay_facts::Digest;
 use belay_journal::durable;
 use belay_plan::Step;
 use belay_steps::{BackupReceipt, CopyBackup, CopyProof, ProveBackup};
+use belay_system::digest_of;
 
-use crate::records::book::Book;
-use crate::records::file_digest::digest_of;
+use crate::records::recorder::Recorder;
 use crate::records::run_dir::{folder_of_copies, name_of_copy};
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -107,19 +107,19 @@ fn copy_fault(kind: FaultKind, message: String) -> Fault {
 
 /// The coordinator takes it itself, because the directory in the plan is on its machine.
 impl Take for CopyBackup {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<CopyProof> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<CopyProof> {
         let failed = |message: String| Fault::failed(message);
-        let plan = book.plan();
+        let plan = recorder.plan();
         let to = plan.backup_to.clone().ok_or_else(|| failed(format!("{} has no directory to copy to", step.id)))?;
-        let receipt = book.proof::<ProveBackup>()?.map(|proof| proof.receipt);
+        let receipt = recorder.proof::<ProveBackup>()?.map(|proof| proof.receipt);
         let receipt = receipt.ok_or_else(|| failed(format!("{} has no receipt of a backup", step.id)))?;
-        book.set_activity(&format!("copying the backup to {to}"));
+        recorder.set_activity(&format!("copying the backup to {to}"));
         let (folder, run) = (folder_of_copies(plan), plan.id.clone());
         // If the node is another machine, the step `prove-backup` has copied the backup to this one.
         let from = session.backup_copy.clone();
         if !plan.encrypt_to.is_empty() {
             let file = Path::new(&to).join(folder).join(name_of_copy(plan));
-            return Ok(encrypt_backup(session, &receipt, (&file, from.as_deref()), book).await?);
+            return Ok(encrypt_backup(session, &receipt, (&file, from.as_deref()), recorder).await?);
         }
         let copying = move || copy_and_verify(&receipt, from.as_deref(), Path::new(&to), &folder, &run);
         Ok(tokio::task::spawn_blocking(copying)

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use belay_steps::{Baseline, Disturbed, Impact};
 use belay_vitals::PodLife;
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::sites::watch::SiteWatch;
 
 /// Adds what became of the pods and the sites that `baseline` saw. This is only for the report.
-pub async fn add_disturbed(session: &mut Session, book: &Book, impact: &mut Impact) -> Taken<()> {
-    if let Some(before) = book.proof::<Baseline>()?.and_then(|proof| proof.pods) {
+pub async fn add_disturbed(session: &mut Session, recorder: &Recorder, impact: &mut Impact) -> Taken<()> {
+    if let Some(before) = recorder.proof::<Baseline>()?.and_then(|proof| proof.pods) {
         impact.disturbed = list_pods(session).await.map(|now| disturbed(&before, &now));
     }
     impact.sites = session.cluster.sites.as_ref().map(SiteWatch::report);

@@ -11,7 +11,7 @@ use belay_steps::{Baseline, Drain, MoveProof, NOT_DRAINED};
 use belay_vitals::{PodLife, full_name};
 
 use crate::gates::{network, routes};
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
@@ -27,24 +27,24 @@ const LIFT_TIME: Duration = Duration::from_secs(10);
 
 /// A failure leaves K3s as it is, and the end of the run lifts the cordon.
 impl Take for Drain {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
-        if is_reboot_needless(session, book).await? {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+        if is_reboot_needless(session, recorder).await? {
             return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
         }
-        wait_for_other_drains(session, step, book).await?;
+        wait_for_other_drains(session, step, recorder).await?;
         let (wait, node) = (Wait::begin(step.deadline, POLL), session.node().to_owned());
-        let cordon = cordon_for(session, step, book);
+        let cordon = cordon_for(session, step, recorder);
         let mut drain = None;
-        let at_baseline = book.proof::<Baseline>()?.and_then(|proof| proof.pods).unwrap_or_default();
+        let at_baseline = recorder.proof::<Baseline>()?.and_then(|proof| proof.pods).unwrap_or_default();
         loop {
             session.renew_lease().await?;
-            let waits = match go_on(session, book, &cordon, &at_baseline, &mut drain).await {
-                Ok(Turn::Over(says)) => return prove(session, step, book, says).await,
+            let waits = match go_on(session, recorder, &cordon, &at_baseline, &mut drain).await {
+                Ok(Turn::Over(says)) => return prove(session, step, recorder, says).await,
                 Ok(Turn::Waits(waits)) => a_few(&waits),
                 Err(error) => error.to_string(),
             };
-            wait.pause(book, &format!("waiting for {waits}")).await.map_err(|why| {
-                let or = match book.plan().goal {
+            wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| {
+                let or = match recorder.plan().goal {
                     Goal::Reboot => "accept the loss by name: docs/manual/reboots.md",
                     _ => "leave --drain out",
                 };
@@ -54,15 +54,15 @@ impl Take for Drain {
         }
     }
 
-    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
-        Vec::from_iter(end_cordon(session, book).await)
+    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+        Vec::from_iter(end_cordon(session, recorder).await)
     }
 }
 
 /// `belay tend` lifts the cordon of a killed run, so pods may have come to the node before the resume. A second drain would have
 /// no proof for the gates and no turn among the other drains, so the node stays as it is.
-pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
-    let Some(drain) = drain_to_confirm(book.plan(), book.state(), book.records()) else { return Ok(()) };
+pub async fn ensure_still_drained(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<(), Fault> {
+    let Some(drain) = drain_to_confirm(recorder.plan(), recorder.state(), recorder.records()) else { return Ok(()) };
     let (wait, node) = (Wait::begin(drain.deadline, POLL).until_any_halt(), session.node().to_owned());
     let message = loop {
         match async { session.cluster.api().await?.is_cordoned(&node).await }.await {
@@ -73,7 +73,7 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, book: &Boo
             // The stop can do no more harm, and the API may have gone with it.
             Err(_) if step.kind == StepKind::Stop && is_going_down(session).await => return Ok(()),
             Err(error) => {
-                if wait.pause(book, &format!("waiting for {error}")).await.is_err() {
+                if wait.pause(recorder, &format!("waiting for {error}")).await.is_err() {
                     break format!("Belay could not read whether {node} is still cordoned: {error}");
                 }
             }
@@ -91,8 +91,9 @@ async fn is_going_down(session: &mut Session) -> bool {
 }
 
 /// A cordon that lasts from this step to the gates.
-pub(super) fn cordon_for(session: &Session, step: &Step, book: &Book) -> Cordon {
-    let rest = book.plan().steps().skip_while(|other| other.id != step.id).take_while(|it| it.kind != StepKind::Gate);
+pub(super) fn cordon_for(session: &Session, step: &Step, recorder: &Recorder) -> Cordon {
+    let rest =
+        recorder.plan().steps().skip_while(|other| other.id != step.id).take_while(|it| it.kind != StepKind::Gate);
     let until = session.clock.wall().checked_add(rest.map(|step| step.deadline).sum::<Span>().duration());
     Cordon { node: session.node().to_owned(), run: session.run.clone(), until: until.unwrap_or_default() }
 }
@@ -102,28 +103,29 @@ async fn leaving_pods(api: &Api, node: &str) -> Result<NodePods, ClusterError> {
 }
 
 /// The deadlines of the other nodes limit this wait.
-async fn wait_for_other_drains(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
+async fn wait_for_other_drains(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<(), Fault> {
     let (node, mut answered) = (session.node().to_owned(), Instant::now());
     let refused = |why: String| Fault::refused(format!("{node} was not drained: {why}"));
-    while session.lacks_api() && book.forward_halt_reason().is_none() && !book.is_left_by_others() {
+    while session.lacks_api() && recorder.forward_halt_reason().is_none() && !recorder.is_left_by_others() {
         match async { leaving_pods(&session.cluster.api().await?, &node).await }.await {
             Ok(pods) => {
                 let before =
                     session.cluster.before.cluster.iter().flat_map(|cluster| cluster.workloads.iter().flatten());
-                match book.begin_drain(Moving::of(&pods), &before.map(|it| (full_name(it), it.ready)).collect()) {
+                match recorder.begin_drain(Moving::of(&pods), &before.map(|it| (full_name(it), it.ready)).collect()) {
                     Ok(()) => return Ok(()),
-                    Err(others) => book.set_activity(&format!("waiting for {others}")),
+                    Err(others) => recorder.set_activity(&format!("waiting for {others}")),
                 }
                 answered = Instant::now();
             }
             Err(error) if answered.elapsed() >= step.deadline.duration() => return Err(refused(error.to_string())),
-            Err(error) => book.set_activity(&format!("waiting for {error}")),
+            Err(error) => recorder.set_activity(&format!("waiting for {error}")),
         }
         tokio::time::sleep(POLL).await;
         session.renew_lease().await?;
     }
-    let why =
-        book.forward_halt_reason().or_else(|| book.is_left_by_others().then(|| "another node is away".to_owned()));
+    let why = recorder
+        .forward_halt_reason()
+        .or_else(|| recorder.is_left_by_others().then(|| "another node is away".to_owned()));
     why.map_or(Ok(()), |why| Err(refused(why)))
 }
 
@@ -134,7 +136,7 @@ enum Turn {
 
 async fn go_on(
     session: &mut Session,
-    book: &Book,
+    recorder: &Recorder,
     cordon: &Cordon,
     at_baseline: &[PodLife],
     drain: &mut Option<Draining>,
@@ -150,8 +152,8 @@ async fn go_on(
         return Ok(Turn::Over(NOT_DRAINED.to_owned()));
     }
     // No pod is evicted for a reboot that cannot follow. An operator may need the cordon to move its primary away.
-    if book.plan().goal == Goal::Reboot
-        && let Some((waits, _)) = Box::pin(obstacle(session, book, true)).await?
+    if recorder.plan().goal == Goal::Reboot
+        && let Some((waits, _)) = Box::pin(obstacle(session, recorder, true)).await?
     {
         return Ok(Turn::Waits(waits));
     }
@@ -159,13 +161,13 @@ async fn go_on(
     let before =
         session.cluster.before.cluster.as_ref().and_then(|cluster| cluster.workloads.clone()).unwrap_or_default();
     let at_baseline = at_baseline.to_vec();
-    let (here, reboots) = (leaving_pods(&api, &cordon.node).await?, book.plan().goal == Goal::Reboot);
+    let (here, reboots) = (leaving_pods(&api, &cordon.node).await?, recorder.plan().goal == Goal::Reboot);
     // With the loss accepted, a pod that its budget may keep here goes with the node.
     let may_be_kept =
         |pod: &NodePod| refusing_budget(&here, pod).is_some() || pod.cannot_move.is_some() && !pod.budgets.is_empty();
     let leaves = |pod: &&NodePod| {
         if reboots {
-            may_leave(pod) && !(may_be_kept(pod) && is_accepted(book, BUDGET_RULE))
+            may_leave(pod) && !(may_be_kept(pod) && is_accepted(recorder, BUDGET_RULE))
         } else {
             Stay::of(pod).is_none()
         }
@@ -247,8 +249,13 @@ impl Draining {
 
 /// Pods that have moved can take a site or a peer from this node, as with `externalTrafficPolicy: Local`. The gates must not
 /// blame the new version for that, so the proof names what does not answer any more.
-pub(super) async fn prove(session: &mut Session, step: &Step, book: &Book, mut says: String) -> Taken<MoveProof> {
-    let expected = expectation(session, step, book, book.proofs_for_gates()?);
+pub(super) async fn prove(
+    session: &mut Session,
+    step: &Step,
+    recorder: &Recorder,
+    mut says: String,
+) -> Taken<MoveProof> {
+    let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
     let (unreached, silent) =
         (network::unreached(session, &expected).await, routes::silent_sites(session, &expected).await);
     let lost: Vec<String> = silent.iter().chain(&unreached).cloned().collect();
@@ -259,17 +266,17 @@ pub(super) async fn prove(session: &mut Session, step: &Step, book: &Book, mut s
 }
 
 /// A stopped copy brings a cordon back, so a restore looks too.
-pub fn may_be_cordoned(book: &Book) -> bool {
-    book.plan().goal == Goal::Restore || may_have_moved_dns(book) || book.has_begun(StepKind::Drain)
+pub fn may_be_cordoned(recorder: &Recorder) -> bool {
+    recorder.plan().goal == Goal::Restore || may_have_moved_dns(recorder) || recorder.has_begun(StepKind::Drain)
 }
 
 /// Lifts the cordon at the end of a run, and returns a note if there was one or may be one.
-async fn end_cordon(session: &mut Session, book: &Book) -> Option<String> {
+async fn end_cordon(session: &mut Session, recorder: &Recorder) -> Option<String> {
     let (begun, node) = (Instant::now(), session.node().to_owned());
-    while may_be_cordoned(book) {
+    while may_be_cordoned(recorder) {
         match session.lift_cordon().await {
             Ok(lifted) => return lifted.map(|it| format!("lifted the cordon that run {} had set on {node}", it.run)),
-            Err(_) if book.plan().goal == Goal::Restore => break,
+            Err(_) if recorder.plan().goal == Goal::Restore => break,
             Err(error) if begun.elapsed() >= LIFT_TIME => {
                 return Some(format!("{node} may still be cordoned ({error}); to lift that, type: belay tend"));
             }

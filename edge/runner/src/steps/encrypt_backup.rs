@@ -10,7 +10,7 @@ use belay_node::LinkError;
 use belay_steps::CopyProof;
 use belay_wire::BackupReceipt;
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::session::{Session, link_fault};
 use crate::steps::bring_backup::{FILE_TIMEOUT, ensure_matches_receipt};
 use crate::stored_copy::encrypted::{self, Plain};
@@ -21,7 +21,7 @@ pub(crate) async fn encrypt_backup(
     session: &mut Session,
     receipt: &BackupReceipt,
     (to, local): (&Path, Option<&Path>),
-    book: &Book,
+    recorder: &Recorder,
 ) -> Result<CopyProof, Fault> {
     let written = match local {
         Some(from) => {
@@ -30,7 +30,7 @@ pub(crate) async fn encrypt_backup(
                 .await
                 .unwrap_or_else(|error| Err(io::Error::other(error)))
         }
-        None => stream_from_node(session, receipt, to, book).await.map_err(|error| link_fault(&error))?,
+        None => stream_from_node(session, receipt, to, recorder).await.map_err(|error| link_fault(&error))?,
     };
     let (sha256, bytes) = written.map_err(|error| {
         let message = format!("the encrypted copy {} could not be written: {error}", to.display());
@@ -48,7 +48,7 @@ async fn stream_from_node(
     session: &mut Session,
     receipt: &BackupReceipt,
     to: &Path,
-    book: &Book,
+    recorder: &Recorder,
 ) -> Result<io::Result<(Digest, u64)>, LinkError> {
     let run = session.run.clone();
     let mut listing = session.helper.link.backup(&run).await?;
@@ -57,7 +57,7 @@ async fn stream_from_node(
     let (mut stream, of_thread) =
         stream_to_thread().map_err(|source| LinkError::Write { path: to.display().to_string(), source })?;
     let files = listing.files.clone();
-    let (path, keys, receipt) = (to.to_owned(), book.plan().encrypt_to.clone(), receipt.clone());
+    let (path, keys, receipt) = (to.to_owned(), recorder.plan().encrypt_to.clone(), receipt.clone());
     let plain_run = run.clone();
     let writing = tokio::task::spawn_blocking(move || {
         let mut content = BufReader::with_capacity(1 << 18, of_thread);
@@ -73,7 +73,7 @@ async fn stream_from_node(
     });
     let (mut done, total) = (0, files.iter().map(|(_, size)| size).sum());
     for (name, _) in &files {
-        book.set_progress("encrypting a copy of the backup", done, total);
+        recorder.set_progress("encrypting a copy of the backup", done, total);
         done += session.helper.link.fetch_into(&run, name, (&mut stream, to), FILE_TIMEOUT).await?;
     }
     drop(stream);

@@ -8,7 +8,7 @@ use belay_steps::stored::UnreadableProof;
 use belay_steps::{Asked, Gate, GateProof, Impact, Op, Soak, SoakProof};
 
 use crate::gates;
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
 use crate::session::{Session, link_fault};
 use crate::steps::disturbed::add_disturbed;
@@ -16,24 +16,24 @@ use crate::steps::drain::may_be_cordoned;
 use crate::steps::{Take, vitals};
 
 impl Take for Gate {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<GateProof> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<GateProof> {
         // A node that has just booted reaches no Service yet, which says nothing of the cluster's DNS.
-        if book.plan().goal != Goal::Reboot {
-            watch_dns(session, book).await;
+        if recorder.plan().goal != Goal::Reboot {
+            watch_dns(session, recorder).await;
         }
-        session.must_lift_cordon = may_be_cordoned(book);
-        let expected = match book.proofs_for_gates() {
-            Err(unreadable) if book.state().turn().is_some() => {
-                return ask_without_proofs(session, step, book, &unreadable).await;
+        session.must_lift_cordon = may_be_cordoned(recorder);
+        let expected = match recorder.proofs_for_gates() {
+            Err(unreadable) if recorder.state().turn().is_some() => {
+                return ask_without_proofs(session, step, recorder, &unreadable).await;
             }
-            proofs => expectation(session, step, book, proofs?),
+            proofs => expectation(session, step, recorder, proofs?),
         };
-        let answers = gates::ask_all(session, step, &expected, book).await;
+        let answers = gates::ask_all(session, step, &expected, recorder).await;
         let mut impact = Impact::default();
         match &answers {
             Ok(_) if expected.goes_back => {
-                gates::wait_for_applications(session, (step, &expected), book, &mut impact).await?;
-                read_refused_log(session, book).await?;
+                gates::wait_for_applications(session, (step, &expected), recorder, &mut impact).await?;
+                read_refused_log(session, recorder).await?;
             }
             // Without this, the node would take a good version back after a boot.
             Ok(_) => {
@@ -43,29 +43,29 @@ impl Take for Gate {
             Err(StepError::Failed(Fault { kind: FaultKind::GateNo | FaultKind::Inconclusive, .. }))
                 if expected.goes_back =>
             {
-                read_refused_log(session, book).await?
+                read_refused_log(session, recorder).await?
             }
             Err(_) => {}
         }
         let answers = answers?;
-        add_disturbed(session, book, &mut impact).await?;
+        add_disturbed(session, recorder, &mut impact).await?;
         Ok(GateProof { answers, impact })
     }
 }
 
 impl Take for Soak {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<SoakProof> {
-        watch_dns(session, book).await;
-        let expected = expectation(session, step, book, book.proofs_for_gates()?);
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<SoakProof> {
+        watch_dns(session, recorder).await;
+        let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
         let (begun, counted) = (Instant::now(), vitals::count(session).await);
-        let mut proof = gates::soak(session, step, &expected, book).await?;
+        let mut proof = gates::soak(session, step, &expected, recorder).await?;
         // After a reboot there is no new version to compare.
-        if book.plan().goal != Goal::Reboot {
+        if recorder.plan().goal != Goal::Reboot {
             let soaked = begun.elapsed().into();
-            let log = vitals::keep_log(session, expected.start_begun_since_boot, book).await;
-            vitals::add_changes(session, book, (counted, soaked), log.as_deref(), &mut proof).await?;
+            let log = vitals::keep_log(session, expected.start_begun_since_boot, recorder).await;
+            vitals::add_changes(session, recorder, (counted, soaked), log.as_deref(), &mut proof).await?;
         }
-        add_disturbed(session, book, &mut proof.impact).await?;
+        add_disturbed(session, recorder, &mut proof.impact).await?;
         Ok(proof)
     }
 }
@@ -74,38 +74,44 @@ impl Take for Soak {
 async fn ask_without_proofs(
     session: &mut Session,
     step: &Step,
-    book: &mut Book,
+    recorder: &mut Recorder,
     unreadable: &UnreadableProof,
 ) -> Taken<GateProof> {
     let mut step = step.clone();
     step.gates.retain(|gate| !gate.is(Asked::AgainstBaseline));
-    let expected = expectation(session, &step, book, Proofs::default());
-    gates::ask_all(session, &step, &expected, book).await?;
+    let expected = expectation(session, &step, recorder, Proofs::default());
+    gates::ask_all(session, &step, &expected, recorder).await?;
     let message = format!("{} runs again, but Belay cannot compare the applications: {unreadable}", expected.version);
     let hint = format!("look at the applications yourself, then end the run: belay abandon {}", session.run);
     Err(Fault::new(FaultKind::Human, message).with_hint(hint).into())
 }
 
 /// This comes only after the old version is back. Nothing may delay the stop of a version that a gate has refused.
-async fn read_refused_log(session: &mut Session, book: &mut Book) -> Taken<()> {
-    let start = first_intent(book.records(), &format!("{}.{}", session.node(), StepKind::Start));
+async fn read_refused_log(session: &mut Session, recorder: &mut Recorder) -> Taken<()> {
+    let start = first_intent(recorder.records(), &format!("{}.{}", session.node(), StepKind::Start));
     let begun = session.clock.boot_time_of(start);
     if start.is_some()
-        && let Some(log) = vitals::keep_log(session, begun, book).await
+        && let Some(log) = vitals::keep_log(session, begun, recorder).await
     {
-        vitals::note_new_errors(session.node(), book, &log)?;
+        vitals::note_new_errors(session.node(), recorder, &log)?;
     }
     Ok(())
 }
 
 /// Measures from before the stop. A process that resumes the run begins at its first gate.
-pub(super) async fn watch_dns(session: &mut Session, book: &Book) {
-    if book.plan().steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::Dns)) {
+pub(super) async fn watch_dns(session: &mut Session, recorder: &Recorder) {
+    if recorder.plan().steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::Dns)) {
         session.watch_dns().await;
     }
 }
 
-pub(super) fn expectation(session: &Session, step: &Step, book: &Book, proofs: Proofs) -> Expectation {
+pub(super) fn expectation(session: &Session, step: &Step, recorder: &Recorder, proofs: Proofs) -> Expectation {
     let boots = (session.clock.boot_id(), session.helper.link.identity().boot_id.as_str());
-    Expectation::new((book.plan(), step.kind), (book.state(), book.records()), proofs, &session.cluster.before, boots)
+    Expectation::new(
+        (recorder.plan(), step.kind),
+        (recorder.state(), recorder.records()),
+        proofs,
+        &session.cluster.before,
+        boots,
+    )
 }

@@ -7,7 +7,7 @@ use belay_engine::Fault;
 use belay_facts::Span;
 use belay_plan::{Goal, WayClass};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::session::Session;
 use crate::steps::wait::{GaveUp, Wait};
 
@@ -19,9 +19,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(500);
 
 /// Only an upgrade or a reboot fails if Helm goes on working. An API that does not answer holds nothing up.
-pub async fn wait_for_helm(session: &mut Session, book: &Book) -> Result<(), Fault> {
-    let (plan, cluster) = (book.plan(), session.cluster.before.cluster.as_ref());
-    let goes_back = book.state().turn().is_some() || plan.goal == Goal::Restore;
+pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result<(), Fault> {
+    let (plan, cluster) = (recorder.plan(), session.cluster.before.cluster.as_ref());
+    let goes_back = recorder.state().turn().is_some() || plan.goal == Goal::Restore;
     let drops_data = goes_back && matches!(plan.way_back.class, WayClass::Keep | WayClass::Aside);
     if session.lacks_api() || drops_data || cluster.and_then(|it| it.charts.as_ref()).is_none_or(Vec::is_empty) {
         return Ok(());
@@ -31,7 +31,7 @@ pub async fn wait_for_helm(session: &mut Session, book: &Book) -> Result<(), Fau
         let now = session.clock.wall();
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, async { session.cluster.api().await?.helm_work(now).await });
         let Ok(Ok(Some(work))) = asked.await else { return Ok(()) };
-        let why = match wait.pause(book, &format!("waiting: {work}")).await {
+        let why = match wait.pause(recorder, &format!("waiting: {work}")).await {
             Ok(()) => {
                 session.renew_lease().await?;
                 continue;

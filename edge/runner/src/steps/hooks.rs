@@ -8,7 +8,7 @@ use belay_plan::{Goal, Step, StepKind};
 use belay_steps::{Hooks, Summary, Update};
 use belay_wire::{HookCall, HookInput, HookState, Reply, Request};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
 use crate::steps::Take;
@@ -19,36 +19,38 @@ const RECONNECT: Duration = Duration::from_secs(2);
 const GRACE: Span = Span::seconds(90);
 
 impl Take for Hooks {
-    async fn take(session: &mut Session, _: &Step, book: &mut Book) -> Taken<Summary> {
-        run_hooks(session, book.plan().host.hooks.clone(), book).await
+    async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+        run_hooks(session, recorder.plan().host.hooks.clone(), recorder).await
     }
 
     /// Tells the hooks how the run has ended, the last one first, and returns a note for each. A failure changes no outcome.
-    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
-        let Some((end, _)) = book.coming_end().filter(|_| book.has_begun(StepKind::Hooks)) else { return Vec::new() };
+    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+        let Some((end, _)) = recorder.coming_end().filter(|_| recorder.has_begun(StepKind::Hooks)) else {
+            return Vec::new();
+        };
         let mut notes = Vec::new();
-        for hook in book.plan().host.hooks.iter().rev() {
-            notes.extend(call(session, book, hook, Some(end)).await.unwrap_or_else(|fault| Some(fault.message)));
+        for hook in recorder.plan().host.hooks.iter().rev() {
+            notes.extend(call(session, recorder, hook, Some(end)).await.unwrap_or_else(|fault| Some(fault.message)));
         }
         notes
     }
 }
 
 impl Take for Update {
-    async fn take(session: &mut Session, _: &Step, book: &mut Book) -> Taken<Summary> {
-        run_hooks(session, book.plan().host.updates.clone(), book).await
+    async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+        run_hooks(session, recorder.plan().host.updates.clone(), recorder).await
     }
 }
 
 /// Runs the hooks in order, until one fails. A halt waits for the hook that runs.
-async fn run_hooks(session: &mut Session, hooks: Vec<HookFacts>, book: &mut Book) -> Taken<Summary> {
+async fn run_hooks(session: &mut Session, hooks: Vec<HookFacts>, recorder: &mut Recorder) -> Taken<Summary> {
     for hook in &hooks {
-        if let Some(why) = book.forward_halt_reason() {
+        if let Some(why) = recorder.forward_halt_reason() {
             let message = format!("the hook {} was not called: {why}", hook.name);
             return Err(Fault::refused(message).into());
         }
-        if let Some(says) = call(session, book, hook, None).await? {
-            book.note(says)?;
+        if let Some(says) = call(session, recorder, hook, None).await? {
+            recorder.note(says)?;
         }
     }
     let names: Vec<&str> = hooks.iter().map(|hook| hook.name.as_str()).collect();
@@ -58,7 +60,7 @@ async fn run_hooks(session: &mut Session, hooks: Vec<HookFacts>, book: &mut Book
 /// Waits for the end of one call, and returns a sentence with its last line. `None` if the call was not due.
 async fn call(
     session: &mut Session,
-    book: &Book,
+    recorder: &Recorder,
     hook: &HookFacts,
     end: Option<EndState>,
 ) -> Result<Option<String>, Fault> {
@@ -68,20 +70,20 @@ async fn call(
         None => "before the stop",
     };
     let subject = format!("{}{} on {}, {when}", HookFacts::NOTE, hook.name, session.node());
-    let request = Request::Hook(Box::new(HookCall { hook: hook.clone(), input: input(session, book, end) }));
+    let request = Request::Hook(Box::new(HookCall { hook: hook.clone(), input: input(session, recorder, end) }));
     let failed = |message| {
         Fault::failed(message).with_hint(format!(
             "its output is on the node, in {}/runs/{}/hooks",
             belay_wire::NODE_STATE,
-            book.plan().id
+            recorder.plan().id
         ))
     };
     // Another hook may still run, if an earlier coordinator has started it.
-    let host = &book.plan().host;
+    let host = &recorder.plan().host;
     let longest: Span = host.hooks.iter().chain(&host.updates).map(|hook| hook.deadline).max().unwrap_or_default();
     let (begun, patience) = (Instant::now(), longest + hook.deadline + GRACE);
     let mut heard = begun;
-    book.set_activity(&format!("running the hook {}", hook.name));
+    recorder.set_activity(&format!("running the hook {}", hook.name));
     while begun.elapsed() < patience.duration() {
         if end.is_none() {
             session.renew_lease().await?;
@@ -114,8 +116,8 @@ async fn call(
     Err(failed(format!("{subject}, still runs after {patience}, and systemd cannot end it")))
 }
 
-fn input(session: &Session, book: &Book, end: Option<EndState>) -> HookInput {
-    let (plan, target) = (book.plan(), &session.helper.target);
+fn input(session: &Session, recorder: &Recorder, end: Option<EndState>) -> HookInput {
+    let (plan, target) = (recorder.plan(), &session.helper.target);
     let nodes = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let servers = nodes.filter(|node| node.roles.iter().any(|role| role == "control-plane" || role == "etcd")).count();
     HookInput {

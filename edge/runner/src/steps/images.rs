@@ -8,7 +8,7 @@ use belay_plan::{Step, StepKind};
 use belay_steps::{Images, ImagesProof, Op};
 use belay_wire::{Progress, Reply, StepProbe, Way};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
 use crate::steps::Take;
@@ -19,18 +19,18 @@ const HALT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Has the node get its images. A pull can take long, so a user or the end of a window can halt it.
 impl Take for Images {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<ImagesProof> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<ImagesProof> {
         let node = session.node().to_owned();
         let halt = async {
             loop {
-                match book.forward_halt_reason() {
+                match recorder.forward_halt_reason() {
                     Some(why) => return why,
                     None => tokio::time::sleep(HALT_INTERVAL).await,
                 }
             }
         };
         let reply = tokio::select! {
-            reply = request_images(session, step, book) => reply,
+            reply = request_images(session, step, recorder) => reply,
             // The link counts as broken now. The helper ends the pull when the next step replaces the link.
             why = halt => return Err(Fault::refused(format!("the images were not waited for: {why}")).into()),
         };
@@ -42,23 +42,23 @@ impl Take for Images {
 }
 
 /// Repeats `images`, because a node may have waited long for its turn. An archive without a list has nothing to look for.
-pub async fn ensure_images(session: &mut Session, book: &mut Book) -> Taken<()> {
-    let step = book.plan().steps().find(|step| step.kind == StepKind::Images).cloned();
+pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> Taken<()> {
+    let step = recorder.plan().steps().find(|step| step.kind == StepKind::Images).cloned();
     let Some(step) = step.filter(|_| wanted_images(session).is_some_and(|images| !images.wanted.is_empty())) else {
         return Ok(());
     };
     // Another attempt would meet the same obstacle, and count against the same limit of pulls.
-    if let Some(left) = book.proof::<Images>()?.map(|proof| proof.left).filter(|left| !left.is_empty()) {
+    if let Some(left) = recorder.proof::<Images>()?.map(|proof| proof.left).filter(|left| !left.is_empty()) {
         let says = format!(
             "{} pulls {} only after the stop. An add-on can be away meanwhile",
             session.node(),
             left.join(", ")
         );
-        return Ok(book.note(says)?);
+        return Ok(recorder.note(says)?);
     }
-    let ImagesProof { added, .. } = Images::take(session, &step, book).await?;
+    let ImagesProof { added, .. } = Images::take(session, &step, recorder).await?;
     if !added.is_empty() {
-        book.note(format!("{} had lost {}, and has got it again", session.node(), added.join(", ")))?;
+        recorder.note(format!("{} had lost {}, and has got it again", session.node(), added.join(", ")))?;
     }
     Ok(())
 }
@@ -79,12 +79,12 @@ pub(super) fn wanted_images(session: &Session) -> Option<Images> {
     })
 }
 
-async fn request_images(session: &mut Session, step: &Step, book: &Book) -> Result<Reply, LinkError> {
+async fn request_images(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<Reply, LinkError> {
     let what = format!("do {}", step.id);
     let images = wanted_images(session).ok_or_else(|| LinkError::Confused { node: session.node().to_owned(), what })?;
     let images =
-        Images { may_lack_room: book.plan().accepted.iter().any(|risk| risk.rule == Images::FULL_DISK), ..images };
-    let progress = |now: Progress| book.set_progress(&now.doing, now.done, now.total);
+        Images { may_lack_room: recorder.plan().accepted.iter().any(|risk| risk.rule == Images::FULL_DISK), ..images };
+    let progress = |now: Progress| recorder.set_progress(&now.doing, now.done, now.total);
     let Some(archive) = images.archive.as_ref().map(|archive| session.artifact_path.with_file_name(&archive.name))
     else {
         return session.request_step(step, Way::Do, Op::Images(images), progress).await;

@@ -7,7 +7,7 @@ use belay_engine::Fault;
 use belay_plan::{Step, StepKind};
 use belay_steps::{Kured, Summary};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
@@ -18,8 +18,8 @@ const TRIES_AT_THE_END: u32 = 5;
 
 /// A failure leaves K3s as it is.
 impl Take for Kured {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Summary> {
-        let (wait, plan) = (Wait::begin(step.deadline, POLL), book.plan());
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+        let (wait, plan) = (Wait::begin(step.deadline, POLL), recorder.plan());
         let kured = plan.host.kured.as_deref().unwrap_or_default();
         let lasts = plan.steps().skip_while(|other| other.id != step.id).skip(1).map(|step| step.deadline).sum();
         loop {
@@ -41,23 +41,23 @@ impl Take for Kured {
                     error.to_string()
                 }
             };
-            wait.pause(book, &waits).await.map_err(|why| {
+            wait.pause(recorder, &waits).await.map_err(|why| {
                 Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node()))
                     .with_hint(format!("read in the log of {kured} what kured waits for"))
             })?;
         }
     }
 
-    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
-        Vec::from_iter(give_lock_back(session, book).await)
+    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+        Vec::from_iter(give_lock_back(session, recorder).await)
     }
 }
 
 /// Gives the lock back after the last node, and returns a note if there was one or may be one. While a node needs a human, the
 /// lock stays until it expires: one more reboot could cost the cluster its majority.
-async fn give_lock_back(session: &mut Session, book: &Book) -> Option<String> {
-    let kured = book.plan().host.kured.as_deref().filter(|_| book.do_all_end_well())?;
-    if !book.has_begun(StepKind::Kured) && !book.has_any_node_done(StepKind::Kured) {
+async fn give_lock_back(session: &mut Session, recorder: &Recorder) -> Option<String> {
+    let kured = recorder.plan().host.kured.as_deref().filter(|_| recorder.do_all_end_well())?;
+    if !recorder.has_begun(StepKind::Kured) && !recorder.has_any_node_done(StepKind::Kured) {
         return None;
     }
     let mut note = None;

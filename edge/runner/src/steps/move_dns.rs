@@ -7,7 +7,7 @@ use belay_facts::Span;
 use belay_plan::{Step, StepKind};
 use belay_steps::MoveProof;
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::drain::{cordon_for, prove};
@@ -20,26 +20,26 @@ const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
 const RETURN: Duration = Duration::from_secs(120);
 
 /// This never fails, because a reboot without it is no worse than one by hand.
-pub async fn move_dns(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
-    let (wait, cordon) = (Wait::begin(step.deadline, POLL), cordon_for(session, step, book));
+pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+    let (wait, cordon) = (Wait::begin(step.deadline, POLL), cordon_for(session, step, recorder));
     let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life: LIFE };
     let why = loop {
         let waits = match go_on(session, &cordon, &owner).await {
             Ok(SpareState::Ready) => {
-                return prove(session, step, book, "no pod of CoreDNS answers on this node".to_owned()).await;
+                return prove(session, step, recorder, "no pod of CoreDNS answers on this node".to_owned()).await;
             }
             Ok(SpareState::Impossible(why)) => break why,
             Err(error) if error.is_denied() => break error.to_string(),
             Ok(SpareState::Starting(waits)) => waits,
             Err(error) => error.to_string(),
         };
-        match wait.pause(book, "waiting for CoreDNS on another node").await {
+        match wait.pause(recorder, "waiting for CoreDNS on another node").await {
             Ok(()) => {}
             Err(GaveUp::Halted(_)) => return Ok(MoveProof::saying("not waited for")),
             Err(GaveUp::Late(after)) => break format!("no pod was ready elsewhere after {after}. {waits}"),
         }
     };
-    book.note(format!("DNS may be away while {} reboots: {}", cordon.node, why.trim()))?;
+    recorder.note(format!("DNS may be away while {} reboots: {}", cordon.node, why.trim()))?;
     Ok(MoveProof::saying("CoreDNS stays on this node"))
 }
 
@@ -61,14 +61,14 @@ async fn go_on(session: &mut Session, cordon: &Cordon, owner: &SpareOwner) -> Re
     })
 }
 
-pub fn may_have_moved_dns(book: &Book) -> bool {
-    book.plan().host.reboot.is_some() && book.has_begun(StepKind::SparePods)
+pub fn may_have_moved_dns(recorder: &Recorder) -> bool {
+    recorder.plan().host.reboot.is_some() && recorder.has_begun(StepKind::SparePods)
 }
 
 /// Waits while only Belay's pod answers. Returns a note if that one has to stay.
-pub async fn wait_for_own_dns(session: &mut Session, book: &Book) -> Option<String> {
+pub async fn wait_for_own_dns(session: &mut Session, recorder: &Recorder) -> Option<String> {
     let begun = Instant::now();
-    while may_have_moved_dns(book) {
+    while may_have_moved_dns(recorder) {
         let nodes = session.cluster.api().await.ok()?.dns_nodes().await.ok()?;
         if nodes.is_empty() || nodes.iter().any(|(_, is_of_belay)| !is_of_belay) {
             break;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::gates;
 use crate::own_checks::ask_each_until_yes;
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
 use crate::session::clone::Phase;
 use crate::session::{Session, link_fault};
@@ -27,20 +27,20 @@ const USAGE_TIME: Span = Span::seconds(60);
 /// How often `stay` looks for Ctrl-C, and whether the clone is still there.
 const STAY_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn take_on_clone(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Value> {
+pub async fn take_on_clone(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Value> {
     if step.kind == StepKind::Stop && session.rehearsing.phase == Phase::New {
-        compare_logs(session, book).await;
+        compare_logs(session, recorder).await;
     }
     let proof = match step.kind {
-        StepKind::MakeClone => json!(make_clone(session, step, book).await?),
+        StepKind::MakeClone => json!(make_clone(session, step, recorder).await?),
         StepKind::Baseline | StepKind::Gate | StepKind::Soak => {
-            let taken = ask_gates(session, step, book).await;
+            let taken = ask_gates(session, step, recorder).await;
             session.own_checks = None;
             note_usage(session).await;
             taken?
         }
-        StepKind::Start => json!(start(session, step, book).await?),
-        _ => super::take(session, step, book).await?,
+        StepKind::Start => json!(start(session, step, recorder).await?),
+        _ => super::take(session, step, recorder).await?,
     };
     let clone = &mut session.rehearsing;
     match step.kind {
@@ -55,28 +55,28 @@ pub async fn take_on_clone(session: &mut Session, step: &Step, book: &mut Book) 
     Ok(clone.seen.added_to(proof))
 }
 
-async fn make_clone(session: &mut Session, step: &Step, book: &Book) -> Taken<CloneProof> {
+async fn make_clone(session: &mut Session, step: &Step, recorder: &Recorder) -> Taken<CloneProof> {
     if let Some(copy) = session.rehearsing.copy.clone() {
-        let progress = |done, total| book.set_progress("reading the copy of the backup", done, total);
+        let progress = |done, total| recorder.set_progress("reading the copy of the backup", done, total);
         copy.send(&mut session.helper.link, progress).await.map_err(|error| link_fault(&error))?;
     }
-    let proof: CloneProof = take_on_node(session, step, book).await?;
+    let proof: CloneProof = take_on_node(session, step, recorder).await?;
     session.rehearsing.revisions.backup = proof.revision;
     note_usage(session).await;
     reach_api(session, proof.took).await.map(|()| proof)
 }
 
-async fn start(session: &mut Session, step: &Step, book: &Book) -> Taken<StartProof> {
+async fn start(session: &mut Session, step: &Step, recorder: &Recorder) -> Taken<StartProof> {
     // A clone gives way to everything else, so its first start says more about its speed than that of the live K3s.
     let first = session.rehearsing.seen.old.as_ref().map_or(0, |old| old.ready_ms);
     let step = Step { deadline: step.deadline.max(Span::millis(first.saturating_mul(4))), ..step.clone() };
-    if book.state().turn().is_some() {
+    if recorder.state().turn().is_some() {
         session.rehearsing.phase = Phase::Back;
     } else {
-        session.rehearsing.old_log = log_since(session, book, StepKind::MakeClone).await;
+        session.rehearsing.old_log = log_since(session, recorder, StepKind::MakeClone).await;
         session.rehearsing.phase = Phase::New;
     }
-    match take_on_node::<StartProof>(session, &step, book).await {
+    match take_on_node::<StartProof>(session, &step, recorder).await {
         Ok(proof) => reach_api(session, proof.took).await.map(|()| proof),
         Err(StepError::Failed(mut fault)) => {
             let readiness = async { session.cluster.api().await?.readyz().await }.await;
@@ -106,19 +106,19 @@ async fn reach_api(session: &mut Session, took: Span) -> Taken<()> {
     Ok(())
 }
 
-async fn ask_gates(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Value> {
-    let mut expected = expectation(session, step, book, book.proofs_for_gates()?);
+async fn ask_gates(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Value> {
+    let mut expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
     expected.own_checks.retain(|check| !session.rehearsing.failing_checks.contains(&check.name));
     if step.kind == StepKind::Soak {
-        let proof = gates::soak(session, step, &expected, book).await?;
+        let proof = gates::soak(session, step, &expected, recorder).await?;
         session.own_checks = None;
         // K3s applies its add-ons after it has reported READY, so the objects are compared once more.
         let again = Step { gates: vec![GateName::Objects, GateName::Invocation], ..step.clone() };
-        return gates::ask_all(session, &again, &expected, book).await.map(|_| json!(proof));
+        return gates::ask_all(session, &again, &expected, recorder).await.map(|_| json!(proof));
     }
-    let answers = gates::ask_all(session, step, &expected, book).await?;
+    let answers = gates::ask_all(session, step, &expected, recorder).await?;
     if step.kind == StepKind::Baseline {
-        leave_out_failing_checks(session, book).await;
+        leave_out_failing_checks(session, recorder).await;
     }
     Ok(json!(GateProof { answers, ..GateProof::default() }))
 }
@@ -137,9 +137,9 @@ async fn note_usage(session: &mut Session) {
 }
 
 /// A check that fails under the old version may need what a clone lacks. It says nothing about the new version.
-async fn leave_out_failing_checks(session: &mut Session, book: &Book) {
-    let (checks, old) = (&book.plan().checks, &book.plan().from);
-    book.set_activity("asking your own checks");
+async fn leave_out_failing_checks(session: &mut Session, recorder: &Recorder) {
+    let (checks, old) = (&recorder.plan().checks, &recorder.plan().from);
+    recorder.set_activity("asking your own checks");
     let answers = ask_each_until_yes(checks, session.cluster.api().await.ok(), session.rehearsing.kubeconfig()).await;
     for (check, why) in checks.iter().zip(answers).filter_map(|(check, answer)| Some((check, answer.err()?))) {
         session.rehearsing.failing_checks.push(check.name.clone());
@@ -148,35 +148,35 @@ async fn leave_out_failing_checks(session: &mut Session, book: &Book) {
 }
 
 impl Take for Stay {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<()> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<()> {
         let kubeconfig = session.rehearsing.kubeconfig().unwrap_or_default();
         // sudo drops an exported variable, and the kubectl of K3s then talks to the live cluster.
         let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };
         let says = format!(
             "{} stays up until Ctrl-C. In another terminal: `{sudo}KUBECONFIG={} kubectl get nodes`",
-            book.plan().to,
+            recorder.plan().to,
             kubeconfig.display()
         );
-        book.note(says)?;
+        recorder.note(says)?;
         let wait = Wait::begin(step.deadline, STAY_INTERVAL).until_any_halt();
-        while wait.pause(book, "waiting for Ctrl-C").await.is_ok() {
+        while wait.pause(recorder, "waiting for Ctrl-C").await.is_ok() {
             session.claim_node().await?;
         }
         Ok(())
     }
 }
 
-async fn compare_logs(session: &mut Session, book: &Book) {
-    let log = log_since(session, book, StepKind::Start).await;
-    book.keep_log(&log);
+async fn compare_logs(session: &mut Session, recorder: &Recorder) {
+    let log = log_since(session, recorder, StepKind::Start).await;
+    recorder.keep_log(&log);
     let clone = &mut session.rehearsing;
     clone.seen.refused = refusals(&clone.old_log, &log);
     clone.seen.warnings = new_warnings(&clone.old_log, &log);
 }
 
 /// What the clone has logged since a step began; empty if that cannot be read.
-async fn log_since(session: &mut Session, book: &Book, kind: StepKind) -> String {
-    let begun = first_intent(book.records(), &format!("{CLONE}.{kind}")).map_or(u64::MAX, |intent| intent.up);
+async fn log_since(session: &mut Session, recorder: &Recorder, kind: StepKind) -> String {
+    let begun = first_intent(recorder.records(), &format!("{CLONE}.{kind}")).map_or(u64::MAX, |intent| intent.up);
     let since = Span::millis(session.clock.since_boot().as_millis().saturating_sub(begun));
     session.helper.link.recent_log(CLONE_UNIT, &session.helper.target.data_dir, since).await.unwrap_or_default()
 }

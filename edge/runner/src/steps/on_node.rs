@@ -7,21 +7,25 @@ use belay_wire::{Reply, Way};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
 use crate::steps::images::wanted_images;
 
 /// Has the helper take a step, and returns its proof.
-pub(super) async fn take_on_node<P: DeserializeOwned>(session: &mut Session, step: &Step, book: &Book) -> Taken<P> {
+pub(super) async fn take_on_node<P: DeserializeOwned>(
+    session: &mut Session,
+    step: &Step,
+    recorder: &Recorder,
+) -> Taken<P> {
     let seen = match step.kind {
         // Only what this server's own API confirms counts: its member of etcd may lag behind the others.
         StepKind::Backup => session.seen_revision().await,
-        _ => book.state().seen().max(session.cluster.probed_revision()),
+        _ => recorder.state().seen().max(session.cluster.probed_revision()),
     };
     let op =
         node_request(session, step, seen).ok_or_else(|| Fault::failed(format!("{} is no step for a node", step.id)))?;
-    let progress = |now: belay_wire::Progress| book.set_progress(&now.doing, now.done, now.total);
+    let progress = |now: belay_wire::Progress| recorder.set_progress(&now.doing, now.done, now.total);
     let (requested, binary) = (op.step(), session.artifact_path.clone());
     let reply = if matches!(op, Op::Stage(Stage { have: None, .. })) {
         session.request_step_with_file(step, op, &binary, progress).await

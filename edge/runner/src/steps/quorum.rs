@@ -8,7 +8,7 @@ use belay_plan::Step;
 use belay_steps::{Quorum, QuorumProof};
 use serde_json::{Value, json};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
@@ -21,15 +21,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A failure leaves K3s as it is.
 impl Take for Quorum {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<QuorumProof> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<QuorumProof> {
         let wait = Wait::begin(step.deadline, RETRY_INTERVAL);
         let why = loop {
             session.renew_lease().await?;
-            let why = match ask(session, book.state().turn().is_some()).await {
+            let why = match ask(session, recorder.state().turn().is_some()).await {
                 Ok(proof) => return Ok(proof),
                 Err(why) => why,
             };
-            match wait.pause(book, &format!("waiting: {why}")).await {
+            match wait.pause(recorder, &format!("waiting: {why}")).await {
                 Ok(()) => {}
                 Err(GaveUp::Late(_)) => break why,
                 Err(halt) => break format!("{why}; {halt}"),
@@ -42,8 +42,8 @@ impl Take for Quorum {
 
 /// Makes sure that the answers are fresh just before a stop, and journals new ones. On the way back, a server whose own
 /// etcd does not serve may always be stopped: the others lose nothing.
-pub async fn ensure_fresh_quorum(session: &mut Session, step: &Step, book: &mut Book) -> Taken<()> {
-    let goes_back = book.state().turn().is_some();
+pub async fn ensure_fresh_quorum(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<()> {
+    let goes_back = recorder.state().turn().is_some();
     if !goes_back && session.peers.age().is_some_and(|age| age <= FRESH) {
         return Ok(());
     }
@@ -54,8 +54,8 @@ pub async fn ensure_fresh_quorum(session: &mut Session, step: &Step, book: &mut 
     if goes_back && session.own_etcd().await.is_ok_and(|own| own.healthy != Some(true)) {
         return Ok(());
     }
-    let QuorumProof { says, .. } = Quorum::take(session, step, book).await?;
-    Ok(book.note(format!("asked again before {}: {says}", step.id))?)
+    let QuorumProof { says, .. } = Quorum::take(session, step, recorder).await?;
+    Ok(recorder.note(format!("asked again before {}: {says}", step.id))?)
 }
 
 async fn ask(session: &mut Session, goes_back: bool) -> Result<QuorumProof, String> {

@@ -8,7 +8,7 @@ use belay_plan::Step;
 use belay_steps::{Drain, Op, Reboot, RebootProof, Rebooted, SparePods};
 use belay_wire::{Reply, StepProbe, Way};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
 use crate::session::short_deadlines::shortened_in_tests;
 use crate::session::since_start::SinceStart;
@@ -34,7 +34,7 @@ enum Stand {
 
 /// Only a fault of the kind `Refused` says that the node was left alone. On its own machine, the shutdown ends this wait.
 impl Take for Reboot {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Rebooted> {
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Rebooted> {
         let (mut begun, deadline) = (Instant::now(), shortened_in_tests(step.deadline));
         let (short, node) = (Step { deadline: ANSWER_TIME, ..step.clone() }, session.node().to_owned());
         let mut refusal: Option<Fault> = None;
@@ -47,14 +47,14 @@ impl Take for Reboot {
                     return Err(Fault { kind: FaultKind::Refused, ..fault }.into());
                 }
                 (Ok(Stand::NotAsked), _) => {
-                    refusal = match is_reboot_needless(session, book).await {
+                    refusal = match is_reboot_needless(session, recorder).await {
                         Ok(true) => return Ok(Rebooted { says: NEEDLESS.to_owned(), needless: true, boot_id: None }),
                         Ok(false) => {
                             let waits_since = Instant::now();
-                            Box::pin(ensure_prepared(session, step, book)).await?;
+                            Box::pin(ensure_prepared(session, step, recorder)).await?;
                             // The deadline is for the boot.
                             begun += waits_since.elapsed();
-                            match ask_for_reboot(session, &short, book).await {
+                            match ask_for_reboot(session, &short, recorder).await {
                                 Err(StepError::Failed(fault)) => Some(fault),
                                 asked => asked.map(|()| None)?,
                             }
@@ -66,7 +66,7 @@ impl Take for Reboot {
                 (Ok(Stand::GoesDown), _) => format!("{node} has not gone down yet"),
                 // The gates tell best why K3s does not start.
                 (Ok(Stand::StartsK3s), _) if !is_late => format!("{node} has booted, and K3s starts"),
-                (Ok(Stand::StartsK3s | Stand::Back), _) => return Ok(prove(session, step, book).await),
+                (Ok(Stand::StartsK3s | Stand::Back), _) => return Ok(prove(session, step, recorder).await),
             };
             if is_late {
                 let hint =
@@ -74,29 +74,30 @@ impl Take for Reboot {
                 let message = format!("{node} is not back after {deadline} ({waits})");
                 return Err(Fault::new(FaultKind::Human, message).with_hint(hint).into());
             }
-            book.set_activity(&waits);
+            recorder.set_activity(&waits);
             tokio::time::sleep(POLL).await;
         }
     }
 }
 
 /// The node is asked at its turn, because the update decides that, and somebody else may have rebooted it meanwhile.
-pub async fn is_reboot_needless(session: &mut Session, book: &Book) -> Result<bool, Fault> {
-    if book.plan().host.reboot.as_ref().is_none_or(|reboot| reboot.always) {
+pub async fn is_reboot_needless(session: &mut Session, recorder: &Recorder) -> Result<bool, Fault> {
+    if recorder.plan().host.reboot.as_ref().is_none_or(|reboot| reboot.always) {
         return Ok(false);
     }
     // A node that was not drained must not reboot because it has begun to ask since.
-    let was_needless = [book.proof::<Drain>()?, book.proof::<SparePods>()?].iter().flatten().any(|it| it.needless);
+    let was_needless =
+        [recorder.proof::<Drain>()?, recorder.proof::<SparePods>()?].iter().flatten().any(|it| it.needless);
     Ok(was_needless || !session.asks_for_reboot().await.map_err(|error| link_fault(&error))?)
 }
 
-async fn ensure_prepared(session: &mut Session, step: &Step, book: &Book) -> Result<(), Fault> {
-    let unreadable = book.proofs_for_gates().err().map(|it| it.to_string());
-    if let Some(why) = book.state().reason_against_reboot().or(unreadable.as_deref()) {
+async fn ensure_prepared(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<(), Fault> {
+    let unreadable = recorder.proofs_for_gates().err().map(|it| it.to_string());
+    if let Some(why) = recorder.state().reason_against_reboot().or(unreadable.as_deref()) {
         return Err(Fault::refused(format!("{} was not rebooted: {why}", session.node())));
     }
-    ensure_still_drained(session, step, book).await?;
-    wait_until_node_can_go(session, book).await
+    ensure_still_drained(session, step, recorder).await?;
+    wait_until_node_can_go(session, recorder).await
 }
 
 async fn find_stand(session: &mut Session, step: &Step) -> Result<Stand, Fault> {
@@ -112,33 +113,33 @@ async fn find_stand(session: &mut Session, step: &Step) -> Result<Stand, Fault> 
     })
 }
 
-async fn ask_for_reboot(session: &mut Session, step: &Step, book: &mut Book) -> Taken<()> {
-    if let Some(why) = book.halt_reason().or_else(|| book.closed_window()) {
+async fn ask_for_reboot(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<()> {
+    if let Some(why) = recorder.halt_reason().or_else(|| recorder.closed_window()) {
         return Err(Fault::refused(format!("{} was not rebooted: {why}", session.node())).into());
     }
     if session.is_member() {
-        ensure_fresh_quorum(session, step, book).await?;
+        ensure_fresh_quorum(session, step, recorder).await?;
     }
     if !session.is_remote() {
         // The shutdown may end this process before it can say another word.
-        let run = &book.plan().id;
+        let run = &recorder.plan().id;
         let says = format!(
             "this machine reboots now. After the boot, the run goes on by itself; to follow it: belay watch {run}"
         );
-        book.note(says)?;
+        recorder.note(says)?;
     }
     let reply = session.request_step(step, Way::Do, Op::Reboot(Reboot), |_| {}).await;
     reply.map(drop).map_err(|error| link_fault(&error).into())
 }
 
-async fn prove(session: &mut Session, step: &Step, book: &Book) -> Rebooted {
+async fn prove(session: &mut Session, step: &Step, recorder: &Recorder) -> Rebooted {
     session.cluster.since_start = SinceStart::default();
     // K3s may have renewed its certificates. If they cannot be read now, the gates meet that error.
     let _ = session.renew_credentials().await;
     if session.is_member() {
         session.note_leases().await;
     }
-    let since = first_intent(book.records(), &step.id).map(|intent| session.clock.wall().duration_since(intent.at));
+    let since = first_intent(recorder.records(), &step.id).map(|intent| session.clock.wall().duration_since(intent.at));
     let away = Span::seconds(since.and_then(|since| since.as_secs().try_into().ok()).unwrap_or(0));
     let boot_id = Some(session.helper.link.identity().boot_id.clone());
     Rebooted { says: format!("back {away} after this step began"), needless: false, boot_id }

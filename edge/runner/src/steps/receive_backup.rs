@@ -7,14 +7,14 @@ use belay_node::{Link, LinkError};
 use belay_plan::Step;
 use belay_steps::{CopyProof, ReceiveBackup};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
 use crate::steps::Take;
 use crate::steps::bring_backup::FILE_TIMEOUT;
 
 impl Take for ReceiveBackup {
-    async fn take(session: &mut Session, _: &Step, book: &mut Book) -> Taken<CopyProof> {
+    async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<CopyProof> {
         let source = session.restore.clone().and_then(|source| Some((source.copy_of?, source.run)));
         let ((server, run), own_run) =
             source.ok_or_else(|| Fault::failed("the plan names no backup to copy".to_owned()))?;
@@ -24,7 +24,7 @@ impl Take for ReceiveBackup {
         let files = from.backup(&run).await.map_err(of_source)?.files;
         let (mut done, total) = (0, files.iter().map(|(_, size)| size).sum::<u64>());
         for (name, _) in &files {
-            book.set_progress(&format!("copying the backup from {server}"), done, total);
+            recorder.set_progress(&format!("copying the backup from {server}"), done, total);
             // The bytes go through memory only, because they have all keys of the cluster.
             let (mut fetched, mut to_send) = tokio::io::duplex(1 << 20);
             let (from, run, path) = (&mut from, &run, Path::new(name));

@@ -8,7 +8,7 @@ use belay_facts::Span;
 use belay_plan::{AddOns, Goal, Step};
 use belay_steps::{MoveProof, SparePods};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
@@ -29,45 +29,45 @@ const WITHOUT_BALANCER: (&str, &str) =
     ("a load balancer", "its sites are away on that node until the new pod is ready");
 
 impl Take for SparePods {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
-        ensure_still_drained(session, step, book).await?;
-        if book.plan().goal != Goal::Reboot {
-            return start_spare_pods(session, step, book).await;
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+        ensure_still_drained(session, step, recorder).await?;
+        if recorder.plan().goal != Goal::Reboot {
+            return start_spare_pods(session, step, recorder).await;
         }
-        if is_reboot_needless(session, book).await? {
+        if is_reboot_needless(session, recorder).await? {
             return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
         }
         // CoreDNS moves only for a reboot that can follow.
-        wait_until_node_can_go(session, book).await?;
-        move_dns(session, step, book).await
+        wait_until_node_can_go(session, recorder).await?;
+        move_dns(session, step, recorder).await
     }
 
     /// The objects of the gates go too.
-    async fn clean_up(session: &mut Session, book: &Book) -> Vec<String> {
-        let needs_human = book.coming_end().is_some_and(|(end, _)| end == EndState::NeedsHuman);
+    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+        let needs_human = recorder.coming_end().is_some_and(|(end, _)| end == EndState::NeedsHuman);
         let is_unwell =
-            needs_human || book.records().iter().filter_map(Record::impact).any(|it| it.unfinished.is_some());
-        let mut notes = Vec::from_iter(if is_unwell { None } else { wait_for_own_dns(session, book).await });
-        let restored = book.plan().restore.as_ref().map(|source| source.run.as_str());
+            needs_human || recorder.records().iter().filter_map(Record::impact).any(|it| it.unfinished.is_some());
+        let mut notes = Vec::from_iter(if is_unwell { None } else { wait_for_own_dns(session, recorder).await });
+        let restored = recorder.plan().restore.as_ref().map(|source| source.run.as_str());
         notes.extend(session.clean_cluster(restored, is_unwell).await);
         notes
     }
 }
 
 /// Starts the spare pods and waits until they are ready. The run goes on without those that do not get ready.
-async fn start_spare_pods(session: &mut Session, step: &Step, book: &mut Book) -> Taken<MoveProof> {
-    let life = LIFE + book.plan().steps().filter_map(|step| step.length).sum();
+async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+    let life = LIFE + recorder.plan().steps().filter_map(|step| step.length).sum();
     let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life };
     let wait = Wait::begin(step.deadline, POLL);
     let (dns, balancers) = loop {
         let (dns, balancers) =
             (states(start_dns(session, &owner).await), states(start_balancers(session, &owner).await));
         let is_starting = dns.iter().chain(&balancers).any(|state| matches!(state, SpareState::Starting(_)));
-        if !is_starting || wait.pause(book, "waiting for the spare pods").await.is_err() {
+        if !is_starting || wait.pause(recorder, "waiting for the spare pods").await.is_err() {
             break (dns, balancers);
         }
     };
-    if book.forward_halt_reason().is_some() {
+    if recorder.forward_halt_reason().is_some() {
         return Ok(MoveProof::saying("not waited for"));
     }
     for (states, (add_on, cost)) in [(&dns, WITHOUT_DNS), (&balancers, WITHOUT_BALANCER)] {
@@ -78,12 +78,12 @@ async fn start_spare_pods(session: &mut Session, step: &Step, book: &mut Book) -
         });
         if let Some(why) = why {
             let why = why.trim().trim_end_matches('.');
-            book.note(format!("no spare pod runs for {add_on}: {why}. If K3s replaces it, {cost}"))?;
+            recorder.note(format!("no spare pod runs for {add_on}: {why}. If K3s replaces it, {cost}"))?;
         }
     }
-    if let Err(why) = exchange_dns(session, &owner, dns == [SpareState::Ready], book).await {
+    if let Err(why) = exchange_dns(session, &owner, dns == [SpareState::Ready], recorder).await {
         let says = format!("CoreDNS may lose a question when K3s ends its pod: {why}");
-        book.note(says)?;
+        recorder.note(says)?;
     }
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
     let says = format!("{dns} for DNS, {balancers} for load balancers");
@@ -96,11 +96,11 @@ async fn exchange_dns(
     session: &mut Session,
     owner: &SpareOwner,
     may_begin: bool,
-    book: &mut Book,
+    recorder: &mut Recorder,
 ) -> Result<(), String> {
     let Some(image) = session.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else { return Ok(()) };
     let api = session.cluster.api().await.map_err(|error| error.to_string())?;
-    book.set_activity("exchanging the pod of CoreDNS");
+    recorder.set_activity("exchanging the pod of CoreDNS");
     let begun = if may_begin { api.begin_dns_exchange(&image, owner).await } else { Ok(None) };
     let began = Instant::now();
     // A failed beginning may have come half way, and the ReplicaSet then makes the successor.

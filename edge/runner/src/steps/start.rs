@@ -3,7 +3,7 @@
 use belay_plan::Step;
 use belay_steps::{Start, StartProof};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::session::since_start::SinceStart;
@@ -11,8 +11,8 @@ use crate::steps::Take;
 use crate::steps::on_node::take_on_node;
 
 impl Take for Start {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<StartProof> {
-        let proof = take_on_node(session, step, book).await?;
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<StartProof> {
+        let proof = take_on_node(session, step, recorder).await?;
         session.cluster.since_start = SinceStart::default();
         // When a server starts, it renews certificates that expire soon. If the new ones cannot be read now, the gates meet
         // that error. The start of an agent renews none of the server's.

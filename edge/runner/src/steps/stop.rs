@@ -3,7 +3,7 @@
 use belay_plan::Step;
 use belay_steps::{Stop, StopProof};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
@@ -13,13 +13,13 @@ use crate::steps::on_node::take_on_node;
 use crate::steps::quorum::ensure_fresh_quorum;
 
 impl Take for Stop {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<StopProof> {
-        ensure_still_drained(session, step, book).await?;
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<StopProof> {
+        ensure_still_drained(session, step, recorder).await?;
         // A job may have begun again since `baseline`.
-        wait_for_helm(session, book).await?;
+        wait_for_helm(session, recorder).await?;
         if session.is_member() {
-            ensure_fresh_quorum(session, step, book).await?;
+            ensure_fresh_quorum(session, step, recorder).await?;
         }
-        take_on_node(session, step, book).await
+        take_on_node(session, step, recorder).await
     }
 }

@@ -7,7 +7,7 @@ use belay_engine::Fault;
 use belay_plan::{Step, StorageKind};
 use belay_steps::{Storage, Summary};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
@@ -19,8 +19,8 @@ const HINT: &str =
 
 /// A failure leaves K3s as it is.
 impl Take for Storage {
-    async fn take(session: &mut Session, step: &Step, book: &mut Book) -> Taken<Summary> {
-        let (wait, kinds) = (Wait::begin(step.deadline, POLL), &book.plan().host.storage);
+    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+        let (wait, kinds) = (Wait::begin(step.deadline, POLL), &recorder.plan().host.storage);
         loop {
             session.renew_lease().await?;
             let waits = match unwell(session, kinds).await {
@@ -32,11 +32,11 @@ impl Take for Storage {
                     error.to_string()
                 }
             };
-            wait.pause(book, &waits).await.map_err(|why| {
+            wait.pause(recorder, &waits).await.map_err(|why| {
                 Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node())).with_hint(HINT)
             })?;
         }
-        Ok(Summary { says: format!("as healthy as before: {}", book.plan().host.storage_names()) })
+        Ok(Summary { says: format!("as healthy as before: {}", recorder.plan().host.storage_names()) })
     }
 }
 

@@ -11,7 +11,7 @@ use belay_steps::{Baseline, BaselineProof, K3sLife, SoakProof};
 use belay_vitals::{Changes, Counted, errors_after_return, new_errors};
 use belay_wire::{Reply, Request};
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::disturbed::list_pods;
@@ -49,20 +49,20 @@ pub async fn count(session: &mut Session) -> Option<Counted> {
 
 /// Keeps what K3s has logged since the start of the new version, in the directory of the run, and returns the text. `begun` is
 /// the time of that start on the boot clock.
-pub async fn keep_log(session: &mut Session, begun: Option<Span>, book: &Book) -> Option<String> {
+pub async fn keep_log(session: &mut Session, begun: Option<Span>, recorder: &Recorder) -> Option<String> {
     let now = session.clock.since_boot().as_millis();
     let since = begun.map(|begun| Span::millis(now.saturating_sub(begun.as_millis())));
     let target = &session.helper.target;
     let (unit, data_dir) = (target.unit.clone(), target.data_dir.clone());
     let log = session.helper.link.recent_log(&unit, &data_dir, since.unwrap_or(USUAL_TIME)).await.ok()?;
-    book.keep_log(&log);
+    recorder.keep_log(&log);
     Some(log)
 }
 
 /// Notes which errors the new version has logged that the old one never did. They may explain why it is taken back.
-pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Taken<()> {
-    let Some(mut known) = book.proof::<Baseline>()?.and_then(|proof| proof.known_errors) else { return Ok(()) };
-    known.extend(errors_after_return(log, &book.plan().from, &book.plan().to));
+pub fn note_new_errors(node: &str, recorder: &mut Recorder, log: &str) -> Taken<()> {
+    let Some(mut known) = recorder.proof::<Baseline>()?.and_then(|proof| proof.known_errors) else { return Ok(()) };
+    known.extend(errors_after_return(log, &recorder.plan().from, &recorder.plan().to));
     let new = new_errors(log, &known, None);
     if new.is_empty() {
         return Ok(());
@@ -70,12 +70,12 @@ pub fn note_new_errors(node: &str, book: &mut Book, log: &str) -> Taken<()> {
     let named: Vec<String> = new.iter().take(NAMED).map(|error| format!("{} {} ×", error.kind, error.count)).collect();
     let says =
         format!("{node} logged errors that the old version never did: {}. See: belay logs --new", named.join(", "));
-    Ok(book.note(says)?)
+    Ok(recorder.note(says)?)
 }
 
 /// How long it took from the start until the gates had said yes. An error that ended in this time belongs to the start.
-fn length_of_start(node: &str, book: &Book) -> Option<Span> {
-    let begun = |step: &str| first_intent(book.records(), &format!("{node}.{step}")).map(|record| record.at);
+fn length_of_start(node: &str, recorder: &Recorder) -> Option<Span> {
+    let begun = |step: &str| first_intent(recorder.records(), &format!("{node}.{step}")).map(|record| record.at);
     Duration::try_from(begun("soak")?.duration_since(begun("start")?)).ok().map(Span::from)
 }
 
@@ -83,15 +83,15 @@ fn length_of_start(node: &str, book: &Book) -> Option<Span> {
 /// when the soak began.
 pub async fn add_changes(
     session: &mut Session,
-    book: &Book,
+    recorder: &Recorder,
     (begun, soaked): (Option<Counted>, Span),
     log: Option<&str>,
     proof: &mut SoakProof,
 ) -> Taken<()> {
     let now = count(session).await;
-    let BaselineProof { counted: before, known_errors, .. } = book.proof::<Baseline>()?.unwrap_or_default();
+    let BaselineProof { counted: before, known_errors, .. } = recorder.proof::<Baseline>()?.unwrap_or_default();
     if let Some((log, known)) = log.zip(known_errors) {
-        let new = new_errors(log, &known, length_of_start(session.node(), book));
+        let new = new_errors(log, &known, length_of_start(session.node(), recorder));
         let changes = match (before, begun, &now) {
             (Some(before), Some(begun), Some(now)) => {
                 let seconds = u64::try_from(session.clock.wall().as_second()).unwrap_or(0);

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use belay_facts::Span;
 
-use crate::records::book::Book;
+use crate::records::recorder::Recorder;
 
 pub(super) struct Wait {
     begun: Instant,
     within: Span,
     every: Duration,
-    halt: fn(&Book) -> Option<String>,
+    halt: fn(&Recorder) -> Option<String>,
 }
 
 #[derive(derive_more::Display)]
@@ -23,22 +23,22 @@ pub(super) enum GaveUp {
 impl Wait {
     /// A halt ends it only while the run can still turn back.
     pub fn begin(within: Span, every: Duration) -> Self {
-        Self { begun: Instant::now(), within, every, halt: Book::forward_halt_reason }
+        Self { begun: Instant::now(), within, every, halt: Recorder::forward_halt_reason }
     }
 
     /// For a wait in the step `reboot`, whose intent already counts as the point of no return.
     pub fn until_any_halt(self) -> Self {
-        Self { halt: Book::halt_reason, ..self }
+        Self { halt: Recorder::halt_reason, ..self }
     }
 
     /// Returns when it is time to look again.
-    pub async fn pause(&self, book: &Book, doing: &str) -> Result<(), GaveUp> {
-        if let Some(why) = (self.halt)(book) {
+    pub async fn pause(&self, recorder: &Recorder, doing: &str) -> Result<(), GaveUp> {
+        if let Some(why) = (self.halt)(recorder) {
             return Err(GaveUp::Halted(why));
         } else if self.begun.elapsed() >= self.within.duration() {
             return Err(GaveUp::Late(self.within));
         }
-        book.set_activity(doing);
+        recorder.set_activity(doing);
         tokio::time::sleep(self.every).await;
         Ok(())
     }

@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::Digest;
 use belay_journal::durable;
+use belay_system::digest_of;
 use belay_wire::BackupListing;
 use sha2::{Digest as _, Sha256};
 
 use super::keys::{Identities, encryptor};
-use crate::records::file_digest::digest_of;
 
 /// Hashes all that passes through it.
 struct Hashing<T>(T, Sha256);

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use belay_engine::{
-    Accord, Act, Answer, Circumstances, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState,
-    Record, RunState, WaysBack, must_finish, permit,
+    Act, Answer, Circumstances, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState, Record,
+    RestoreDecision, RunState, WaysBack, must_finish, permit,
 };
 use belay_facts::Span;
 use belay_plan::{NodePlan, Plan, Step, StepKind};
@@ -30,7 +30,7 @@ pub struct Coordinator {
     /// Empty while no process works on the run.
     parts: Vec<Part>,
     is_left: bool,
-    accord: Accord,
+    restore_decision: RestoreDecision,
     ways_back: WaysBack,
     pub is_halted: bool,
     pub trace: Vec<String>,
@@ -47,7 +47,7 @@ impl Coordinator {
             states: NodeStates::new(),
             parts: Vec::new(),
             is_left: false,
-            accord: Accord::Open,
+            restore_decision: RestoreDecision::Open,
             ways_back: WaysBack::default(),
             is_halted: false,
             trace: Vec::new(),
@@ -76,7 +76,8 @@ impl Coordinator {
     /// Like `Runner::resume`.
     pub fn resume(&mut self, back: bool) {
         let back = back && !self.plan.nodes.iter().any(|node| must_finish(&self.plan, &self.states, node.node()));
-        (self.parts, self.is_left, self.is_halted, self.accord) = (Vec::new(), false, false, Accord::Open);
+        (self.parts, self.is_left, self.is_halted, self.restore_decision) =
+            (Vec::new(), false, false, RestoreDecision::Open);
         self.ways_back = WaysBack::default();
         for node in &self.plan.clone().nodes {
             let is_over = self.states[node.node()].end().is_some_and(|end| end != EndState::NeedsHuman);
@@ -113,7 +114,7 @@ impl Coordinator {
             part.driver.next(node, state, now, std::mem::replace(&mut part.answer, Answer::Done))
         };
         let is_bound = must_finish(&self.plan, &self.states, node.node());
-        if node.is_restored_together() { self.accord.decide(is_bound, halt, next) } else { next(halt) }
+        if node.is_restored_together() { self.restore_decision.decide(is_bound, halt, next) } else { next(halt) }
     }
 
     /// Does one act for a node of the plan. While it has `patience`, it may wait for what is missing.

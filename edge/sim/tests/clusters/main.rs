@@ -120,15 +120,15 @@ fn each_deliberate_bug_in_the_rules_of_a_cluster_is_found() {
 
 #[test]
 fn the_first_server_that_decides_binds_the_others() {
-    use belay_engine::{Accord, Act, Command, TurnCause};
+    use belay_engine::{Act, Command, RestoreDecision, TurnCause};
     use belay_plan::{Reached, Step, StepKind};
     let step = Step { kind: StepKind::Restore, ..given::upgrade(3, false).nodes[0].steps().next().unwrap().clone() };
     let cause = TurnCause { step: None, asked: true, why: String::new(), fault: None };
     let halts_after = |first: Command, halt| {
-        let mut accord = Accord::Open;
-        accord.decide(false, None, |_| Act::Begin(first));
+        let mut restore_decision = RestoreDecision::Open;
+        restore_decision.decide(false, None, |_| Act::Begin(first));
         let next = |why: Option<&str>| why.map_or(Act::Wait, |_| Act::LeaveWithoutJournal);
-        !matches!(accord.decide(false, halt, next), Act::Wait)
+        !matches!(restore_decision.decide(false, halt, next), Act::Wait)
     };
     assert!(!halts_after(Command::Do { step, attempt: 1 }, Some("Ctrl-C")));
     assert!(halts_after(Command::Turn { reached: Reached::Stopped, cause }, None));

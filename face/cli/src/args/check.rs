@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 use belay_operations::check::Check;
-use belay_runner::vault::CHANNELS;
+use belay_releases::CHANNELS;
 use clap::ValueEnum;
 
 use super::shared::{AcceptArgs, NodesArgs, Objects, TargetArgs};

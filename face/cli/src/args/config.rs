@@ -1,6 +1,6 @@
 use std::path::PathBuf;
 
-use belay_runner::vault::CHANNELS;
+use belay_releases::CHANNELS;
 use clap::Subcommand;
 
 use super::shared::NodesArgs;

@@ -1,4 +1,4 @@
-use belay_runner::vault::Origin;
+use belay_releases::Origin;
 use clap::Subcommand;
 
 #[derive(Clone, Debug, clap::Args)]

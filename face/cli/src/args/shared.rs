@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use belay_facts::{Destination, Digest, Span};
 use belay_operations::request::{self, Checks, Copies, Nodes, Source, Vouchers, Witness};
 use belay_operations::{Error, Mode};
-use belay_runner::vault::{CHANNELS, GITHUB, Origin};
+use belay_releases::{CHANNELS, GITHUB, Origin};
 use clap::ValueEnum;
 
 #[derive(Clone, Debug, clap::Args)]

@@ -6,7 +6,7 @@ use belay_facts::{Span, WayClass};
 use belay_operations::request::{FOLLOW_UPS, SOAK, Upgrade};
 use belay_operations::{Error, Mode, Request};
 use belay_plan::AtOnce;
-use belay_runner::vault::Origin;
+use belay_releases::Origin;
 use clap::{Subcommand, ValueEnum};
 
 use super::shared::{

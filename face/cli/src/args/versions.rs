@@ -1,5 +1,5 @@
 use belay_facts::DatastoreKind;
-use belay_runner::vault::{CHANNELS, Origin};
+use belay_releases::{CHANNELS, Origin};
 use clap::ValueEnum;
 
 #[derive(Clone, Debug, clap::Args)]

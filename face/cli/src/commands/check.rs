@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use belay_checks::{BundleMark, Severity, reaches_limit, table};
+use belay_knowledge::Known;
 use belay_operations::check::{Checked, check_since};
 use belay_operations::{Context, Error, Exit, read_check_file};
 use belay_report::{CheckReport, Mark, check_junit, check_markdown, check_sarif};
-use belay_runner::knowledge::Known;
 use serde::Serialize;
 
 use crate::args::{CheckArgs, FailOn, Output};

@@ -1,9 +1,9 @@
 //! `belay knowledge`: installs, shows and removes signed bundles of newer risks.
 
 use belay_checks::{Age, Counts, Knowledge};
+use belay_knowledge::{Installed, KnowledgeStore, Known, SignedBundle, TrustedKey};
 use belay_operations::{Context, Error, Exit, today};
 use belay_report::{BundleReport, KnowledgeReport, Mark};
-use belay_runner::knowledge::{Installed, KnowledgeStore, Known, SignedBundle, TrustedKey};
 use jiff::civil::Date;
 
 use crate::args::{KnowledgeCommand, KnowledgeUpdateArgs, OutputFormat};
@@ -21,7 +21,7 @@ pub async fn knowledge(context: &Context, verb: &KnowledgeCommand) -> Result<Exi
 async fn update(context: &Context, args: &KnowledgeUpdateArgs) -> Result<Exit, Error> {
     let key = args.key.as_deref().map(TrustedKey::named).transpose()?;
     let signed = SignedBundle::fetch(&args.bundle).await?;
-    let store = KnowledgeStore::in_state_dir(&context.state)?;
+    let store = KnowledgeStore::in_state_dir(context.state.path())?;
     let build = Knowledge::embedded().map_err(Error::internal)?;
     let installed = store.install(&signed, key.as_ref(), args.allow_older, build, today())?;
     match output::format() {
@@ -40,8 +40,8 @@ async fn update(context: &Context, args: &KnowledgeUpdateArgs) -> Result<Exit, E
 fn show(context: &Context) -> Result<Exit, Error> {
     let today = today();
     let build = Knowledge::embedded().map_err(Error::internal)?;
-    let installed = KnowledgeStore::in_state_dir(&context.state)?.installed();
-    let Known { knowledge, notes } = Known::load(&context.state, build.clone(), today);
+    let installed = KnowledgeStore::in_state_dir(context.state.path())?.installed();
+    let Known { knowledge, notes } = Known::load(context.state.path(), build.clone(), today);
     // The notes name bundles that are outdated or damaged. The list has only those in use.
     let is_used = |installed: &Installed| knowledge.bundles.iter().any(|mark| mark.digest == installed.bundle.digest);
     let report = KnowledgeReport {
@@ -59,7 +59,7 @@ fn show(context: &Context) -> Result<Exit, Error> {
 }
 
 fn remove(context: &Context) -> Result<Exit, Error> {
-    let removed = KnowledgeStore::in_state_dir(&context.state)?.remove()?;
+    let removed = KnowledgeStore::in_state_dir(context.state.path())?.remove()?;
     match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({ "removed": removed }))?,
         OutputFormat::Text if removed => {

@@ -54,7 +54,8 @@ fn known_errors(run: &RunDir) -> Result<BTreeSet<String>, Error> {
     let (plan, mut known) = (run.shown_plan()?, BTreeSet::new());
     let logs = run.logs()?;
     for (node, records) in plan.nodes.iter().zip(run.records_by_node(&plan)?) {
-        let state = RunState::replay(node, &records).map_err(|source| RunError::Story { run: run.id(), source })?;
+        let state =
+            RunState::replay(node, &records).map_err(|source| RunError::IllegalRecord { run: run.id(), source })?;
         let baseline = state.proof::<Baseline>(node.node()).map_err(RunError::Proof)?;
         known.extend(baseline.and_then(|proof| proof.known_errors).unwrap_or_default());
         let own = logs.iter().filter(|(name, _)| *name == node.node());

@@ -1,9 +1,9 @@
 //! `belay notify`: sends a test message to everybody in `notify.yaml`, and prints each answer.
 
+use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_operations::{Context, Error, Exit, notify_file, recipients, usual_file};
 use belay_report::Mark;
 use belay_runner::leads_into_cluster;
-use belay_runner::messages::{Message, Mood, Topic, deliver_about};
 use serde_json::json;
 
 use crate::args::OutputFormat;
@@ -25,10 +25,10 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
         state: String::new(),
         text: format!("This is a test from {}. Belay will tell you here how its runs end.", host.trim()),
         next: Vec::new(),
-        mood: Mood::Good,
+        level: Level::Good,
     };
     // Somebody is here, so the alarms that stand have done their work.
-    let deliveries = deliver_about(&context.state, Topic::Run, &recipients, &message).await;
+    let deliveries = deliver_about(context.state.path(), Topic::Run, &recipients, &message).await;
     let hosts: Vec<String> = recipients.iter().filter_map(|recipient| recipient.host()).collect();
     let inside = leads_into_cluster(context.node(), &hosts).await;
     match output::format() {

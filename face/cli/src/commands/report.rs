@@ -69,10 +69,10 @@ fn fill_run_line(line: &mut RunLine, dir: &RunDir) -> Result<(), RunError> {
     let nodes = plan.nodes.iter().map(|plan| plan.node().to_owned()).collect();
     let first = plan.nodes.first();
     line.about = first.map(|plan| RunAbout { goal: plan.goal, from: plan.from.clone(), to: plan.to.clone(), nodes });
-    let story = dir.story()?;
-    line.started = story.records.first().map(|record| record.at);
-    line.why = story.later.map(|later| later.to_string());
-    let state = story.state.map_err(|source| RunError::Story { run: dir.id(), source })?;
+    let stored = dir.load()?;
+    line.started = stored.records.first().map(|record| record.at);
+    line.why = stored.later.map(|later| later.to_string());
+    let state = stored.state.map_err(|source| RunError::IllegalRecord { run: dir.id(), source })?;
     let end = if plan.is_single_server() { state.end().map(ClusterEnd::Whole) } else { dir.end()? };
     line.result = match end {
         Some(end) => match dir.rehearsal()? {

@@ -5,7 +5,6 @@
 use belay_checks::{Knowledge, ReleaseGraph, Standing, Survey};
 use belay_facts::K3sVersion;
 use belay_operations::{Context, Error, Exit, learn_rungs, may_exist, target_release, today, unknown_release};
-use belay_runner::vault;
 use serde::Serialize;
 
 use crate::args::{OutputFormat, VersionsArgs};
@@ -20,7 +19,7 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Er
         return print_ladder(&target_release(from, &args.channels, knowledge).await?, args, knowledge).await;
     }
     let mut notes = Vec::new();
-    let channels = match vault::channels(&args.channels).await {
+    let channels = match belay_releases::channels(&args.channels).await {
         Ok(channels) => channels,
         Err(error) => {
             notes.push(format!("could not read the channels: {error}"));
@@ -31,10 +30,10 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Er
     if let Some(mirror) = &args.mirror {
         let arch = architecture();
         for line in &mut survey.minors {
-            match vault::holds(mirror, &line.newest, arch).await {
+            match belay_releases::holds(mirror, &line.newest, arch).await {
                 Ok(has) => line.in_mirror = Some(has),
                 // The directory does not exist. Without this error, every release would look missing.
-                Err(error @ vault::VaultError::NoMirror { .. }) => return Err(error.into()),
+                Err(error @ belay_releases::ReleaseError::NoMirror { .. }) => return Err(error.into()),
                 Err(error) => {
                     // If the mirror does not answer once, do not wait for it again at every release.
                     notes.push(format!("could not ask the mirror which releases it has: {error}"));

@@ -4,8 +4,8 @@ use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
 use belay_facts::K3sVersion;
+use belay_releases::Download;
 use belay_report::size;
-use belay_runner::vault::Download;
 use indicatif::ProgressBar;
 
 use crate::output;

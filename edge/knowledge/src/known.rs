@@ -1,0 +1,54 @@
+use std::path::Path;
+
+use belay_checks::Knowledge;
+use jiff::civil::Date;
+
+use super::osv_files::OsvFiles;
+use super::store::clash_note;
+use super::{BundleError, KnowledgeStore};
+
+/// All knowledge on this machine: that of the build, with the installed bundles and the user's OSV files.
+#[derive(Debug)]
+pub struct Known {
+    pub knowledge: Knowledge,
+    /// Sentences for the user, for example that the knowledge is old or that an installed bundle cannot be used.
+    pub notes: Vec<String>,
+}
+
+impl Known {
+    /// Adds the installed bundles and the OSV files to the knowledge of the build. What cannot be used gets a note.
+    #[must_use]
+    pub fn load(state: &Path, build: Knowledge, today: Date) -> Self {
+        let mut known = match KnowledgeStore::in_state_dir(state) {
+            Ok(store) => Self::with_bundles(&store, build, today),
+            Err(error) => Self { notes: vec![unused_note(&error)], knowledge: build },
+        };
+        known.notes.extend(OsvFiles::add_to(&mut known.knowledge.advisories));
+        known
+    }
+
+    pub(crate) fn with_bundles(store: &KnowledgeStore, build: Knowledge, today: Date) -> Self {
+        let mut knowledge = build;
+        let mut notes = Vec::new();
+        for found in store.installed() {
+            match found {
+                Ok(installed) => {
+                    let (merged, clashes) = knowledge.with(&installed.bundle, installed.signer);
+                    knowledge = merged;
+                    notes.extend(clashes.iter().map(clash_note));
+                }
+                Err(error) => notes.push(unused_note(&error)),
+            }
+        }
+        let ages = knowledge.ages(today).into_iter();
+        notes.extend(
+            ages.map(|age| format!("{age}; to install a newer bundle: belay knowledge update --bundle FILE|URL")),
+        );
+        Self { knowledge, notes }
+    }
+}
+
+fn unused_note(error: &BundleError) -> String {
+    let hint = error.hint().map(|hint| format!(" ({hint})")).unwrap_or_default();
+    format!("an installed knowledge bundle is not used: {error}{hint}")
+}

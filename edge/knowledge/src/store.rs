@@ -1,0 +1,205 @@
+//! The installed knowledge bundles, as files in the state directory.
+//!
+//! [`KnowledgeStore`] decides whether a bundle may be installed over the present ones. `signed_bundle.rs` verifies
+//! signatures, and `core/checks` knows what a signer may change.
+
+use std::io::{ErrorKind, Read as _};
+use std::path::{Path, PathBuf};
+
+use belay_checks::{Clash, Knowledge, Signer};
+use belay_journal::durable;
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::{BundleError, Installed, SignedBundle, TrustedKey};
+
+/// The format of an installed bundle. It is the value of `belay`, its first field.
+const FORMAT: &str = "installed-knowledge/v1";
+
+/// In bytes. In a JSON string, a bundle has at most twice its size in practice.
+const MAX_FILE_SIZE: u64 = 16 * 1024 * 1024;
+
+/// The installed bundles: at most one of the project, and one of another key. Each is one file, so that a bundle and
+/// its signature are always replaced together.
+#[derive(Clone, Debug)]
+pub struct KnowledgeStore {
+    directory: PathBuf,
+    project: TrustedKey,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct InstalledFile {
+    belay: String,
+    from: String,
+    installed_on: Date,
+    /// The user's key that has signed the bundle; `None` if the project has.
+    key: Option<String>,
+    signature: String,
+    bundle: String,
+}
+
+/// The two bundles that a store can have.
+#[derive(Clone, Copy)]
+enum Place {
+    Project,
+    Other,
+}
+
+impl Place {
+    const fn file(self) -> &'static str {
+        match self {
+            Self::Project => "project.json",
+            Self::Other => "other.json",
+        }
+    }
+}
+
+impl KnowledgeStore {
+    /// The store in a state directory.
+    ///
+    /// # Errors
+    /// If the project's key in this build is broken, which a test rules out.
+    pub fn in_state_dir(state: &Path) -> Result<Self, BundleError> {
+        Ok(Self { directory: state.join("knowledge"), project: TrustedKey::project()? })
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn with_project(directory: PathBuf, project: TrustedKey) -> Self {
+        Self { directory, project }
+    }
+
+    /// Reads and verifies the installed bundles, that of the project first. One that cannot be used does not hide the
+    /// other.
+    #[must_use]
+    pub fn installed(&self) -> Vec<Result<Installed, BundleError>> {
+        [Place::Project, Place::Other].into_iter().filter_map(|place| self.read(place).transpose()).collect()
+    }
+
+    /// Installs a bundle. `key` is a key that the user trusts besides the project's.
+    ///
+    /// # Errors
+    /// If no trusted key has signed the bundle, it is broken, its date is in the future, it changes what its signer may
+    /// not change, or it is older than the installed one without `allow_older`. Nothing has changed then.
+    pub fn install(
+        &self,
+        signed: &SignedBundle,
+        key: Option<&TrustedKey>,
+        allow_older: bool,
+        build: Knowledge,
+        today: Date,
+    ) -> Result<Installed, BundleError> {
+        let (bundle, signer) = signed.open(&self.project, key)?;
+        let from = || signed.from.clone();
+        // Allow one day for time zones and inexact clocks.
+        if today.tomorrow().is_ok_and(|tomorrow| bundle.date > tomorrow) {
+            return Err(BundleError::Ahead { from: from(), date: bundle.date });
+        }
+        let place = if signer == Signer::Project { Place::Project } else { Place::Other };
+        // An installed bundle that cannot be used may be replaced.
+        let there = self.read(place).ok().flatten();
+        if let Some(there) = &there {
+            ensure_newer(&bundle, &signer, there, allow_older, &signed.from)?;
+        }
+        let project = if signer == Signer::Project { None } else { self.read(Place::Project).ok().flatten() };
+        let base =
+            project.map_or_else(|| build.clone(), |project| build.clone().with(&project.bundle, Signer::Project).0);
+        let (_, clashes) = base.with(&bundle, signer.clone());
+        if !clashes.is_empty() {
+            return Err(BundleError::Refused { from: from(), clashes });
+        }
+        let content = InstalledFile {
+            belay: FORMAT.to_owned(),
+            from: from(),
+            installed_on: today,
+            key: match &signer {
+                Signer::Project => None,
+                Signer::Other(word) => Some(word.clone()),
+            },
+            signature: signed.signature.clone(),
+            bundle: signed.text.clone(),
+        };
+        let path = self.directory.join(place.file());
+        let json = serde_json::to_vec_pretty(&content)
+            .map_err(|error| BundleError::Damaged { path: path.display().to_string(), why: error.to_string() })?;
+        durable::create_dir(&self.directory, 0o700).map_err(file_error("could not create", &self.directory))?;
+        durable::replace(&path, &json, 0o600).map_err(file_error("could not write", &path))?;
+        Ok(Installed { bundle, signer, from: from(), installed_on: today })
+    }
+
+    /// Removes all installed bundles, so that only the knowledge of the build remains. Returns whether there were any.
+    ///
+    /// # Errors
+    /// If one cannot be removed.
+    pub fn remove(&self) -> Result<bool, BundleError> {
+        let mut was_there = false;
+        for place in [Place::Project, Place::Other] {
+            let path = self.directory.join(place.file());
+            if path.symlink_metadata().is_ok() {
+                durable::remove(&path).map_err(file_error("could not remove", &path))?;
+                was_there = true;
+            }
+        }
+        Ok(was_there)
+    }
+
+    fn read(&self, place: Place) -> Result<Option<Installed>, BundleError> {
+        let path = self.directory.join(place.file());
+        let damaged = |why: String| BundleError::Damaged { path: path.display().to_string(), why };
+        let opened = match std::fs::File::open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(file_error("could not read", &path))?,
+        };
+        let mut text = String::new();
+        opened.take(MAX_FILE_SIZE).read_to_string(&mut text).map_err(|error| damaged(error.to_string()))?;
+        let content: InstalledFile = serde_json::from_str(&text).map_err(|error| damaged(error.to_string()))?;
+        if content.belay != FORMAT {
+            return Err(damaged(format!("it has the format {:?}, and this build reads `{FORMAT}`", content.belay)));
+        }
+        let key = content.key.as_deref().map(str::parse::<TrustedKey>).transpose()?;
+        let signed =
+            SignedBundle { text: content.bundle, signature: content.signature, from: path.display().to_string() };
+        let (bundle, signer) = signed.open(&self.project, key.as_ref())?;
+        Ok(Some(Installed { bundle, signer, from: content.from, installed_on: content.installed_on }))
+    }
+}
+
+fn ensure_newer(
+    bundle: &belay_checks::Bundle,
+    signer: &Signer,
+    there: &Installed,
+    allow_older: bool,
+    from: &str,
+) -> Result<(), BundleError> {
+    if let (Signer::Other(there), true) = (&there.signer, *signer != there.signer) {
+        return Err(BundleError::OtherKey { there: there.clone() });
+    }
+    let (new, old) = (bundle, &there.bundle);
+    if allow_older || new.digest == old.digest {
+        return Ok(());
+    }
+    if new.serial < old.serial || new.date < old.date {
+        let (there, there_date) = (old.serial, old.date);
+        return Err(BundleError::Older {
+            from: from.to_owned(),
+            serial: new.serial,
+            date: new.date,
+            there,
+            there_date,
+        });
+    }
+    if new.serial == old.serial {
+        return Err(BundleError::Twin { from: from.to_owned(), serial: new.serial });
+    }
+    Ok(())
+}
+
+fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> BundleError {
+    let path = path.display().to_string();
+    move |source| BundleError::File { what, path, source }
+}
+
+/// A note about one part of an installed bundle that this build does not use.
+pub(crate) fn clash_note(clash: &Clash) -> String {
+    format!("left out of the installed knowledge bundle: {clash}")
+}

@@ -1,0 +1,72 @@
+//! The alarms that stand. A service that watches for silence has one state for all of Belay, and any good ping ends its
+//! alarm. So Belay remembers what is still wrong: a nightly backup must not end the alarm of a blocked policy.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::message::{Level, Message};
+use crate::state_file;
+
+/// What a message is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Topic {
+    /// An upgrade, a rollback or a restore. Its good end shows that backup and way back work too, so it ends all alarms.
+    Run,
+    Backup,
+    /// A backup by hand does not show that the share of the policy is back.
+    RegularBackup,
+    Drill,
+    FollowUp,
+    Policy,
+}
+
+/// Notes the message, and returns what a service that watches for silence must hear of it.
+pub(crate) fn with_standing_alarms(state: &Path, topic: Topic, message: &Message) -> Message {
+    let path = state.join("alarms.json");
+    let before: BTreeMap<Topic, String> = state_file::read(&path);
+    let mut alarms = before.clone();
+    match (message.level, topic) {
+        (Level::Began, _) => {}
+        (Level::Bad, _) => drop(alarms.insert(topic, message.text.clone())),
+        (Level::Good, Topic::Run) => alarms.clear(),
+        (Level::Good | Level::Routine, _) => drop(alarms.remove(&topic)),
+    }
+    if alarms != before {
+        // If the disk takes no file, the message still goes out.
+        let _ = state_file::write(&path, &alarms);
+    }
+    if alarms.is_empty() || matches!(message.level, Level::Began | Level::Bad) {
+        return message.clone();
+    }
+    let text = alarms.values().fold(message.text.clone(), |text, alarm| format!("{text}\nStill wrong: {alarm}"));
+    Message { text, next: vec!["to end the alarm: belay notify".to_owned()], level: Level::Bad, ..message.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_alarm_stands_until_its_own_cause_is_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = dir.path();
+        let heard = |topic, level, text: &str| {
+            let (run, state_name, next) = (String::new(), String::new(), Vec::new());
+            let message = Message { event: "ended", run, state: state_name, text: text.to_owned(), next, level };
+            let heard = with_standing_alarms(state, topic, &message);
+            (heard.level, heard.text)
+        };
+        assert_eq!(heard(Topic::Policy, Level::Bad, "blocked").0, Level::Bad);
+        assert_eq!(
+            heard(Topic::Backup, Level::Routine, "saved"),
+            (Level::Bad, "saved\nStill wrong: blocked".to_owned())
+        );
+        assert_eq!(heard(Topic::Policy, Level::Routine, "waits").0, Level::Routine);
+        heard(Topic::Backup, Level::Bad, "no room");
+        assert_eq!(heard(Topic::Policy, Level::Good, "waits").0, Level::Bad);
+        assert_eq!(heard(Topic::Run, Level::Good, "upgraded"), (Level::Good, "upgraded".to_owned()));
+    }
+}

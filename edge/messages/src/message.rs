@@ -1,0 +1,49 @@
+use serde::Serialize;
+
+/// What Belay tells people. A webhook gets it as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Message {
+    /// `began`, `ended`, `left`, `alone`, `worse`, `as-before`, `drilled`, `policy`, `misconfigured` or `test`.
+    pub event: &'static str,
+    pub run: String,
+    /// How the run has ended, such as `committed`; empty while it has not.
+    pub state: String,
+    /// What happened, in one or two sentences.
+    pub text: String,
+    /// What to type next.
+    pub next: Vec<String>,
+    #[serde(skip)]
+    pub level: Level,
+}
+
+/// Who wants to hear of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    /// Something has begun. Only a service that watches for silence is told.
+    Began,
+    /// Nothing that anybody waits for. The same service is told that all is well.
+    Routine,
+    Good,
+    Bad,
+}
+
+impl Message {
+    /// A short title.
+    pub(crate) fn title(&self) -> String {
+        let what = match (self.event, self.state.as_str()) {
+            ("ended" | "policy", state) => state,
+            ("left", _) => "needs you",
+            ("alone", _) => "the node acted alone",
+            ("worse", _) => "worse since the upgrade",
+            ("drilled", "did-not-hold") => "the weekly drill did not hold",
+            (event, _) => event,
+        };
+        format!("Belay: {what}")
+    }
+
+    /// The whole message for people.
+    pub(crate) fn whole_text(&self) -> String {
+        self.next.iter().fold(self.text.clone(), |text, next| format!("{text}\nNext: {next}"))
+    }
+}

@@ -1,0 +1,44 @@
+//! Finds out which versions the target contains, and has `belay_checks` count the advisories of an upgrade.
+
+use belay_checks::{AdvisoryBalance, Contents, Edge, Knowledge, advisories_seen, advisory_balance};
+use belay_facts::{Facts, K3sVersion};
+use belay_plan::Goal;
+use belay_releases::{Release, cached_path, kept_contents};
+use belay_runner::RunDir;
+
+use crate::context::{Context, today};
+use crate::plan_inputs::judge::running_version;
+
+/// `None` if the facts have no K3s.
+pub fn count_advisories(facts: &Facts, to: Option<&K3sVersion>, knowledge: &Knowledge) -> Option<AdvisoryBalance> {
+    let edge = Edge { from: running_version(facts).ok()?, to: to.cloned() };
+    Some(advisory_balance(facts, &edge, knowledge, today()))
+}
+
+/// Counts again when an upgrade has ended. `None` for any other run, and if no API has told what runs.
+pub fn count_advisories_after(context: &Context, run: &RunDir, after: &Facts) -> Option<AdvisoryBalance> {
+    let plan = run.first_node_plan().ok().filter(|plan| plan.goal == Goal::Upgrade && after.cluster.is_some())?;
+    let (before, knowledge) = (run.facts("facts.json")?, &mut context.known().ok()?.knowledge.clone());
+    learn_cached_contents(context, &before, Some(&plan.to), knowledge);
+    let edge = Edge { from: running_version(&before).ok()?, to: Some(plan.to) };
+    Some(advisories_seen((&before, after), &edge, knowledge, today()))
+}
+
+/// Learns what the releases in the cache have told earlier plans: the target, and the one that runs. This downloads
+/// nothing.
+pub fn learn_cached_contents(context: &Context, facts: &Facts, to: Option<&K3sVersion>, knowledge: &mut Knowledge) {
+    for tag in facts.oldest_version().iter().chain(to) {
+        for binary in facts.nodes.iter().filter_map(|node| cached_path(&context.state.releases(), tag, &node.arch)) {
+            knowledge.learn_contents(tag, &kept_contents(&binary));
+        }
+    }
+}
+
+/// Learns what the downloaded target tells of itself. Unpacking it takes seconds, so it happens only if the tables
+/// cannot speak for it: they lack the release, or the user vouches for a build that may be their own.
+pub async fn learn_contents(target: &Release, is_vouched_for: bool, knowledge: &mut Knowledge) {
+    let must_unpack = is_vouched_for || !knowledge.releases.contents(&target.tag).is_complete();
+    let binary = if must_unpack { target.components().await } else { target.kept_components() };
+    let images = target.images.as_deref().unwrap_or_default();
+    knowledge.learn_contents(&target.tag, &Contents::of_release(binary.as_ref(), images));
+}

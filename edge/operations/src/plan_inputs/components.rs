@@ -1,0 +1,104 @@
+//! Finds out what the tables do not say about releases: from the channel server, the nodes, and the binaries.
+
+use std::path::Path;
+
+use belay_checks::{Components, Knowledge, ReleaseGraph, Standing};
+use belay_facts::{DatastoreKind, Facts, K3sVersion};
+use belay_plan::{Part, WayClass};
+use belay_releases::{Release, cached_path, components_of, kept_components, resolve_channel};
+
+use crate::context::Context;
+use crate::plan_inputs::advisories::{learn_cached_contents, learn_contents};
+use crate::plan_inputs::download::download_binary;
+use crate::request::Upgrade;
+
+/// Learns what an earlier plan has read in the binary of the target. This downloads nothing.
+pub fn learn_from_cache(context: &Context, facts: &Facts, to: &K3sVersion, knowledge: &mut Knowledge) {
+    let binaries = facts.nodes.iter().filter_map(|node| cached_path(&context.state.releases(), to, &node.arch));
+    for components in binaries.filter_map(|binary| kept_components(&binary)) {
+        knowledge.learn(to, components);
+    }
+}
+
+/// If the tables have no ladder to a target beyond them, learns the newest release of each minor on the way.
+pub async fn learn_rungs(from: &Standing, to: &K3sVersion, channels: &str, knowledge: &mut Knowledge) {
+    let releases = &knowledge.releases;
+    if !releases.may_be_newer(to) || ReleaseGraph::new(releases, from).route(to).is_ok() {
+        return;
+    }
+    for minor in from.tag.minor.saturating_add(1)..to.minor {
+        let Ok(tag) = resolve_channel(channels, &format!("v{}.{minor}", to.major)).await else { return };
+        knowledge.learn(&tag, Components::default());
+    }
+}
+
+/// Learns what the plan must know of both releases. Unpacking a binary takes seconds, so it happens only where the
+/// tables leave something open.
+pub async fn learn_from_binaries(
+    context: &Context,
+    request: &Upgrade,
+    facts: &Facts,
+    target: &Release,
+    knowledge: &mut Knowledge,
+) {
+    let needs_all = request.way_back == WayClass::Binary;
+    let has_etcd =
+        facts.nodes.iter().filter_map(|node| node.datastore.as_ref()).any(|it| it.kind == DatastoreKind::Etcd);
+    let lacks = |knowledge: &Knowledge, tag: &K3sVersion| {
+        let minors = knowledge.releases.look_up(tag).minors();
+        minors.iter().any(|(name, minor)| minor.is_none() && (needs_all || has_etcd && *name == "etcd"))
+    };
+    if (!knowledge.releases.exists(&target.tag) || lacks(knowledge, &target.tag))
+        && let Some(components) = target.components().await
+    {
+        log::info!("The binary of {} has {components}.\n", target.tag);
+        knowledge.learn(&target.tag, components);
+    }
+    learn_cached_contents(context, facts, None, knowledge);
+    learn_contents(
+        target,
+        !request.source.sha256.is_empty() || request.source.vouchers.release_key.is_some(),
+        knowledge,
+    )
+    .await;
+    let Some(from) = facts.oldest_version() else { return };
+    knowledge.learn(&from, Components::running(facts, &from));
+    if needs_all
+        && lacks(knowledge, &from)
+        && let Some(components) = read_running_binary(context, request, facts, &from).await
+    {
+        knowledge.learn(&from, components);
+    }
+}
+
+/// Only the binary tells its kine. If the node is another machine, the same file comes from the cache or the mirror.
+async fn read_running_binary(
+    context: &Context,
+    request: &Upgrade,
+    facts: &Facts,
+    tag: &K3sVersion,
+) -> Option<Components> {
+    let mut binaries = facts.nodes.iter().filter_map(|node| Some((&node.arch, node.binary.as_ref()?)));
+    let (arch, binary) = binaries.find(|(_, binary)| binary.version.as_ref() == Some(tag))?;
+    if let Some(components) = components_of(Path::new(&binary.resolved), binary.digest).await {
+        return Some(components);
+    }
+    match download_binary(context, tag, arch, &request.source.mirror, &[binary.digest]).await {
+        Ok(release) => release.components().await,
+        Err(error) => {
+            log::info!("Belay could not get the binary of {tag} to look into it: {}", error.message);
+            None
+        }
+    }
+}
+
+/// The minor versions of the components that write to disk, in the running release and in `to`. A lower bound does not
+/// count here.
+pub fn component_minors(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Vec<Part> {
+    let from = facts.oldest_version();
+    let minors = |tag: &K3sVersion| knowledge.releases.look_up(tag).minors();
+    let new = minors(to);
+    let old = from.map_or_else(|| new.clone().map(|(name, _)| (name, None)), |from| minors(&from));
+    let part = |((name, from), (_, to)): ((&str, _), (&str, _))| Part { name: name.to_owned(), from, to };
+    old.into_iter().zip(new).map(part).collect()
+}

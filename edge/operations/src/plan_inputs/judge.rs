@@ -1,0 +1,219 @@
+//! Judges the facts of a node against a target, and explains what stands in the way of an upgrade.
+//!
+//! `check`, `plan` and `apply` share this. The rules themselves are in `belay_checks`.
+
+use belay_checks::{Edge, Finding, Knowledge, Policy, ReleaseGraph, Standing, check};
+use belay_facts::{DatastoreKind, Facts, ForeignK3s, K3sVersion, NodeFacts, Unread};
+use belay_plan::Refusal;
+use belay_report::count;
+use belay_runner::Holding;
+
+use crate::error::{Detail, Error};
+use crate::plan_inputs::target::may_exist;
+
+/// The version of K3s that an upgrade begins with, according to the facts. The error says why there is none.
+pub fn running_version(facts: &Facts) -> Result<K3sVersion, Error> {
+    facts.oldest_version().or_else(|| facts.cluster.as_ref().and_then(|cluster| cluster.version.clone())).ok_or_else(
+        || {
+            if let Some(error) = facts.nodes.iter().find_map(unsupported_service) {
+                return error;
+            }
+            let is_binary = |unread: &&Unread| unread.fact == "node.binary";
+            if let Some(binary) = facts.unread.iter().find(is_binary) {
+                let why = format!("could not find out which version of K3s runs here: {}", binary.why);
+                return Error::refused(why).with_hint("type the same command as root, with sudo in front");
+            }
+            Error::refused(
+                "no K3s was found on this machine: no service of systemd runs it",
+            )
+            .with_hint(
+                "run belay on the K3s server, or name it: --node root@SERVER. To judge saved facts: belay check --facts FILE",
+            )
+        },
+    )
+}
+
+/// The error for a K3s that no systemd service runs: why Belay cannot upgrade it, and what to do instead.
+fn unsupported_service(node: &NodeFacts) -> Option<Error> {
+    let kind = node.around.as_ref().and_then(|around| around.foreign_k3s);
+    let has_k3s = kind.is_some() || node.around.as_ref().is_some_and(|around| around.node_password == Some(true));
+    let (why, next) = match kind {
+        Some(ForeignK3s::Other) | None if has_k3s && !node.init.is_empty() && node.init != "systemd" => (
+            format!("process 1 of this node is {}, and Belay stops and starts K3s through systemd", node.init),
+            "upgrade it by hand: stop K3s, copy `server/` in its data directory to another place, and run K3s' install script \
+             again with the arguments of the first installation",
+        ),
+        Some(ForeignK3s::User) => (
+            "K3s runs here for a user, without root, and Belay only upgrades services of the system".to_owned(),
+            "upgrade it by hand as that user: type `systemctl --user stop k3s-rootless`, copy ~/.rancher/k3s/server to \
+             another place, replace the binary, and start K3s again",
+        ),
+        Some(ForeignK3s::Container) => (
+            "K3s runs here in a container, and only a new image can upgrade it".to_owned(),
+            "stop the container, copy its volumes to another place, and start the image of the new version with the \
+             same volumes and arguments",
+        ),
+        Some(ForeignK3s::Other) => (
+            "K3s runs here, but not as a systemd service".to_owned(),
+            "set up the service by running K3s' install script with the same arguments, then type: belay check",
+        ),
+        None => return None,
+    };
+    Some(Error::refused(why).with_hint(next))
+}
+
+/// The hint to use root, if facts are missing because Belay runs without it (ADR 0020). It comes before other hints,
+/// which may be unnecessary once root can read the facts.
+pub fn root_hint(facts: &Facts) -> Option<String> {
+    let lacks_root = facts.asked_node().is_some_and(|node| node.helper.uid != 0) && !facts.unread.is_empty();
+    let unread = count(facts.unread.len(), "fact", "facts");
+    lacks_root.then(|| format!("type the same command as root, with sudo in front: {unread} could not be read"))
+}
+
+/// Applies all rules to the facts and the target.
+pub fn judge(
+    facts: &Facts,
+    to: Option<K3sVersion>,
+    policy: &Policy,
+    knowledge: &Knowledge,
+) -> Result<Vec<Finding>, Error> {
+    let from = match &to {
+        // Manifests have no version to upgrade from. The rules for them only ask what the target serves.
+        Some(to) if facts.has_only_manifests() => to.clone(),
+        None if facts.has_only_manifests() => {
+            let why = "this machine has no K3s, so Belay needs a target to check the manifests for";
+            return Err(Error::usage(why).with_hint("name it: belay check --manifests DIR --to TAG"));
+        }
+        _ => running_version(facts)?,
+    };
+    Ok(check(facts, &Edge { from, to }, knowledge, policy))
+}
+
+/// The refusal of a run that findings block.
+pub fn blocked_error(findings: Vec<Finding>, notes: Vec<String>, facts: &Facts, knowledge: &Knowledge) -> Error {
+    let blocking: Vec<Finding> =
+        findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(it))).cloned().collect();
+    let (hint, can_accept) = hint_for_blocked(&blocking, knowledge);
+    let refused = Error::refused(Refusal::Blocked(blocking)).with_hints(root_hint(facts)).with_hint(hint);
+    refused.with_detail(Detail::Blocked { findings, notes, can_accept })
+}
+
+/// What to do about blocking findings, and whether the user can accept any of them.
+fn hint_for_blocked(blocking: &[Finding], knowledge: &Knowledge) -> (&'static str, bool) {
+    if belay_checks::only_lack_facts(blocking) {
+        return ("make the missing facts readable, and try again", false);
+    }
+    let acceptable = blocking.iter().filter(|it| knowledge.rule(&it.rule).is_some_and(|rule| rule.acceptable)).count();
+    let hint = match acceptable {
+        0 => "fix the findings; none of them can be accepted, and `belay explain RULE` says why",
+        n if n < blocking.len() => {
+            "fix the findings; `belay explain RULE` says which of them can be accepted by name: --accept 'RULE=REASON@DATE'"
+        }
+        _ => "fix the findings, or accept a risk by name: --accept 'RULE=REASON@DATE'",
+    };
+    (hint, acceptable > 0)
+}
+
+/// The rule that finds an earlier run that has not ended.
+const RUN_UNFINISHED: &str = "belay-run-unfinished";
+
+/// Adds to the finding about an unfinished run which process works on it, and what to type. The facts have only the
+/// run's name: saved facts may be judged later, when the process no longer runs.
+pub fn describe_open_run(findings: &mut [Finding], holding: Option<&Holding>) {
+    let Some(holding) = holding else { return };
+    for finding in findings.iter_mut().filter(|finding| finding.rule == RUN_UNFINISHED) {
+        finding.evidence = vec![holding.to_string()];
+        finding.fix = holding.hint();
+    }
+}
+
+/// What to type if `to` needs more than one upgrade, or if no safe way leads there: the first upgrade, and how to list
+/// all. `None` if one upgrade can reach `to`.
+pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Option<Vec<String>> {
+    let standing = Standing::from_facts(facts)?;
+    let graph = ReleaseGraph::new(&knowledge.releases, &standing);
+    let (route, intro) = match graph.route(to) {
+        Ok(route) if route.rungs.len() > 1 => (route, "the safe way to"),
+        Ok(_) => return None,
+        Err(no) => (no.nearest.filter(|route| !route.rungs.is_empty())?, "the nearest release with a safe way is"),
+    };
+    let rungs: Vec<String> = route.rungs.iter().map(|rung| rung.tag.to_string()).collect();
+    let first = rungs.first()?;
+    let kind = standing.datastore.map(|kind| match kind {
+        DatastoreKind::Sqlite => " --datastore sqlite",
+        DatastoreKind::Etcd => " --datastore etcd",
+        _ => " --datastore external",
+    });
+    let mut hints =
+        vec![format!("{intro} {}: first belay upgrade --to {first} (all upgrades: {})", route.to, rungs.join(", "))];
+    if may_exist(&standing.tag, knowledge) {
+        let kind = kind.unwrap_or_default();
+        hints.push(format!("read why: belay versions --from {} --to {}{kind}", standing.tag, route.to));
+    }
+    Some(hints)
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_facts::Life;
+
+    use super::*;
+    use crate::context::today;
+
+    #[test]
+    fn for_an_active_run_the_finding_says_watch_and_not_resume() {
+        let base = include_str!("../../../../core/checks/fixtures/base.json");
+        let mut facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
+        facts["nodes"][0]["helper"]["open_run"] = serde_json::json!("r1");
+        let facts = Facts::from_json(&facts.to_string()).unwrap();
+        let policy = Policy { accepted: Vec::new(), today: today() };
+        let finding_for = |life| {
+            let mut found = judge(&facts, None, &policy, &Knowledge::embedded().unwrap()).unwrap();
+            let by = Some(belay_journal::this_process());
+            let holding = Holding { run: "r1".to_owned(), by, life, last: "n1.keep begun".to_owned(), later: None };
+            describe_open_run(&mut found, Some(&holding));
+            found.into_iter().find(|finding| finding.rule == RUN_UNFINISHED).unwrap()
+        };
+        let lives = finding_for(Life::Lives);
+        assert!(lives.fix.contains("belay watch r1") && !lives.fix.contains("resume"), "{}", lives.fix);
+        assert!(lives.evidence.join(" ").contains("n1.keep begun"), "{:?}", lives.evidence);
+        assert!(finding_for(Life::Gone).fix.contains("belay resume r1"));
+    }
+
+    #[test]
+    fn only_facts_that_need_root_lead_to_the_hint_about_root() {
+        let base = include_str!("../../../../core/checks/fixtures/base.json");
+        let facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
+        let mut facts = Facts::from_json(&facts.to_string()).unwrap();
+        assert_eq!(root_hint(&facts), None);
+        facts.unread.push(Unread::new("cluster.nodes", "the right `list nodes -A` is missing", None));
+        assert_eq!(root_hint(&facts), None, "root would not help");
+        facts.nodes[0].helper.uid = 1000;
+        assert!(root_hint(&facts).unwrap().contains("with sudo in front: 1 fact "));
+    }
+
+    #[test]
+    fn the_hint_offers_to_accept_only_acceptable_findings() {
+        let knowledge = Knowledge::embedded().unwrap();
+        let base = include_str!("../../../../core/checks/fixtures/base.json");
+        let hint = |change: &dyn Fn(&mut serde_json::Value)| {
+            let mut facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
+            change(&mut facts["nodes"][0]);
+            let facts = Facts::from_json(&facts.to_string()).unwrap();
+            let edge = belay_checks::Edge { from: running_version(&facts).unwrap(), to: "v1.36.3+k3s1".parse().ok() };
+            let policy = Policy { accepted: Vec::new(), today: today() };
+            let mut found = check(&facts, &edge, &knowledge, &policy);
+            found.retain(|finding| belay_checks::blocks(std::slice::from_ref(finding)));
+            hint_for_blocked(&found, &knowledge).0
+        };
+        let openrc = |node: &mut serde_json::Value| node["init"] = "openrc-init".into();
+        let old_host = |node: &mut serde_json::Value| node["cgroup"] = "v1".into();
+        assert!(hint(&openrc).contains("none of them can be accepted"), "{}", hint(&openrc));
+        assert!(hint(&old_host).contains("or accept a risk"), "{}", hint(&old_host));
+        let both = |node: &mut serde_json::Value| {
+            openrc(node);
+            old_host(node);
+        };
+        assert!(hint(&both).contains("which of them"), "{}", hint(&both));
+    }
+}

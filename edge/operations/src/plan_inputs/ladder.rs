@@ -1,0 +1,52 @@
+//! Finds the upgrades that lead to a release which one upgrade cannot reach, such as one over two minor versions.
+
+use belay_checks::{ReleaseGraph, Standing};
+use belay_facts::{Facts, K3sVersion};
+use belay_plan::ensure_room_for_backups;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::plan_inputs::accepted::accepted_risks;
+use crate::plan_inputs::components::{learn_from_cache, learn_rungs};
+use crate::plan_inputs::judge::judge;
+use crate::request::Upgrade;
+
+/// The release of the first upgrade on the way to `to`, and those of the later ones. A direct upgrade has no later ones.
+pub async fn rungs(
+    context: &Context,
+    request: &Upgrade,
+    facts: &Facts,
+    to: K3sVersion,
+) -> Result<(K3sVersion, Vec<K3sVersion>), Error> {
+    let Some(standing) = Standing::from_facts(facts) else { return Ok((to, Vec::new())) };
+    let knowledge = &mut context.known()?.knowledge.clone();
+    learn_from_cache(context, facts, &to, knowledge);
+    learn_rungs(&standing, &to, &request.source.channels, knowledge).await;
+    let route = ReleaseGraph::new(&knowledge.releases, &standing).route(&to).map(|route| route.rungs);
+    let rungs: Vec<K3sVersion> = route.into_iter().flatten().map(|rung| rung.tag).collect();
+    let [first, later @ ..] = rungs.as_slice() else { return Ok((to, Vec::new())) };
+    // The user may have accepted the risk of a direct upgrade.
+    let policy = accepted_risks(&request.accept, knowledge)?;
+    let is_direct = later.is_empty() || !belay_checks::blocks(&judge(facts, Some(to.clone()), &policy, knowledge)?);
+    Ok(if is_direct { (to, Vec::new()) } else { (first.clone(), later.to_vec()) })
+}
+
+/// Refuses what does not go with several upgrades in a row.
+pub fn ensure_can_climb(
+    request: &Upgrade,
+    facts: &Facts,
+    first: &K3sVersion,
+    later: &[K3sVersion],
+) -> Result<(), Error> {
+    let (Some(to), Some(node), count) = (later.last(), facts.asked_node(), later.len() + 1) else { return Ok(()) };
+    if request.plan_file.is_some() {
+        return Err(Error::usage(format!("{to} needs {count} upgrades, and a plan file has one"))
+            .with_hint(format!("write the plan of the first one: belay plan --to {first} -o plan.yaml")));
+    }
+    if !request.source.sha256.is_empty() {
+        return Err(Error::usage(format!("{to} needs {count} upgrades, and --sha256 is for one release"))
+            .with_hint(format!("go one step, with the checksum of that release: belay upgrade --to {first}")));
+    }
+    let cure = format!("free space there, for example with belay prune, or go one step: belay upgrade --to {first}");
+    ensure_room_for_backups(node, count).map_err(|room| Error::refused(room).with_hint(cure))
+}

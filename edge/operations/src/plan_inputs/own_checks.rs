@@ -1,0 +1,179 @@
+//! The checks that users write for their own applications: reads their file, and asks them before an upgrade.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use belay_plan::{OwnCheck, Question, read_own_checks};
+use belay_runner::ask_own_checks;
+use belay_written::LineError;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::given_file::{ensure_only_owner_writes, read_given};
+use crate::logins::link::open_link;
+use crate::request::Checks;
+
+/// The file that Belay reads without being asked to.
+const USUAL_FILE: &str = "/etc/belay/checks.yaml";
+
+/// The checks of a plan, and the names of those that the user left out.
+pub type OwnChecks = (Vec<OwnCheck>, Vec<String>);
+
+/// Reads the checks that the user wants, and the files that they name.
+///
+/// # Errors
+/// If the file is wrong, with the line to change, or if there is no check with a name from `--skip-check`.
+pub fn read_wanted_checks(wanted: &Checks) -> Result<OwnChecks, Error> {
+    let usual = Path::new(USUAL_FILE);
+    let checks = match &wanted.file {
+        Some(file) => read_check_file(file)?,
+        None if usual.exists() => read_check_file(usual)?,
+        None => Vec::new(),
+    };
+    if let Some(unknown) = wanted.skip.iter().find(|name| checks.iter().all(|check| check.name != **name)) {
+        let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();
+        let there =
+            if names.is_empty() { "there are none".to_owned() } else { format!("there are: {}", names.join(", ")) };
+        return Err(Error::usage(format!("no check is called `{unknown}`; {there}")));
+    }
+    let (skipped, asked) = checks.into_iter().partition::<Vec<_>, _>(|check| wanted.skip.contains(&check.name));
+    Ok((asked, skipped.into_iter().map(|check| check.name).collect()))
+}
+
+/// Reads a file of checks.
+pub fn read_check_file(file: &Path) -> Result<Vec<OwnCheck>, Error> {
+    let text = read_given(
+        file,
+        "the checks",
+        "`belay help check` says what such a file is for; docs/manual/applications.md has an example",
+    )
+    .map_err(|error| Error { kind: crate::error::Kind::Usage, ..error })?;
+    let place = |error: LineError| Error::usage(format!("{}: {error}", file.display()));
+    let written = read_own_checks(&text).map_err(place)?;
+    if written.iter().any(|written| matches!(written.check.ask, Question::Command(_))) {
+        ensure_only_owner_writes(file, "its commands, which Belay would run as you")?;
+    }
+    let folder = file.parent().unwrap_or(Path::new("."));
+    written
+        .into_iter()
+        .map(|written| {
+            let ask = resolve(written.check.ask, folder).map_err(|why| place(LineError { line: written.line, why }))?;
+            Ok(OwnCheck { ask, ..written.check })
+        })
+        .collect()
+}
+
+/// Finds the program of a command, and reads the manifest of a job, so that the plan has both whole.
+fn resolve(ask: Question, folder: &Path) -> Result<Question, String> {
+    match ask {
+        Question::Command(mut words) => {
+            let Some(program) = words.first_mut() else { return Ok(Question::Command(words)) };
+            let found = find_program(program, folder).ok_or_else(|| format!("there is no program `{program}`"))?;
+            *program = found.display().to_string();
+            Ok(Question::Command(words))
+        }
+        Question::Job(file) => {
+            let path = folder.join(&file);
+            let manifest = read_given(&path, "the manifest", "").map_err(|error| error.message)?;
+            belay_runner::ensure_job("check", &manifest).map_err(|why| format!("{}: {why}", path.display()))?;
+            Ok(Question::Job(manifest))
+        }
+        ask => Ok(ask),
+    }
+}
+
+/// The whole path of a program. One with a `/` is looked for beside the file, any other in `PATH`.
+fn find_program(program: &str, folder: &Path) -> Option<PathBuf> {
+    let is_program = |path: &PathBuf| {
+        std::fs::metadata(path).is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
+    };
+    if program.contains('/') {
+        return std::path::absolute(folder.join(program)).ok().filter(is_program);
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).map(|folder| folder.join(program)).find(is_program)
+}
+
+/// Asks the checks before a plan is made. A check that says no already would take every new version back.
+///
+/// # Errors
+/// If one says no until its time is up, or if the API that it needs cannot be reached.
+pub async fn ensure_checks_say_yes(context: &Context, checks: &[OwnCheck]) -> Result<(), Error> {
+    let needs_api = |check: &OwnCheck| matches!(check.ask, Question::Job(_) | Question::Object { .. });
+    let mut checks = checks.to_vec();
+    if checks.iter().any(needs_api) && open_link(context.node()).await?.only_plans() {
+        log::info!("Your key may not use the API, so the run is the first to ask your checks of objects and jobs.");
+        checks.retain(|check| !needs_api(check));
+    }
+    if checks.is_empty() {
+        return Ok(());
+    }
+    log::info!("Asking your own checks: {}\n", belay_report::count(checks.len(), "check", "checks"));
+    let answers = ask_own_checks(context.node(), &checks).await?;
+    let failing: Vec<(&OwnCheck, &String)> =
+        checks.iter().zip(&answers).filter_map(|(check, answer)| Some((check, answer.as_ref().err()?))).collect();
+    let Some((first, _)) = failing.first() else { return Ok(()) };
+    let list: Vec<String> = failing.iter().map(|(check, why)| format!("{}: {why}", check.name)).collect();
+    Err(Error::refused(format!("your own checks fail already, before the run: {}", list.join("; ")))
+        .with_hint(format!("mend the application, or leave the check out: --skip-check '{}'", first.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(text: &str) -> (tempfile::TempDir, PathBuf) {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("checks.yaml");
+        std::fs::write(&file, text).unwrap();
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).unwrap();
+        (dir, file)
+    }
+
+    #[test]
+    fn the_plan_gets_whole_paths_and_manifests() {
+        let text = "checks:\n- {name: a, command: [sh, -c, 'true']}\n- {name: b, command: ./smoke}\n- {name: c, job: order.yaml}\n";
+        let (dir, file) = file(text);
+        let smoke = dir.path().join("smoke");
+        std::fs::write(&smoke, "").unwrap();
+        let error = read_check_file(&file).unwrap_err();
+        assert!(error.message.ends_with("checks.yaml: line 3: there is no program `./smoke`"), "{}", error.message);
+        assert_eq!(error.exit().code(), 2);
+        std::fs::set_permissions(&smoke, std::fs::Permissions::from_mode(0o755)).unwrap();
+        let missing = read_check_file(&file).unwrap_err();
+        assert!(missing.message.contains("line 4") && missing.message.contains("order.yaml"), "{}", missing.message);
+        let job = "apiVersion: batch/v1\nkind: Job\nspec: {template: {spec: {containers: [{name: a, image: a}]}}}\n";
+        std::fs::write(dir.path().join("order.yaml"), job).unwrap();
+        let checks = read_check_file(&file).unwrap();
+        let program = |check: &OwnCheck| match &check.ask {
+            Question::Command(words) => PathBuf::from(&words[0]),
+            other => panic!("{other:?}"),
+        };
+        assert!(program(&checks[0]).is_absolute() && program(&checks[0]).ends_with("sh"));
+        assert_eq!(program(&checks[1]).file_name(), smoke.file_name());
+        assert_eq!(checks[2].ask, Question::Job(job.to_owned()));
+    }
+
+    #[test]
+    fn a_file_whose_commands_others_can_change_is_refused() {
+        let (_dir, path) = file("checks: [{name: a, command: [sh]}]");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o664)).unwrap();
+        let error = read_check_file(&path).unwrap_err();
+        assert_eq!(
+            (error.exit().code(), error.hints.as_slice()),
+            (2, [format!("chmod go-w {}", path.display())].as_slice())
+        );
+        std::fs::write(&path, "checks: [{name: a, http: {url: 'http://a'}}]").unwrap();
+        assert!(read_check_file(&path).is_ok(), "it has no commands");
+    }
+
+    #[test]
+    fn a_check_is_left_out_by_its_name() {
+        let (_dir, path) = file("checks: [{name: a, command: [sh]}, {name: b, command: [sh]}]");
+        let args = |skip: &str| Checks { file: Some(path.clone()), skip: vec![skip.to_owned()] };
+        let (asked, skipped) = read_wanted_checks(&args("a")).unwrap();
+        assert_eq!((asked.len(), asked[0].name.as_str(), skipped), (1, "b", vec!["a".to_owned()]));
+        let error = read_wanted_checks(&args("c")).unwrap_err();
+        assert_eq!((error.exit().code(), error.message.as_str()), (2, "no check is called `c`; there are: a, b"));
+    }
+}

@@ -1,0 +1,54 @@
+//! Who vouches for a release: when it is downloaded, and again for whoever approves or applies a plan of somebody else.
+
+use std::collections::BTreeMap;
+
+use belay_facts::Digest;
+use belay_knowledge::TrustedKey;
+use belay_plan::{Artifact, Plan};
+use belay_releases::{Origin, Trust, Witnessed, ask_witness};
+
+use crate::error::Error;
+use crate::given_file::{ensure_only_owner_writes, read_given};
+use crate::request::Vouchers;
+
+pub fn read_trust(vouchers: &Vouchers, pins: &[Digest]) -> Result<Trust, Error> {
+    let key = vouchers.release_key.as_deref().map(read_release_key).transpose()?;
+    Ok(Trust { pins: pins.to_vec(), key, witness: vouchers.witness.0.clone() })
+}
+
+fn read_release_key(named: &str) -> Result<String, Error> {
+    const FORM: &str = "name the public key of minisign, or its file: --release-key minisign.pub";
+    let key_in = |text: &str| {
+        text.lines().find_map(|line| line.trim().parse::<TrustedKey>().ok()).map(|key| key.as_text().to_owned())
+    };
+    if let Some(key) = key_in(named) {
+        return Ok(key);
+    }
+    ensure_only_owner_writes(named.as_ref(), "which programs run as root")?;
+    let text = read_given(named.as_ref(), "the release key", FORM)?;
+    key_in(&text).ok_or_else(|| Error::usage(format!("{named} has no public key of minisign")).with_hint(FORM))
+}
+
+/// Asks the witness about each binary of a plan. A plan only says what its maker has seen, and anybody can make one.
+pub async fn ask_witness_again<'a>(plan: &'a Plan, witness: &Origin) -> Vec<(&'a Artifact, Result<Witnessed, Error>)> {
+    let archive_of = |node: &'a belay_plan::NodePlan| {
+        node.add_ons.as_ref().and_then(|it| it.archive.as_ref()).map(|it| (it.name.as_str(), it.sha256))
+    };
+    let of_nodes = plan
+        .nodes
+        .iter()
+        .flat_map(|node| node.artifacts.iter().map(move |artifact| (artifact, &node.to, archive_of(node))));
+    let distinct: BTreeMap<_, _> = of_nodes.map(|(it, to, archive)| ((&it.arch, it.sha256, to, archive), it)).collect();
+    let mut answers = Vec::new();
+    for ((arch, digest, to, archive), artifact) in distinct {
+        let binary = belay_releases::file_name(arch).map(|name| (name, digest));
+        let files: Vec<(&str, Digest)> = binary.into_iter().chain(archive).collect();
+        answers.push((artifact, ask_witness(witness, to, arch, &files).await.map_err(contradicted)));
+    }
+    answers
+}
+
+fn contradicted(error: belay_releases::ReleaseError) -> Error {
+    Error::refused(error)
+        .with_hint("ask who has made the plan. If you know that it has your own build of K3s: --witness none")
+}

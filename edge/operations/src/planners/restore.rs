@@ -1,0 +1,182 @@
+//! Plans a restore, and has what a rollback shares with it. Belay replaces the present only after the user has confirmed the
+//! loss of later writes.
+
+use std::path::Path;
+
+use belay_facts::{CopyKind, Destination};
+use belay_node::{Link, Restorable};
+use belay_plan::{EarlierState, GoingBack, Refusal};
+use belay_report::{restore_effects, size};
+
+use super::several_servers::plan_servers;
+use crate::context::{Context, today};
+use crate::error::{Detail, Error, LostWrites};
+use crate::logins::link::open_link;
+use crate::plan_inputs::backup_place::backup_directory;
+use crate::prepared::Prepared;
+use crate::readers::facts::gather_facts;
+use crate::readers::stored_copy::find_copy;
+use crate::request::{Copies, GoBack, Mode};
+
+/// The run whose backup to restore. A backup in `from` goes to the node first, because only a node can read and prove it.
+pub async fn find_backup(context: &Context, run: Option<&str>, from: Option<&Copies>) -> Result<String, Error> {
+    let Some(copies) = from else {
+        return run.map(str::to_owned).ok_or_else(|| Error::usage("name the run of a backup"));
+    };
+    let copy = find_copy(context, copies, run)?;
+    log::info!("Copying the backup of run {} to the node, from {}", copy.run, copy.path.display());
+    let mut last = 0;
+    let show_progress = |done: u64, total: u64| {
+        let percent = done.saturating_mul(100) / total.max(1);
+        if percent >= last + 20 || done == total {
+            last = percent;
+            log::info!("  {} of {}", size(done), size(total));
+        }
+    };
+    copy.send(&mut open_link(context.node()).await?, show_progress)
+        .await
+        .map_err(|error| Error::from(error).with_file(&copy.path))?;
+    Ok(copy.run)
+}
+
+pub async fn prepare(
+    context: &Context,
+    run: &str,
+    backup_to: Option<&Path>,
+    asked: &GoBack,
+    mode: Mode,
+) -> Result<Prepared, Error> {
+    let mut back = read_cluster(context.node(), asked, backup_directory(backup_to)?).await?;
+    if let Some(node) = back.facts.asked_node().filter(|node| node.has_only_control_plane()) {
+        return Err(Refusal::no_data(&back.facts, node).into());
+    }
+    let mut link = open_link(context.node()).await?;
+    let earlier = read_earlier(context, &mut link, CopyKind::Backup, run).await?;
+    back.ensure_database_takes(&earlier)?;
+    let plan = if back.has_several_servers(&earlier) {
+        plan_servers(&mut back, &earlier, &asked.nodes, context.node()).await?
+    } else {
+        back.plan_server(&earlier)?
+    };
+    ensure_loss_is_confirmed(&mut link, &back, &earlier.copy, earlier.copy.taken_at(), (asked, mode)).await?;
+    Ok(Prepared::new(plan, back.facts))
+}
+
+pub async fn read_cluster(
+    server: Option<&Destination>,
+    asked: &GoBack,
+    backup_to: Option<String>,
+) -> Result<GoingBack, Error> {
+    let mut facts = gather_facts(server).await?.facts;
+    // A damaged present is set aside. A whole one is backed up, which would fail on damage that nobody has found.
+    for node in &mut facts.nodes {
+        open_link(server).await?.finish_integrity_check(node).await;
+    }
+    let ssh = facts.asked_node().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
+    let (binaries, warnings) = Default::default();
+    Ok(GoingBack { facts, ssh, binaries, backup_to, soak: asked.soak, date: today(), warnings })
+}
+
+pub async fn read_earlier(
+    context: &Context,
+    link: &mut Link,
+    what: CopyKind,
+    run: &str,
+) -> Result<EarlierState, Error> {
+    let copies = link.restorables().await?;
+    let copy = copies.iter().find(|copy| copy.what == what && copy.run == run).cloned();
+    let copy = copy.ok_or_else(|| missing_copy(what, run, &copies))?;
+    let facts = context.state.find(Some(run)).ok().and_then(|dir| dir.facts("facts.json"));
+    Ok(EarlierState { copy, server: link.earlier(what, run).await?, facts })
+}
+
+/// Lists the writes that would be lost, unless the user has typed the time `since`. The error names the command that goes on.
+pub async fn ensure_loss_is_confirmed(
+    link: &mut Link,
+    back: &GoingBack,
+    copy: &Restorable,
+    since: jiff::Timestamp,
+    (asked, mode): (&GoBack, Mode),
+) -> Result<(), Error> {
+    back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    // In whole seconds, since the user types the time as Belay has printed it.
+    let typed = asked.discard_writes_since.map(jiff::Timestamp::as_second);
+    if typed == Some(since.as_second()) || mode == Mode::DryRun || !back.loses_writes(copy) {
+        return Ok(());
+    }
+    let since = jiff::Timestamp::from_second(since.as_second()).unwrap_or(since);
+    let loss = LostWrites { earlier: copy.clone(), since, lost: link.difference(copy.what, &copy.run).await? };
+    let (verb, moment, state) = match copy.what {
+        CopyKind::Kept => ("rollback", "commit", format!("as it was before run {}", copy.run)),
+        CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
+    };
+    let wrong_time =
+        typed.map(|_| format!("the time that you typed is not that of the {moment}; ")).unwrap_or_default();
+
+    let what = match &loss.lost.unread {
+        Some(unread) => format!("all later writes go away, and they are not known: {unread}"),
+        None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
+    };
+    let server =
+        back.facts.asked_node().and_then(|node| back.ssh.get(&node.name)).filter(|_| copy.what == CopyKind::Backup);
+    let node = server.map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
+    let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
+    let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
+    Err(Error::refused(format!("{wrong_time}if you go back to {} {state}, {what}", copy.version))
+        .with_hint(format!("to go back, type the time of the {moment}: {command}"))
+        .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
+        .with_detail(Detail::LostWrites(Box::new(loss))))
+}
+
+/// The error if the node no longer has the copy. It names what else leads back.
+fn missing_copy(what: CopyKind, run: &str, copies: &[Restorable]) -> Error {
+    match what {
+        CopyKind::Kept => {
+            let why = format!(
+                "the node no longer has the data from before run {}: the next run that commits removes them, and so does \
+                 `belay prune`",
+                run
+            );
+            let other = hint_for_other_rollback(copies, run);
+            Error::refused(why)
+                .with_hints(other)
+                .with_hint("list the backups, which may include one of this run: belay restore")
+        }
+        CopyKind::Backup => Error::refused(format!("the node has no proven backup of run {run}"))
+            .with_hint("list the backups: belay restore"),
+    }
+}
+
+/// The command for the newest other run that can still be rolled back.
+pub fn hint_for_other_rollback(copies: &[Restorable], run: &str) -> Option<String> {
+    let other = copies.iter().rfind(|one| one.what == CopyKind::Kept && one.run != run)?;
+    Some(format!("run {0} can still be rolled back, to {1}: belay rollback {0}", other.run, other.version))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hint_names_the_newest_other_run_with_a_way_back() {
+        let copy = |what, run: &str| Restorable {
+            about: Default::default(),
+            what,
+            run: run.to_owned(),
+            version: "v1.35.4+k3s1".parse().unwrap(),
+            datastore: belay_facts::DatastoreKind::Sqlite,
+            taken_at_unix: 0,
+            revision: 1,
+            path: String::new(),
+            binary: String::new(),
+            binary_digest: belay_facts::Digest::of(b""),
+            binary_size: 0,
+            of: None,
+        };
+        let copies = [copy(CopyKind::Backup, "r1"), copy(CopyKind::Kept, "r1"), copy(CopyKind::Backup, "r2")];
+        let hint = hint_for_other_rollback(&copies, "r2").unwrap();
+        assert!(hint.contains("v1.35.4+k3s1") && hint.ends_with("belay rollback r1"), "{hint}");
+        assert_eq!(hint_for_other_rollback(&copies, "r1"), None);
+        assert_eq!(hint_for_other_rollback(&copies[2..], "r1"), None);
+    }
+}

@@ -1,0 +1,141 @@
+//! Plans a rollback. An open run turns around and undoes its steps. For a run that has committed, Belay starts a new run that
+//! restores the earlier state, since by now there is a present to which that run can return (ADR 0008).
+
+use belay_engine::{EndState, RunState};
+use belay_facts::CopyKind;
+use belay_plan::{Goal, GoingBack, NodePlan, Plan, StepKind, nodes_to_roll_back};
+use belay_runner::{RunDir, RunError};
+
+use super::restore::{ensure_loss_is_confirmed, hint_for_other_rollback, read_cluster, read_earlier};
+use crate::context::Context;
+use crate::error::Error;
+use crate::logins::facts::add_other_nodes;
+use crate::logins::link::open_link;
+use crate::logins::options::NodeOptions;
+use crate::prepared::{Begin, Prepared};
+use crate::readers::stored_copy::add_binaries;
+use crate::request::{GoBack, Mode};
+use crate::runs::closing::owed_tasks;
+use crate::runs::run::find_run;
+use crate::runs::since::commit_time;
+
+/// The run that `belay rollback` alone means: one that has not ended, or else the last one that has changed K3s. A machine
+/// that works on several clusters stays with that of its last run.
+pub fn last_to_roll_back(context: &Context) -> Option<String> {
+    let last = context.state.find(None).ok()?;
+    let (cluster, runs) = (last.first_node_plan().ok()?.cluster, context.state.runs().ok()?);
+    let is_passed_over = |run: &RunDir| {
+        let has_ended = run
+            .states()
+            .is_ok_and(|states| states.values().all(|it| it.end().is_some_and(|end| end != EndState::NeedsHuman)));
+        // With several nodes a rollback may ask nothing, and `upgrade || rollback` must not take back last month's upgrade.
+        let is_plain = run.plan().is_ok_and(|plan| {
+            plan.is_single_server() || plan.nodes.iter().all(|it| matches!(it.goal, Goal::Backup | Goal::Reboot))
+        });
+        has_ended && is_plain && matches!(commit_time(run), Ok(None))
+    };
+    let mut of_cluster =
+        runs.iter().rev().filter(|run| run.first_node_plan().is_ok_and(|plan| plan.cluster.id == cluster.id));
+    let run = of_cluster.find(|run| !is_passed_over(run))?.id();
+    if run != last.id() {
+        log::info!("Run {run} is meant, because the later ones have left K3s as it was.");
+    }
+    Some(run)
+}
+
+pub async fn prepare(context: &Context, run: Option<&str>, asked: &GoBack, mode: Mode) -> Result<Prepared, Error> {
+    let (dir, _, node) = find_run(context, run)?;
+    let id = dir.id();
+    if let Some(at) = commit_time(&dir)? {
+        return prepare_committed(context, &dir, at, asked, mode).await;
+    }
+    if asked.discard_writes_since.is_some() {
+        return Err(Error::usage(format!(
+            "run {id} has not committed, so this option is not needed. Belay sets aside what was written since the stop on the \
+             node, and the report lists it"
+        ))
+        .with_hint(format!("type: belay rollback {id}")));
+    }
+    let mut prepared = prepare_open_run(context, Some(&id), true);
+    if let (Err(error), Ok(Some(_))) = (&mut prepared, dir.end())
+        && let Ok(mut link) = open_link(node.as_ref()).await
+    {
+        error.hints.splice(0..0, hint_for_other_rollback(&link.restorables().await.unwrap_or_default(), &id));
+    }
+    prepared
+}
+
+/// `back`: the run is to turn around.
+pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Result<Prepared, Error> {
+    let (dir, ..) = find_run(context, run)?;
+    let owed = if back { Vec::new() } else { owed_tasks(context, &dir, true)? };
+    if !owed.is_empty() {
+        return Ok(Prepared::of(dir.plan()?, Begin::Close(owed)));
+    }
+    // The runner names the damage of a journal that cannot be read.
+    if let Some(end) =
+        dir.end().ok().flatten().filter(|end| *end != belay_engine::ClusterEnd::Whole(EndState::NeedsHuman))
+    {
+        return Err(RunError::Ended { run: dir.id(), state: end.name().to_owned() }.into());
+    }
+    let (plan, states) = (dir.plan()?, dir.states().unwrap_or_default());
+    if back && plan.nodes.iter().any(|node| belay_engine::must_finish(&plan, &states, node.node())) {
+        let has_database = plan.nodes.iter().flat_map(NodePlan::steps).any(|step| step.kind == StepKind::ExchangeRows);
+        let abandon =
+            format!("if the database still has its earlier rows, this starts K3s on them: belay abandon {}", plan.id);
+        return Err(Error::refused("a server has begun to give up its data, so this restore can only be finished")
+            .with_hint(format!("finish it: belay resume {}", plan.id))
+            .with_hints(has_database.then_some(abandon)));
+    }
+    Ok(Prepared::of(plan, Begin::Resume { back }))
+}
+
+async fn prepare_committed(
+    context: &Context,
+    dir: &RunDir,
+    committed_at: jiff::Timestamp,
+    asked: &GoBack,
+    mode: Mode,
+) -> Result<Prepared, Error> {
+    let (run, states) = (dir.plan()?, dir.states()?);
+    let server = context.server_of(&run);
+    let mut back = read_cluster(server.as_ref(), asked, None).await?;
+    let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
+    let committed: Vec<&NodePlan> = run.nodes.iter().filter(is_committed).collect();
+    if !run.is_single_server() {
+        add_nodes_of_run(&mut back, (dir, &run, &committed), asked, server.as_ref()).await?;
+        let data_go_back = back.takes_data_back(&committed);
+        if !data_go_back && back.binaries.is_empty() {
+            return Err(Error::refused(format!("no node has a version from run {} that could be taken back", run.id))
+                .with_hint(format!("see what the run did: belay report {}", run.id)));
+        } else if !data_go_back {
+            return Ok(Prepared::new(back.plan_binaries()?.with_add_ons_from_before(&run, back.date), back.facts));
+        }
+    }
+    let mut link = open_link(server.as_ref()).await?;
+    let earlier = read_earlier(context, &mut link, CopyKind::Kept, &run.id).await?;
+    let plan = back.plan_server(&earlier)?.with_add_ons_from_before(&run, back.date);
+    ensure_loss_is_confirmed(&mut link, &back, &earlier.copy, committed_at, (asked, mode)).await?;
+    Ok(Prepared::new(plan, back.facts))
+}
+
+/// Logs in to the nodes that get only their binary back, and finds that.
+async fn add_nodes_of_run(
+    back: &mut GoingBack,
+    (dir, run, committed): (&RunDir, &Plan, &[&NodePlan]),
+    asked: &GoBack,
+    server: Option<&belay_facts::Destination>,
+) -> Result<(), Error> {
+    let options = NodeOptions::read(&asked.nodes)?;
+    let nodes = nodes_to_roll_back(committed, dir.facts("facts.json").as_ref(), &back.facts, &options.left_out())?;
+    let Some(cluster) = back.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
+        let next = format!("Take the agents back after that: belay rollback {}", run.id);
+        back.warnings.push(format!("the API does not answer, so the server goes back alone. {next}"));
+        return Ok(());
+    };
+    options.ensure_in_cluster(&cluster)?;
+    let known = back.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
+    let options = options.for_nodes(&[nodes.as_slice(), &[&known]].concat(), run, &cluster);
+    back.ssh = add_other_nodes(&options, &mut back.facts, server).await?;
+    add_binaries(back, &nodes, &run.id).await
+}

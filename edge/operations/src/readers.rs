@@ -1,0 +1,7 @@
+//! Reads what exists: facts, reports, copies of backups and folders of manifests. Nothing here changes or decides anything.
+
+pub mod facts;
+pub mod held;
+pub mod manifest_folder;
+pub mod report;
+pub mod stored_copy;

@@ -1,0 +1,86 @@
+//! Reads the facts of a node, or facts that `belay check --save-facts` saved.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use belay_facts::{Destination, Facts};
+use belay_runner::{
+    Clock, Gathered, Kubeconfig, StateDir, add_unwatched, gather, gather_objects, gather_userland, gather_when_up,
+};
+
+use crate::error::Error;
+use crate::given_file::read_given;
+use crate::logins::link::open_link;
+use crate::request::Objects;
+
+/// The shortest time between two messages about a wait. A terminal keeps every line.
+const BETWEEN_NOTES: Duration = Duration::from_secs(10);
+
+/// Reads the facts of a node; `None` means this machine.
+pub async fn gather_facts(over: Option<&Destination>) -> Result<Gathered, Error> {
+    gather_facts_with(over, None, false).await
+}
+
+/// Like [`gather_facts`], with two slower reads: `objects` reads the cluster's objects, and `deep` compares every file
+/// that K3s has unpacked with K3s' own list and gives SQLite's check more time, which every plan needs.
+pub async fn gather_facts_with(
+    over: Option<&Destination>,
+    objects: Option<Objects>,
+    deep: bool,
+) -> Result<Gathered, Error> {
+    gather_facts_as(over, objects, deep, None).await
+}
+
+/// Like [`gather_facts_with`], but reads the API with the rights of a kubeconfig instead of as the administrator.
+pub async fn gather_facts_as(
+    over: Option<&Destination>,
+    objects: Option<Objects>,
+    deep: bool,
+    kubeconfig: Option<&Kubeconfig>,
+) -> Result<Gathered, Error> {
+    let mut link = open_link(over).await?;
+    let mut last_note = None;
+    let show_wait = |note: &str| {
+        if last_note.is_none_or(|at: Instant| at.elapsed() >= BETWEEN_NOTES) {
+            last_note = Some(Instant::now());
+            log::info!("{}", note);
+        }
+    };
+    let mut gathered = gather_when_up(&mut link, &Clock::of_this_machine(), kubeconfig, show_wait).await?;
+    if deep {
+        gather_userland(&mut link, &mut gathered).await;
+        for node in &mut gathered.facts.nodes {
+            link.finish_integrity_check(node).await;
+        }
+    }
+    if let Some(which) = objects {
+        gather_objects(&mut link, which == Objects::Now, &mut gathered).await;
+    }
+    Ok(gathered)
+}
+
+const WRITE_FACTS: &str = "write them with: belay check --save-facts FILE";
+
+/// Reads facts from a file.
+pub fn read_saved_facts(file: &Path) -> Result<Facts, Error> {
+    let text = read_given(file, "the facts", WRITE_FACTS)?;
+    Facts::from_json(&text).map_err(|error| Error::refused(error).with_file(file).with_hint(WRITE_FACTS))
+}
+
+/// Adds what rehearsals and drills of this cluster have shown.
+pub fn add_rehearsals(state: &StateDir, facts: &mut Facts) -> Result<(), Error> {
+    facts.rehearsals = facts.cluster.as_ref().map(|it| state.rehearsals_of(&it.id)).transpose()?.unwrap_or_default();
+    Ok(())
+}
+
+/// Writes the facts of this server for the helper, which hands them to a planner. It waits for nothing, as `belay status` must not.
+pub async fn write_facts_for_planner(file: &Path) -> Result<(), Error> {
+    let mut facts = gather(&mut open_link(None).await?, &Clock::of_this_machine(), None).await?.facts;
+    if let Some(cluster) = &mut facts.cluster {
+        add_unwatched(None, cluster).await;
+        // `belay status` must answer also while the API does not.
+        let _ = belay_runner::add_healthy_storage(None, cluster).await;
+    }
+    let json = serde_json::to_vec(&facts).map_err(Error::internal)?;
+    std::fs::write(file, json).map_err(|error| Error::refused(error).with_file(file))
+}

@@ -1,0 +1,254 @@
+//! Finds out which Kubernetes APIs the manifests in a folder use, for example in the repository that a cluster is
+//! deployed from.
+//!
+//! It reads the files as they are: it renders no templates, and follows no link out of the folder. The folder may come
+//! from people who are not trusted, so the size, number and depth of files are limited. What the APIs mean for an
+//! upgrade is up to the checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::{Path, PathBuf};
+
+use belay_facts::{ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};
+use belay_manifests::{Templated, Written};
+use rustix::fs::{Mode, OFlags};
+
+use crate::error::Error;
+
+/// The size of the largest file that is read. The rendered charts of a whole cluster have some megabytes.
+const MAX_FILE_SIZE: u64 = 8 * 1024 * 1024;
+/// How many bytes are read in all.
+const MAX_TOTAL_SIZE: u64 = 1024 * 1024 * 1024;
+/// How deep the directories may be nested.
+const MAX_DEPTH: usize = 40;
+/// How many files and directories are visited.
+const MAX_ENTRIES: usize = 100_000;
+/// How many unread files are named.
+const MAX_UNREAD: usize = 2000;
+
+/// The directories of version control systems.
+const SKIPPED: [&str; 4] = [".git", ".hg", ".svn", ".jj"];
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
+
+/// Reads a folder, or a single file. The result names each file that could not be read.
+///
+/// # Errors
+/// If the folder itself does not exist or cannot be read.
+pub fn manifest_folder(dir: &Path) -> Result<ManifestFolder, Error> {
+    let why = |source: std::io::Error| {
+        Error::refused(format!("could not read the manifests in {}: {source}", dir.display()))
+            .with_hint("name an existing folder of manifests, or one file: --manifests DIR")
+    };
+    let root = fs::canonicalize(dir).map_err(why)?;
+    if root.is_dir() {
+        fs::read_dir(&root).map_err(why)?;
+    }
+    let mut reading = Reading { root, named: dir.to_owned(), ..Reading::default() };
+    reading.walk();
+    Ok(reading.finish())
+}
+
+#[derive(Default)]
+struct Reading {
+    root: PathBuf,
+    /// The path as the user typed it.
+    named: PathBuf,
+    files: u64,
+    bytes: u64,
+    objects: u64,
+    /// How many objects use an API, and where, by version and kind.
+    apis: BTreeMap<(String, String), (u64, Vec<WrittenPlace>)>,
+    unread: Vec<UnreadFile>,
+}
+
+impl Reading {
+    fn walk(&mut self) {
+        // The user may have named a directory inside a chart.
+        let in_chart = self.root.ancestors().skip(1).take(2).any(|above| above.join("Chart.yaml").is_file());
+        let mut open = vec![(PathBuf::new(), in_chart)];
+        let mut seen = 0_usize;
+        // `open` is a stack. Names are pushed in reverse order, so that they are visited in order.
+        while let Some((below, in_chart)) = open.pop() {
+            let path = self.path(&below);
+            seen = seen.saturating_add(1);
+            if seen > MAX_ENTRIES {
+                return self.add_unread(&below, 0, format!("more than {MAX_ENTRIES} files: the rest was not read"));
+            }
+            let Ok(meta) = fs::symlink_metadata(&path) else {
+                self.add_unread(&below, 0, "it is gone, or may not be read".to_owned());
+                continue;
+            };
+            if meta.is_symlink() {
+                self.read_link(&below, in_chart);
+            } else if meta.is_dir() {
+                if below.components().count() > MAX_DEPTH {
+                    self.add_unread(&below, 0, format!("deeper than {MAX_DEPTH} directories"));
+                    continue;
+                }
+                let in_chart = in_chart || path.join("Chart.yaml").is_file();
+                match file_names(&path) {
+                    Ok(names) => {
+                        let wanted = names.into_iter().rev().filter(|name| !SKIPPED.contains(&name.as_str()));
+                        open.extend(wanted.map(|name| (below.join(name), in_chart)));
+                    }
+                    Err(error) => self.add_unread(&below, 0, error.to_string()),
+                }
+            } else if is_manifest(&path) || below.as_os_str().is_empty() {
+                if meta.is_file() {
+                    self.read_file(&below, in_chart);
+                } else {
+                    let what = if meta.file_type().is_fifo() { "a pipe" } else { "no regular file" };
+                    self.add_unread(&below, 0, format!("it is {what}"));
+                }
+            }
+        }
+    }
+
+    /// Reads the file that a link leads to, under that file's own name. It does nothing if the walk reads that file
+    /// anyway, and follows no link out of the folder.
+    fn read_link(&mut self, below: &Path, in_chart: bool) {
+        let path = self.path(below);
+        match fs::canonicalize(&path) {
+            Ok(to) if to.starts_with(&self.root) => {
+                let is_walked_anyway = to.is_dir() || is_manifest(&to);
+                if !is_walked_anyway
+                    && is_manifest(&path)
+                    && let Ok(target) = to.strip_prefix(&self.root)
+                {
+                    self.read_file(target, in_chart);
+                }
+            }
+            Ok(_) => self.add_unread(below, 0, "a link that leads out of the folder is not followed".to_owned()),
+            Err(_) if is_manifest(&path) => self.add_unread(below, 0, "a link that leads nowhere".to_owned()),
+            Err(_) => {}
+        }
+    }
+
+    fn read_file(&mut self, below: &Path, in_chart: bool) {
+        let text = match self.read_text(below) {
+            Ok(text) => text,
+            Err(why) => return self.add_unread(below, 0, why),
+        };
+        self.files = self.files.saturating_add(1);
+        if text.starts_with("$ANSIBLE_VAULT") {
+            return self.add_unread(below, 0, "it is encrypted (Ansible vault)".to_owned());
+        }
+        // Without this word the file uses no API, whatever it is.
+        if !text.contains("apiVersion") {
+            return;
+        }
+        let in_templates = self.path(below).components().any(|part| part.as_os_str() == "templates");
+        let has_actions = text.contains("{{") || text.contains("{%");
+        // JSON is read as YAML, which does not allow its tabs.
+        let is_json = below.extension().is_some_and(|extension| extension == "json");
+        let yaml = if is_json { text.replace('\t', " ") } else { text };
+        match Written::all(&yaml) {
+            Ok(objects) if !(has_actions && in_chart && in_templates) => self.add_objects(below, objects, false),
+            Err(error) if !has_actions => self.add_unread(below, error.line, "it is not YAML".to_owned()),
+            _ => {
+                let read = Templated::read(&yaml);
+                self.add_objects(below, read.objects, true);
+                for line in read.computed {
+                    self.add_unread(below, line, "the template computes which API it uses".to_owned());
+                }
+            }
+        }
+    }
+
+    fn read_text(&mut self, below: &Path) -> Result<String, String> {
+        // The file may have been replaced by a link or a pipe since the walk saw it. These flags neither follow nor
+        // wait.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let path = self.path(below);
+        let file = rustix::fs::open(&path, flags, Mode::empty()).map(File::from).map_err(|error| error.to_string())?;
+        let meta = file.metadata().map_err(|error| error.to_string())?;
+        if !meta.is_file() {
+            return Err("it is no regular file".to_owned());
+        }
+        if meta.len() > MAX_FILE_SIZE {
+            return Err(format!("it has {} bytes; up to {MAX_FILE_SIZE} are read", meta.len()));
+        }
+        if self.bytes.saturating_add(meta.len()) > MAX_TOTAL_SIZE {
+            return Err(format!("the folder has more than {MAX_TOTAL_SIZE} bytes of manifests"));
+        }
+        let mut bytes = Vec::new();
+        file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+        self.bytes = self.bytes.saturating_add(bytes.len() as u64);
+        if bytes.len() as u64 > MAX_FILE_SIZE {
+            return Err("it grew while it was read".to_owned());
+        }
+        let text = belay_config::decoded(&bytes).ok_or("it is neither UTF-8 nor UTF-16")?;
+        if text.contains('\0') { Err("it is binary".to_owned()) } else { Ok(text) }
+    }
+
+    fn add_objects(&mut self, below: &Path, objects: Vec<Written>, template: bool) {
+        let file = self.shown_path(below);
+        self.objects = self.objects.saturating_add(objects.len() as u64);
+        for Written { line, api_version, kind, name } in objects {
+            // A template action stands in the place of the version or the kind.
+            if api_version.contains("{{") || kind.contains("{{") {
+                self.add_unread(below, line, "the template computes which API it uses".to_owned());
+                continue;
+            }
+            let (count, places) = self.apis.entry((api_version, kind)).or_default();
+            *count = count.saturating_add(1);
+            if places.len() < WrittenApi::KEPT {
+                places.push(WrittenPlace { file: file.clone(), line, name, template });
+            }
+        }
+    }
+
+    /// `below` is empty for the root. That may be a file, so it must get no slash at its end.
+    fn path(&self, below: &Path) -> PathBuf {
+        if below.as_os_str().is_empty() { self.root.clone() } else { self.root.join(below) }
+    }
+
+    /// The path of a file for the user, relative to the same directory as the path that the user typed.
+    fn shown_path(&self, below: &Path) -> String {
+        let path = if below.as_os_str().is_empty() { self.named.clone() } else { self.named.join(below) };
+        path.strip_prefix(".").unwrap_or(&path).to_string_lossy().into_owned()
+    }
+
+    fn add_unread(&mut self, below: &Path, line: u32, why: String) {
+        let file = self.shown_path(below);
+        match self.unread.len() {
+            ..MAX_UNREAD => self.unread.push(UnreadFile { file, line, why }),
+            MAX_UNREAD => self.unread.push(UnreadFile { file, line, why: format!("{why}; more are not named") }),
+            _ => {}
+        }
+    }
+
+    fn finish(mut self) -> ManifestFolder {
+        self.unread.sort();
+        self.unread.dedup();
+        let api = |((api_version, kind), (count, mut places)): ((String, String), (u64, Vec<WrittenPlace>))| {
+            places.sort();
+            WrittenApi { api_version, kind, count, places }
+        };
+        ManifestFolder {
+            dir: self.named.to_string_lossy().into_owned(),
+            files: self.files,
+            objects: self.objects,
+            apis: self.apis.into_iter().map(api).collect(),
+            unread: self.unread,
+        }
+    }
+}
+
+fn file_names(dir: &Path) -> std::io::Result<Vec<String>> {
+    let mut names = BTreeSet::new();
+    for entry in fs::read_dir(dir)?.take(MAX_ENTRIES) {
+        names.insert(entry?.file_name().to_string_lossy().into_owned());
+    }
+    Ok(names.into_iter().collect())
+}
+
+fn is_manifest(path: &Path) -> bool {
+    let extension = path.extension().and_then(|extension| extension.to_str());
+    extension.is_some_and(|extension| EXTENSIONS.contains(&extension.to_ascii_lowercase().as_str()))
+}
+
+#[cfg(test)]
+mod tests;

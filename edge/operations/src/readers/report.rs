@@ -1,0 +1,73 @@
+//! Makes the report of a run from its directory.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{Coordinator, Facts, Life};
+use belay_report::{NodeReport, Noted, Report};
+use belay_runner::{Clock, RunDir};
+
+use crate::error::Error;
+
+/// The file with notes from after the end of a run.
+const NOTES: &str = "notes.json";
+/// The file that says where the lost objects of the user are.
+pub const SAVED_OBJECTS: &str = "saved-objects.json";
+
+/// The report of a run from the current records of its journal.
+pub fn read_report(dir: &RunDir) -> Result<Report, Error> {
+    Ok(report_with(dir, dir.facts("facts-after.json").as_ref())?.with_saved_objects(read_saved(dir, SAVED_OBJECTS)))
+}
+
+/// The report with these facts from after the run instead of the saved ones.
+pub fn report_with(dir: &RunDir, after: Option<&Facts>) -> Result<Report, Error> {
+    let (stored, plan, before) = (dir.load()?, dir.shown_plan()?, dir.facts("facts.json"));
+    // The run can be told without its logs.
+    let logs: BTreeMap<String, String> = dir.logs().unwrap_or_default().into_iter().collect();
+    let nodes = plan.nodes.iter().zip(dir.records_by_node(&plan)?).map(|(node, records)| {
+        NodeReport::from_journal(node, &records, logs.get(node.node()).map_or("", String::as_str))
+    });
+    let report = Report::new(&plan, nodes.collect()).ok_or_else(|| Error::refused("the plan has no node"))?;
+    let report = Report {
+        findings: read_saved(dir, "findings.json").unwrap_or_default(),
+        preview: read_saved(dir, "preview.json"),
+        advisories: read_saved(dir, "advisories.json"),
+        follow_ups: dir.follow_ups().ok().flatten().unwrap_or_default().done,
+        later_notes: read_saved(dir, NOTES).unwrap_or_default(),
+        ..report.with_facts(
+            before.as_ref(),
+            after,
+            belay_rehearsal::result(&stored.plan, &stored.records, before.as_ref()),
+        )
+    };
+    let report = match stored.later {
+        Some(later) => report.with_later_version(&later.belay, &later.what, &later.hint(&dir.id())),
+        None => report,
+    };
+    let holding = dir.holding();
+    let is_another_process = |by: &&Coordinator| holding.life == Life::Lives && by.pid != std::process::id();
+    Ok(match holding.by.as_ref().filter(is_another_process) {
+        Some(by) => report.in_progress(&format!("process {} on {}", by.pid, by.host)),
+        None => report,
+    })
+}
+
+/// Keeps what happened after the end of a run, when its journal takes no more records.
+pub fn keep_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
+    let at = Clock::of_this_machine().wall();
+    let notes: Vec<Noted> = says.into_iter().map(|says| Noted { at, says }).collect();
+    if !notes.is_empty() {
+        // The report that is being written has them too.
+        let _ = dir.keep(NOTES, &notes);
+    }
+    notes
+}
+
+/// Whether the run has ended, and no note says that somebody did not get the message about that.
+pub fn is_end_told(dir: &RunDir) -> bool {
+    matches!(dir.end(), Ok(Some(_))) && !dir.path().join(NOTES).exists()
+}
+
+/// The report of a run does without a file that is missing or damaged. It steers nothing.
+fn read_saved<T: serde::de::DeserializeOwned>(dir: &RunDir, name: &str) -> Option<T> {
+    dir.read(name).ok()?
+}

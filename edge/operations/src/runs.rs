@@ -1,0 +1,13 @@
+//! Starts and ends runs, and looks after them.
+
+pub mod after_boot;
+pub mod channel_file;
+pub mod closing;
+pub mod history;
+mod lost_objects;
+pub mod notify;
+pub mod on_clone;
+pub mod run;
+pub mod signals;
+pub mod since;
+pub mod tending;

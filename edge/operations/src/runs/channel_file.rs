@@ -1,0 +1,60 @@
+//! Writes the channel file of this cluster, and has the user's command pass it on.
+
+use std::path::Path;
+use std::time::Duration;
+
+use belay_journal::durable;
+use belay_policy::ChannelFile;
+use belay_releases::read_channel_file;
+use belay_system::program;
+
+use crate::context::Context;
+use crate::defaults::read_defaults;
+use crate::error::Error;
+use crate::runs::history::read_history;
+
+const COMMAND_TIME: Duration = Duration::from_secs(300);
+
+/// In the state directory: the text that the command has passed on last.
+const PASSED_ON: &str = "auto/published.json";
+
+pub fn published_path() -> Option<String> {
+    std::env::var("BELAY_PUBLISH_TO").ok().filter(|path| path.starts_with('/') && read_defaults().is_ok())
+}
+
+pub fn not_published(why: String) -> Error {
+    Error::refused(format!("the channel file is not published: {why}"))
+        .with_hint("check BELAY_PUBLISH_TO and BELAY_PUBLISH_COMMAND in /etc/default/belay")
+}
+
+/// Removes what the cluster has given up. This needs neither policy, time nor API.
+pub async fn withdraw(context: &Context) -> Result<(), Error> {
+    let Some(path) = published_path().filter(|path| Path::new(path).exists()) else { return Ok(()) };
+    let old = read_channel_file(&path).await.map_err(|error| not_published(error.to_string()))?;
+    write_and_pass_on(context, &path, &old.without_withdrawn(&read_history(context)?)).await
+}
+
+/// It is safe to repeat.
+pub async fn write_and_pass_on(context: &Context, path: &str, file: &ChannelFile) -> Result<(), Error> {
+    let text = file.to_text();
+    let has_text = |path: &Path| std::fs::read_to_string(path).is_ok_and(|old| old == text);
+    let write = |path: &Path| {
+        durable::replace(path, text.as_bytes(), 0o644)
+            .map_err(|error| not_published(format!("{}: {error}", path.display())))
+    };
+    let (path, passed_on) = (Path::new(path), context.state.path().join(PASSED_ON));
+    if !has_text(path) {
+        // A power cut before the command must not look as if it had run.
+        durable::remove(&passed_on).map_err(|error| not_published(error.to_string()))?;
+        write(path)?;
+        log::info!("wrote the channel file {}", path.display());
+    }
+    if let Some(command) = std::env::var("BELAY_PUBLISH_COMMAND").ok().filter(|_| !has_text(&passed_on)) {
+        let words = ["sh".to_owned(), "-c".to_owned(), command];
+        program::run(&words, "", COMMAND_TIME)
+            .await
+            .map_err(|why| not_published(format!("its command failed: {why}")))?;
+        write(&passed_on)?;
+    }
+    Ok(())
+}

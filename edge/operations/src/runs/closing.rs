@@ -1,0 +1,81 @@
+//! The journal of what a run owes after its end (ADR 0046). `operation.rs` does these tasks.
+
+use belay_engine::{ClosingEvent, ClosingTask, ClusterEnd, EndState};
+use belay_journal::{Journal, JournalError};
+use belay_plan::{Goal, Plan};
+use belay_runner::{RunDir, RunError};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::runs::channel_file::published_path;
+
+/// A file of its own, because earlier versions refuse a record after the end of a run.
+const JOURNAL: &str = "closing";
+
+/// Holds the lock of that journal. A disk that takes no record must not keep a task from being done.
+pub struct ClosingJournal(Option<Journal>);
+
+impl ClosingJournal {
+    /// Fails only if another process is at these tasks.
+    pub fn open(dir: &RunDir) -> Result<Self, RunError> {
+        let path = dir.path().join(JOURNAL);
+        match if path.exists() { Journal::open_exclusive(&path) } else { Journal::create(&path) } {
+            Err(error @ JournalError::Locked(_)) => Err(error.into()),
+            opened => Ok(Self(opened.inspect_err(|error| log::warn!("{error}")).ok())),
+        }
+    }
+
+    pub fn record(&mut self, event: &ClosingEvent) {
+        if let Some(Err(error)) = self.0.as_mut().map(|journal| journal.append(event)) {
+            log::warn!("{error}");
+        }
+    }
+}
+
+pub fn planned_tasks(context: &Context, plan: &Plan) -> Vec<ClosingTask> {
+    ClosingTask::of_plan(plan, context.server_of(plan).is_none() && published_path().is_some())
+}
+
+/// Whoever begins or resumes a run calls this before its first step.
+pub fn record_intents(context: &Context, plan: &Plan) {
+    let tasks = planned_tasks(context, plan);
+    if !tasks.is_empty()
+        && let Ok(mut journal) = ClosingJournal::open(&context.state.run(&plan.id))
+    {
+        tasks.into_iter().for_each(|task| journal.record(&ClosingEvent::Intent { task }));
+    }
+}
+
+/// The tasks of a run that is over, and whose process is gone.
+pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<Vec<ClosingTask>, Error> {
+    let path = dir.path().join(JOURNAL);
+    // A run that needs a human is resumed itself.
+    let is_over = |end| end != ClusterEnd::Whole(EndState::NeedsHuman);
+    if !path.exists() || !dir.end().ok().flatten().is_some_and(is_over) || dir.is_held() {
+        return Ok(Vec::new());
+    }
+    let (records, _) = belay_journal::read(&path).map_err(RunError::from)?;
+    let events: Vec<ClosingEvent> = records.into_iter().map(|record| record.body).collect();
+    let (plan, states, mut tasks) = (dir.plan()?, dir.states()?, ClosingTask::unfinished(&events, with_failed));
+    let is_replaced = || next_change(context, &plan).is_some() && open_rollback(context, &plan).is_none();
+    tasks.retain(|task| task.is_due(&plan, &states) && (*task == ClosingTask::Withdraw || !is_replaced()));
+    Ok(tasks)
+}
+
+/// The rollback of this run, if it has begun and was interrupted.
+pub fn open_rollback(context: &Context, plan: &Plan) -> Option<Plan> {
+    let next = next_change(context, plan).filter(|next| matches!(next.end(), Ok(None)))?.plan().ok()?;
+    let is_of_task =
+        |node: &belay_plan::NodePlan| node.has_only_etcd() && node.restore.as_ref().is_some_and(|it| it.run == plan.id);
+    next.nodes.iter().all(is_of_task).then_some(next)
+}
+
+/// The next upgrade, rollback or restore of the same cluster.
+fn next_change(context: &Context, plan: &Plan) -> Option<RunDir> {
+    let mut later = context.state.runs().ok()?.into_iter().skip_while(|run| run.id() != plan.id).skip(1);
+    later.find(|run| {
+        run.first_node_plan().is_ok_and(|it| {
+            matches!(it.goal, Goal::Upgrade | Goal::Restore) && plan.nodes.iter().any(|own| own.cluster == it.cluster)
+        })
+    })
+}

@@ -1,0 +1,71 @@
+//! Runs a rehearsal or a drill to its end, judges what it has found, and keeps that for later plans.
+
+use std::path::Path;
+
+use belay_checks::{DROPS_ACCESS_LIMIT, Edge, Finding, Policy, Verdict, check};
+use belay_facts::{Facts, Rehearsal, RehearsalOutcome};
+use belay_node::NODE_STATE;
+use belay_runner::{RunError, Runner};
+
+use crate::context::{Context, today};
+use crate::error::Error;
+use crate::exit::Exit;
+use crate::logins::link::open_link;
+use crate::plan_inputs::add_ons::DROPS_VALUES;
+use crate::prepared::{Ended, Prepared};
+use crate::readers::report::read_report;
+use crate::runs::run::{hosts, write_report};
+use crate::runs::signals::listen_for_signals_on_clone;
+
+/// The beginning of the ids of the rules that judge a rehearsal.
+const RULES: &str = "belay-rehearsal-";
+
+pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts) -> Result<Ended, Error> {
+    let plan = &prepared.plan;
+    context.state.forget_old_rehearsals();
+    let dir = context.state.rehearsals().run(&plan.id);
+    let (mut hosts, sinks) = (hosts(context, plan), context.screen.sinks(plan));
+    hosts.values_mut().for_each(|host| host.copy.clone_from(&prepared.copy));
+    let runner = Runner::open(plan.clone(), &hosts, facts, &dir, sinks, listen_for_signals_on_clone()).await?;
+    if let Err(error) = runner.run().await {
+        dir.clean_up();
+        let why = match error {
+            RunError::ShutsDown { .. } => "this machine shuts down".to_owned(),
+            error => {
+                // Every new helper removes what a killed one has left.
+                drop(open_link(context.node()).await);
+                error.to_string()
+            }
+        };
+        return Err(Error::refused(why).with_hint("the live K3s was not touched; type the same command again"));
+    }
+    let mut report = read_report(&dir)?;
+    if let Some(result) = report.rehearsal.as_ref().filter(|result| result.outcome != RehearsalOutcome::Halted) {
+        dir.keep_rehearsal(result)?;
+        report.findings = judge_rehearsal(context, facts.clone(), result)?;
+    }
+    dir.keep("findings.json", &report.findings)?;
+    let page = write_report(&dir, &report)?;
+    Ok(Ended { exit: report.exit_code.map_or(Exit::No, Exit::of_code), report: Some(report), page: Some(page) })
+}
+
+fn judge_rehearsal(context: &Context, facts: Facts, result: &Rehearsal) -> Result<Vec<Finding>, Error> {
+    let facts = Facts { rehearsals: vec![result.clone()], ..facts };
+    let edge = Edge { from: result.from.clone(), to: Some(result.to.clone()) };
+    let mut findings =
+        check(&facts, &edge, &context.known()?.knowledge, &Policy { accepted: Vec::new(), today: today() });
+    // No job runs on a clone, so these two stand for what the charts would do.
+    let is_of_charts = |it: &Finding| {
+        !result.drill && it.verdict == Verdict::Yes && [DROPS_ACCESS_LIMIT, DROPS_VALUES].contains(&it.rule.as_str())
+    };
+    findings.retain(|finding| finding.rule.starts_with(RULES) || is_of_charts(finding));
+    Ok(findings)
+}
+
+/// Removes what a kill or a power cut has left of a clone on this machine. Every helper does that when it starts, but not
+/// every command needs a helper.
+pub async fn remove_left_clone() {
+    if Path::new(NODE_STATE).join("clone").exists() {
+        drop(open_link(None).await);
+    }
+}

@@ -1,0 +1,235 @@
+//! Runs a plan to its end, writes the report, and tells people. The steps themselves are the runner's (`belay_runner`).
+
+use std::path::PathBuf;
+
+use belay_engine::FollowUps;
+use belay_facts::{Destination, Facts, Span};
+use belay_messages::Recipient;
+use belay_plan::{Goal, NodePlan, Plan, Server};
+use belay_releases::cached_path;
+use belay_report::Report;
+use belay_runner::{Host, Hosts, Interrupt, RunDir, RunError, Runner, ServerNode, timer};
+
+use crate::context::Context;
+use crate::error::{Error, Kind};
+use crate::exit::Exit;
+use crate::plan_inputs::advisories::count_advisories_after;
+use crate::prepared::{Ended, Prepared};
+use crate::readers::facts::gather_facts;
+use crate::readers::report::{SAVED_OBJECTS, keep_notes, read_report, report_with};
+use crate::root::ensure_root;
+use crate::runs::closing::record_intents;
+use crate::runs::lost_objects::save_lost_objects;
+use crate::runs::notify::{reachable_recipients, tell_of_begin, tell_of_end, tell_of_error};
+use crate::runs::signals::listen_for_signals;
+use crate::runs::tending::rest_if_done;
+
+/// Finds a run by its name, or the last one, and returns it with the plan of its first node and how to reach that.
+pub fn find_run(context: &Context, run: Option<&str>) -> Result<(RunDir, NodePlan, Option<Destination>), Error> {
+    let found = context.state.find(run).and_then(|dir| {
+        dir.ensure_known()?;
+        Ok((dir.first_node_plan()?, dir))
+    });
+    let node = context.node_for(found.as_ref().ok().map(|(plan, _)| plan));
+    // Check for root before reporting a missing run: other users have a state directory of their own, without root's
+    // runs.
+    ensure_root(node.as_ref())?;
+    let (plan, dir) = found?;
+    Ok((dir, plan, node))
+}
+
+pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) -> Result<Ended, Error> {
+    let Prepared { plan, findings, preview, follow_ups, allowance, .. } = prepared;
+    let dir = context.state.run(&plan.id);
+    let interrupt = listen_for_signals();
+    // If this fails, the run must not begin. `look_after` does it again, because `belay tend` removes a timer that has no run.
+    if reboots_this_machine(context, plan) {
+        timer::switch_on_for_boot(context.state.path())?;
+    }
+    // They are there before the run is, so that whoever resumes it finds them.
+    match allowance {
+        Some(allowance) => dir.keep_allowance(allowance)?,
+        None => dir.drop_preparations(),
+    }
+    if !follow_ups.is_empty() {
+        dir.keep_follow_ups(&FollowUps { after: follow_ups.clone(), done: Vec::new() })
+            .unwrap_or_else(warn_of_no_follow_ups);
+    }
+    let opened =
+        Runner::open(plan.clone(), &hosts(context, plan), facts, &dir, context.screen.sinks(plan), interrupt).await;
+    if opened.is_err() && !dir.plan_path().exists() {
+        dir.drop_preparations();
+    }
+    let runner = opened?;
+    record_intents(context, plan);
+    if let Err(error) = dir.keep("findings.json", findings).and(dir.keep("preview.json", preview)) {
+        log::warn!("the report will lack the findings or the preview: {error}");
+    }
+    if let Some(Err(error)) = prepared.advisories.as_ref().map(|counted| dir.keep("advisories.json", counted)) {
+        log::warn!("the report will lack the advisories: {error}");
+    }
+    // The pass tells of a regular backup, and only when that is news.
+    let recipients = if dir.is_regular_backup() { Vec::new() } else { reachable_recipients().0 };
+    tell_of_begin(&recipients, &plan.id);
+    run_to_end(context, &dir, runner, &recipients).await
+}
+
+/// Continues an interrupted run from the last record of its journal. `back`: the user wants it to turn around.
+pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, back: bool) -> Result<Ended, Error> {
+    let dir = context.state.run(&plan.id);
+    let runner = Runner::resume(&dir, &hosts(context, plan), context.screen.sinks(plan), interrupt, back).await?;
+    if back && !runner.goes_back() {
+        return Err(Error::refused(format!(
+            "run {} cannot go back: it has begun to commit, to reboot, or to set the data of a server aside",
+            plan.id
+        ))
+        .with_hint(format!("to finish the run: belay resume {}", plan.id)));
+    }
+    record_intents(context, plan);
+    // K3s may be down, so a wrong file must not keep the run from its end.
+    let (recipients, fault) = reachable_recipients();
+    fault.iter().for_each(|error| log::warn!("not everybody will be told how this run ends: {}", error.message));
+    run_to_end(context, &dir, runner, &recipients).await
+}
+
+/// The end of a run that an earlier process has reached. That one may have been killed before its report.
+pub async fn read_end(context: &Context, dir: &RunDir) -> Result<Ended, Error> {
+    let (report, page) = (read_report(dir)?, dir.report_path("html"));
+    let exit = report.exit_code.map_or(Exit::No, Exit::of_code);
+    Ok(match page.exists() {
+        true => Ended { exit, report: Some(report), page: Some(page) },
+        false => report_end(context, dir, &reachable_recipients().0, exit).await,
+    })
+}
+
+async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients: &[Recipient]) -> Result<Ended, Error> {
+    look_after(context, dir, !recipients.is_empty()).unwrap_or_else(warn_of_no_follow_ups);
+    let outcome = runner.run().await;
+    dir.tell_audit_trail();
+    let exit = match outcome {
+        Ok(outcome) => Exit::of_code(outcome.exit_code()),
+        Err(error) => {
+            let error = left_open(dir, error);
+            // A pass may meet the same error every 15 minutes, and tells of it once.
+            if !context.is_in_pass && error.kind != Kind::Reboots {
+                tell_of_error(&context.state, recipients, &dir.id(), &error).await;
+            }
+            return Err(error);
+        }
+    };
+    let ended = report_end(context, dir, recipients, exit).await;
+    rest_if_done(context);
+    Ok(ended)
+}
+
+/// The runner has started, so the node may be in the middle of a step.
+fn left_open(dir: &RunDir, error: RunError) -> Error {
+    let hint = matches!(error, RunError::Journal(_) | RunError::File { .. })
+        .then(|| format!("free space on the disk or repair it, then type: belay resume {}", dir.id()));
+    let error = Error::from(error).with_hints(hint);
+    if error.exit() == Exit::Left { error } else { error.with_kind(Kind::NeedsHuman) }
+}
+
+/// Has `belay tend` look at the cluster again after the run, and tell people if nobody works on the run any more.
+fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(), RunError> {
+    const UNTIL_SILENT: Span = Span::seconds(15 * 60);
+    if reboots_this_machine(context, &dir.plan()?) {
+        return timer::switch_on_for_boot(context.state.path());
+    }
+    let first = dir.follow_ups()?.and_then(|follow_ups| follow_ups.after.into_iter().min());
+    first
+        .or(tells_people.then_some(UNTIL_SILENT))
+        .map_or(Ok(()), |first| timer::switch_on(context.state.path(), first).map(drop))
+}
+
+fn reboots_this_machine(context: &Context, plan: &Plan) -> bool {
+    plan.goal() == Goal::Reboot && hosts(context, plan).values().any(|host| host.destination.is_none())
+}
+
+fn warn_of_no_follow_ups(why: RunError) {
+    let by_hand = "look again yourself after the upgrade: belay check --since";
+    log::warn!("Belay will not look at the cluster again by itself: {why}\n  next: {by_hand}");
+}
+
+/// Reads the facts again, and writes the report beside the journal. The run has ended, so an error only leads to a note.
+async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], exit: Exit) -> Ended {
+    let after = match dir.first_node_plan() {
+        Ok(plan) => gather_facts(context.node_for(Some(&plan)).as_ref()).await.ok().map(|gathered| gathered.facts),
+        Err(_) => None,
+    };
+    if let Some(seen) = after.as_ref().and_then(|after| count_advisories_after(context, dir, after)) {
+        // Otherwise the report has the count of the plan, and says so.
+        let _ = dir.keep("advisories.json", &seen);
+    }
+    let report = match report_with(dir, after.as_ref()) {
+        Ok(report) => report,
+        Err(error) => {
+            log::info!("the run has ended, but Belay could not make its report: {}", error.message);
+            return Ended { exit, report: None, page: None };
+        }
+    };
+    let saved =
+        save_lost_objects(context, context.node_for(dir.first_node_plan().ok().as_ref()).as_ref(), &report).await;
+    // The report that is being written has it too.
+    saved.iter().for_each(|saved| drop(dir.keep(SAVED_OBJECTS, saved)));
+    let mut report = report.with_saved_objects(saved);
+    let untold = tell_of_end(&context.state, recipients, &report).await;
+    report.later_notes.extend(keep_notes(dir, untold));
+    let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
+    let page = write_report(dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
+        let next =
+            format!("free space on the disk or repair it, then write it again: belay report {} --out FILE", dir.id());
+        log::info!("the run has ended, but Belay could not write the report: {error}\n  next: {next}");
+    });
+    Ended { exit, report: Some(report), page: page.ok() }
+}
+
+/// Writes both forms, also if one fails. Returns the path of the page.
+pub fn write_report(dir: &RunDir, report: &Report) -> Result<PathBuf, RunError> {
+    dir.keep("report.json", report).and(dir.write("report.html", belay_report::html(report).as_bytes()))
+}
+
+/// How a run reaches the nodes of its plan. `--node` names another address of the server.
+pub fn hosts(context: &Context, plan: &Plan) -> Hosts {
+    let named = plan.server.name.as_str();
+    let of_several = if plan.servers.is_empty() { std::slice::from_ref(&plan.server) } else { &plan.servers };
+    let server = |server: &Server| {
+        let other_address = context.node().filter(|_| named == server.name).cloned();
+        ServerNode { name: server.name.clone(), destination: other_address.or_else(|| server.ssh.clone()) }
+    };
+    let host = |node: &NodePlan| {
+        let servers: Vec<ServerNode> =
+            of_several.iter().filter(|server| server.name != node.node()).map(server).collect();
+        let destination = if named == node.node() { context.node_for(Some(node)) } else { node.ssh.clone() };
+        Host { destination, servers, artifact: cached_artifact(context, node), copy: None }
+    };
+    plan.nodes.iter().map(|node| (node.node().to_owned(), host(node))).collect()
+}
+
+/// The path of the plan's release in the cache. It may be missing by now; the step `stage` then reports that.
+fn cached_artifact(context: &Context, plan: &NodePlan) -> PathBuf {
+    let arch = plan.artifacts.first().map_or("", |artifact| artifact.arch.as_str());
+    cached_path(&context.state.releases(), &plan.to, arch).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_runner::StateDir;
+
+    use super::*;
+
+    /// Regression: on a full disk, Belay stopped at the first file of the report, and a good upgrade ended with exit
+    /// code 1.
+    #[test]
+    fn one_unwritable_file_does_not_stop_the_others() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = StateDir::new(root.path()).run("r1");
+        // Even root cannot replace a directory with a file.
+        std::fs::create_dir_all(dir.path().join("report.json/in-the-way")).unwrap();
+        let story = crate::story::committed();
+        let report = story.report();
+        let error = write_report(&dir, &report).unwrap_err().to_string();
+        assert!(error.contains("report.json"), "{error}");
+        assert!(std::fs::read_to_string(dir.report_path("html")).unwrap().contains(&story.plan.id));
+    }
+}

@@ -1,0 +1,125 @@
+//! Reads which Go modules a K3s binary was built from. This file uses no network, so that the fuzz targets can include
+//! it alone.
+//!
+//! The binary wraps a tar.zst (`scripts/package-cli` of K3s), and `bin/k3s` in that is the real program. Go's package
+//! `debug/buildinfo` describes the record in it.
+
+use std::io::{BufReader, Read, Seek, SeekFrom};
+use std::path::Path;
+
+use belay_checks::Components;
+use ruzstd::decoding::StreamingDecoder;
+
+/// The real program in the archive.
+pub(crate) const K3S: &str = "bin/k3s";
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
+const GO_MAGIC: &[u8] = b"\xff Go buildinf:";
+/// The record of K3s has about 50 KiB, and its largest chart 180 KiB.
+const MAX_RECORD: usize = 512 * 1024;
+/// The archive of K3s unpacks to about 250 MiB.
+const MAX_UNPACKED: u64 = 2 * 1024 * 1024 * 1024;
+/// The magic of zstd is so short that it is also in the wrapper's own code, a few times.
+const MAX_FRAMES: usize = 64;
+
+/// `None` if the file is not built like K3s.
+pub(crate) fn read<R: Read + Seek>(open: impl Fn() -> Option<R>) -> Option<Components> {
+    let (mut k3s, mut runc) = (None, None);
+    read_programs(open, &[K3S, "bin/runc"], |name, program| {
+        *(if name == K3S { &mut k3s } else { &mut runc }) = find_map(program, GO_MAGIC, |_, record| modules(record));
+    });
+    Some(Components { runc: runc.and_then(|text| runc_version(&text)), ..components(&k3s?)? })
+}
+
+/// Gives `read` each of these files that the archive in the binary has.
+pub(crate) fn read_programs<R: Read + Seek>(
+    open: impl Fn() -> Option<R>,
+    names: &[&str],
+    mut read: impl FnMut(&str, &mut dyn Read),
+) {
+    let mut read_archive = |offset| {
+        let mut file = open()?;
+        file.seek(SeekFrom::Start(offset)).ok()?;
+        let mut archive = tar::Archive::new(StreamingDecoder::new(BufReader::new(file)).ok()?.take(MAX_UNPACKED));
+        // Raw entries keep the library from reading a long name, of any length, into memory.
+        let wanted = archive.entries().ok()?.raw(true).map_while(Result::ok).filter_map(|entry| {
+            let path = entry.path().ok()?.into_owned();
+            Some((names.iter().find(|name| path.strip_prefix(".").unwrap_or(&path) == Path::new(name))?, entry))
+        });
+        wanted.take(names.len()).map(|(name, mut entry)| read(name, &mut entry)).last()
+    };
+    let (Some(mut file), mut frames) = (open(), 0) else { return };
+    find_map(&mut file, ZSTD_MAGIC, |offset, _| {
+        frames += 1;
+        if frames > MAX_FRAMES { Some(()) } else { read_archive(offset) }
+    });
+}
+
+/// runc is built apart, from a tag of its own repository. Go writes that tag since 1.24, and `(devel)` before.
+fn runc_version(modules: &str) -> Option<String> {
+    let main = modules.lines().find_map(|line| line.strip_prefix("mod\tgithub.com/opencontainers/runc\t"))?;
+    main.split('\t').next().filter(|version| version.starts_with('v')).map(str::to_owned)
+}
+
+/// Gives `parse` each offset of `magic` with the bytes from there on, until it returns something. It holds only twice
+/// [`MAX_RECORD`] in memory.
+pub(crate) fn find_map<T>(
+    from: &mut dyn Read,
+    magic: &[u8],
+    mut parse: impl FnMut(u64, &[u8]) -> Option<T>,
+) -> Option<T> {
+    let (mut window, mut offset) = (Vec::new(), 0);
+    loop {
+        let lacking = 2 * MAX_RECORD - window.len();
+        let is_end = (&mut *from).take(lacking as u64).read_to_end(&mut window).ok()? < lacking;
+        let mut places = memchr::memmem::find_iter(&window, magic).take_while(|at| is_end || *at < MAX_RECORD);
+        let found = places.find_map(|at| parse(offset + at as u64, window.get(at..)?));
+        if found.is_some() || is_end {
+            return found;
+        }
+        window.drain(..MAX_RECORD);
+        offset += MAX_RECORD as u64;
+    }
+}
+
+/// The list of modules in a record: after a header of 32 bytes come Go's version, and the list between two marks of 16
+/// bytes.
+pub(crate) fn modules(record: &[u8]) -> Option<String> {
+    let has_inline_strings = record.get(15)? & 2 != 0;
+    let (go_version, rest) = split_string(record.get(32..).filter(|_| has_inline_strings)?)?;
+    let (marked, _) = split_string(rest).filter(|_| go_version.starts_with(b"go"))?;
+    String::from_utf8(marked.get(16..marked.len().checked_sub(16)?)?.to_vec()).ok()
+}
+
+/// A string after its length as a varint, and the bytes after it.
+fn split_string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let last = bytes.iter().take(4).position(|byte| *byte < 0x80)?;
+    let (length, rest) = bytes.split_at_checked(last + 1)?;
+    rest.split_at_checked(length.iter().rev().fold(0, |sum, byte| (sum << 7) | usize::from(byte & 0x7f)))
+}
+
+/// `None` unless the program has both Kubernetes and kine. Only then is it K3s, which runs the etcd that it links.
+pub(crate) fn components(modules: &str) -> Option<Components> {
+    let lines: Vec<Vec<&str>> = modules.lines().map(|line| line.split('\t').collect()).collect();
+    let version_of = |module: &str| {
+        // From the second major version on, the path ends with that version.
+        let major = |path: &str| match path.strip_prefix(module)? {
+            "" => Some(1),
+            rest => rest.strip_prefix("/v")?.parse::<u32>().ok(),
+        };
+        let found = lines.iter().enumerate().filter_map(|(index, line)| match line.as_slice() {
+            ["dep", path, ..] => Some((major(path)?, index)),
+            _ => None,
+        });
+        let (_, index) = found.max()?;
+        let replacement = lines.get(index + 1).filter(|next| next.first() == Some(&"=>"));
+        Some(replacement.or(lines.get(index))?.get(2).and_then(|version| Components::plain_version(version)))
+    };
+    Some(Components {
+        kubernetes: version_of("k8s.io/kubernetes")?,
+        kine: version_of("github.com/k3s-io/kine")?,
+        etcd: version_of("go.etcd.io/etcd/server").flatten(),
+        containerd: version_of("github.com/containerd/containerd").flatten(),
+        flannel: version_of("github.com/flannel-io/flannel").flatten(),
+        runc: None,
+    })
+}

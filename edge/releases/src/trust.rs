@@ -1,0 +1,157 @@
+//! What the trust in a release rests on. K3s signs nothing, and whoever has a mirror can replace a binary together with its
+//! sum. So the user pins a digest, or their key signs the sums, or a second origin confirms them.
+
+use std::path::Path;
+
+use belay_facts::{Digest, K3sVersion};
+use minisign_verify::{PublicKey, Signature};
+
+use super::release::{SHORT_WAIT, file_name, keep, read_text, read_text_patiently, sums_name};
+use super::{Origin, ReleaseError, sums};
+
+/// How the trust of a plan begins if the user has overruled the witness.
+const PINNED: &str = "digest pinned by hand";
+const SIGNED: &str = "sums signed by the minisign key";
+
+/// Who vouches for a release, besides its origin.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Trust {
+    /// The binary must have one of these digests, if there are any.
+    pub pins: Vec<Digest>,
+    /// The public key of minisign that must have signed the sums: `RW…`
+    pub key: Option<String>,
+    /// The origin whose sums must equal those of a mirror. A pin or a key overrules it.
+    pub witness: Option<Origin>,
+}
+
+/// The sums of a release at its origin.
+pub(crate) struct Listed<'a> {
+    pub origin: &'a Origin,
+    pub tag: &'a K3sVersion,
+    pub arch: &'a str,
+    /// `None` if the origin does not answer for a binary that is in the cache.
+    pub sums: Option<&'a str>,
+    pub binary: Digest,
+    /// The folder of the release in the cache.
+    pub cached: &'a Path,
+}
+
+/// What a witness said, if it did not contradict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Witnessed {
+    Confirms,
+    Silent,
+}
+
+impl Trust {
+    #[must_use]
+    pub fn pinned(pins: &[Digest]) -> Self {
+        Self { pins: pins.to_vec(), ..Self::default() }
+    }
+
+    /// Whether the line of a plan says that a pin or a key has overruled the witness.
+    #[must_use]
+    pub fn was_overruled(line: &str) -> bool {
+        line.starts_with(PINNED) || line.starts_with(SIGNED)
+    }
+
+    /// Says in one line what the trust rests on. Also returns the signature, for the cache.
+    pub(crate) async fn judge(&self, listed: &Listed<'_>) -> Result<(String, Option<String>), ReleaseError> {
+        let origin = listed.origin;
+        if let Some(key) = &self.key {
+            let signature = verify_signature(key, listed).await?;
+            return Ok((format!("{SIGNED} {}…", key.chars().take(12).collect::<String>()), Some(signature)));
+        }
+        if !self.pins.is_empty() {
+            return Ok((PINNED.to_owned(), None));
+        }
+        let Some(witness) = self.witness.as_ref().filter(|witness| origin.is_mirror() && *witness != origin) else {
+            return Ok((origin.trust().to_owned(), None));
+        };
+        let archives = format!("k3s-airgap-images-{}.", listed.arch);
+        let is_used = |name: &str| Some(name) == file_name(listed.arch) || name.starts_with(&archives);
+        let mut files = sums::entries(listed.sums.unwrap_or_default(), "")?;
+        files.retain(|(name, _)| is_used(name));
+        let line = match ask_witness(witness, listed.tag, listed.arch, &files).await? {
+            Witnessed::Confirms => format!("the mirror's sums, confirmed by {}", witness.name()),
+            Witnessed::Silent => format!("{} alone; {} did not answer", origin.own_sums(), witness.name()),
+        };
+        Ok((line, None))
+    }
+}
+
+/// Compares the digests of these files with the sums at the witness.
+///
+/// # Errors
+/// If the witness has other digests, or no such release.
+pub async fn ask_witness(
+    witness: &Origin,
+    tag: &K3sVersion,
+    arch: &str,
+    files: &[(&str, Digest)],
+) -> Result<Witnessed, ReleaseError> {
+    let at = witness.location_of(tag, &sums_name(arch));
+    let contradicts = |what: String| ReleaseError::Contradicted { witness: at.to_string(), what };
+    let text = match tokio::time::timeout(SHORT_WAIT, read_text(&at)).await {
+        Ok(Ok(text)) => text,
+        // A proxy that forbids the address says 403.
+        Ok(Err(error @ (ReleaseError::Status { status: 404, .. } | ReleaseError::File { .. })))
+            if error.means_no_such_file() && witness.ensure_exists().is_ok() =>
+        {
+            return Err(contradicts(format!("there is no release {tag}")));
+        }
+        Ok(Err(_)) | Err(_) => return Ok(Witnessed::Silent),
+    };
+    // The page of a proxy or of a guest network is no answer either.
+    if !sums::entries(&text, "").is_ok_and(|entries| !entries.is_empty()) {
+        return Ok(Witnessed::Silent);
+    }
+    for (name, digest) in files {
+        match sums::find(&text, name, "") {
+            Ok(own) if own == *digest => {}
+            Ok(own) => return Err(contradicts(format!("`{name}` of {tag} is {own}, and not {digest}"))),
+            Err(_) => return Err(contradicts(format!("{tag} has no `{name}`"))),
+        }
+    }
+    Ok(Witnessed::Confirms)
+}
+
+pub(crate) fn signature_name(arch: &str) -> String {
+    format!("{}.minisig", sums_name(arch))
+}
+
+/// Keeps sums and signature together, so that the cache alone can show that the key has signed its binary.
+pub(crate) fn keep_signature(binary: &Path, arch: &str, signature: Option<&str>) -> Result<(), ReleaseError> {
+    signature.map_or(Ok(()), |text| keep(&binary.with_file_name(signature_name(arch)), Some(text)))
+}
+
+async fn verify_signature(key: &str, listed: &Listed<'_>) -> Result<String, ReleaseError> {
+    let Listed { origin, tag, arch, cached, .. } = listed;
+    let at = origin.location_of(tag, &signature_name(arch));
+    let unsigned =
+        |why: &dyn std::fmt::Display| ReleaseError::Unsigned { signature: at.to_string(), why: why.to_string() };
+    let from_cache = |name: String| std::fs::read_to_string(cached.join(name));
+    let (sums, signature) = match listed.sums {
+        Some(sums) => match read_text_patiently(&at).await {
+            Err(error) if error.means_no_such_file() => return Err(unsigned(&"there is no such file")),
+            signature => (sums.to_owned(), signature?),
+        },
+        None => from_cache(sums_name(arch))
+            .and_then(|sums| Ok((sums, from_cache(signature_name(arch))?)))
+            .map_err(|_| unsigned(&"the mirror does not have this binary, and the cache has no signature"))?,
+    };
+    let decoded = Signature::decode(&signature.trim_start_matches('\u{feff}').replace("\r\n", "\n"));
+    let decoded = decoded.map_err(|_| unsigned(&"it is no signature of minisign"))?;
+    let key = PublicKey::from_base64(key).map_err(|error| unsigned(&error))?;
+    key.verify(sums.as_bytes(), &decoded, true).map_err(|error| match error {
+        minisign_verify::Error::UnexpectedKeyId => unsigned(&"another key has made it"),
+        _ => unsigned(&"the sums have changed since it was made"),
+    })?;
+    match sums::find(&sums, file_name(arch).unwrap_or_default(), "") {
+        Ok(signed) if signed == listed.binary => Ok(signature),
+        _ => Err(unsigned(&"it is for another binary")),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,361 @@
+//! The journal of one run as its coordinator writes it: each event becomes durable first, and then the sinks hear of
+//! it.
+//!
+//! [`Recorder`] also owns the run's state, which it computes from the events, the requests to halt the run, and what a face
+//! shows about the current step. It decides nothing about the run, except what happens when the journal cannot be
+//! written.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use belay_cluster::Probe;
+use belay_engine::{Command, EndState, Event, Halt, Permit, Proofs, Record, RunState};
+use belay_facts::{Coordinator, Span};
+use belay_journal::JournalError;
+use belay_plan::{Moving, NodePlan, Step, StepKind};
+use belay_steps::StepType;
+use belay_steps::stored::UnreadableProof;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::records::clock::Clock;
+use crate::records::error::RunError;
+use crate::records::interrupt::Interrupt;
+use crate::records::run_dir::{RunDir, log_name};
+use crate::records::run_journal::RunJournal;
+use crate::records::shared_states::SharedStates;
+use crate::records::sink::{Progress, Sink};
+
+/// How often the sinks hear about the current step.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The sinks of a run. The recorders of all its nodes share them.
+pub type Sinks = Arc<Mutex<Vec<Box<dyn Sink>>>>;
+
+pub fn share_sinks(sinks: Vec<Box<dyn Sink>>) -> Sinks {
+    Arc::new(Mutex::new(sinks))
+}
+
+/// What the runs of all nodes have in common, as the recorder of one node sees it.
+pub struct Shared {
+    pub dir: RunDir,
+    pub journal: RunJournal,
+    pub sinks: Sinks,
+    pub interrupt: Interrupt,
+    pub shared_states: SharedStates,
+}
+
+/// The journal of a run, its state, and the sinks that hear of each record.
+pub struct Recorder {
+    plan: NodePlan,
+    journal: RunJournal,
+    dir: RunDir,
+    shared_states: SharedStates,
+    state: RunState,
+    records: Vec<Record>,
+    sinks: Sinks,
+    current_step: Arc<Mutex<Option<CurrentStep>>>,
+    clock: Clock,
+    generation: u64,
+    interrupt: Interrupt,
+    this_process: Coordinator,
+    /// Why the journal takes no more records. It is set only while K3s may be down: then the run goes back without it.
+    journal_error: Option<JournalError>,
+}
+
+/// The step that is being taken, as the sinks see it.
+#[derive(Clone, Debug)]
+struct CurrentStep {
+    step: Step,
+    began: Instant,
+    doing: String,
+    done: u64,
+    total: u64,
+}
+
+impl Recorder {
+    /// The recorder of a new run, whose journal has no records yet.
+    #[must_use]
+    pub fn new(plan: NodePlan, shared: Shared, clock: Clock) -> Self {
+        let Shared { dir, journal, sinks, interrupt, shared_states } = shared;
+        // A request to halt that is still there was for an earlier process, which ended before it saw it.
+        dir.remove_halt_request();
+        Self {
+            plan,
+            journal,
+            this_process: belay_journal::this_process(),
+            journal_error: None,
+            dir,
+            shared_states,
+            state: RunState::default(),
+            records: Vec::new(),
+            sinks,
+            current_step: Arc::new(Mutex::new(None)),
+            clock,
+            generation: 1,
+            interrupt,
+        }
+    }
+
+    /// Continues an earlier run: takes over its records and their state, and writes new records with `generation`.
+    #[must_use]
+    pub fn continued(self, records: Vec<Record>, state: RunState, generation: u64) -> Self {
+        Self { records, state, generation, ..self }
+    }
+
+    /// Writes an event to the journal, durably, and then tells the sinks.
+    pub fn record(&mut self, event: Event) -> Result<(), RunError> {
+        let record = Record {
+            run: self.plan.id.clone(),
+            generation: self.generation,
+            at: self.clock.wall(),
+            up: self.clock.since_boot().as_millis(),
+            boot: self.clock.boot_id().to_owned(),
+            event,
+        };
+        let mut state = self.state.clone();
+        state.apply(&self.plan, &record).map_err(|why| RunError::IllegalRecord {
+            run: self.plan.id.clone(),
+            source: belay_engine::IllegalEvent { record: self.records.len() + 1, event: "new".to_owned(), why },
+        })?;
+        let written = if self.journal_error.is_some() { Ok(()) } else { self.journal.append(&record) };
+        if let Err(error) = written {
+            // If K3s is up, stop here, so that nothing happens without a record. If K3s may be down, stopping would
+            // leave it down: go back without this journal. The node's own journal remembers what is done.
+            if !(self.state.may_be_down(&self.plan) && state.may_be_down(&self.plan)) {
+                return Err(error.into());
+            }
+            let says = format!("{error}; K3s may be down, so the run goes back with the journal of the node alone");
+            self.tell_sinks(&Record { event: Event::Note { says }, ..record.clone() });
+            self.journal_error = Some(error);
+        }
+        self.state = state;
+        self.shared_states.set_state(self.plan.node(), &self.state);
+        if matches!(record.event, Event::Outcome { .. } | Event::Probed { .. } | Event::Turn { .. } | Event::End { .. })
+        {
+            self.shared_states.tell_news();
+        }
+        self.tell_sinks(&record);
+        self.records.push(record);
+        Ok(())
+    }
+
+    /// Keeps what K3s has logged on this node with the run. The run can do without it.
+    pub fn keep_log(&self, log: &str) {
+        let _ = self.dir.write(&log_name(self.plan.node()), log.as_bytes());
+    }
+
+    /// Why the journal takes no more records.
+    pub const fn journal_error(&self) -> Option<&JournalError> {
+        self.journal_error.as_ref()
+    }
+
+    /// Takes the error out of the recorder, for the message with which the run is left.
+    pub const fn take_journal_error(&mut self) -> Option<JournalError> {
+        self.journal_error.take()
+    }
+
+    fn tell_sinks(&self, record: &Record) {
+        log::debug!("{} journals {}", self.plan.node(), serde_json::json!(record.event));
+        for sink in self.sinks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+            sink.event(self.plan.node(), record);
+        }
+    }
+
+    /// Sets what the current step is doing, if there is no measure of its progress.
+    pub fn set_activity(&self, doing: &str) {
+        self.set_progress(doing, 0, 0);
+    }
+
+    /// Sets what the current step is doing, and how far it is. A `total` of 0 means that it is unknown.
+    pub fn set_progress(&self, doing: &str, done: u64, total: u64) {
+        if let Some(current) = self.current_step.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+            current.doing = doing.to_owned();
+            current.done = done;
+            current.total = total;
+        }
+    }
+
+    #[must_use]
+    pub fn interrupt(&self) -> Interrupt {
+        self.interrupt.clone()
+    }
+
+    /// Calls `next` with the reason to halt, if there is one.
+    pub(crate) fn decide(&self, next: impl FnOnce(Option<&str>) -> belay_engine::Act) -> belay_engine::Act {
+        match self.plan.is_restored_together().then(|| self.shared_states.restore_decision()) {
+            Some(mut restore_decision) => restore_decision.decide(
+                self.shared_states.must_finish(self.plan.node()),
+                self.halt_reason().as_deref(),
+                next,
+            ),
+            None => next(self.halt_reason().as_deref()),
+        }
+    }
+
+    /// Why the run must halt: a user asked for it, its window has closed, or another node went back.
+    #[must_use]
+    pub fn halt_reason(&self) -> Option<String> {
+        if self.shared_states.must_finish(self.plan.node()) {
+            return None;
+        }
+        if self.interrupt.is_halt_requested() {
+            return Some(Halt::CtrlC.to_string());
+        }
+        if let Some(wish) = self.dir.halt_request_for(&self.this_process) {
+            return Some(Halt::Command { by: wish.by.to_string() }.to_string());
+        }
+        if self.state.has_stop_ahead(&self.plan)
+            && let Some(why) = self.closed_window()
+        {
+            return Some(why);
+        }
+        match self.shared_states.permit(self.plan.node()) {
+            Permit::GoBack { why } => Some(why),
+            // K3s must not stay down here for a node that may never answer.
+            Permit::Wait if self.is_left_by_others() && self.state.may_be_down(&self.plan) => {
+                Some("another server cannot be reached any more".to_owned())
+            }
+            Permit::Go | Permit::Wait => None,
+        }
+    }
+
+    /// The reason to halt, if the run may not take K3s down any more.
+    #[must_use]
+    pub fn closed_window(&self) -> Option<String> {
+        (self.interrupt.are_stops_forbidden() || !self.is_in_allowance()).then(|| Halt::OutsideWindow.to_string())
+    }
+
+    /// A run that a user began needs no allowance. One that cannot be read allows nothing.
+    fn is_in_allowance(&self) -> bool {
+        self.dir
+            .allowance()
+            .is_ok_and(|allowance| allowance.is_none_or(|it| it.may_stop_k3s(self.clock.wall(), self.clock.boot_id())))
+    }
+
+    /// Whether other nodes come first.
+    #[must_use]
+    pub fn must_wait(&self) -> bool {
+        self.shared_states.must_wait(self.plan.node())
+    }
+
+    /// Whether this node will soon ask the gates of its step `baseline`, and nothing else happens to it before.
+    #[must_use]
+    pub fn is_baseline_near(&self) -> bool {
+        let is_next =
+            matches!(self.state.next(&self.plan), Command::Do { step, .. } if step.kind == StepKind::Baseline);
+        is_next && self.shared_states.is_turn_near(self.plan.node())
+    }
+
+    /// Waits until this node may go on or another one has turned back, but no longer than this.
+    pub async fn wait_for_others(&self, longest: Duration) {
+        let mut news = self.shared_states.news();
+        let waiting = async { while self.must_wait() && !self.is_left_by_others() && news.changed().await.is_ok() {} };
+        let _ = tokio::time::timeout(longest, waiting).await;
+    }
+
+    /// # Errors
+    /// The nodes for whose drains this one must wait, and why.
+    pub fn begin_drain(&self, moving: Moving, ready: &BTreeMap<String, u32>) -> Result<(), String> {
+        self.shared_states.begin_drain(self.plan.node(), moving, ready)
+    }
+
+    /// The proof of this node's step on the way forward, if that is done.
+    pub fn proof<S: StepType>(&self) -> Result<Option<S::Proof>, UnreadableProof> {
+        self.state.proof::<S>(self.plan.node())
+    }
+
+    pub fn proofs_for_gates(&self) -> Result<Proofs, UnreadableProof> {
+        self.shared_states.read_proofs(&self.plan, &self.state)
+    }
+
+    /// Whether this node has begun that step on the way forward.
+    pub fn has_begun(&self, kind: StepKind) -> bool {
+        self.state.has_begun(&format!("{}.{kind}", self.plan.node()))
+    }
+
+    pub fn has_any_node_done(&self, kind: StepKind) -> bool {
+        self.shared_states.has_any_done(kind)
+    }
+
+    /// How the run of this node is about to end, and why.
+    pub fn coming_end(&self) -> Option<(EndState, String)> {
+        if let Command::End { state, why } = self.state.next(&self.plan) { Some((state, why)) } else { None }
+    }
+
+    pub fn note(&mut self, says: String) -> Result<(), RunError> {
+        self.record(Event::Note { says })
+    }
+
+    /// Whether no node has a step left, and none needs a human.
+    #[must_use]
+    pub fn do_all_end_well(&self) -> bool {
+        self.shared_states.do_all_end_well()
+    }
+
+    /// Whether the run of another node was left open, so that waiting for it is useless.
+    #[must_use]
+    pub fn is_left_by_others(&self) -> bool {
+        self.shared_states.is_left_for(self.plan.node())
+    }
+
+    /// Why the run must halt while it goes forward. `None` on the way back and past the point of no return: from there the only safe
+    /// end is the last step.
+    #[must_use]
+    pub fn forward_halt_reason(&self) -> Option<String> {
+        let can_turn = self.state.turn().is_none() && self.plan.can_go_back_from(self.state.reached(&self.plan));
+        self.halt_reason().filter(|_| can_turn)
+    }
+
+    #[must_use]
+    pub const fn plan(&self) -> &NodePlan {
+        &self.plan
+    }
+
+    #[must_use]
+    pub const fn state(&self) -> &RunState {
+        &self.state
+    }
+
+    #[must_use]
+    pub fn records(&self) -> &[Record] {
+        &self.records
+    }
+
+    /// From now on the sinks hear about this step.
+    pub fn begin_step(&self, step: &Step) {
+        let current =
+            CurrentStep { step: step.clone(), began: Instant::now(), doing: String::new(), done: 0, total: 0 };
+        *self.current_step.lock().unwrap_or_else(PoisonError::into_inner) = Some(current);
+    }
+
+    /// From now on no step is being taken, until the next [`Recorder::begin_step`].
+    pub fn end_step(&self) {
+        *self.current_step.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Starts a task that tells the sinks about the current step several times a second, until it is aborted.
+    pub fn report_progress_to_sinks(&self, latest: watch::Receiver<Option<Probe>>) -> JoinHandle<()> {
+        let sinks = Arc::clone(&self.sinks);
+        let current_step = Arc::clone(&self.current_step);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(PROGRESS_INTERVAL).await;
+                let Some(now) = current_step.lock().unwrap_or_else(PoisonError::into_inner).clone() else { continue };
+                let progress = Progress {
+                    step: now.step.id,
+                    doing: now.doing,
+                    done: now.done,
+                    total: now.total,
+                    elapsed: Span::from(now.began.elapsed()),
+                    deadline: now.step.deadline,
+                    api: latest.borrow().map(|shot| shot.is_up()),
+                };
+                for sink in sinks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+                    sink.progress(&progress);
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,146 @@
+//! What the runs of a cluster's nodes know of each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use belay_engine::{
+    ClusterEnd, Command, EndState, NodeStates, Permit, Proofs, RestoreDecision, RunState, WaysBack, cluster_end,
+    has_passed_gates, is_turn_near, must_finish, permit,
+};
+use belay_plan::{Moving, NodePlan, Plan, StepKind};
+use belay_steps::stored::UnreadableProof;
+use tokio::sync::watch;
+
+/// The states of all nodes of one run. Every recorder adds its own after each record.
+#[derive(Clone)]
+pub struct SharedStates {
+    plan: Arc<Plan>,
+    states: Arc<Mutex<NodeStates>>,
+    /// The nodes whose runs were left open, so that nobody may wait for them any longer.
+    left: Arc<Mutex<BTreeSet<String>>>,
+    restore_decision: Arc<Mutex<RestoreDecision>>,
+    ways_back: Arc<Mutex<WaysBack>>,
+    /// What the drain of each node has taken off it.
+    drains: Arc<Mutex<BTreeMap<String, Moving>>>,
+    /// Counts the records after which a node that waits may go on.
+    news: Arc<watch::Sender<u64>>,
+}
+
+impl SharedStates {
+    #[must_use]
+    pub fn new(plan: Plan) -> Self {
+        let states = plan.nodes.iter().map(|node| (node.node().to_owned(), RunState::default())).collect();
+        Self {
+            plan: Arc::new(plan),
+            states: Arc::new(Mutex::new(states)),
+            left: Arc::default(),
+            restore_decision: Arc::default(),
+            ways_back: Arc::default(),
+            drains: Arc::default(),
+            news: Arc::default(),
+        }
+    }
+
+    pub(crate) fn set_state(&self, node: &str, state: &RunState) {
+        self.lock().insert(node.to_owned(), state.clone());
+    }
+
+    /// Wakes the nodes that wait.
+    pub(crate) fn tell_news(&self) {
+        self.news.send_modify(|count| *count += 1);
+    }
+
+    pub(crate) fn news(&self) -> watch::Receiver<u64> {
+        self.news.subscribe()
+    }
+
+    pub(crate) fn must_wait(&self, node: &str) -> bool {
+        let states = self.lock();
+        permit(&self.plan, &states, node) == Permit::Wait
+            || self.ways_back.lock().unwrap_or_else(PoisonError::into_inner).must_wait(&self.plan, &states, node)
+    }
+
+    /// Notes that this node is drained now, or says for which others it must wait. Their pods may have no other node until they are back.
+    pub(crate) fn begin_drain(&self, node: &str, moving: Moving, ready: &BTreeMap<String, u32>) -> Result<(), String> {
+        let states = self.lock();
+        let mut drains = self.drains.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_away = |name: &str| states.get(name).is_some_and(|it| it.end().is_none() && !has_passed_gates(name, it));
+        drains.retain(|name, _| name != node && is_away(name));
+        let is_drained =
+            |name: &&String| states.get(*name).is_some_and(|it| it.is_done(&format!("{name}.{}", StepKind::Drain)));
+        if let Some(other) =
+            states.keys().filter(is_drained).find(|it| *it != node && is_away(it) && !drains.contains_key(*it))
+        {
+            return Err(format!("{other}, which was drained before the run was interrupted"));
+        }
+        if let Some(why) = moving.clash(&drains.values().collect::<Vec<_>>(), ready) {
+            return Err(format!("{}, because {why}", drains.keys().cloned().collect::<Vec<_>>().join(", ")));
+        }
+        drains.insert(node.to_owned(), moving);
+        Ok(())
+    }
+
+    /// Whether the run of this node may go on.
+    pub(crate) fn permit(&self, node: &str) -> Permit {
+        permit(&self.plan, &self.lock(), node)
+    }
+
+    pub(crate) fn is_turn_near(&self, node: &str) -> bool {
+        is_turn_near(&self.plan, &self.lock(), node)
+    }
+
+    pub(crate) fn must_finish(&self, node: &str) -> bool {
+        must_finish(&self.plan, &self.lock(), node)
+    }
+
+    /// Servers that are restored together decide one at a time.
+    pub(crate) fn restore_decision(&self) -> MutexGuard<'_, RestoreDecision> {
+        self.restore_decision.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn read_proofs(&self, plan: &NodePlan, own: &RunState) -> Result<Proofs, UnreadableProof> {
+        let (states, in_order) = (self.lock(), self.plan.order.iter().flat_map(|group| &group.nodes));
+        let all: Vec<_> = in_order.filter_map(|node| Some((node.as_str(), states.get(node)?))).collect();
+        Proofs::read(plan, own, &all)
+    }
+
+    pub(crate) fn has_any_done(&self, kind: StepKind) -> bool {
+        self.lock().iter().any(|(node, state)| state.is_done(&format!("{node}.{kind}")))
+    }
+
+    pub(crate) fn do_all_end_well(&self) -> bool {
+        let states = self.lock();
+        let mut next = self.plan.nodes.iter().filter_map(|plan| Some(states.get(plan.node())?.next(plan)));
+        next.all(|next| matches!(next, Command::End { state, .. } | Command::Finished { state } if state != EndState::NeedsHuman))
+    }
+
+    /// How the whole run has ended; `None` while the run of a node is open.
+    pub(crate) fn end(&self) -> Option<ClusterEnd> {
+        cluster_end(&self.lock())
+    }
+
+    /// The run of a node is left open, and the others must not wait for it.
+    pub(crate) fn leave(&self, node: &str) {
+        self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned());
+        self.tell_news();
+    }
+
+    /// Whether this node would wait in vain. One that goes back waits as long as a node that is still at work has a place.
+    pub(crate) fn is_left_for(&self, node: &str) -> bool {
+        let left = self.left.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let states = self.lock();
+        if left.is_empty() {
+            let needs_human = states.values().any(|state| state.end() == Some(EndState::NeedsHuman));
+            return needs_human && must_finish(&self.plan, &states, node);
+        }
+        if states.get(node).is_none_or(|own| own.turn().is_none()) {
+            return true;
+        }
+        let others = self.ways_back.lock().unwrap_or_else(PoisonError::into_inner).waits_for(&self.plan, &states, node);
+        !others.is_empty() && others.iter().all(|other| left.contains(*other))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, NodeStates> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

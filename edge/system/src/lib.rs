@@ -1,0 +1,7 @@
+//! What the coordinator's crates need of their own machine: its certificates, the user's programs, and digests of files.
+
+mod file_digest;
+pub mod program;
+pub mod web;
+
+pub use file_digest::digest_of;
