@@ -7,7 +7,7 @@ use belay_journal::Journal;
 use serde_json::{Value, json};
 
 /// Runs `belay`. Returns the exit code, standard output and standard error.
-fn belay(state: &Path, args: &[&str]) -> (i32, String, String) {
+pub fn belay(state: &Path, args: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_belay"));
     let output = command.arg("--state").arg(state).args(args).env_clear().env("COLUMNS", "200").output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();

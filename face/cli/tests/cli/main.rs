@@ -6,6 +6,7 @@ mod bad_input;
 mod bundles;
 mod knowing;
 mod later;
+mod logs;
 mod manifests;
 mod proofs;
 #[path = "../../../report/tests/report/story/mod.rs"]

@@ -163,3 +163,14 @@ fn markdown_keeps_mentions_and_links_as_text() {
     let markdown = belay_report::markdown(&report);
     assert!(markdown.contains("@\u{200b}channel [l]\u{200b}(http://e)"), "{markdown}");
 }
+
+#[test]
+fn the_page_names_the_binary_of_each_processor_once() {
+    let stories = [story::committed(), on("a1", 0, story::committed()), on("a2", 0, story::committed())];
+    let report = report_with(&stories, |node| {
+        if node.node != "n1" {
+            (node.artifacts[0].arch, node.artifacts[0].sha256) = ("arm64".into(), belay_facts::Digest::of(b"arm"));
+        }
+    });
+    assert_eq!(belay_report::html(&report).matches(">arm64<").count(), 1);
+}
