@@ -14,7 +14,7 @@ use crate::planners::{apply, backup, clone, reboot, restore, rollback, upgrade};
 use crate::prepared::{Begin, Ended, Prepared};
 use crate::request::{GoBack, Mode, Nodes, Request, Upgrade};
 use crate::runs::channel_file::withdraw;
-use crate::runs::closing::{ClosingJournal, open_rollback, planned_tasks};
+use crate::runs::closing::{ClosingJournal, last_that_owes, open_rollback, planned_tasks};
 use crate::runs::notify::{reachable_recipients, tell_of_error};
 use crate::runs::on_clone::run_on_clone;
 use crate::runs::run::{hosts, read_end, resume_run, start_run};
@@ -80,6 +80,7 @@ async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Res
         Request::Rollback { run: None, back } => {
             &Request::Rollback { run: rollback::last_to_roll_back(context), back: back.clone() }
         }
+        Request::Resume { run: None } => &Request::Resume { run: last_that_owes(context).map(|run| run.id()) },
         other => other,
     };
     admit_request(context, request, mode).await?;
@@ -150,31 +151,47 @@ async fn run_and_show(context: &Context, prepared: Prepared) -> Result<Ended, Er
     ended.iter().for_each(|ended| context.screen.show_end(ended));
     let mut tasks = if let Begin::Close(owed) = &prepared.begin { owed.clone() } else { planned_tasks(context, plan) };
     tasks.retain(|task| dir.states().is_ok_and(|states| task.is_due(plan, &states)));
-    let closed = if tasks.is_empty() { Ok(Exit::Done) } else { Box::pin(close(context, plan, &tasks)).await };
+    let closed = if tasks.is_empty() {
+        Ok(Exit::Done)
+    } else {
+        Box::pin(close(context, plan, &tasks, matches!(prepared.begin, Begin::Close(_)))).await
+    };
     let ended = ended?;
     Ok(Ended { exit: ended.exit.max(closed?), ..ended })
 }
 
-/// Does what a run owes after its end. Returns the worst exit of the runs that this takes.
-async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask]) -> Result<Exit, Error> {
+/// Does what a run owes after its end. Returns the worst exit of the runs that this takes. A task that fails is a no only if
+/// nothing else was asked for, because the exit of a run tells how that run ended.
+async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_all: bool) -> Result<Exit, Error> {
     let dir = context.state.run(&plan.id);
     let (mut journal, mut exit) = (ClosingJournal::open(&dir)?, Exit::Done);
     for &task in tasks {
         let done = match task {
-            ClosingTask::Withdraw => withdraw(context).await,
-            ClosingTask::RollBackEtcd => roll_back_etcd(context, plan).await.map(|own| exit = exit.max(own)),
+            ClosingTask::Withdraw => withdraw(context).await.map(|()| Exit::Done),
+            ClosingTask::RollBackEtcd => roll_back_etcd(context, plan).await,
         };
         match done {
             // Another process may be at work on the run, and end it in another way.
-            Ok(()) if matches!(dir.end(), Ok(None)) => {}
-            Ok(()) => journal.record(&ClosingEvent::Done { task }),
-            Err(error) if error.leaves_run_open() => return Err(error),
+            Ok(_) if matches!(dir.end(), Ok(None)) => {}
+            Ok(Exit::Done) => journal.record(&ClosingEvent::Done { task }),
+            // The rollback has told people itself.
+            Ok(own) => {
+                exit = exit.max(own);
+                journal.record(&ClosingEvent::Failed { task, why: "its run did not commit".to_owned() });
+            }
+            Err(error)
+                if error.leaves_run_open()
+                    || task == ClosingTask::RollBackEtcd && open_rollback(context, plan).is_some() =>
+            {
+                return Err(error);
+            }
             Err(error) => {
                 let error = Error { message: format!("Belay could not {task}: {}", error.message), ..error }
                     .with_hint(format!("to try again: belay resume {}", plan.id));
                 log::warn!("{}\n  next: {}", error.message, error.hints.join("; "));
                 tell_of_error(&context.state, &reachable_recipients().0, &plan.id, &error).await;
                 journal.record(&ClosingEvent::Failed { task, why: error.message });
+                exit = exit.max(Exit::no_if(is_all));
             }
         }
     }

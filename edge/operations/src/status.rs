@@ -1,6 +1,6 @@
 //! Reads what is going on in the cluster. It waits for nothing, so that it answers also while K3s is down.
 
-use belay_engine::{ClusterEnd, EndState, LeftOpen, NodeStatus, PolicyLine, Proven, RunStatus, Status};
+use belay_engine::{ClosingTask, ClusterEnd, EndState, LeftOpen, NodeStatus, PolicyLine, Proven, RunStatus, Status};
 use belay_facts::{Facts, NodeFacts, RehearsalOutcome, Retention, choose_backups};
 use belay_node::Restorable;
 use belay_plan::Goal;
@@ -13,7 +13,7 @@ use crate::logins::link::open_link;
 use crate::plan_inputs::judge::running_version;
 use crate::readers::report::read_report;
 use crate::root::ensure_root;
-use crate::runs::closing::owed_tasks;
+use crate::runs::closing::{last_that_owes, owed_tasks};
 
 pub async fn status(context: &Context) -> Result<Status, Error> {
     ensure_root(context.node())?;
@@ -91,14 +91,20 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
             });
         }
         Some(held) => context.state.run(&held.run),
-        None => last?.clone(),
+        None => {
+            let (last, cluster) = (last?, |run: &RunDir| run.first_node_plan().ok().map(|plan| plan.cluster));
+            last_that_owes(context).filter(|run| cluster(run) == cluster(last)).unwrap_or_else(|| last.clone())
+        }
     };
     let end = dir.end();
     let needs_human = matches!(end, Ok(Some(ClusterEnd::Whole(EndState::NeedsHuman))));
     let owed = owed_tasks(context, &dir, false).unwrap_or_default();
     let open = (held.is_some() || !owed.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
     let says = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
-    let says = owed.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));
+    // A pass repeats a withdrawal that has failed, and its own line tells of that.
+    let mut named = owed_tasks(context, &dir, true).unwrap_or_default();
+    named.retain(|task| owed.contains(task) || *task == ClosingTask::RollBackEtcd);
+    let says = named.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));
     Some(RunStatus {
         run: dir.id(),
         says,

@@ -127,8 +127,9 @@ func (u *unattended) resumesTheWithdrawal() {
 	u.run(137, "rollback", "--soak", "2s", "--discard-writes-since", since)
 	u.b.Env = usual
 	expectWords(u.t, u.types("cat office.json"), labtest.To)
+	u.run(0, "backup")
 	expectWords(u.t, u.run(0, "status").Stdout, "has yet to withdraw", "belay resume")
-	expectWords(u.t, u.run(0, "resume").Stderr, "could not withdraw", "to try again")
+	expectWords(u.t, u.run(1, "resume").Stderr, "could not withdraw", "to try again")
 	u.types("mkdir -p /srv/shops")
 	u.run(0, "resume")
 	expectWords(u.t, u.types("cat /srv/shops/office.json"), `"releases": []`)

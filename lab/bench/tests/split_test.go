@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/bad"
+	"belay.dev/lab/bench/belay"
 	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
@@ -38,7 +39,7 @@ func TestServersSplit(t *testing.T) {
 		x.says(1, "belay-split-not-rehearsed", "--accept", "upgrade", "--to", labtest.To, "--yes")
 		accept = []string{"--accept", "belay-split-not-rehearsed=a test@" + time.Now().AddDate(0, 0, 2).Format(time.DateOnly)}
 	}
-	labtest.OnePart(func() {
+	parts := []func(){func() {
 		x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
 		x.allHave(labtest.From)
 	}, func() {
@@ -48,11 +49,11 @@ func TestServersSplit(t *testing.T) {
 			x.goesBackByHand()
 		}
 		x.allHave(labtest.From)
-	}, func() {
-		if crossesAMinor() {
-			x.resumesTheRollbackOfEtcd(accept...)
-		}
-	}, func() { x.upgradesUnnoticed(labtest.To, accept...) })
+	}}
+	if crossesAMinor() {
+		parts = append(parts, func() { x.resumesTheRollbackOfEtcd(accept...) })
+	}
+	labtest.OnePart(append(parts, func() { x.upgradesUnnoticed(labtest.To, accept...) })...)
 }
 
 // resumesTheRollbackOfEtcd kills Belay between the upgrade and that rollback, and again in the rollback.
@@ -60,9 +61,11 @@ func (x *box) resumesTheRollbackOfEtcd(accept ...string) {
 	x.t.Helper()
 	x.offerBad(bad.Spec{Kind: bad.NoStart, Tag: labtest.To, Host: "c1"})
 	upgrade := append([]string{"upgrade", "--to", labtest.To, "--soak", "2s", "--yes"}, accept...)
-	if _, err := x.b.RunUntilNth(x.t.Context(), len(x.servers), "end", upgrade...); err != nil {
+	r, err := x.b.RunUntilNth(x.t.Context(), len(x.servers), "end", upgrade...)
+	if err != nil {
 		x.t.Fatal(err)
 	}
+	x.check(r, belay.Killed, upgrade...)
 	if got := x.versionOf("n1"); got != labtest.To {
 		x.t.Fatalf("n1 runs %s after the kill", got)
 	}

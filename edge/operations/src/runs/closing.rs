@@ -49,17 +49,28 @@ pub fn record_intents(context: &Context, plan: &Plan) {
 /// The tasks of a run that is over, and whose process is gone.
 pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<Vec<ClosingTask>, Error> {
     let path = dir.path().join(JOURNAL);
-    // A run that needs a human is resumed itself.
-    let is_over = |end| end != ClusterEnd::Whole(EndState::NeedsHuman);
-    if !path.exists() || !dir.end().ok().flatten().is_some_and(is_over) || dir.is_held() {
+    if !path.exists() || !is_over(dir) || dir.is_held() {
         return Ok(Vec::new());
     }
     let (records, _) = belay_journal::read(&path).map_err(RunError::from)?;
     let events: Vec<ClosingEvent> = records.into_iter().map(|record| record.body).collect();
     let (plan, states, mut tasks) = (dir.plan()?, dir.states()?, ClosingTask::unfinished(&events, with_failed));
-    let is_replaced = || next_change(context, &plan).is_some() && open_rollback(context, &plan).is_none();
+    let is_replaced =
+        || next_change(context, &plan).is_some_and(|next| next.is_held() || open_rollback(context, &plan).is_none());
     tasks.retain(|task| task.is_due(&plan, &states) && (*task == ClosingTask::Withdraw || !is_replaced()));
     Ok(tasks)
+}
+
+/// The last run, if it owes a task. A backup that has ended since must not hide it.
+pub fn last_that_owes(context: &Context) -> Option<RunDir> {
+    let is_past_backup = |run: &RunDir| run.plan().is_ok_and(|plan| plan.goal() == Goal::Backup) && is_over(run);
+    let last = context.state.runs().ok()?.into_iter().rfind(|run| !is_past_backup(run))?;
+    owed_tasks(context, &last, true).is_ok_and(|owed| !owed.is_empty()).then_some(last)
+}
+
+/// A run that needs a human is not: `belay resume` continues it.
+fn is_over(run: &RunDir) -> bool {
+    run.end().ok().flatten().is_some_and(|end| end != ClusterEnd::Whole(EndState::NeedsHuman))
 }
 
 /// The rollback of this run, if it has begun and was interrupted.
@@ -74,8 +85,10 @@ pub fn open_rollback(context: &Context, plan: &Plan) -> Option<Plan> {
 fn next_change(context: &Context, plan: &Plan) -> Option<RunDir> {
     let mut later = context.state.runs().ok()?.into_iter().skip_while(|run| run.id() != plan.id).skip(1);
     later.find(|run| {
-        run.first_node_plan().is_ok_and(|it| {
-            matches!(it.goal, Goal::Upgrade | Goal::Restore) && plan.nodes.iter().any(|own| own.cluster == it.cluster)
-        })
+        !matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Unchanged))))
+            && run.first_node_plan().is_ok_and(|it| {
+                matches!(it.goal, Goal::Upgrade | Goal::Restore)
+                    && plan.nodes.iter().any(|own| own.cluster == it.cluster)
+            })
     })
 }

@@ -1,6 +1,7 @@
 //! Finishes a run of this machine's cluster that nobody works on.
 
-use belay_plan::Goal;
+use belay_engine::ClosingTask;
+use belay_plan::Plan;
 use belay_policy::{Outlook, PastRun, State};
 use belay_runner::Clock;
 
@@ -10,31 +11,46 @@ use crate::exit::Exit;
 use crate::operation::carry_out;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::report::read_report;
-use crate::runs::closing::owed_tasks;
+use crate::runs::closing::{open_rollback, owed_tasks};
 use crate::runs::history::read_history;
 
 fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
     run.is_for_a_pass(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())
 }
 
+/// During a pause, a pass finishes a rollback that has begun, but begins none.
+fn owed_by_pass(context: &Context, run: &PastRun) -> Option<(Plan, Vec<ClosingTask>)> {
+    let dir = context.state.run(&run.id);
+    let owed = owed_tasks(context, &dir, false).inspect_err(|error| log::warn!("{}", error.message));
+    let (mut owed, plan) = (owed.ok().filter(|owed| !owed.is_empty())?, dir.plan().ok()?);
+    let now = Clock::of_this_machine().wall();
+    let is_active =
+        context.state.auto().switch().is_ok_and(|it| it.enabled && it.paused_until.is_none_or(|end| end <= now));
+    let may_roll_back = is_active || is_for_a_pass(context, run) && open_rollback(context, &plan).is_some();
+    owed.retain(|task| *task == ClosingTask::Withdraw || may_roll_back);
+    (!owed.is_empty()).then_some((plan, owed))
+}
+
+/// Whether the run is the rollback that an upgrade owes, and a pass finishes it.
+fn is_owed_rollback(context: &Context, id: &str) -> bool {
+    let history = read_history(context).unwrap_or_default();
+    history.0.iter().filter_map(|run| open_rollback(context, &owed_by_pass(context, run)?.0)).any(|it| it.id == id)
+}
+
 /// Returns the exit code of the run, if there was one to finish. This needs neither the API nor a valid policy.
 pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
     let history = read_history(context)?;
-    // A restore only ever owes a withdrawal, which every pass makes anyway.
-    for run in history.0.iter().filter(|run| run.goal == Goal::Restore || is_for_a_pass(context, run)) {
-        let dir = context.state.run(&run.id);
-        let owed = owed_tasks(context, &dir, false).inspect_err(|error| log::warn!("{}", error.message));
-        if let Some(owed) = owed.ok().filter(|owed| !owed.is_empty()) {
-            match carry_out(context, Prepared::of(dir.plan()?, Begin::Close(owed))).await {
-                Err(error) if !error.leaves_run_open() => log::warn!("{}", error.message),
-                closed => drop(closed?),
-            }
+    let mut exit = None;
+    for (plan, owed) in history.0.iter().filter_map(|run| owed_by_pass(context, run)) {
+        match carry_out(context, Prepared::of(plan, Begin::Close(owed))).await {
+            Err(error) if !error.leaves_run_open() => log::warn!("{}", error.message),
+            closed => exit = exit.max(Some(closed?.exit)),
         }
     }
-    let Some(run) = history.unfinished().filter(|run| is_for_a_pass(context, run)) else { return Ok(None) };
+    let Some(run) = history.unfinished().filter(|run| is_for_a_pass(context, run)) else { return Ok(exit) };
     let dir = context.state.run(&run.id);
     if dir.is_held() {
-        return Ok(None);
+        return Ok(exit);
     }
     Ok(Some(carry_out(context, Prepared::of(dir.plan()?, Begin::Resume { back: false })).await?.exit))
 }
@@ -46,7 +62,7 @@ pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
     let is_at_work = dir.is_held() && dir.holding().by.is_some_and(|by| by.pid != std::process::id());
     let (state, says, next) = if is_at_work {
         (State::Running, format!("run {id} is at work"), format!("follow it: belay watch {id}"))
-    } else if is_for_a_pass(context, run) {
+    } else if is_for_a_pass(context, run) || is_owed_rollback(context, id) {
         (
             State::Running,
             format!("run {id} was interrupted, and the next pass ends it"),
