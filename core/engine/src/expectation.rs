@@ -85,7 +85,11 @@ impl Proofs {
             proofs.reached.retain(|name| !moved.unreached.iter().flatten().any(|it| it == name));
         }
         let (mut unsettled, mut services) = (Vec::new(), None);
-        for (node, state) in all {
+        // The damage of another node must not keep this one from proving its way back.
+        let counts = |(other, of_other): &&(&str, &RunState)| {
+            state.turn().is_none() || of_other.proof::<Baseline>(other).is_ok()
+        };
+        for (node, state) in all.iter().filter(counts) {
             let Some(baseline) = state.proof::<Baseline>(node)? else { continue };
             let reading =
                 baseline.evidence(GateName::Posture, |it| it.reading).map_err(|why| unreadable_baseline(node, why))?;

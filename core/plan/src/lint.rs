@@ -139,8 +139,8 @@ impl NodePlan {
         let kinds: Vec<StepKind> = self.steps().map(|step| step.kind).collect();
         if expected.contains(&StepKind::ArmGuard) && !kinds.contains(&StepKind::ArmGuard) {
             lints.push(Lint::Unguarded { node: node.clone() });
-            expected.retain(|kind| *kind != StepKind::ArmGuard);
         }
+        expected.retain(|kind| !kind.declaration().applies.is_added || kinds.contains(kind));
         lints.extend(wrong_order(node, &expected, &kinds));
         let shortest = shortest_lease(self.steps());
         lints.extend(

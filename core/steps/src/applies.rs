@@ -33,17 +33,24 @@ pub struct Applies {
     pub runs: &'static [Run],
     /// Whether a plan with this way back has it only if the user or the cluster needs it.
     pub is_optional: fn(WayClass) -> bool,
+    /// Whether the stored plans of earlier versions lack it.
+    pub is_added: bool,
 }
 
 impl Applies {
     pub(crate) const ON_THE_WAY_BACK: Self = Self::always(&[]);
 
     pub(crate) const fn always(runs: &'static [Run]) -> Self {
-        Self { runs, is_optional: |_| false }
+        Self { runs, is_optional: |_| false, is_added: false }
     }
 
     pub(crate) const fn if_wanted(runs: &'static [Run]) -> Self {
-        Self { runs, is_optional: |_| true }
+        Self { runs, is_optional: |_| true, is_added: false }
+    }
+
+    /// Every new plan of these runs has it.
+    pub(crate) const fn added(runs: &'static [Run]) -> Self {
+        Self { is_added: true, ..Self::always(runs) }
     }
 }
 
@@ -58,7 +65,7 @@ impl Run {
     pub fn steps(self, way_back: WayClass, wanted: &[StepKind]) -> Vec<StepKind> {
         let mut kinds = StepKind::ALL.to_vec();
         kinds.retain(|kind| {
-            let Applies { runs, is_optional } = kind.declaration().applies;
+            let Applies { runs, is_optional, .. } = kind.declaration().applies;
             runs.contains(&self) && (!is_optional(way_back) || wanted.contains(kind))
         });
         if self == Self::Reboot {

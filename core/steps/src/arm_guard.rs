@@ -7,7 +7,7 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// From here on the node can go back alone. For that it needs no coordinator, no network and no API.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    applies: Applies::always(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Restore]),
+    applies: Applies::added(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Restore]),
     precondition: "the fence holds, and the lease is longer than the deadline of each later step; the length of the soak does not count",
     effect: "starts the guard, which goes back if the coordinator is silent for longer than the lease, unless the gates have approved the new version",
     proof: "the lease; the timer is active; the guard, started by systemd, can lock the node and change its files",

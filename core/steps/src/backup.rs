@@ -9,6 +9,7 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 pub(crate) const DECLARATION: Declaration = Declaration {
     applies: Applies {
         runs: &[Run::Upgrade, Run::Member, Run::Restore, Run::RestoreAside, Run::Reboot, Run::Backup],
+        is_added: false,
         is_optional: |class| matches!(class, WayClass::Aside | WayClass::Swap | WayClass::External),
     },
     precondition: "K3s is not rotating the keys of its secrets encryption",

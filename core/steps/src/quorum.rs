@@ -9,7 +9,7 @@ use crate::{Applies, Declaration, Idempotence, Run};
 /// Asks every other server, on that server itself, whether etcd and the API go on without this one. It is the last question before
 /// the stop, and K3s has not been touched when the answer is no.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    applies: Applies { runs: &[Run::Member, Run::Reboot], is_optional: |class| !class.is_of_member() },
+    applies: Applies { runs: &[Run::Member, Run::Reboot], is_added: false, is_optional: |class| !class.is_of_member() },
     precondition: "none",
     effect: "none",
     proof: "what etcd says of itself on every other server, or that another API is ready, at most 2 s before the stop",

@@ -15,12 +15,12 @@ pub struct UnreadableProof {
 
 impl std::error::Error for UnreadableProof {}
 
-/// Reads the proof of the step with this id. `None` if the node took the step alone, and so left no proof here.
+/// Reads the proof of the step with this id. `None` if the node went back alone, and so left no proof here.
 ///
 /// # Errors
 /// If the proof has another form.
 pub fn read<S: StepType>(step: &str, proof: &Value) -> Result<Option<S::Proof>, UnreadableProof> {
-    if proof.is_null() && S::KIND.proof_name().is_some() {
+    if proof.is_null() && step.contains(".back") && S::KIND.proof_name().is_some() {
         return Ok(None);
     }
     S::Proof::deserialize(proof)

@@ -107,7 +107,7 @@ impl Story {
 
     /// The node says that the new version has run, whoever started it. The way back must begin from there.
     fn learn(&mut self, plan: &NodePlan, step: &str, proof: &serde_json::Value) {
-        let ran = proof.get("new-ran") == Some(&true.into());
+        let ran = belay_steps::stored::has_new_version_run(proof);
         if ran && self.turn == Some(Reached::Stopped) && plan.has_second_way_back_from(Reached::Started) {
             self.turn = Some(Reached::Started);
             let before = self.way(plan).into_iter().take_while(|other| other.id != step);

@@ -63,8 +63,9 @@ fn a_baseline_with_a_renamed_field_is_an_error_and_no_empty_list() {
 }
 
 #[test]
-fn only_a_step_of_the_node_may_be_done_without_a_proof() {
-    assert!(expected(StepKind::Gate, &[("start", Value::Null)]).is_ok());
+fn only_a_way_back_may_be_done_without_a_proof() {
+    assert_eq!(belay_steps::stored::read::<belay_steps::Start>("n1.back.start", &Value::Null), Ok(None));
+    assert!(expected(StepKind::Gate, &[("start", Value::Null)]).is_err());
     let unanswered = json!({ "answers": [], "workloads": [] });
     for damaged in [("baseline", Value::Null), ("baseline", unanswered), ("start", json!({})), ("stage", json!({}))] {
         assert!(expected(StepKind::Gate, std::slice::from_ref(&damaged)).unwrap_err().contains(damaged.0));

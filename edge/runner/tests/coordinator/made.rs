@@ -64,6 +64,10 @@ pub fn run_left_in(state: &StateDir, last: StepKind) -> RunDir {
         let yes = |name| json!({ "name": name, "verdict": "yes", "says": "", "after": "1s", "evidence": evidence });
         let proof = match step.kind {
             StepKind::Baseline => json!({ "answers": Vec::from_iter(step.gates.iter().map(yes)), "workloads": [] }),
+            StepKind::Stage => json!({
+                "slot": "", "digest": digest, "version": plan.to, "data-hash": "", "inner": digest, "extracted-before": false,
+            }),
+            StepKind::Start => json!({ "invocation": "i2", "main-pid": 1, "boot-id": "b", "took": "1s" }),
             _ => Value::Null,
         };
         record(Event::Outcome { step: step.id.clone(), ok: true, proof, fault: None, took: Span::ZERO });
