@@ -159,7 +159,7 @@ fn with_a_baseline_only_new_findings_fail_the_check() {
     assert_eq!(model["findings"], json!([]));
     assert!(!model["known"].as_array().unwrap().is_empty());
 
-    assert!(with(&["--output", "junit"]).out.contains("<failure type=\"block\""));
+    assert!(with(&["--output", "junit"]).out.contains(" type=\"block\">"));
     assert_eq!(json_of(&with(&["--output", "sarif"]))["version"], "2.1.0");
     assert!(with(&["--output", "markdown"]).out.contains("| block |"));
     let missing = with(&["--baseline", "none.json"]);

@@ -79,7 +79,7 @@ fn a_node_that_went_back_decides_sign_headline_and_next() {
     let markdown = belay_report::markdown(&report);
     assert!(markdown.contains("· halted ·") && markdown.contains("| a1.gate | failed |"), "{markdown}");
     let junit = belay_report::junit(&report);
-    assert!(junit.contains("classname=\"belay.a1\"") && junit.contains("<failure type=\"restored\""), "{junit}");
+    assert!(junit.contains("classname=\"belay.a1\"") && junit.contains(" type=\"restored\">"), "{junit}");
 }
 
 /// Regression: such a run ended with "✓ 3 of 4 nodes run …" and "Next: nothing."
