@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use belay_facts::{AddOn, Chart, Facts, ImageName, Rollout, Workload};
+use belay_facts::{AddOn, Chart, Facts, ImageName, Workload};
 use belay_plan::{AddOns, CHART_JOBS, DNS_DEPLOYMENT, Replaced};
 use belay_steps::{Evidence, LeftOpen, OpenKind, Unsettled};
-use belay_vitals::full_name;
+use belay_vitals::{Rollout, full_name};
 use serde_json::json;
 
 use crate::{Expectation, GateResult};

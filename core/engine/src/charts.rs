@@ -9,13 +9,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belay_facts::{ChartJob, ChartState, Facts, NodeFacts, shorten};
+use belay_facts::{ChartJob, Facts, NodeFacts, shorten};
 use belay_steps::{Evidence, LeftOpen, OpenKind};
+use belay_vitals::ChartState;
 use serde_json::json;
 
-pub use self::progress::{ChartGate, ChartReading, describe_skipped};
 use self::progress::{INTERRUPTED, Progress};
 use crate::{Expectation, GateResult};
+
+pub use self::progress::{ChartGate, ChartReading, describe_skipped};
 
 mod progress;
 

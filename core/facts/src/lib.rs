@@ -30,7 +30,6 @@ mod modules;
 mod mutant;
 mod node;
 mod node_pods;
-mod progress;
 mod rehearsal;
 mod secret;
 mod server_role;
@@ -82,7 +81,6 @@ pub use node::{
     DiskFacts, EtcdFacts, EtcdMember, HelperFacts, MemoryFacts, NodeFacts, NodeRole, ProcessFacts, UnitFacts,
 };
 pub use node_pods::{HeldLease, NodePod, NodePods, NodeVolume, PodPart};
-pub use progress::{ChartState, Rollout};
 pub use rehearsal::{ComparedObjects, GoneApi, Rehearsal, RehearsalOutcome, RehearsedStart};
 pub use secret::Secret;
 pub use since::{K3sRestarts, LatencySince, NewErrorSince, PodRestarts, ShortageSince, Since};

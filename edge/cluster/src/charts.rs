@@ -1,6 +1,7 @@
 //! The charts of K3s' Helm controller: what each of them asks for, and what Helm itself has recorded of it.
 
-use belay_facts::{Chart, ChartState};
+use belay_facts::Chart;
+use belay_vitals::ChartState;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Container;
 use kube::ResourceExt as _;

@@ -1,6 +1,6 @@
 //! The rollouts of workloads that have not finished.
 
-use belay_facts::Rollout;
+use belay_vitals::Rollout;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use kube::ResourceExt;
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use belay_facts::{ChartJob, ChartState, shorten};
+use belay_facts::{ChartJob, shorten};
+use belay_vitals::ChartState;
 
 /// How long a job may work, or wait for its next attempt, without any other sign of progress. The kubelet pauses for up to
 /// five minutes between attempts.

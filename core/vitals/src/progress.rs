@@ -5,7 +5,7 @@
 pub struct ChartState {
     /// With its namespace: `kube-system/traefik`.
     pub name: String,
-    /// The name of its job, as in [`crate::ChartJob`].
+    /// The name of its job, as in [`belay_facts::ChartJob`].
     pub job: String,
     /// Each server serves it from its own disk, as it does with the charts that K3s brings.
     pub is_on_servers: bool,
