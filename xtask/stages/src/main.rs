@@ -6,6 +6,7 @@ mod choice;
 mod go_source;
 mod inputs;
 mod lab;
+mod load;
 mod results;
 mod run;
 mod schedule;

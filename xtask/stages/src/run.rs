@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use crate::load::{self, Load};
 use crate::schedule::{self, Next, State};
 use crate::stage::{Lane, Proof, Stage};
 use crate::verdict::{self, Tally, Verdict};
@@ -36,10 +37,10 @@ pub enum Event<'a> {
 pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut(Event)) -> Vec<Outcome> {
     let mut stages: Vec<(Stage, State)> = stages.into_iter().map(|stage| (stage, State::Waiting)).collect();
     let (began, (ends, ended), mut outcomes) = (Instant::now(), mpsc::channel(), Vec::new());
-    let mut pending = 0;
+    let (mut pending, mut load, mut told) = (0, Load::from_now(), Instant::now());
     let first_test = stages.iter().position(|(stage, _)| stage.proof != Proof::Build).unwrap_or(0);
     loop {
-        while let Some(next) = schedule::next(&stages, is_share) {
+        while let Some(next) = schedule::next(&stages, is_share, load.has_free_time()) {
             let (Next::Begin(place) | Next::GiveUp(place)) = next;
             let is_limited = is_share && place > first_test;
             if is_limited && began.elapsed() >= SHARE_BEGINS {
@@ -63,11 +64,15 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
         if pending == 0 {
             return outcomes;
         }
-        let Ok((place, outcome)) = ended.recv_timeout(SILENCE) else {
-            let running = stages.iter().filter(|(_, state)| *state == State::Running);
-            tell(Event::Running(running.map(|(stage, _)| stage.name.as_str()).collect()));
+        let Ok((place, outcome)) = ended.recv_timeout(load::WINDOW) else {
+            if told.elapsed() >= SILENCE {
+                let running = stages.iter().filter(|(_, state)| *state == State::Running);
+                tell(Event::Running(running.map(|(stage, _)| stage.name.as_str()).collect()));
+                told = Instant::now();
+            }
             continue;
         };
+        told = Instant::now();
         pending -= 1;
         if let Some((stage, state)) = stages.get_mut(place) {
             *state = State::Ended(outcome.verdict);

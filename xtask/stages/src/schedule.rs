@@ -3,6 +3,9 @@
 use crate::stage::{Lane, Stage};
 use crate::verdict::Verdict;
 
+/// A cluster costs processor time for as long as it lives. So more labs than the machine can serve make the whole suite slower.
+const LABS_AT_ANY_LOAD: usize = 3;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     Waiting,
@@ -18,8 +21,9 @@ pub enum Next {
 }
 
 /// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
-pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
+pub fn next(stages: &[(Stage, State)], in_order: bool, has_free_time: bool) -> Option<Next> {
     let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage);
+    let takes_lab = has_free_time || running().filter(|it| it.lane == Lane::Lab).count() < LABS_AT_ANY_LOAD;
     let mut is_alone_next = false;
     for (place, (stage, _)) in stages.iter().enumerate().filter(|(_, (_, state))| *state == State::Waiting) {
         let needs = || stages.iter().filter(|(it, _)| stage.needs.contains(&it.name.as_str())).map(|(_, state)| *state);
@@ -29,7 +33,10 @@ pub fn next(stages: &[(Stage, State)], in_order: bool) -> Option<Next> {
         let taken: usize = running().filter(|it| it.lane == stage.lane).map(|it| it.weight).sum();
         let mut other_lanes = running().map(|it| it.lane).chain(is_alone_next.then_some(Lane::Alone));
         let has_room = taken + stage.weight <= stage.lane.width() && other_lanes.all(|it| go_together(it, stage.lane));
-        if has_room && needs().all(|state| state == State::Ended(Verdict::Passed)) {
+        if has_room
+            && (takes_lab || stage.lane != Lane::Lab)
+            && needs().all(|state| state == State::Ended(Verdict::Passed))
+        {
             return Some(Next::Begin(place));
         }
         if in_order {
@@ -57,7 +64,7 @@ mod tests {
             Stage::build("visitor", Lane::Alone, ""),
             Stage::build("vet", Lane::Go, ""),
         ];
-        next(&stages.into_iter().zip(states).collect::<Vec<_>>(), in_order)
+        next(&stages.into_iter().zip(states).collect::<Vec<_>>(), in_order, true)
     }
 
     #[test]
@@ -90,16 +97,23 @@ mod tests {
     fn only_spare_work_goes_on_beside_a_stage_that_runs_alone() {
         let of = |lane, state| (Stage::build("", lane, ""), state);
         let stages = [of(Lane::Alone, Running), of(Lane::Lab, Waiting), of(Lane::Spare, Waiting)];
-        assert_eq!(next(&stages, false), Some(Next::Begin(2)));
-        assert_eq!(next(&[of(Lane::Spare, Running), of(Lane::Alone, Waiting)], false), Some(Next::Begin(1)));
+        assert_eq!(next(&stages, false, true), Some(Next::Begin(2)));
+        assert_eq!(next(&[of(Lane::Spare, Running), of(Lane::Alone, Waiting)], false, true), Some(Next::Begin(1)));
     }
 
     #[test]
     fn a_heavy_stage_takes_more_of_its_lane() {
         let lab = |weight, state| (Stage { weight, ..Stage::build("", Lane::Lab, "") }, state);
         assert_eq!(
-            next(&[lab(Lane::Lab.width() - 1, Running), lab(2, Waiting), lab(1, Waiting)], false),
+            next(&[lab(Lane::Lab.width() - 1, Running), lab(2, Waiting), lab(1, Waiting)], false, true),
             Some(Next::Begin(2))
         );
+    }
+
+    #[test]
+    fn a_fourth_lab_waits_for_free_processors() {
+        let labs = [Running, Running, Running, Waiting].map(|state| (Stage::build("", Lane::Lab, ""), state));
+        assert_eq!((next(&labs, false, false), next(&labs, false, true)), (None, Some(Next::Begin(3))));
+        assert_eq!(next(&labs[1..], false, false), Some(Next::Begin(2)));
     }
 }

@@ -191,7 +191,7 @@ fn long() -> Vec<Stage> {
     let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check advisories
         else echo '--- SKIP: the database of advisories cannot be reached'; fi";
     let stages = vec![
-        Stage::new(All, "properties", Cargo, Tests, &properties).after(&["rust-tests"]),
+        Stage::new(All, "properties", Spare, Tests, &properties).after(&["rust-tests"]),
         Stage::new(All, "licences", Cargo, Check, "cargo deny check bans licenses sources").after(&["cargo-deny"]),
         Stage::new(All, "advisories", Cargo, Check, advisories).after(&["cargo-deny"]),
         of_rust("fuzz-targets", Check, "xtask/scripts/fuzz --seeds")
