@@ -26,7 +26,7 @@ use belay_wire::{BackupReceipt, CLONE_UNIT, Fault, FaultKind};
 
 use crate::backups::stored_cluster::StoredCluster;
 use crate::facts::log::{NOTHING_SAID, last_words_since};
-use crate::facts::unit::{Unit, command, daemon_reload, queue, reset_failed};
+use crate::facts::unit::{Unit, command, daemon_reload, pause_after_look, queue, reset_failed};
 use crate::files::fault::{Attempt as _, failed, fault};
 use crate::files::places::Places;
 use crate::node::step::Step;
@@ -99,6 +99,7 @@ fn start(step: &mut Step<'_>) -> Result<Span, Fault> {
     let (begun, since) = (Instant::now(), step.now().wall / 1000);
     queue(step.places, "start", CLONE_UNIT)?;
     loop {
+        let asked = Instant::now();
         let unit = Unit::show(step.places, CLONE_UNIT)?;
         let last_words = || last_words_since(step.places, CLONE_UNIT, since);
         match unit.active_state.as_str() {
@@ -117,7 +118,7 @@ fn start(step: &mut Step<'_>) -> Result<Span, Fault> {
             return Err(failed("the coordinator went away while the clone was starting"));
         }
         step.channel.progress("starting the backup as an isolated clone", 0, 0);
-        thread::sleep(POLL_INTERVAL);
+        thread::sleep(pause_after_look(asked.elapsed()));
     }
 }
 

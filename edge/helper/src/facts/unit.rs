@@ -150,6 +150,12 @@ pub(crate) fn units_loaded_at(places: &Places) -> Option<Duration> {
         .map(Duration::from_micros)
 }
 
+/// How long to wait before the next look at a unit that starts. A look takes processor time that K3s needs, and most of all on a
+/// slow machine.
+pub(crate) fn pause_after_look(took: Duration) -> Duration {
+    took.saturating_mul(20).clamp(Duration::from_millis(200), Duration::from_secs(1))
+}
+
 /// Queues a job and does not wait for it. A K3s unit has no start timeout, so waiting could last for ever.
 pub(crate) fn queue(places: &Places, verb: &str, name: &str) -> Result<(), Fault> {
     let mut command = systemctl(places);

@@ -10,14 +10,14 @@ use belay_wire::{Fault, FaultKind, StartProof};
 
 use crate::facts::log::last_words;
 use crate::facts::process::process_facts;
-use crate::facts::unit::{Unit, queue, reset_failed};
+use crate::facts::unit::{Unit, pause_after_look, queue, reset_failed};
 use crate::files::fault::{failed, fault, refused};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
 use crate::node::step::{Step, start_reserve};
 
-/// Poll interval while the unit starts.
+/// Poll interval while a restart is cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Effect for Start {
@@ -87,6 +87,7 @@ impl Effect for Start {
         let ended = step.run().start_after.clone().unwrap_or_default();
         let mut started = String::new();
         loop {
+            let asked = Instant::now();
             let unit = Unit::show(step.places, &name)?;
             // While the unit is still stopping, systemd shows the invocation that is ending.
             if started.is_empty() && !unit.is_down() && unit.invocation != ended {
@@ -115,8 +116,7 @@ impl Effect for Start {
                 return Err(failed("the coordinator went away while the unit was starting"));
             }
             step.channel.progress(&format!("waiting for READY: {} ({})", unit.active_state, unit.sub_state), 0, 0);
-            // Each check takes processor time that K3s needs to start.
-            thread::sleep(POLL_INTERVAL);
+            thread::sleep(pause_after_look(asked.elapsed()));
         }
     }
 
