@@ -9,7 +9,7 @@ use crate::{ClusterEnd, EndState, NodeStates, cluster_end, has_etcd_ahead};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClosingTask {
-    #[display("withdraw the release from the channel file")]
+    #[display("update the channel file")]
     Withdraw,
     #[display("roll back the servers with only etcd")]
     RollBackEtcd,

@@ -20,6 +20,14 @@ pub struct Switch {
     pub paused_until: Option<Timestamp>,
 }
 
+impl Switch {
+    /// Whether a pass may begin a run that stops K3s.
+    #[must_use]
+    pub fn is_active(&self, now: Timestamp) -> bool {
+        self.enabled && self.paused_until.is_none_or(|end| end <= now)
+    }
+}
+
 /// What passes have seen and told. Only a pass writes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]

@@ -58,7 +58,7 @@ pub struct Evidence {
     /// From the start of K3s to the first lease of its kubelet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub up_after: Option<Span>,
-    /// What is only shown.
+    /// Further readings. Reports show them, and no decision reads them.
     #[serde(flatten)]
     pub details: Value,
 }

@@ -14,7 +14,7 @@ use crate::planners::{apply, backup, clone, reboot, restore, rollback, upgrade};
 use crate::prepared::{Begin, Ended, Prepared};
 use crate::request::{GoBack, Mode, Nodes, Request, Upgrade};
 use crate::runs::channel_file::withdraw;
-use crate::runs::closing::{ClosingJournal, last_that_owes, open_rollback, planned_tasks};
+use crate::runs::closing::{ClosingJournal, last_that_owes, open_rollback, planned_tasks, without_postponed};
 use crate::runs::notify::{reachable_recipients, tell_of_error};
 use crate::runs::on_clone::run_on_clone;
 use crate::runs::run::{hosts, read_end, resume_run, start_run};
@@ -151,6 +151,7 @@ async fn run_and_show(context: &Context, prepared: Prepared) -> Result<Ended, Er
     ended.iter().for_each(|ended| context.screen.show_end(ended));
     let mut tasks = if let Begin::Close(owed) = &prepared.begin { owed.clone() } else { planned_tasks(context, plan) };
     tasks.retain(|task| dir.states().is_ok_and(|states| task.is_due(plan, &states)));
+    let tasks = without_postponed(context, plan, tasks).await;
     let closed = if tasks.is_empty() {
         Ok(Exit::Done)
     } else {
@@ -162,7 +163,7 @@ async fn run_and_show(context: &Context, prepared: Prepared) -> Result<Ended, Er
 
 /// Does what a run owes after its end. Returns the worst exit of the runs that this takes. A task that fails is a no only if
 /// nothing else was asked for, because the exit of a run tells how that run ended.
-async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_all: bool) -> Result<Exit, Error> {
+async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_failure_a_no: bool) -> Result<Exit, Error> {
     let dir = context.state.run(&plan.id);
     let (mut journal, mut exit) = (ClosingJournal::open(&dir)?, Exit::Done);
     for &task in tasks {
@@ -191,7 +192,7 @@ async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_all: bo
                 log::warn!("{}\n  next: {}", error.message, error.hints.join("; "));
                 tell_of_error(&context.state, &reachable_recipients().0, &plan.id, &error).await;
                 journal.record(&ClosingEvent::Failed { task, why: error.message });
-                exit = exit.max(Exit::no_if(is_all));
+                exit = exit.max(Exit::no_if(is_failure_a_no));
             }
         }
     }
@@ -209,8 +210,7 @@ async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Exit, Error
     let back = GoBack { discard_writes_since: None, soak, nodes, encrypt_to };
     let prepared = prepare(context, &Request::Rollback { run: Some(upgrade.id.clone()), back }, Mode::Yes).await?;
     // After a kill, somebody may have finished the upgrade by hand, or from another machine.
-    let has_release =
-        |node: &KubeNode| node.kubelet == upgrade.to.tag() && upgrade.node(&node.name).is_some_and(NodePlan::has_api);
+    let has_release = |node: &KubeNode| node.kubelet == upgrade.to.tag() && node.has_api();
     if matches!(&prepared.begin, Begin::New(now) if now.cluster.iter().flat_map(|it| &it.nodes).any(has_release)) {
         log::info!("\nAn API server has {} by now, so the servers with only etcd keep it.\n", upgrade.to);
         return Ok(Exit::Done);

@@ -102,7 +102,10 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
     let open = (held.is_some() || !owed.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
     let says = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
     // A pass repeats a withdrawal that has failed, and its own line tells of that.
-    let mut named = owed_tasks(context, &dir, true).unwrap_or_default();
+    let (mut named, says) = match owed_tasks(context, &dir, true) {
+        Ok(named) => (named, says),
+        Err(error) => (Vec::new(), format!("{says} Belay cannot read what this run still owes: {}.", error.message)),
+    };
     named.retain(|task| owed.contains(task) || *task == ClosingTask::RollBackEtcd);
     let says = named.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));
     Some(RunStatus {

@@ -33,6 +33,35 @@ func crossesAMinor() bool { return labtest.From[:len("v1.36")] != labtest.To[:le
 // TestServersSplit: a bad release on the first of each kind goes back, and a good one reaches all. A client notices none.
 func TestServersSplit(t *testing.T) {
 	t.Parallel()
+	for name, row := range labtest.SomeByName(1, map[string]func(*testing.T){"by hand": splitByHand, "by a policy": splitByPolicy}) {
+		t.Run(name, row)
+	}
+}
+
+// splitByPolicy pauses the policy while a bad release fails. The servers with only etcd go back when the pause has ended.
+func splitByPolicy(t *testing.T) {
+	if !crossesAMinor() {
+		t.Skip("within a minor, the servers with only etcd keep the new version")
+	}
+	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, ControlPlanes: 1}, local)
+	x.meets()
+	x.offerBad(bad.Spec{Kind: bad.NoStart, Tag: labtest.To, Host: "c1"})
+	u := x.withoutPeople()
+	u.follows("version: "+labtest.To, `accept: ["belay-split-not-rehearsed=a test@`+u.at(9, 0).Format(time.DateOnly)+`"]`)
+	pass := u.passesUntil("outcome", "c1.stop")
+	u.run(0, "auto", "pause", "36h")
+	u.ends(pass, 3)
+	u.run(0, "tend")
+	if got := u.versionOf("n1"); got != labtest.To {
+		t.Fatalf("n1 runs %s during the pause", got)
+	}
+	expectWords(t, u.run(0, "status").Stdout, "has yet to roll back")
+	u.setClock(u.at(3, 0))
+	u.run(3, "tend")
+	u.allHave(labtest.From)
+}
+
+func splitByHand(t *testing.T) {
 	x := newSplitBox(t)
 	var accept []string
 	if crossesAMinor() {

@@ -124,7 +124,7 @@ func (u *unattended) passesUntil(event, step string) *belay.Process {
 	if err != nil {
 		u.t.Fatal(err)
 	}
-	u.waitFor(before, event, step, 4*time.Minute)
+	u.waitFor(before, event, step, time.Duration(len(u.servers))*4*time.Minute)
 	return p
 }
 

@@ -3,10 +3,11 @@
 use belay_engine::{ClosingEvent, ClosingTask, ClusterEnd, EndState};
 use belay_journal::{Journal, JournalError};
 use belay_plan::{Goal, Plan};
-use belay_runner::{RunDir, RunError};
+use belay_runner::{Clock, RunDir, RunError};
 
 use crate::context::Context;
 use crate::error::Error;
+use crate::readers::facts::gather_facts;
 use crate::runs::channel_file::published_path;
 
 /// A file of its own, because earlier versions refuse a record after the end of a run.
@@ -36,7 +37,7 @@ pub fn planned_tasks(context: &Context, plan: &Plan) -> Vec<ClosingTask> {
     ClosingTask::of_plan(plan, context.server_of(plan).is_none() && published_path().is_some())
 }
 
-/// Whoever begins or resumes a run calls this before its first step.
+/// This must precede the first step of a run, and of each resume. A kill after the end would otherwise lose the tasks.
 pub fn record_intents(context: &Context, plan: &Plan) {
     let tasks = planned_tasks(context, plan);
     if !tasks.is_empty()
@@ -61,14 +62,24 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
     Ok(tasks)
 }
 
-/// The last run, if it owes a task. A backup that has ended since must not hide it.
+/// A pass begins no rollback during a pause, nor before an API server is up after a power cut. The task then stays owed.
+pub async fn without_postponed(context: &Context, plan: &Plan, mut tasks: Vec<ClosingTask>) -> Vec<ClosingTask> {
+    if context.is_in_pass && tasks.contains(&ClosingTask::RollBackEtcd) && open_rollback(context, plan).is_none() {
+        let is_active = context.state.auto().switch().is_ok_and(|it| it.is_active(Clock::of_this_machine().wall()));
+        let may_begin = is_active && Box::pin(gather_facts(None)).await.is_ok_and(|now| now.facts.cluster.is_some());
+        tasks.retain(|task| may_begin || *task != ClosingTask::RollBackEtcd);
+    }
+    tasks
+}
+
+/// The last run, if it owes a task or may do so. A backup that has ended since must not hide it.
 pub fn last_that_owes(context: &Context) -> Option<RunDir> {
     let is_past_backup = |run: &RunDir| run.plan().is_ok_and(|plan| plan.goal() == Goal::Backup) && is_over(run);
     let last = context.state.runs().ok()?.into_iter().rfind(|run| !is_past_backup(run))?;
-    owed_tasks(context, &last, true).is_ok_and(|owed| !owed.is_empty()).then_some(last)
+    (!owed_tasks(context, &last, true).is_ok_and(|owed| owed.is_empty())).then_some(last)
 }
 
-/// A run that needs a human is not: `belay resume` continues it.
+/// A run that needs a human has ended but is not over, because `belay resume` continues it.
 fn is_over(run: &RunDir) -> bool {
     run.end().ok().flatten().is_some_and(|end| end != ClusterEnd::Whole(EndState::NeedsHuman))
 }

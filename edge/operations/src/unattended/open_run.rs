@@ -11,23 +11,18 @@ use crate::exit::Exit;
 use crate::operation::carry_out;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::report::read_report;
-use crate::runs::closing::{open_rollback, owed_tasks};
+use crate::runs::closing::{open_rollback, owed_tasks, without_postponed};
 use crate::runs::history::read_history;
 
 fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
     run.is_for_a_pass(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())
 }
 
-/// During a pause, a pass finishes a rollback that has begun, but begins none.
 fn owed_by_pass(context: &Context, run: &PastRun) -> Option<(Plan, Vec<ClosingTask>)> {
     let dir = context.state.run(&run.id);
     let owed = owed_tasks(context, &dir, false).inspect_err(|error| log::warn!("{}", error.message));
     let (mut owed, plan) = (owed.ok().filter(|owed| !owed.is_empty())?, dir.plan().ok()?);
-    let now = Clock::of_this_machine().wall();
-    let is_active =
-        context.state.auto().switch().is_ok_and(|it| it.enabled && it.paused_until.is_none_or(|end| end <= now));
-    let may_roll_back = is_active || is_for_a_pass(context, run) && open_rollback(context, &plan).is_some();
-    owed.retain(|task| *task == ClosingTask::Withdraw || may_roll_back);
+    owed.retain(|task| *task == ClosingTask::Withdraw || is_for_a_pass(context, run));
     (!owed.is_empty()).then_some((plan, owed))
 }
 
@@ -42,6 +37,10 @@ pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
     let history = read_history(context)?;
     let mut exit = None;
     for (plan, owed) in history.0.iter().filter_map(|run| owed_by_pass(context, run)) {
+        let owed = without_postponed(context, &plan, owed).await;
+        if owed.is_empty() {
+            continue;
+        }
         match carry_out(context, Prepared::of(plan, Begin::Close(owed))).await {
             Err(error) if !error.leaves_run_open() => log::warn!("{}", error.message),
             closed => exit = exit.max(Some(closed?.exit)),
