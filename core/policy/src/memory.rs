@@ -21,10 +21,13 @@ pub struct Switch {
 }
 
 impl Switch {
-    /// Whether a pass may begin a run that stops K3s.
+    /// What keeps a pass from beginning a run that stops K3s.
     #[must_use]
-    pub fn is_active(&self, now: Timestamp) -> bool {
-        self.enabled && self.paused_until.is_none_or(|end| end <= now)
+    pub fn why_inactive(&self, now: Timestamp) -> Option<&'static str> {
+        if !self.enabled {
+            return Some("the policy is switched off");
+        }
+        self.paused_until.is_some_and(|end| now < end).then_some("the policy is paused")
     }
 }
 

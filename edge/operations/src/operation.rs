@@ -14,7 +14,9 @@ use crate::planners::{apply, backup, clone, reboot, restore, rollback, upgrade};
 use crate::prepared::{Begin, Ended, Prepared};
 use crate::request::{GoBack, Mode, Nodes, Request, Upgrade};
 use crate::runs::channel_file::withdraw;
-use crate::runs::closing::{ClosingJournal, last_that_owes, open_rollback, planned_tasks, without_postponed};
+use crate::runs::closing::{
+    ClosingJournal, is_rollback_paused, last_that_owes, open_rollback, planned_tasks, without_postponed,
+};
 use crate::runs::notify::{reachable_recipients, tell_of_error};
 use crate::runs::on_clone::run_on_clone;
 use crate::runs::run::{hosts, read_end, resume_run, start_run};
@@ -168,9 +170,10 @@ async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_failure
     let (mut journal, mut exit) = (ClosingJournal::open(&dir)?, Exit::Done);
     for &task in tasks {
         let done = match task {
-            ClosingTask::Withdraw => withdraw(context).await.map(|()| Exit::Done),
+            ClosingTask::Withdraw => withdraw(context).await.map(|()| Some(Exit::Done)),
             ClosingTask::RollBackEtcd => roll_back_etcd(context, plan).await,
         };
+        let Some(done) = done.transpose() else { continue };
         match done {
             // Another process may be at work on the run, and end it in another way.
             Ok(_) if matches!(dir.end(), Ok(None)) => {}
@@ -199,10 +202,10 @@ async fn close(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_failure
     Ok(exit)
 }
 
-/// Rolls back what an upgrade has left on the servers with only etcd, as `belay rollback` would.
-async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Exit, Error> {
+/// Rolls back what an upgrade has left on the servers with only etcd, as `belay rollback` would. `None`: a pause postpones it.
+async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Option<Exit>, Error> {
     if let Some(rollback) = open_rollback(context, upgrade) {
-        return Ok(carry_out(context, Prepared::of(rollback, Begin::Resume { back: false })).await?.exit);
+        return Ok(Some(carry_out(context, Prepared::of(rollback, Begin::Resume { back: false })).await?.exit));
     }
     let soak = upgrade.nodes.iter().flat_map(NodePlan::steps).find_map(|step| step.length).unwrap_or_default();
     let encrypt_to = upgrade.nodes.iter().map(|node| node.encrypt_to.clone()).max().unwrap_or_default();
@@ -213,10 +216,13 @@ async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Exit, Error
     let has_release = |node: &KubeNode| node.kubelet == upgrade.to.tag() && node.has_api();
     if matches!(&prepared.begin, Begin::New(now) if now.cluster.iter().flat_map(|it| &it.nodes).any(has_release)) {
         log::info!("\nAn API server has {} by now, so the servers with only etcd keep it.\n", upgrade.to);
-        return Ok(Exit::Done);
+        return Ok(Some(Exit::Done));
+    }
+    if is_rollback_paused(context) {
+        return Ok(None);
     }
     log::info!("\nNo API server has {}, so the servers with only etcd go back too.\n", upgrade.to);
-    Ok(carry_out(context, prepared).await?.exit)
+    Ok(Some(carry_out(context, prepared).await?.exit))
 }
 
 /// A run that may have K3s down already must not lose a second.

@@ -104,7 +104,13 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
     // A pass repeats a withdrawal that has failed, and its own line tells of that.
     let (mut named, says) = match owed_tasks(context, &dir, true) {
         Ok(named) => (named, says),
-        Err(error) => (Vec::new(), format!("{says} Belay cannot read what this run still owes: {}.", error.message)),
+        Err(error) => (
+            Vec::new(),
+            format!(
+                "{says} Belay cannot read what this run still owes: {}.",
+                [vec![error.message], error.hints].concat().join("; ")
+            ),
+        ),
     };
     named.retain(|task| owed.contains(task) || *task == ClosingTask::RollBackEtcd);
     let says = named.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));

@@ -131,7 +131,7 @@ func (u *unattended) resumesTheWithdrawal() {
 	expectWords(u.t, u.run(0, "status").Stdout, "has yet to update the channel file", "belay resume")
 	closing := u.types("ls -t $(find /var/lib/belay -name closing) | head -1")
 	u.types("cp "+closing+" whole", "sed s/withdraw/withdrew/ whole | cat - whole >"+closing)
-	expectWords(u.t, u.run(0, "status").Stdout, "cannot read what this run still owes", closing)
+	expectWords(u.t, u.run(0, "status").Stdout, "cannot read what this run still owes", "remove "+closing)
 	u.types("cp whole " + closing)
 	expectWords(u.t, u.run(1, "resume").Stderr, "could not update", "to try again")
 	u.types("mkdir -p /srv/shops")

@@ -11,7 +11,6 @@ import (
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 	"belay.dev/lab/bench/node"
-	"belay.dev/lab/bench/release"
 )
 
 // newSplitBox has three servers with only etcd, and two with only the control plane. Belay begins at c1.
@@ -33,16 +32,22 @@ func crossesAMinor() bool { return labtest.From[:len("v1.36")] != labtest.To[:le
 // TestServersSplit: a bad release on the first of each kind goes back, and a good one reaches all. A client notices none.
 func TestServersSplit(t *testing.T) {
 	t.Parallel()
-	for name, row := range labtest.SomeByName(1, map[string]func(*testing.T){"by hand": splitByHand, "by a policy": splitByPolicy}) {
-		t.Run(name, row)
+	parts := map[string]func(*testing.T){
+		"bad on etcd":              splitByHand((*box).refusesOnEtcd),
+		"bad on the control plane": splitByHand((*box).refusesOnTheControlPlane),
+		"good":                     splitByHand(func(x *box, accept ...string) { x.upgradesUnnoticed(labtest.To, accept...) }),
+	}
+	// Within a minor, the servers with only etcd keep the new version.
+	if crossesAMinor() {
+		parts["killed"], parts["by a policy"] = splitByHand((*box).resumesTheRollbackOfEtcd), splitByPolicy
+	}
+	for name, part := range labtest.SomeByName(1, parts) {
+		t.Run(name, part)
 	}
 }
 
 // splitByPolicy pauses the policy while a bad release fails. The servers with only etcd go back when the pause has ended.
 func splitByPolicy(t *testing.T) {
-	if !crossesAMinor() {
-		t.Skip("within a minor, the servers with only etcd keep the new version")
-	}
 	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3, ControlPlanes: 1}, local)
 	x.meets()
 	x.offerBad(bad.Spec{Kind: bad.NoStart, Tag: labtest.To, Host: "c1"})
@@ -51,7 +56,7 @@ func splitByPolicy(t *testing.T) {
 	pass := u.passesUntil("outcome", "c1.stop")
 	u.run(0, "auto", "pause", "36h")
 	u.ends(pass, 3)
-	u.run(0, "tend")
+	expectWords(t, u.run(0, "tend").Stderr, "waits to roll back the servers with only etcd: the policy is paused")
 	if got := u.versionOf("n1"); got != labtest.To {
 		t.Fatalf("n1 runs %s during the pause", got)
 	}
@@ -61,28 +66,29 @@ func splitByPolicy(t *testing.T) {
 	u.allHave(labtest.From)
 }
 
-func splitByHand(t *testing.T) {
-	x := newSplitBox(t)
-	var accept []string
-	if crossesAMinor() {
-		x.says(1, "belay-split-not-rehearsed", "--accept", "upgrade", "--to", labtest.To, "--yes")
-		accept = []string{"--accept", "belay-split-not-rehearsed=a test@" + time.Now().AddDate(0, 0, 2).Format(time.DateOnly)}
-	}
-	parts := []func(){func() {
-		x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
-		x.allHave(labtest.From)
-	}, func() {
-		x.refusesOn("c1", bad.NoStart, accept...)
-		if !crossesAMinor() {
-			// Within a minor, the servers with only etcd keep the new version.
-			x.goesBackByHand()
+func splitByHand(part func(*box, ...string)) func(*testing.T) {
+	return func(t *testing.T) {
+		x := newSplitBox(t)
+		var accept []string
+		if crossesAMinor() {
+			x.says(1, "belay-split-not-rehearsed", "--accept", "upgrade", "--to", labtest.To, "--yes")
+			accept = []string{"--accept", "belay-split-not-rehearsed=a test@" + time.Now().AddDate(0, 0, 2).Format(time.DateOnly)}
 		}
-		x.allHave(labtest.From)
-	}}
-	if crossesAMinor() {
-		parts = append(parts, func() { x.resumesTheRollbackOfEtcd(accept...) })
+		part(x, accept...)
 	}
-	labtest.OnePart(append(parts, func() { x.upgradesUnnoticed(labtest.To, accept...) })...)
+}
+
+func (x *box) refusesOnEtcd(accept ...string) {
+	x.refusesOn(x.firstWithEtcd(), bad.NoStart, accept...)
+	x.allHave(labtest.From)
+}
+
+func (x *box) refusesOnTheControlPlane(accept ...string) {
+	x.refusesOn("c1", bad.NoStart, accept...)
+	if !crossesAMinor() {
+		x.goesBackByHand()
+	}
+	x.allHave(labtest.From)
 }
 
 // resumesTheRollbackOfEtcd kills Belay between the upgrade and that rollback, and again in the rollback.
@@ -104,7 +110,6 @@ func (x *box) resumesTheRollbackOfEtcd(accept ...string) {
 	x.run(3, "resume", run)
 	x.allHave(labtest.From)
 	x.says(1, "has ended", "belay report", "resume", run)
-	x.offer(release.Default())
 }
 
 func (x *box) goesBackByHand() {

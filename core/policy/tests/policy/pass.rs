@@ -86,3 +86,11 @@ fn after_a_missing_fact_the_next_pass_plans_again_and_after_a_fault_it_does_not(
         |outlook| Refusal { at: work.situation.now, options: Vec::new(), outlook }.is_fresh(at("2027-01-09T03:15Z"));
     assert_eq!([work.waits_for_facts(Vec::new()), work.blocked("a fault", Vec::new())].map(holds), [false, true]);
 }
+
+#[test]
+fn a_pause_holds_until_its_end_and_a_policy_that_is_off_for_ever() {
+    let (before, end) = (at("2027-01-31T23:59Z"), at("2027-02-01T00:00Z"));
+    let switch = Switch { enabled: true, paused_until: Some(end) };
+    assert_eq!([before, end].map(|now| switch.why_inactive(now)), [Some("the policy is paused"), None]);
+    assert_eq!(Switch { enabled: false, ..switch }.why_inactive(end), Some("the policy is switched off"));
+}

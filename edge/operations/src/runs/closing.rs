@@ -53,7 +53,14 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
     if !path.exists() || !is_over(dir) || dir.is_held() {
         return Ok(Vec::new());
     }
-    let (records, _) = belay_journal::read(&path).map_err(RunError::from)?;
+    let (records, _) = belay_journal::read(&path).map_err(|error| Error {
+        hints: vec![format!(
+            "remove {}. If servers with only etcd are newer than all API servers, then type: belay rollback {}",
+            path.display(),
+            dir.id()
+        )],
+        ..RunError::from(error).into()
+    })?;
     let events: Vec<ClosingEvent> = records.into_iter().map(|record| record.body).collect();
     let (plan, states, mut tasks) = (dir.plan()?, dir.states()?, ClosingTask::unfinished(&events, with_failed));
     let is_replaced =
@@ -64,12 +71,34 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
 
 /// A pass begins no rollback during a pause, nor before an API server is up after a power cut. The task then stays owed.
 pub async fn without_postponed(context: &Context, plan: &Plan, mut tasks: Vec<ClosingTask>) -> Vec<ClosingTask> {
-    if context.is_in_pass && tasks.contains(&ClosingTask::RollBackEtcd) && open_rollback(context, plan).is_none() {
-        let is_active = context.state.auto().switch().is_ok_and(|it| it.is_active(Clock::of_this_machine().wall()));
-        let may_begin = is_active && Box::pin(gather_facts(None)).await.is_ok_and(|now| now.facts.cluster.is_some());
-        tasks.retain(|task| may_begin || *task != ClosingTask::RollBackEtcd);
+    if context.is_in_pass
+        && tasks.contains(&ClosingTask::RollBackEtcd)
+        && open_rollback(context, plan).is_none()
+        && (is_rollback_paused(context) || is_postponed_for(why_no_api().await))
+    {
+        tasks.retain(|task| *task != ClosingTask::RollBackEtcd);
     }
     tasks
+}
+
+/// Reads the pause anew at each call, because somebody may type one while Belay plans.
+pub fn is_rollback_paused(context: &Context) -> bool {
+    context.is_in_pass
+        && is_postponed_for(match context.state.auto().switch() {
+            Ok(switch) => switch.why_inactive(Clock::of_this_machine().wall()).map(str::to_owned),
+            Err(error) => Some(error.to_string()),
+        })
+}
+
+async fn why_no_api() -> Option<String> {
+    match Box::pin(gather_facts(None)).await {
+        Ok(now) => now.facts.cluster.is_none().then(|| "no API server answers".to_owned()),
+        Err(error) => Some(error.message),
+    }
+}
+
+fn is_postponed_for(reason: Option<String>) -> bool {
+    reason.inspect(|reason| log::warn!("Belay waits to {}: {reason}", ClosingTask::RollBackEtcd)).is_some()
 }
 
 /// The last run, if it owes a task or may do so. A backup that has ended since must not hide it.
