@@ -50,7 +50,7 @@ func serve(emulated, from string) error {
 	var database sync.WaitGroup
 	open, closeDatabase := context.WithCancel(context.Background())
 	defer closeDatabase()
-	_, backend, err := drivers.New(open, &database, &drivers.Config{
+	isShared, backend, err := drivers.New(open, &database, &drivers.Config{
 		Endpoint:         from,
 		BackendTLSConfig: tls.Config{CAFile: os.Getenv("KINE_CA_FILE")},
 		CompactInterval:  5 * time.Minute,
@@ -64,6 +64,9 @@ func serve(emulated, from string) error {
 	}
 	if err := backend.Start(open); err != nil {
 		return fmt.Errorf("starting kine backend: %w", err)
+	}
+	if isShared {
+		backend = &inOrder{Backend: backend}
 	}
 	listener, err := listen()
 	if err != nil {
