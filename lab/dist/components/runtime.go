@@ -36,6 +36,7 @@ type runtimeService struct {
 	tokens map[string]string   // the file of each container's service account token
 	api    *rest.Config
 	net    podNetwork
+	onHost map[string]*hostCommand
 	// ports are those of each sandbox
 	ports map[string][]int32
 
@@ -52,6 +53,7 @@ func newRuntime(containerd, dir string, store images.Store, api *rest.Config, as
 		images:             newImages(store),
 		api:                api,
 		tokens:             map[string]string{},
+		onHost:             map[string]*hostCommand{},
 		containerd:         containerd,
 		ask:                ask,
 		state:              filepath.Join(dir, "bench-state.json"),
@@ -171,6 +173,7 @@ func (r *runtimeService) CreateContainer(ctx context.Context, sandbox string, co
 	}
 	r.ends[id] = config.GetCommand()
 	r.tokens[id] = tokenIn(config)
+	r.onHost[id] = hostCommandOf(config)
 	r.Unlock()
 	return id, r.save()
 }
@@ -192,7 +195,7 @@ func (r *runtimeService) exitCode(command []string) (code int32, ends bool) {
 // StartContainer does what a container's command stands for.
 func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
 	r.Lock()
-	command, token := r.ends[id], r.tokens[id]
+	command, token, onHost := r.ends[id], r.tokens[id], r.onHost[id]
 	r.Unlock()
 	if len(command) == 2 && command[0] == "starts-after" {
 		delay, _ := time.ParseDuration(command[1]) // what is no time is none
@@ -203,6 +206,9 @@ func (r *runtimeService) StartContainer(ctx context.Context, id string) error {
 	}
 	code, ends := r.exitCode(command)
 	err := r.tell(id, code, ends, "")
+	if onHost != nil {
+		go r.runOnHost(id, onHost)
+	}
 	if isHelm(command) {
 		go r.runHelm(id, token, command[1])
 	}
