@@ -132,6 +132,12 @@ func Install(ctx context.Context, n *node.Node, releases release.Dir, tag string
 			return err
 		}
 	}
+	// A link to another disk would lead the host's copy out of the node.
+	if opt.Layout == layout.Plain {
+		if err := copyExtracted(ctx, n, releases, tag); err != nil {
+			return err
+		}
+	}
 	if images := releases.Images(tag); images != "" {
 		name := images[strings.LastIndex(images, "/")+1:]
 		if err := n.PutFile(ctx, images, DataDir+"/agent/images/"+name, 0o644); err != nil {

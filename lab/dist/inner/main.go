@@ -14,6 +14,7 @@ import (
 
 	"belay.test/dist/agent"
 	"belay.test/dist/components"
+	_ "belay.test/dist/inner/untranslated"
 	"belay.test/dist/release"
 	"belay.test/dist/server"
 )

@@ -89,13 +89,13 @@ func (p passwords) forget(ctx context.Context, node string) error {
 	return nil
 }
 
-// hashPassword is K3s' form: $1:salt:logN:r:p:scrypt.
+// hashPassword is K3s' form: $1:salt:logN:r:p:scrypt. K3s has 15 for logN, and a lab has no secret that is worth this time.
 func hashPassword(password string, salt []byte) (string, error) {
-	key, err := scrypt.Key([]byte(password), salt, 1<<15, 8, 1, 64)
+	key, err := scrypt.Key([]byte(password), salt, 1<<4, 8, 1, 64)
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("$1:%s:15:8:1:%s", hex.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(key)), nil
+	return fmt.Sprintf("$1:%s:4:8:1:%s", hex.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(key)), nil
 }
 
 func matches(hash, password string) bool {
