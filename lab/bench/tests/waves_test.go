@@ -27,6 +27,7 @@ func TestServerWithWaves(t *testing.T) {
 		}
 		labtest.Must(t, agent, "sh", "-ec", "systemctl daemon-reload; systemctl restart k3s-agent; touch /root/hold")
 	}
+	waitForAll(t, held)
 	x.saysNo("is no agent of this upgrade", "upgrade", "--to", labtest.To, "--canary", "site=office", "--dry-run")
 	x.kubectl("label", "node", "a3", "site=office")
 	upgrade := []string{"upgrade", "--to", labtest.To, "--soak", "40s", "--canary", "site=office", "--at-once", "34%"}
