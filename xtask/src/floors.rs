@@ -70,6 +70,7 @@ const HOUSES: [House; 5] = [
         floors: &[
             "tend",
             "unattended",
+            "enrolment",
             "weekly",
             "status",
             "check",

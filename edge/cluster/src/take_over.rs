@@ -21,6 +21,22 @@ impl Api {
         Ok((plans, nodes.iter().map(Node::name_any).collect()))
     }
 
+    /// Extends a take-over to nodes that have joined since. Its sign is that the Plan is disabled on this server.
+    ///
+    /// # Errors
+    /// If the API does not answer.
+    pub async fn keep_plans_disabled(&self, server: &str, nodes: &[String]) -> Result<(), ClusterError> {
+        for plan in self.suc_plans().await?.0.into_iter().filter(SucPlan::upgrades_k3s) {
+            let disabled = self.nodes_with_labels(&format!("{}={DISABLED}", label_of_plan(&plan.name))).await?;
+            if disabled.iter().any(|node| node == server) && plan.at_work_on().is_empty() {
+                for node in nodes.iter().filter(|node| !disabled.contains(node)) {
+                    self.disable_plans_on(node, std::slice::from_ref(&plan)).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Labels a node so that these Plans leave it alone.
     ///
     /// # Errors

@@ -31,5 +31,5 @@ pub use certificates::read_presented_certificate;
 pub use error::{Away, LinkError};
 pub use inspect::Inspected;
 pub use link::{HelperIdentity, Link};
-pub use ssh::{SshError, SshSettings, end_idle_logins, ssh_settings};
+pub use ssh::{SshError, SshSettings, end_idle_logins, run_script, ssh_settings};
 pub use way::Way;

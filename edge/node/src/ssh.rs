@@ -260,6 +260,15 @@ impl Ssh {
     }
 }
 
+/// Runs a short shell script as root on a node, without the helper.
+///
+/// # Errors
+/// If the login or the script fails.
+pub async fn run_script(to: &Destination, script: &str, arguments: &[&str]) -> Result<(), SshError> {
+    let output = Ssh::connect(to).await?.run_as_root(script, arguments, None, ASK).await?;
+    if output.code == 0 { Ok(()) } else { Err(SshError::Script { to: to.clone(), says: printable(&output.stderr) }) }
+}
+
 /// The directory for the master's socket. Its path must be short, because the path of a socket is limited to about 100
 /// bytes. The crate `openssh` creates a private directory in it.
 fn control_directory() -> PathBuf {

@@ -77,7 +77,7 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
     if let Some(empty) = folders.iter().find(|folder| folder.objects == 0 && folder.unread.is_empty()) {
         return Err(empty_folder(empty));
     }
-    let options = NodeOptions::read(&asked.nodes)?;
+    let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
     let kubeconfig = asked.kubeconfig.as_deref().map(Kubeconfig::read).transpose()?;
     let wants_cluster = asked.nodes != Nodes::default();
     let wants_node =

@@ -18,7 +18,7 @@ pub use directory::Exported;
 
 /// Writes nothing unless every node has answered: a missing file would look like a node that has left the cluster.
 pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Result<Exported, Error> {
-    let options = NodeOptions::read(nodes)?;
+    let options = NodeOptions::with_enrolment(context, nodes)?;
     if dir.exists() && !dir.is_dir() {
         return Err(Error::usage(format!("{} is not a directory", dir.display()))
             .with_hint("name a directory, which need not exist yet: belay config export DIR"));
@@ -39,7 +39,7 @@ pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Resu
                 // A planner's key starts the helper that is installed, which may not know this request yet.
                 let usual = || format!("install this version of Belay there, or leave it out: --without {}", node.name);
                 let next = Some(error.hint().unwrap_or_else(usual));
-                problems.push(Problem { node: node.name.clone(), why: error.to_string(), next });
+                problems.push(Problem { node: node.name.clone(), why: error.to_string(), next, lacks_key: false });
             }
         }
     }

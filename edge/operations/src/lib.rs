@@ -12,6 +12,7 @@ pub mod check;
 pub mod config_export;
 mod context;
 pub mod defaults;
+pub mod enrolment;
 mod error;
 mod exit;
 mod given_file;

@@ -6,8 +6,9 @@
 pub mod facts;
 pub mod link;
 pub mod options;
+pub mod own_key;
 pub mod reach;
 
 pub mod inventory;
 pub mod problem;
-mod route;
+pub mod route;

@@ -17,7 +17,9 @@ mod steps;
 mod stored_copy;
 pub mod timer;
 
-pub use belay_cluster::{Api, ClusterError, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition};
+pub use belay_cluster::{
+    Api, ClusterError, EnrolmentPod, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition,
+};
 pub use facts::admin_api::open_api;
 pub use facts::coming_up::gather_when_up;
 pub use facts::gather::{Gathered, gather, gather_objects, gather_passwords, gather_userland};

@@ -25,7 +25,7 @@ mod shared;
 mod upgrade;
 mod versions;
 
-pub use auto::{ApproveArgs, AutoArgs, AutoCommand, ImportArgs};
+pub use auto::{ApproveArgs, AutoArgs, AutoCommand, EnrolArgs, ImportArgs};
 pub use check::{CheckArgs, FailOn};
 pub use config::{ConfigArgs, ConfigCommand, ConfigDiffArgs, ConfigExportArgs, ConfigFixArgs};
 pub use explain::ExplainArgs;

@@ -47,7 +47,9 @@ pub async fn run(args: Args) -> Result<Exit, Error> {
         }
     }
     let node = node_with_ssh_config(node_by_inventory(args.node, &args.command)?, args.ssh_config)?;
-    let context = &Context::new(args.state.map_or_else(StateDir::of_this_user, StateDir::new), node, &Terminal);
+    let state = args.state.map_or_else(StateDir::of_this_user, StateDir::new);
+    let node = node.map(|node| belay_operations::enrolment::with_own_key(&state, node));
+    let context = &Context::new(state, node, &Terminal);
     remove_left_clone().await;
     let (request, mode) = match args.command {
         Command::Upgrade(args) => args.request(std::io::IsTerminal::is_terminal(&std::io::stdin()))?,

@@ -1,4 +1,4 @@
-// Package hooks tests the hooks that the packages ship.
+// Package hooks tests the scripts that run on nodes: the hooks that the packages ship, and that of the enrolment.
 package hooks
 
 import (

@@ -6,6 +6,7 @@ mod channel_file;
 #[cfg(test)]
 mod decision;
 #[cfg(test)]
+mod enrolment;
 mod file;
 #[cfg(test)]
 mod given;

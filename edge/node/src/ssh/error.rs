@@ -27,6 +27,8 @@ pub enum SshError {
     Forward { to: Destination, server: String, says: String },
     #[error("{to} did not answer over SSH: {says}")]
     Silent { to: Destination, says: String },
+    #[error("a command on {to} has failed: {says}")]
+    Script { to: Destination, says: String },
 }
 
 impl SshError {
@@ -88,7 +90,7 @@ impl SshError {
                 format!("name a helper for {theirs} with BELAY_HELPER=/path, or run belay on the node")
             }
 
-            Self::HostKeyRevoked { .. } | Self::Upload { .. } => return None,
+            Self::HostKeyRevoked { .. } | Self::Upload { .. } | Self::Script { .. } => return None,
         })
     }
 }

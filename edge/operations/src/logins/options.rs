@@ -6,19 +6,38 @@ use belay_facts::{Destination, KubeNode};
 use belay_plan::Plan;
 
 use super::inventory::Inventory;
+use super::own_key::{OwnKey, is_by_own_key};
+use crate::context::Context;
 use crate::error::{Detail, Error};
 use crate::request::Nodes;
+use crate::root::is_root;
 
 /// What the user says about the nodes of the cluster. The names are in lower case, like those of Kubernetes.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOptions {
     pub(super) hosts: BTreeMap<String, Destination>,
     pub(super) inventory: Option<Inventory>,
+    /// The nodes that let this server in with Belay's own key.
+    pub(super) enrolled: BTreeMap<String, Destination>,
     without: BTreeSet<String>,
 }
 
 impl NodeOptions {
-    /// Reads the options and the inventory. Commands call this first, since it needs no node.
+    /// Reads the options, the inventory and the enrolment. Commands call this first, since it needs no node.
+    pub fn with_enrolment(context: &Context, nodes: &Nodes) -> Result<Self, Error> {
+        let mut options = Self::read(nodes)?;
+        if is_root() {
+            let key = OwnKey::of(&context.state);
+            // A damaged file must not keep the user's own logins from a restore.
+            let enrolment = key.enrolment().inspect_err(|error| log::warn!("{}", error.message)).unwrap_or_default();
+            for node in enrolment.nodes.keys().filter(|node| enrolment.is_on && enrolment.reaches(node)) {
+                options.enrolled.insert(node.clone(), key.destination(node)?);
+            }
+        }
+        Ok(options)
+    }
+
+    /// Reads only what the user says.
     pub fn read(nodes: &Nodes) -> Result<Self, Error> {
         let mut hosts = BTreeMap::new();
         for (node, to) in &nodes.hosts {
@@ -29,14 +48,23 @@ impl NodeOptions {
             }
         }
         let inventory = nodes.inventory.as_deref().map(Inventory::read).transpose()?;
-        Ok(Self { hosts, inventory, without: nodes.without.iter().map(|node| node.to_lowercase()).collect() })
+        Ok(Self {
+            hosts,
+            inventory,
+            without: nodes.without.iter().map(|node| node.to_lowercase()).collect(),
+            ..Self::default()
+        })
     }
 
     /// The nodes of a plan, as it says that they are reached. All others are left out.
     pub fn of_plan(plan: &Plan) -> Self {
         let servers = plan.servers.iter().filter_map(|server| Some((server.name.to_lowercase(), server.ssh.clone()?)));
         let nodes = plan.nodes.iter().filter_map(|node| Some((node.node().to_lowercase(), node.ssh.clone()?)));
-        Self { hosts: servers.chain(nodes).collect(), inventory: None, without: plan.without.iter().cloned().collect() }
+        Self {
+            hosts: servers.chain(nodes).collect(),
+            without: plan.without.iter().cloned().collect(),
+            ..Self::default()
+        }
     }
 
     /// The same options for only these nodes of the cluster. What the options do not say about a node, the plan does.
@@ -46,7 +74,8 @@ impl NodeOptions {
         // The other servers are asked too.
         let is_asked = |name: &str| wanted(name) || plan.servers.iter().any(|it| it.name.eq_ignore_ascii_case(name));
         for (node, to) in Self::of_plan(plan).hosts.into_iter().filter(|(node, _)| is_asked(node)) {
-            if self.inventory.is_none() {
+            // Belay's own key may be gone since. If not, the enrolment has the same login.
+            if self.inventory.is_none() && !is_by_own_key(&to) {
                 self.hosts.entry(node).or_insert(to);
             }
         }

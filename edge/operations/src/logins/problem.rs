@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Digest, NodeRole};
-use belay_node::{Away, Inspected, LinkError};
+use belay_node::{Away, Inspected, LinkError, SshError};
 
 use super::link::node_name;
+use super::own_key::is_by_own_key;
 use super::route::Route;
 use crate::error::Error;
 use crate::root::is_root;
@@ -16,12 +17,19 @@ pub struct Problem {
     pub node: String,
     pub why: String,
     pub next: Option<String>,
+    /// An enrolment would mend it.
+    pub lacks_key: bool,
 }
 
 impl Problem {
     /// The problem if no helper answers on the node.
     pub fn of_link(route: &Route, error: &LinkError) -> Self {
         let node = &route.node;
+        let is_of_keys = matches!(
+            error,
+            LinkError::Ssh(SshError::Denied { .. } | SshError::HostKeyUnknown { .. } | SshError::HostKeyChanged { .. })
+        );
+        let is_enrolled = route.to.as_ref().is_some_and(is_by_own_key);
         let next = match error.away() {
             Some(Away::Refuses) => {
                 Some(format!("start the SSH server of {node}, or name its port: --host {node}=[USER@]HOST:PORT"))
@@ -42,16 +50,17 @@ impl Problem {
                 route.version
             )),
             Some(Away::Silent) => Some(format!("start {node}")),
+            None if is_of_keys && is_enrolled => Some("see the cause, and mend it: belay auto enrol".to_owned()),
             None => error.hint(),
         };
-        Self { node: node.clone(), why: error.to_string(), next }
+        Self { node: node.clone(), why: error.to_string(), next, lacks_key: is_of_keys && !is_enrolled }
     }
 
     /// The problem if another machine answers than the node that Belay looks for.
     pub fn of_identity(route: &Route, found: &Inspected, ca: Option<Digest>) -> Option<Self> {
         let (node, at) = (&route.node, node_name(route.to.as_ref()));
         let other_address = || Some(format!("name the address of {node}: --host {node}=[USER@]HOST"));
-        let problem = |why: String, next| Some(Self { node: node.clone(), why, next });
+        let problem = |why: String, next| Some(Self { node: node.clone(), why, next, lacks_key: false });
         if found.node.role == NodeRole::None {
             return problem(
                 format!("{at} is a machine without K3s, which calls itself {}", found.node.name),
@@ -106,6 +115,8 @@ pub fn refusal(mut problems: Vec<Problem>, nodes: usize) -> Error {
     let error = hints
         .into_iter()
         .fold(Error::refused(message), |error, (nodes, next)| error.with_hint(format!("{}: {next}", nodes.join(", "))));
+    let offer = "or let Belay hand out a key of its own, as root on a server: belay auto enrol";
+    let error = error.with_hints(problems.iter().any(|problem| problem.lacks_key).then_some(offer));
     // After `sudo belay`, a key that the user has is not one that Belay can use.
     if is_root() && std::env::var_os("SUDO_USER").is_some() {
         return error

@@ -1,7 +1,7 @@
 //! Decides how each node of the cluster is reached.
 //!
-//! The first of these that says something counts: `--host`, the link that Belay has already, the inventory, an entry for
-//! the node's name in the OpenSSH configuration, and the address that the cluster knows.
+//! The first of these that says something counts: `--host`, the link that Belay has already, the inventory, the enrolment,
+//! an entry for the node's name in the OpenSSH configuration, and the address that the cluster knows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use belay_node::{SshSettings, ssh_settings};
 
 use super::inventory::key_file;
 use super::options::NodeOptions;
+use super::own_key::is_by_own_key;
 use crate::error::Error;
 
 /// The server that told Belay the facts of the cluster.
@@ -65,11 +66,15 @@ fn note_what_is_unused(options: &NodeOptions, cluster: &ClusterFacts) {
     notes.iter().for_each(|note| log::info!("{inventory}: {note}"));
 }
 
-async fn destination(options: &NodeOptions, node: &KubeNode, known: Known<'_>) -> Result<Option<Destination>, Error> {
-    let config = known.to.and_then(Destination::config);
+pub async fn destination(
+    options: &NodeOptions,
+    node: &KubeNode,
+    known: Known<'_>,
+) -> Result<Option<Destination>, Error> {
+    let config = known.to.filter(|to| !is_by_own_key(to)).and_then(Destination::config);
     let with_config = |to: Destination| Some(to.with_config(config.map(str::to_owned)));
     if let Some(to) = options.hosts.get(&node.name.to_lowercase()) {
-        return Ok(with_config(to.clone()));
+        return Ok(if is_by_own_key(to) { Some(to.clone()) } else { with_config(to.clone()) });
     }
     if node.name == known.name {
         return Ok(known.to.cloned());
@@ -82,7 +87,12 @@ async fn destination(options: &NodeOptions, node: &KubeNode, known: Known<'_>) -
                 user.is_some() && to.user().is_none() && !Asked::about(to.host(), to.host(), config).await.names_user();
             return to.or_user(user.filter(|_| wants_user)).map(with_config).map_err(Error::refused);
         }
-        log::info!("{inventory} has no host for {}; using its address", node.name);
+        if !options.enrolled.contains_key(&node.name) {
+            log::info!("{inventory} has no host for {}; using its address", node.name);
+        }
+    }
+    if let Some(to) = options.enrolled.get(&node.name).filter(|_| known.to.is_none_or(is_by_own_key)) {
+        return Ok(Some(to.clone()));
     }
     let no_address = || {
         Error::refused(format!("the cluster does not say at which address {} is", node.name))

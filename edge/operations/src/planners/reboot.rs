@@ -23,7 +23,8 @@ pub async fn prepare(context: &Context, asked: &Reboot) -> Result<Prepared, Erro
     read_defaults()?;
     let policy = accepted_risks(&asked.accept, knowledge)?;
     let backup_to = backup_directory(asked.backup_to.as_deref())?;
-    let (options, own_checks) = (NodeOptions::read(&asked.nodes)?, read_wanted_checks(&asked.checks)?);
+    let (options, own_checks) =
+        (NodeOptions::with_enrolment(context, &asked.nodes)?, read_wanted_checks(&asked.checks)?);
     let gathered = gather_facts_with(context.node(), None, true).await?.ensure_up()?;
     let mut facts = gathered.facts;
     let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;

@@ -12,6 +12,7 @@ use super::several_servers::plan_servers;
 use crate::context::{Context, today};
 use crate::error::{Detail, Error, LostWrites};
 use crate::logins::link::open_link;
+use crate::logins::options::NodeOptions;
 use crate::plan_inputs::backup_place::backup_directory;
 use crate::prepared::Prepared;
 use crate::readers::facts::gather_facts;
@@ -54,7 +55,7 @@ pub async fn prepare(
     let earlier = read_earlier(context, &mut link, CopyKind::Backup, run).await?;
     back.ensure_database_takes(&earlier)?;
     let plan = if back.has_several_servers(&earlier) {
-        plan_servers(&mut back, &earlier, &asked.nodes, context.node()).await?
+        plan_servers(&mut back, &earlier, NodeOptions::with_enrolment(context, &asked.nodes)?, context.node()).await?
     } else {
         back.plan_server(&earlier)?
     };

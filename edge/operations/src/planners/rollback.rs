@@ -103,7 +103,8 @@ async fn prepare_committed(
     let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
     let committed: Vec<&NodePlan> = run.nodes.iter().filter(is_committed).collect();
     if !run.is_single_server() {
-        add_nodes_of_run(&mut back, (dir, &run, &committed), asked, server.as_ref()).await?;
+        let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
+        add_nodes_of_run(&mut back, (dir, &run, &committed), options, server.as_ref()).await?;
         let data_go_back = back.takes_data_back(&committed);
         if !data_go_back && back.binaries.is_empty() {
             return Err(Error::refused(format!("no node has a version from run {} that could be taken back", run.id))
@@ -123,10 +124,9 @@ async fn prepare_committed(
 async fn add_nodes_of_run(
     back: &mut GoingBack,
     (dir, run, committed): (&RunDir, &Plan, &[&NodePlan]),
-    asked: &GoBack,
+    options: NodeOptions,
     server: Option<&belay_facts::Destination>,
 ) -> Result<(), Error> {
-    let options = NodeOptions::read(&asked.nodes)?;
     let nodes = nodes_to_roll_back(committed, dir.facts("facts.json").as_ref(), &back.facts, &options.left_out())?;
     let Some(cluster) = back.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
         let next = format!("Take the agents back after that: belay rollback {}", run.id);

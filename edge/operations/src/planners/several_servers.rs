@@ -10,15 +10,13 @@ use crate::logins::options::NodeOptions;
 use crate::logins::problem::refusal;
 use crate::logins::reach::reach_each;
 use crate::readers::stored_copy::add_binaries;
-use crate::request::Nodes;
 
 pub async fn plan_servers(
     back: &mut GoingBack,
     earlier: &EarlierState,
-    nodes: &Nodes,
+    options: NodeOptions,
     server: Option<&Destination>,
 ) -> Result<Plan, Error> {
-    let options = NodeOptions::read(nodes)?;
     let nodes_in = |facts: &Facts| facts.cluster.iter().flat_map(|it| it.nodes.clone()).collect::<Vec<KubeNode>>();
     let now = nodes_in(&back.facts);
     let members = back.adopt_earlier_nodes(earlier, &options.left_out())?;

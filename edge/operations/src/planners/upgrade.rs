@@ -39,7 +39,7 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let to = target_release(&asked.to, &asked.source.channels, knowledge).await?;
     let backup_to = backup_directory(asked.backup_to.as_deref())?;
     asked.plan_file.as_deref().map_or(Ok(()), ensure_plan_directory)?;
-    let options = NodeOptions::read(&asked.nodes)?;
+    let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
     let own_checks = read_wanted_checks(&asked.checks)?;
     let gathered = gather_facts_with(context.node(), asked.objects, true).await?.ensure_up()?;
     let mut facts = gathered.facts;

@@ -1,4 +1,4 @@
-//! One pass of the policy: it finishes an open run, backs up, then upgrades or reboots or says why not, and cleans up.
+//! One pass of the policy: it finishes an open run, backs up, enrols, then upgrades or reboots or says why not, and cleans up.
 
 use std::ops::ControlFlow;
 
@@ -19,6 +19,7 @@ use super::reboot::{ensure_reboot_went_well, outlook_of_failed_reboot, prepare_r
 use super::rung::{download_next_rung, outlook_of_refusal, prepare_next_rung, prepare_rehearsed_rung};
 use crate::admission::approval::ensure_approved;
 use crate::context::Context;
+use crate::enrolment::{keep_enrolled, with_troubles_of_enrolment};
 use crate::error::{Error, Kind};
 use crate::exit::Exit;
 use crate::operation::carry_out;
@@ -106,6 +107,7 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit)
             seen.outlook(&memory)
         }
     };
+    let outlook = with_troubles_of_enrolment(context, outlook);
     let exit = exit_of(&outlook);
     (with_fault_of_notify_file(with_trouble_of_backups(outlook, &memory)), exit)
 }
@@ -116,7 +118,7 @@ impl Pass<'_> {
         self.exit = finish_open_run(self.context).await?;
         let policy = Box::pin(back_up_if_due(self.context, &mut self.memory)).await?;
         tell_of_backups(self.context, &mut self.memory).await;
-        let outlook = Box::pin(self.upgrade_or_reboot()).await?;
+        let outlook = with_troubles_of_enrolment(self.context, Box::pin(self.upgrade_or_reboot()).await?);
         if let Some(policy) = policy {
             Box::pin(clean_up_if_due(self.context, &policy, &mut self.memory)).await;
         }
@@ -125,6 +127,16 @@ impl Pass<'_> {
 
     async fn upgrade_or_reboot(&mut self) -> Result<Outlook, Error> {
         let mut seen = self.look().await;
+        if let Some(situation) = &seen.situation {
+            let is_due = matches!(&seen.decision, Decision::Work(work) if work.permission.is_some())
+                || self.memory.is_reboot_due(situation);
+            match Box::pin(keep_enrolled(self.context, &situation.policy.without, is_due)).await {
+                Ok(true) => self.memory.told = None,
+                Ok(false) => {}
+                // The plan names each node that Belay cannot reach for this reason.
+                Err(error) => log::warn!("this pass could not look after the enrolment: {}", error.message),
+            }
+        }
         if let Decision::Later(_, work) = &seen.decision
             && Box::pin(self.download_early(work)).await
         {

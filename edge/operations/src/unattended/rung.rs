@@ -118,7 +118,7 @@ pub fn outlook_of_refusal(work: &Work, error: Error) -> Outlook {
 pub async fn download_next_rung(context: &Context, work: &Work) -> Result<K3sVersion, Error> {
     let (rung, request, mut facts) = next_rung(context, work).await?;
     // A node that is off now must not hold up the download for the server.
-    let reached = add_other_nodes(&NodeOptions::read(&request.nodes)?, &mut facts, None).await;
+    let reached = add_other_nodes(&NodeOptions::with_enrolment(context, &request.nodes)?, &mut facts, None).await;
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
         download_release(context, &rung, arch, &request.source).await?;
     }

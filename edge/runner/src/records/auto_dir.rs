@@ -72,6 +72,10 @@ impl AutoDir {
         durable::replace(&path, yaml.as_bytes(), 0o600).map_err(file_error("could not write", &path))
     }
 
+    pub fn make_directory(&self) -> Result<(), RunError> {
+        durable::create_dir(&self.0, 0o700).map_err(file_error("could not make", &self.0))
+    }
+
     /// `None` while another pass is at work. The lock is on the directory itself, so it needs no room on the disk.
     pub fn lock_for_pass(&self) -> Result<Option<File>, RunError> {
         let dir = File::open(&self.0).map_err(file_error("could not open", &self.0))?;

@@ -35,8 +35,30 @@ pub enum AutoCommand {
     Approve(ApproveArgs),
     /// Print the policy that the Plans of the system-upgrade-controller amount to
     Import(ImportArgs),
+    /// Let this server log in to all other nodes, with a key of Belay's own
+    ///
+    /// A privileged pod on each node adds the public key to root's authorized_keys, and returns the host key. From then on, passes
+    /// enrol the nodes that join, and all commands of root on this server use the key.
+    #[command(alias = "enroll")]
+    Enrol(EnrolArgs),
     /// Print the definition of the object UpgradePolicy, for `kubectl apply` or for Git
     Crd,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct EnrolArgs {
+    /// Accept that this node has another host key now
+    #[arg(long, value_name = "NODE", group = "task")]
+    pub new_host_key: Vec<String>,
+    /// Only make the key, and print its line for Ansible or cloud-init
+    #[arg(long, group = "task")]
+    pub print: bool,
+    /// Remove the line from every node, and then the key
+    #[arg(long, group = "task")]
+    pub remove: bool,
+    /// Do not ask; for scripts
+    #[arg(short = 'y', long)]
+    pub yes: bool,
 }
 
 #[derive(Clone, Debug, clap::Args)]

@@ -1,6 +1,7 @@
 //! `belay auto`: switches the policy of this server on and off, and shows what it does. `belay tend` carries it out.
 
 mod approve;
+mod enrol;
 mod import;
 mod status;
 
@@ -44,6 +45,7 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<Exit, Error> {
             show_status(context, &was).await
         }
         AutoCommand::Import(import) => import::import(context, import, args.dry_run).await,
+        AutoCommand::Enrol(enrol) => Box::pin(enrol::enrol(context, enrol, args.dry_run)).await,
         AutoCommand::Crd => print_definition(),
     }
 }

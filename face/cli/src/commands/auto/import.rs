@@ -34,6 +34,9 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
         disable_plans(&api, &plans, &nodes).await?;
         notes.push(format!("Belay has disabled {names} on {on}. The Plans can leave Git now; until then they still select nodes that join."));
         notes.push("Nothing upgrades K3s until the policy is in /etc/belay/policy.yaml or in the cluster, and you type: belay auto enable".to_owned());
+        if nodes.len() > 1 {
+            notes.push("If this server has no login to the other nodes, first type: belay auto enrol".to_owned());
+        }
     } else {
         notes.push(format!("--take-over would disable {names} on {on}."));
     }

@@ -1,0 +1,183 @@
+//! Which nodes let this server in with Belay's own key, and when a pass looks at them again (ADR 0047).
+
+mod ssh_server;
+mod trouble;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
+use std::net::IpAddr;
+
+use belay_facts::KubeNode;
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+pub use self::ssh_server::SshServer;
+pub use self::trouble::Trouble;
+use crate::{Outlook, State};
+
+const CHECK_AGAIN: SignedDuration = SignedDuration::from_hours(24);
+const TRY_AGAIN: SignedDuration = SignedDuration::from_hours(1);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Enrolment {
+    /// Root has asked for it. A removal clears this first, so that no pass works against it.
+    pub is_on: bool,
+    /// This server's name in the cluster.
+    pub server: String,
+    /// A node that has left the cluster stays here, because it still has the line.
+    pub nodes: BTreeMap<String, EnrolledNode>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct EnrolledNode {
+    pub uid: String,
+    pub address: Option<IpAddr>,
+    /// What the pod has reported. Without it, root's own `known_hosts` counts.
+    pub sshd: Option<SshServer>,
+    /// The line that Belay may have added. It stands here before the node gets it.
+    pub line: Option<String>,
+    /// A login has proven the node's name. From then on its host key is fixed.
+    pub is_proven: bool,
+    pub checked_at: Option<Timestamp>,
+    /// The line that was right at that time.
+    pub checked_line: String,
+    pub trouble: Option<Trouble>,
+}
+
+/// The line for `authorized_keys`. It has no expiry, which would lock `belay resume` out after a long pause.
+#[must_use]
+pub fn authorized_line(public_key: &str, from: &BTreeSet<IpAddr>) -> String {
+    let from: Vec<String> = from.iter().map(IpAddr::to_string).collect();
+    format!("restrict,port-forwarding,from=\"{}\" {public_key}", from.join(","))
+}
+
+impl EnrolledNode {
+    /// Lets the next pod bring another host key.
+    pub fn forget_host_key(&mut self) {
+        (self.sshd, self.is_proven, self.checked_at, self.trouble) = (None, false, None, None);
+    }
+
+    pub fn note_login(&mut self, login: Result<(), Trouble>, is_ready: bool) {
+        self.is_proven |= login.is_ok();
+        self.trouble = login.err().map(|trouble| match trouble {
+            Trouble::HostKeyChanged if self.is_proven => trouble,
+            _ if !is_ready => Trouble::NotReady,
+            Trouble::HostKeyChanged => Trouble::OtherServer,
+            Trouble::Denied(_) => Trouble::Denied(self.sshd.iter().flat_map(|sshd| sshd.limits.clone()).collect()),
+            _ => trouble,
+        });
+    }
+
+    /// A pod mends a lost line, a new address of this server, and a new port.
+    #[must_use]
+    pub const fn wants_pod(&self) -> bool {
+        !matches!(self.trouble, None | Some(Trouble::HostKeyChanged | Trouble::NotReady | Trouble::NoAddress))
+    }
+
+    /// A pod has added the line. It never replaces a host key that Belay has pinned and proven.
+    pub fn note_line(&mut self, line: &str, reported: SshServer) {
+        self.line = Some(line.to_owned());
+        self.sshd = match self.sshd.take() {
+            Some(pinned) if self.is_proven => Some(SshServer { host_keys: pinned.host_keys, ..reported }),
+            _ => Some(reported),
+        };
+    }
+
+    #[must_use]
+    pub fn is_due(&self, line: &str, now: Timestamp) -> bool {
+        let rest = if self.trouble.is_some() { TRY_AGAIN } else { CHECK_AGAIN };
+        self.checked_line != line || self.checked_at.is_none_or(|at| now.duration_since(at).abs() >= rest)
+    }
+}
+
+impl Enrolment {
+    /// Takes over what the cluster says about the nodes that count. Only a new Node may have a new host key.
+    pub fn follow(&mut self, nodes: &[KubeNode]) {
+        let counted: BTreeSet<&String> = nodes.iter().map(|node| &node.name).collect();
+        self.nodes.retain(|name, known| counted.contains(name) || known.is_proven || known.line.is_some());
+        for (_, gone) in self.nodes.iter_mut().filter(|(name, _)| !counted.contains(name)) {
+            (gone.trouble, gone.checked_at) = (None, None);
+        }
+        for node in nodes {
+            let known = self.nodes.entry(node.name.clone()).or_default();
+            if known.uid != node.uid {
+                known.uid.clone_from(&node.uid);
+                known.forget_host_key();
+            }
+            // A node that goes off makes any attempt fail, and that cause must not stay.
+            if !node.ready && known.trouble.as_ref().is_some_and(|it| *it != Trouble::HostKeyChanged) {
+                (known.trouble, known.checked_at) = (Some(Trouble::NotReady), None);
+            }
+            let address = node.addresses().find_map(|address| address.parse().ok()).or(known.address);
+            if known.address != address {
+                (known.address, known.checked_at) = (address, None);
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn reaches(&self, node: &str) -> bool {
+        self.nodes.get(node).is_some_and(|known| known.is_proven)
+    }
+
+    /// OpenSSH's configuration. Plans name a node by its entry here, so they outlive a change of its address.
+    #[must_use]
+    pub fn ssh_config(&self, key: &str, known_hosts: &str) -> String {
+        let quoted = |path: &str| format!("\"{}\"", path.replace('%', "%%").replace('\\', r"\\").replace('"', "\\\""));
+        let mut text = format!(
+            "# Written by `belay auto enrol`.\nIdentityFile {}\nIdentitiesOnly yes\nIdentityAgent none\nUpdateHostKeys no\nCheckHostIP no\n",
+            quoted(key)
+        );
+        for (name, node) in &self.nodes {
+            let Some(address) = node.address else { continue };
+            text.push_str(&format!("\nHost {name}\n  HostName {address}\n"));
+            if let Some(sshd) = &node.sshd {
+                text.push_str(&format!(
+                    "  Port {}\n  HostKeyAlias {name}\n  UserKnownHostsFile {}\n  GlobalKnownHostsFile /dev/null\n",
+                    sshd.port,
+                    quoted(known_hosts)
+                ));
+            }
+        }
+        text
+    }
+
+    #[must_use]
+    pub fn known_hosts(&self) -> String {
+        let pinned = self.nodes.iter().filter_map(|(name, node)| Some((name, &node.sshd.as_ref()?.host_keys)));
+        pinned.flat_map(|(name, keys)| keys.iter().map(move |key| format!("{name} {key}\n"))).collect()
+    }
+
+    fn lasting_troubles(&self) -> impl Iterator<Item = (&String, &Trouble)> {
+        let troubles = self.nodes.iter().filter_map(|(name, node)| Some((name, node.trouble.as_ref()?)));
+        troubles.filter(|(_, trouble)| self.is_on && !trouble.may_pass())
+    }
+
+    /// Whether a node has another kind of trouble than before. That is news even if the policy is blocked already.
+    #[must_use]
+    pub fn has_new_trouble(&self, before: &Self) -> bool {
+        let kind_before = |name| before.nodes.get::<String>(name)?.trouble.as_ref().map(discriminant);
+        self.lasting_troubles().any(|(name, trouble)| kind_before(name) != Some(discriminant(trouble)))
+    }
+
+    /// People hear of a node that stays out of reach at once, and not only in the window of the next release.
+    #[must_use]
+    pub fn add_troubles(&self, outlook: Outlook) -> Outlook {
+        let (causes, cures): (Vec<_>, Vec<_>) = self
+            .lasting_troubles()
+            .map(|(name, trouble)| (format!("Belay's key does not reach {name}: {trouble}"), trouble.cure(name)))
+            .unzip();
+        if causes.is_empty() {
+            return outlook;
+        }
+        let is_calm = matches!(outlook.state, State::UpToDate | State::Waiting);
+        Outlook {
+            state: if is_calm { State::Blocked } else { outlook.state },
+            says: format!("{}. Besides: {}", causes.join("; "), outlook.says),
+            next: [cures, outlook.next].concat(),
+            ..outlook
+        }
+    }
+}

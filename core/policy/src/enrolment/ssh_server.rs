@@ -1,0 +1,60 @@
+use serde::{Deserialize, Serialize};
+
+use super::Trouble;
+
+/// What the pod says about the SSH server of its node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SshServer {
+    pub port: u16,
+    /// Each has a type and the key.
+    pub host_keys: Vec<String>,
+    /// Settings such as `AllowUsers anna`, which may explain a refused login.
+    pub limits: Vec<String>,
+    /// The key was there before the pod came.
+    pub had_key: bool,
+}
+
+impl SshServer {
+    /// Reads the pod's message. A node must not write into `known_hosts` more than its own keys.
+    ///
+    /// # Errors
+    /// If the pod has not added the line.
+    pub fn read(message: &str) -> Result<Self, Trouble> {
+        let values =
+            |name: &'static str| message.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix(' '));
+        if let Some(setting) = values("forbids").next() {
+            return Err(Trouble::Forbidden(printable(setting)));
+        }
+        Self::ensure_done(message)?;
+        let host_keys: Vec<String> = values("hostkey").filter_map(host_key).collect();
+        match values("port").find_map(|port| port.parse().ok()) {
+            Some(port) if port > 0 && !host_keys.is_empty() => Ok(Self {
+                port,
+                host_keys,
+                limits: values("limit").map(printable).collect(),
+                had_key: message.lines().any(|line| line == "had-key"),
+            }),
+            _ => Err(Trouble::PodFailed("it has reported no host key or no port".to_owned())),
+        }
+    }
+
+    /// # Errors
+    /// If the script that edits `authorized_keys` has not come to its end.
+    pub fn ensure_done(message: &str) -> Result<(), Trouble> {
+        match message.lines().last() {
+            Some("done") => Ok(()),
+            last => Err(Trouble::PodFailed(printable(last.unwrap_or("it has left no message")))),
+        }
+    }
+}
+
+fn host_key(text: &str) -> Option<String> {
+    let is_plain = |word: &&str| word.chars().all(|c| c.is_ascii_alphanumeric() || "+/=-".contains(c));
+    let mut words = text.split_whitespace();
+    Some(format!("{} {}", words.next().filter(is_plain)?, words.next().filter(is_plain)?))
+}
+
+fn printable(text: &str) -> String {
+    text.chars().filter(|c| !c.is_control()).take(300).collect()
+}

@@ -1,0 +1,214 @@
+//! Gives this server a login to all other nodes, and takes it away again (ADR 0047). This is no run: it stops nothing, and each
+//! part is safe to repeat.
+
+mod removal;
+mod round;
+mod site;
+
+use std::fs::File;
+
+use belay_facts::Destination;
+use belay_policy::{Enrolment, Outlook, Trouble};
+use belay_runner::{Clock, RunDir, StateDir};
+use serde::Serialize;
+
+pub use self::removal::remove_enrolment;
+use self::round::{Round, log_in};
+use self::site::{Site, side_by_side};
+use crate::context::Context;
+use crate::error::Error;
+use crate::logins::options::NodeOptions;
+use crate::logins::own_key::{OwnKey, is_by_own_key};
+use crate::logins::route::{Known, destination};
+use crate::request::{Mode, Nodes};
+use crate::runs::tending::open_run;
+
+/// Stands for the key before there is one.
+const NO_KEY_YET: &str = "ssh-ed25519 NEW-KEY";
+
+const INVENTORY: &str = "BELAY_INVENTORY";
+
+/// What became of a node, or what would in a dry run.
+#[derive(Debug, Serialize)]
+pub struct NodeResult {
+    pub node: String,
+    pub ok: bool,
+    pub says: String,
+    pub next: Option<String>,
+}
+
+impl NodeResult {
+    fn new(node: &str, trouble: Option<&Trouble>, if_well: &str) -> Self {
+        Self {
+            node: node.to_owned(),
+            ok: trouble.is_none(),
+            says: trouble.map_or_else(|| if_well.to_owned(), Trouble::to_string),
+            next: trouble.map(|trouble| trouble.cure(node)),
+        }
+    }
+}
+
+/// Enrols all other nodes, and has passes do so from now on. The nodes of `new_host_keys` may have another host key than before.
+pub async fn enrol(
+    context: &Context,
+    mode: Mode,
+    without: &[String],
+    new_host_keys: &[String],
+) -> Result<Vec<NodeResult>, Error> {
+    let (key, site) = (OwnKey::of(&context.state), Site::read_again("", without).await?);
+    let new_host_keys: Vec<String> = new_host_keys.iter().map(|node| node.to_lowercase()).collect();
+    if let Some(unknown) = new_host_keys.iter().find(|node| !site.names().contains(node)) {
+        return Err(Error::usage(format!("--new-host-key {unknown}: the cluster has no such other node"))
+            .with_hint(format!("name one of these: {}", site.names().join(", "))));
+    }
+    let public_key = key.public_key()?.unwrap_or_else(|| NO_KEY_YET.to_owned());
+    log::info!("{}", describe(&key, &site, &public_key));
+    let read = || {
+        let mut enrolment = key.enrolment()?;
+        enrolment.follow(&site.others);
+        let changed = enrolment.nodes.iter_mut().filter(|(node, _)| new_host_keys.contains(node));
+        changed.for_each(|(_, known)| known.forget_host_key());
+        Ok::<_, Error>(enrolment)
+    };
+    match mode {
+        Mode::Plan | Mode::DryRun => return Ok(foresee(&site, &read()?, &public_key).await),
+        Mode::Ask => context.screen.ask("Enrol the nodes?")?,
+        Mode::Yes => {}
+    }
+    let _lock = lock(context)?;
+    let mut round = Round::begin(&key, &site, read()?).await?;
+    // Other logins of this shell may rest on an SSH agent, which the timer lacks.
+    let lacking = match std::env::var_os(INVENTORY) {
+        Some(_) => without_own_login(context, &site, &mut round, site.names()).await?,
+        None => site.names(),
+    };
+    round.enrol(&lacking).await?;
+    let result = |node: &String| {
+        let if_well =
+            if lacking.contains(node) { "Belay has logged in with its key" } else { "your own login reaches it" };
+        NodeResult::new(node, round.node(node).trouble.as_ref(), if_well)
+    };
+    Ok(site.names().iter().map(result).collect())
+}
+
+fn describe(key: &OwnKey, site: &Site, public_key: &str) -> String {
+    let nodes = if site.others.is_empty() { "none yet".to_owned() } else { site.names().join(", ") };
+    format!(
+        "Belay lets {} log in to the other nodes as root.\n  \
+         nodes  {nodes}; a pass of the policy enrols those that join later\n  \
+         key    {}, which never leaves this server\n  \
+         pod    privileged, in kube-system, from {}\n  \
+         line   {}\n\
+         The pod adds that line to root's authorized_keys on each node that lacks it, and returns the host key.",
+        site.server,
+        key.path("key"),
+        site.image,
+        site.line(public_key)
+    )
+}
+
+async fn foresee(site: &Site, enrolment: &Enrolment, public_key: &str) -> Vec<NodeResult> {
+    let mut results = Vec::new();
+    for node in &site.others {
+        let name = &node.name;
+        let (trouble, if_well) = match enrolment.nodes.get(name).filter(|known| known.is_proven) {
+            Some(known) => (known.trouble.clone(), "was enrolled before; Belay would try the login"),
+            None if !node.ready => (Some(Trouble::NotReady), ""),
+            None => (
+                site.api.try_enrolment_pod(&site.pod(name, site.adding(public_key))).await.err(),
+                "the cluster admits its pod",
+            ),
+        };
+        results.push(NodeResult::new(name, trouble.as_ref(), if_well));
+    }
+    results
+}
+
+/// The line for those who hand it out themselves. This makes the key, and changes no node.
+pub async fn line_for_others(context: &Context, mode: Mode) -> Result<String, Error> {
+    let (key, site) = (OwnKey::of(&context.state), Site::read().await?);
+    if mode == Mode::DryRun {
+        return Ok(site.line(key.public_key()?.as_deref().unwrap_or(NO_KEY_YET)));
+    }
+    let _lock = lock(context)?;
+    let (line, mut enrolment) = (site.line(&key.make(&site.server).await?), key.enrolment()?);
+    enrolment.follow(&site.others);
+    // From now on any node may have it, so a removal must look at all.
+    for node in enrolment.nodes.values_mut() {
+        node.line.get_or_insert_with(|| line.clone());
+    }
+    key.keep(&enrolment)?;
+    Ok(line)
+}
+
+/// The part of a pass. It logs in to a node only now and then, unless `checks_all`. Returns whether it has found a new trouble.
+pub(crate) async fn keep_enrolled(context: &Context, without: &[String], checks_all: bool) -> Result<bool, Error> {
+    let key = OwnKey::of(&context.state);
+    let mut enrolment = key.enrolment()?;
+    if !enrolment.is_on || open_run(context)?.is_some() {
+        return Ok(false);
+    }
+    let site = Site::read_again(&enrolment.server, without).await?;
+    if let Err(why) = site.api.keep_plans_disabled(&site.server, &site.names()).await {
+        log::warn!("the system-upgrade-controller may still select new nodes: {why}");
+    }
+    enrolment.follow(&site.others);
+    let (mut round, now) = (Round::begin(&key, &site, enrolment.clone()).await?, Clock::of_this_machine().wall());
+    let (line, mut due) = (round.line(), site.names());
+    due.retain(|node| site.is_ready(node) && (checks_all || round.node(node).is_due(&line, now)));
+    let lacking = without_own_login(context, &site, &mut round, due.clone()).await?;
+    round.enrol(&lacking).await?;
+    round.note_check(&due, now)?;
+    Ok(round.enrolment().has_new_trouble(&enrolment))
+}
+
+/// Leaves out the nodes that a login of the user reaches. They need no pod, and are no trouble.
+async fn without_own_login(
+    context: &Context,
+    site: &Site,
+    round: &mut Round<'_>,
+    mut nodes: Vec<String>,
+) -> Result<Vec<String>, Error> {
+    if nodes.is_empty() {
+        return Ok(nodes);
+    }
+    let own = Nodes { inventory: std::env::var_os(INVENTORY).map(Into::into), ..Nodes::default() };
+    let (mut logins, options) = (Vec::new(), NodeOptions::with_enrolment(context, &own)?);
+    for node in site.others.iter().filter(|node| nodes.contains(&node.name)) {
+        let to = destination(&options, node, Known { name: &site.server, to: None }).await.ok().flatten();
+        logins.extend(to.filter(|to| !is_by_own_key(to)).map(|to| (node.name.clone(), log_in(node.name.clone(), to))));
+    }
+    for (node, _) in side_by_side(logins).await.into_iter().filter(|(_, login)| login.is_ok()) {
+        round.node(&node).trouble = None;
+        nodes.retain(|other| *other != node);
+    }
+    Ok(nodes)
+}
+
+/// Gives `--node` Belay's own key, if it has nothing but the name of an enrolled node.
+pub fn with_own_key(state: &StateDir, typed: Destination) -> Destination {
+    let (key, node) = (OwnKey::of(state), typed.host().to_lowercase());
+    let is_bare = typed.user().is_none_or(|user| user == "root")
+        && typed.port().is_none()
+        && typed.config().or(typed.key()).or(typed.jump()).is_none();
+    let is_enrolled = is_bare && key.enrolment().is_ok_and(|it| it.is_on && it.reaches(&node));
+    key.destination(&node).ok().filter(|_| is_enrolled).unwrap_or(typed)
+}
+
+/// Adds the nodes that the key did not reach at the last try.
+pub(crate) fn with_troubles_of_enrolment(context: &Context, outlook: Outlook) -> Outlook {
+    match OwnKey::of(&context.state).enrolment() {
+        Ok(enrolment) => enrolment.add_troubles(outlook),
+        Err(error) => Outlook { next: [outlook.next, vec![error.message], error.hints].concat(), ..outlook },
+    }
+}
+
+/// An interrupted run is no obstacle: it may need the enrolment to get its logins back.
+fn lock(context: &Context) -> Result<File, Error> {
+    let auto = context.state.auto();
+    auto.make_directory()?;
+    let is_free = !context.state.runs()?.iter().any(RunDir::is_held);
+    auto.lock_for_pass()?.filter(|_| is_free).ok_or_else(|| {
+        Error::refused("a run or a pass of the policy is at work").with_hint("type the same command when it has ended")
+    })
+}

@@ -1,0 +1,86 @@
+#!/bin/sh
+# Edits root's authorized_keys on a node: add KEY FROM LINE, or remove KEY FROM. KEY is the public key without its type,
+# and FROM an address of Belay's server. core/policy/src/enrolment/ssh_server.rs reads the output.
+set -eu
+export LC_ALL=C PATH="$PATH:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
+umask 077
+task=$1 key=$2 from=$3 line=${4:-}
+
+die() {
+	printf '%s\n' "$*" >&2
+	exit 1
+}
+
+# A part of a key could match the lines of others.
+[ ${#key} -eq 68 ] || die "Belay's public key is damaged"
+
+# Without -G, this fails while a socket unit has not started sshd yet, and only OpenSSH 9.3 and later have it.
+login="user=root,host=$from,addr=$from"
+settings=$(sshd -G -T -C "$login" 2>/dev/null) || settings=$(sshd -T -C "$login" 2>&1) ||
+	die "OpenSSH's sshd does not tell its settings: $(printf '%s\n' "$settings" | head -n 1)"
+
+setting() { printf '%s\n' "$settings" | sed -n "s/^$1 //Ip"; }
+
+forbids() {
+	printf 'forbids %s %s\n' "$1" "$(setting "$1")"
+	exit 1
+}
+
+report_sshd() {
+	case $(setting PermitRootLogin) in no | forced-commands-only) forbids PermitRootLogin ;; esac
+	[ "$(setting PubkeyAuthentication)" != no ] || forbids PubkeyAuthentication
+	[ "$(setting AuthorizedKeysFile)" != none ] || forbids AuthorizedKeysFile
+	case " $(setting AuthenticationMethods) " in '  ' | ' any ' | *' publickey '*) ;; *) forbids AuthenticationMethods ;; esac
+	setting ListenAddress | sed 's/.*:/port /'
+	setting HostKey | while read -r private; do
+		if public=$(ssh-keygen -y -P '' -f "$private" 2>/dev/null); then printf 'hostkey %s\n' "$public"; fi
+	done
+	for name in AllowUsers AllowGroups DenyUsers DenyGroups; do
+		values=$(setting $name | tr '\n' ' ' | cut -c 1-200)
+		[ -z "$values" ] || printf 'limit %s %s\n' $name "${values% }"
+	done
+}
+
+# Prints the files in which sshd looks for root's keys. A file that all users share would let the key in as each of them.
+key_files() {
+	home=~root
+	setting AuthorizedKeysFile | tr ' ' '\n' | sed "/^\/[^%]*$/d; s|^[^/%]|%h/&|; s|%h|$home|g; s|%u|root|g; s|%U|0|g"
+}
+
+# Belay's line comes first, so that a last line without a line end stays as it is. The mark says that Belay has made the file.
+rewrite() { # FILE LINE
+	file=$(readlink -f "$1")
+	new=$file.belay-new mark=
+	rm -f "$new"
+	before=$(cksum "$file" 2>&1) || mark=' new-file'
+	if [ -e "$file" ]; then
+		if grep -q -e "$key .* new-file$" "$file"; then mark=' new-file'; fi
+		# The copy gets owner, mode and SELinux label.
+		cp -a "$file" "$new"
+	fi
+	{
+		[ -z "$2" ] || printf '%s\n' "$2$mark"
+		[ ! -e "$file" ] || sed "\\#$key#d" "$file"
+	} >"$new"
+	sync "$new"
+	[ "$(cksum "$file" 2>&1)" = "$before" ] || die "another program has just changed $file"
+	if [ -n "$mark" ] && [ ! -s "$new" ]; then rm -f "$new" "$file"; else mv -f "$new" "$file"; fi
+	[ -z "$mark" ] || restorecon "${file%/*}" "$file" 2>/dev/null || true
+	sync "${file%/*}"
+}
+
+trap 'rm -f "${new:-}"' EXIT
+if [ "$task" = add ]; then
+	report_sshd
+	first=$(key_files | head -n 1)
+	[ -n "$first" ] || forbids AuthorizedKeysFile
+	if grep -qsF -e "$key" "$first"; then echo had-key; fi
+	mkdir -p "${first%/*}"
+	rewrite "$first" "$line"
+else
+	for known in $(key_files); do
+		rm -f "$(readlink -f "$known").belay-new"
+		if grep -qsF -e "$key" "$known"; then rewrite "$known" ''; fi
+	done
+fi
+echo 'done'

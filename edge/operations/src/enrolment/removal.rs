@@ -1,0 +1,71 @@
+//! Removes Belay's line from every node, and then its key.
+
+use belay_policy::SshServer;
+
+use super::site::{Edit, Site, side_by_side};
+use super::{NodeResult, lock};
+use crate::context::Context;
+use crate::error::{Error, Kind};
+use crate::logins::own_key::OwnKey;
+use crate::request::Mode;
+use crate::runs::tending::open_run;
+
+/// The key goes even if a node is missed, because a line without its key lets nobody in. This also works while K3s is down.
+pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeResult>, Error> {
+    let key = OwnKey::of(&context.state);
+    let Some(public_key) = key.public_key()? else {
+        return Err(Error::refused("Belay has no key on this server").with_kind(Kind::NothingToDo));
+    };
+    let _lock = (mode != Mode::DryRun).then(|| lock(context)).transpose()?;
+    if let Some(run) = open_run(context)? {
+        return Err(Error::refused(format!("run {} is open, and may need the key", run.id()))
+            .with_hint("end it first: belay resume"));
+    }
+    let mut enrolment = key.enrolment()?;
+    enrolment.nodes.retain(|_, node| node.is_proven || node.line.is_some());
+    let nodes: Vec<String> = enrolment.nodes.keys().cloned().collect();
+    let on = if nodes.is_empty() { "no node".to_owned() } else { nodes.join(", ") };
+    log::info!("Belay removes its line from root's authorized_keys on {on}, and then {}.", key.path("key"));
+    match mode {
+        Mode::Plan | Mode::DryRun => {
+            return Ok(nodes.iter().map(|node| NodeResult::new(node, None, "would lose the line")).collect());
+        }
+        Mode::Ask => context.screen.ask("Remove them?")?,
+        Mode::Yes => {}
+    }
+    enrolment.is_on = false;
+    key.keep(&enrolment)?;
+
+    let (edit, site) = (Edit::removing(&public_key), Site::read().await.ok());
+    if let Some(site) = &site
+        && let Err(why) = site.api.remove_enrolment_pods().await
+    {
+        log::warn!("{why}");
+    }
+    let mut logins = Vec::new();
+    for (name, node) in &enrolment.nodes {
+        logins.push((name.clone(), edit.clone().by_login(key.destination(name)?, node.address)));
+    }
+    let mut removed = side_by_side(logins).await;
+    if let Some(site) = &site {
+        let left = removed.iter().filter(|(node, result)| result.is_err() && site.is_ready(node));
+        for (node, message) in site.run_pods(&left.map(|(node, _)| node.clone()).collect::<Vec<_>>(), &edit).await {
+            if message.and_then(|message| SshServer::ensure_done(&message)).is_ok() {
+                removed.insert(node, Ok(()));
+            }
+        }
+    }
+    key.remove()?;
+
+    let comment = public_key.rsplit(' ').next().unwrap_or_default();
+    let results = removed.into_iter().map(|(node, result)| match result {
+        Ok(()) => NodeResult::new(&node, None, "the line is gone"),
+        Err(why) => NodeResult {
+            ok: false,
+            says: format!("it may still have the line: {why}"),
+            next: Some(format!("delete the line with `{comment}` from root's authorized_keys on {node}")),
+            node,
+        },
+    });
+    Ok(results.collect())
+}

@@ -1,0 +1,105 @@
+//! `enrolment/` in the state directory: Belay's own SSH key, and what it knows of the nodes. No backup has these files.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use belay_facts::Destination;
+use belay_journal::durable;
+use belay_policy::Enrolment;
+use belay_runner::StateDir;
+
+use crate::error::Error;
+
+const FOLDER: &str = "enrolment";
+const CONFIG: &str = "ssh_config";
+const NODES: &str = "nodes.json";
+
+#[derive(Clone, Debug)]
+pub struct OwnKey(PathBuf);
+
+/// Whether this login uses Belay's own key.
+pub fn is_by_own_key(to: &Destination) -> bool {
+    to.config().is_some_and(|config| Path::new(config).ends_with(Path::new(FOLDER).join(CONFIG)))
+}
+
+impl OwnKey {
+    pub fn of(state: &StateDir) -> Self {
+        let folder = state.path().join(FOLDER);
+        Self(std::path::absolute(&folder).unwrap_or(folder))
+    }
+
+    pub fn path(&self, file: &str) -> String {
+        self.0.join(file).display().to_string()
+    }
+
+    pub fn destination(&self, node: &str) -> Result<Destination, Error> {
+        let to: Destination = format!("root@{node}").parse().map_err(Error::refused)?;
+        Ok(to.with_config(Some(self.path(CONFIG))))
+    }
+
+    /// A damaged file is an error, because an empty one would accept any host key.
+    pub fn enrolment(&self) -> Result<Enrolment, Error> {
+        let Some(text) = self.read(NODES)? else { return Ok(Enrolment::default()) };
+        serde_json::from_str(&text).map_err(|error| {
+            Error::refused(format!("{} is damaged: {error}", self.path(NODES)))
+                .with_hint("remove it, and fetch all host keys again: belay auto enrol")
+        })
+    }
+
+    /// OpenSSH's files follow from the first one, so the next call mends what a power cut has left of them.
+    pub fn keep(&self, enrolment: &Enrolment) -> Result<(), Error> {
+        self.write(NODES, &serde_json::to_string_pretty(enrolment).map_err(Error::internal)?)?;
+        self.write("known_hosts", &enrolment.known_hosts())?;
+        self.write(CONFIG, &enrolment.ssh_config(&self.path("key"), &self.path("known_hosts")))
+    }
+
+    pub fn public_key(&self) -> Result<Option<String>, Error> {
+        Ok(self.read("key.pub")?.map(|text| text.trim().to_owned()))
+    }
+
+    /// Makes the key unless it is there, and returns its public half.
+    pub async fn make(&self, server: &str) -> Result<String, Error> {
+        if !self.0.join("key").exists() || self.public_key()?.is_none() {
+            let new = self.0.join("new");
+            durable::remove_tree(&new).and_then(|()| durable::create_dir(&new, 0o700)).map_err(self.failed("new"))?;
+            durable::remove(&self.0.join("key")).map_err(self.failed("key"))?;
+            let (comment, file) = (format!("belay@{server}"), self.path("new/key"));
+            let words = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", &comment, "-f", &file].map(str::to_owned);
+            belay_system::program::run(&words, "", Duration::from_secs(60)).await.map_err(|why| {
+                Error::refused(format!("could not make a key: {why}")).with_hint("it needs: apt install openssh-client")
+            })?;
+            // ssh-keygen syncs nothing. The secret half comes last, and shows that both are whole.
+            for half in ["key.pub", "key"] {
+                self.write(half, &std::fs::read_to_string(new.join(half)).map_err(self.failed(half))?)?;
+            }
+            durable::remove_tree(&new).map_err(self.failed("new"))?;
+        }
+        self.public_key()?.ok_or_else(|| Error::internal("the new key is gone"))
+    }
+
+    /// The secret goes first.
+    pub fn remove(&self) -> Result<(), Error> {
+        durable::remove(&self.0.join("key")).and_then(|()| durable::remove_tree(&self.0)).map_err(self.failed(""))
+    }
+
+    fn read(&self, file: &str) -> Result<Option<String>, Error> {
+        match std::fs::read(self.0.join(file)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => Ok(Some(String::from_utf8_lossy(&read.map_err(self.failed(file))?).into_owned())),
+        }
+    }
+
+    /// Most passes change nothing, and must not wear an SD card.
+    fn write(&self, file: &str, text: &str) -> Result<(), Error> {
+        if self.read(file)?.as_deref() == Some(text) {
+            return Ok(());
+        }
+        durable::replace(&self.0.join(file), text.as_bytes(), 0o600).map_err(self.failed(file))
+    }
+
+    fn failed(&self, file: &str) -> impl Fn(io::Error) -> Error + use<> {
+        let path = self.0.join(file);
+        move |error| Error::refused(error).with_file(&path)
+    }
+}
