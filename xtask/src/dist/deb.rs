@@ -49,7 +49,15 @@ fn items(tree: &Tree) -> Vec<Item> {
         Item::new("usr/lib/systemd/system/belay.service", 0o644, include_bytes!("belay.service")),
     ];
     items.extend(tree.helpers.iter().map(|(name, helper)| Item::new(format!("{HELPERS}/{name}"), 0o755, helper)));
-    items.extend(tree.pages.hooks.iter().map(|(path, text)| Item::new(format!("usr/share/belay/{path}"), 0o755, text)));
+    items.extend(
+        tree.pages
+            .units
+            .iter()
+            .map(|(path, text)| Item::new(path.replace("extras/", "usr/lib/systemd/system/"), 0o644, text)),
+    );
+    items.extend(
+        tree.pages.scripts.iter().map(|(path, text)| Item::new(format!("usr/share/belay/{path}"), 0o755, text)),
+    );
     items.extend(
         tree.pages.shipped.iter().map(|(path, text)| Item::new(format!("usr/share/doc/belay/{path}"), 0o644, text)),
     );

@@ -38,8 +38,8 @@ fn items(tree: &Tree) -> Vec<Item> {
         Item::new("LICENSE", 0o644, &tree.pages.licence),
     ];
     items.extend(tree.helpers.iter().map(|(name, helper)| Item::new(name.clone(), 0o755, helper)));
-    items.extend(tree.pages.hooks.iter().map(|(path, text)| Item::new(path, 0o755, text)));
-    items.extend(tree.pages.shipped.iter().map(|(path, text)| Item::new(path, 0o644, text)));
+    items.extend(tree.pages.scripts.iter().map(|(path, text)| Item::new(path, 0o755, text)));
+    items.extend(tree.pages.shipped.iter().chain(&tree.pages.units).map(|(path, text)| Item::new(path, 0o644, text)));
     items.extend(tree.pages.man.iter().map(|(name, page)| Item::new(format!("man/{name}"), 0o644, page)));
     items.extend(
         tree.pages.completions.iter().map(|(shell, text)| Item::new(format!("completion/belay.{shell}"), 0o644, text)),

@@ -16,8 +16,10 @@ pub(super) struct Pages {
     pub licence: Vec<u8>,
     /// The files of `SHIPPED`, by their path in the repository: errors name it.
     pub shipped: Vec<(String, Vec<u8>)>,
-    /// The hooks that users can copy to a node, by their path in the repository.
-    pub hooks: Vec<(String, Vec<u8>)>,
+    /// The hooks and the other scripts for a node, by their path in the repository.
+    pub scripts: Vec<(String, Vec<u8>)>,
+    /// The units of systemd among them.
+    pub units: Vec<(String, Vec<u8>)>,
     /// Name and text of each page of section 1, by name.
     pub man: Vec<(String, Vec<u8>)>,
     /// Shell and script.
@@ -64,14 +66,17 @@ impl Pages {
             add_files(root, folder, &mut shipped)?;
         }
         shipped.sort();
-        let mut hooks = Vec::new();
-        add_files(root, "hooks", &mut hooks)?;
-        hooks.sort();
+        let mut for_nodes = Vec::new();
+        add_files(root, "extras", &mut for_nodes)?;
+        add_files(root, "hooks", &mut for_nodes)?;
+        for_nodes.sort();
+        let (scripts, units) = for_nodes.into_iter().partition(|(_, text)| text.starts_with(b"#!"));
         Ok(Self {
             readme: read(&root.join("README.md"))?,
             licence: read(&root.join("LICENSE"))?,
             shipped,
-            hooks,
+            scripts,
+            units,
             man,
             completions: ["bash", "zsh", "fish"].into_iter().map(script).collect::<Result<_, String>>()?,
         })

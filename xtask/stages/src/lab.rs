@@ -34,8 +34,8 @@ const WITHOUT_BELAY: [&str; 9] =
     ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
 
 /// What tests put on their nodes, or type from. Each counts for the tests whose source names it.
-const READ_BY_TESTS: [&str; 7] =
-    ["README.md", "ansible/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
+const READ_BY_TESTS: [&str; 8] =
+    ["README.md", "ansible/", "extras/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
 
 /// A test function.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +56,7 @@ const ALSO_NEEDED: [(&str, &[&str]); 11] = [
     ("root-of-debian-13", &["TestRehearsal"]),
     ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
     ("ansible", &["TestAnsible", "TestAnsibleWithAnAgent"]),
-    ("monitoring", &["TestAlertRules", "TestPrometheus"]),
+    ("monitoring", &["TestAlertRules", "TestAlertsInARun", "TestBackupsInS3", "TestPrometheus"]),
     ("package-under-test", &["TestInstalledPackage"]),
     ("cargo-install", &["TestInstalledByCargo"]),
     ("releases-of-1.33", &["TestAlongTheMinors", "TestBadReleaseOverAnotherMinorOfEtcd", "TestSeveralMinors"]),

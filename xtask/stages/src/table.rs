@@ -104,7 +104,7 @@ fn builds() -> Vec<Stage> {
             r#"to=$BELAY_CACHE/package-under-test; rm -rf "$to"
             if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#,
         )
-        .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "hooks/"]].concat()).after(&["programs", "tools"]),
+        .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "extras/", "hooks/"]].concat()).after(&["programs", "tools"]),
         // Unoptimised, so that it fits into a share. The packages have the optimised programs. Cargo takes the crates of one checkout
         // for those of another, so this build has a directory of its own, and keeps only the libraries there.
         of_rust(
@@ -149,7 +149,8 @@ fn quick() -> Vec<Stage> {
     );
     // `cargo fmt` does not find the modules that a macro declares.
     let format = "cargo fmt --check; rustfmt --check --edition 2024 core/steps/src/*.rs edge/runner/src/gates/*.rs
-        gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*";
+        gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*
+        shellcheck extras/backup-to-s3 extras/check-alerts edge/operations/src/enrolment/*.sh";
     let layers = r#"for task in layers writes; do "$BIN/under-test/xtask" $task; done"#;
     vec![
         Stage::new(Always, "format", Fetch, Check, format),

@@ -7,6 +7,14 @@ use belay_report::{date_and_time, size};
 
 use crate::output;
 
+#[derive(serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct Listed<'a> {
+    #[serde(flatten)]
+    backup: &'a Restorable,
+    last_good: bool,
+}
+
 pub async fn list_backups(context: &Context) -> Result<Exit, Error> {
     ensure_root(context.node())?;
     let mut found = open_link(context.node()).await?.restorables().await?;
@@ -35,7 +43,11 @@ pub async fn list_backups(context: &Context) -> Result<Exit, Error> {
         );
         style.plain(&line) + &if style.brief { "\n".to_owned() } else { format!("  {}\n", style.dim(&one.path)) }
     };
-    output::show(&found, || match found.as_slice() {
+    let listed: Vec<Listed<'_>> = found
+        .iter()
+        .map(|backup| Listed { backup, last_good: good.is_some_and(|good| good.run == backup.run) })
+        .collect();
+    output::show(&listed, || match found.as_slice() {
         [] => "The node has no backup that can be restored. To make one: belay backup\n".to_owned(),
         _ => found.iter().map(line).collect::<String>() + "To see what a restore would do: belay restore RUN\n",
     })
