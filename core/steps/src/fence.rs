@@ -16,7 +16,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
     request: |given| Some(Op::Fence(Fence { plan: given.plan, reserve: given.reserve })),
-    shows: &[Shown::number("generation", "generation {}"), Shown::some_bytes("reserved", "{} reserved")],
+    shows: &[Shown::number("generation", "locked for this run"), Shown::some_bytes("reserved", "{} of disk reserved")],
 };
 
 /// Asks for the node: its lock, generation, journal, interlock, boot unit and reserved space.

@@ -17,7 +17,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.datastore),
     request: |_| Some(Op::ProveBackup(ProveBackup)),
     shows: &[
-        Shown::text("level", "{}"),
+        Shown::level("level", "{}"),
         Shown::text("integrity", "integrity {}"),
         Shown::number("keys", "{} keys"),
         Shown::number("revision", "revision {}"),

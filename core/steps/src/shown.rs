@@ -23,6 +23,8 @@ pub enum Show {
     Objects,
     /// Paths of what Belay left on the node.
     Leftovers,
+    /// How much the proof of a backup covers.
+    Level,
 }
 
 macro_rules! shown {
@@ -44,4 +46,5 @@ shown! {
     span Span,
     objects Objects,
     leftovers Leftovers,
+    level Level,
 }

@@ -26,7 +26,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Span::seconds(usual.max(120)) + Sizes::slow_write_time(sizes.datastore)
     },
     request: |_| Some(Op::Start(Start)),
-    shows: &[Shown::span("took", "the last start took {}"), Shown::number("main-pid", "pid {}")],
+    shows: &[Shown::span("took", "started in {}"), Shown::number("main-pid", "pid {}")],
 };
 
 /// Asks the node to start the unit and to wait for READY=1.

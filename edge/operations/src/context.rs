@@ -17,6 +17,8 @@ pub type Meter = Box<dyn FnMut(&str, Download) + Send>;
 pub trait Screen: Sync {
     fn meter(&self, release: &K3sVersion) -> Meter;
     fn show_plan(&self, prepared: &Prepared);
+    /// Says in brief what begins, where nobody is asked.
+    fn announce(&self, prepared: &Prepared);
     /// Fails unless the user says yes.
     fn ask(&self, question: &str) -> Result<(), Error>;
     /// If somebody is there, shows the plan and gives them some seconds to end the process. Never waits for input.
@@ -92,6 +94,7 @@ mod tests {
             Box::new(|_, _| {})
         }
         fn show_plan(&self, _: &Prepared) {}
+        fn announce(&self, _: &Prepared) {}
         fn ask(&self, question: &str) -> Result<(), Error> {
             Err(Error::refused(question))
         }

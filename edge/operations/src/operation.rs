@@ -45,6 +45,7 @@ pub async fn operate(context: &Context, request: &Request, mode: Mode) -> Result
     };
     match (mode, request) {
         (Mode::Plan | Mode::DryRun, _) => return Ok(Outcome::Planned(Box::new(prepared))),
+        (Mode::Yes, Request::Upgrade(_)) => context.screen.announce(&prepared),
         (_, Request::Upgrade(_) | Request::Reboot(_)) => {
             context.screen.show_plan(&prepared);
             if mode == Mode::Ask {

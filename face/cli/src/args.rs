@@ -59,7 +59,7 @@ pub struct Args {
     /// The format. `belay check` also has junit, sarif and markdown, and `belay report` junit, markdown and html
     #[arg(long, global = true, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub output: Output,
-    /// Show a check, a plan or the status in full, also if that does not fit on a screen
+    /// Show a check, a plan, a run or the status in full, also if that does not fit on a screen
     #[arg(long, global = true)]
     pub details: bool,
     /// Write a debug log to standard error, and show all details

@@ -2,7 +2,7 @@
 //!
 //! Results on the screen come only from journal records. On a terminal, each finished step has a line; below them are
 //! the current step with its progress, and the state of the API. With several nodes, each has one line that changes, and
-//! only trouble is printed above them. Elsewhere, each record is one plain line.
+//! only trouble is printed above them. Elsewhere, each step has a plain line, and with `--details` each record.
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write};
@@ -48,7 +48,7 @@ pub struct Display {
 
 enum Screen {
     Live(Live),
-    /// One line per record. Boxed, so that a test can capture the lines.
+    /// Boxed, so that a test can capture the lines.
     Plain(Box<dyn Write + Send>),
 }
 
@@ -142,12 +142,12 @@ impl Sink for Display {
         match &mut self.screen {
             Screen::Live(live) => live.print(&lines.live(record)),
             Screen::Plain(output) => {
-                for line in lines.plain(record) {
+                for line in lines.logged(record) {
                     // If standard error is closed, the run continues without a display.
                     let _ = writeln!(output, "{line}");
+                    self.written = Instant::now();
                 }
                 let _ = output.flush();
-                self.written = Instant::now();
             }
         }
         self.show_node(node, None);

@@ -33,6 +33,16 @@ impl Screen for Terminal {
         }
     }
 
+    fn announce(&self, prepared: &Prepared) {
+        let style = output::style();
+        if !style.brief || !output::is_text() || prepared.plan.goal() != belay_plan::Goal::Upgrade {
+            return self.show_plan(prepared);
+        }
+        let artifact = prepared.plan.nodes.iter().find_map(|node| node.artifacts.first());
+        let trust = artifact.map(|it| style.paragraph(Mark::Known, &format!("trust: {}", it.trust)));
+        output::print(&(verdict_text(prepared) + &trust.unwrap_or_default() + &series_text(prepared)));
+    }
+
     fn ask(&self, question: &str) -> Result<(), Error> {
         if !std::io::stdin().is_terminal() {
             return Err(Error::refused("Belay cannot ask for confirmation: the input is not a terminal")
@@ -64,11 +74,8 @@ impl Screen for Terminal {
 
     fn show_end(&self, ended: &Ended) {
         if let Some(report) = ended.report.as_ref().filter(|_| output::is_text()) {
-            output::print(&belay_report::text(
-                report,
-                output::style(),
-                ended.page.as_ref().and_then(|page| page.to_str()),
-            ));
+            let text = if output::style().brief { belay_report::outcome_text } else { belay_report::text };
+            output::print(&text(report, output::style(), ended.page.as_ref().and_then(|page| page.to_str())));
         }
     }
 }
@@ -89,9 +96,9 @@ pub fn show_outcome(outcome: Outcome) -> Result<Exit, Error> {
     }
 }
 
-/// The verdict, the plan, and what it does to workloads.
-pub fn plan_text(prepared: &Prepared) -> String {
-    let Prepared { plan, findings, preview, later, begin, .. } = prepared;
+/// The verdict and the warnings.
+fn verdict_text(prepared: &Prepared) -> String {
+    let Prepared { plan, findings, begin, .. } = prepared;
     let style = output::style();
     let is_warning = |finding: &&Finding| finding.severity == Severity::Warn && finding.accepted.is_none();
     let warnings: Vec<&Finding> = findings.iter().filter(is_warning).collect();
@@ -121,14 +128,28 @@ pub fn plan_text(prepared: &Prepared) -> String {
     } else if !findings.is_empty() {
         text += &belay_report::findings_text(findings, true, style);
     }
-    text.extend(prepared.advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
-    if !later.is_empty() {
-        let all: Vec<String> = std::iter::once(&plan.to).chain(later).map(ToString::to_string).collect();
-        let says = format!("{} upgrades, one after another: {}.", all.len(), all.join(", "));
-        let each =
-            "Each has its own backup, gates and soak. If one goes back, Belay stops there. This is the first one:";
-        text += &style.paragraph(Mark::Known, &format!("{says} {each}"));
+    text
+}
+
+fn series_text(Prepared { plan, later, .. }: &Prepared) -> String {
+    if later.is_empty() {
+        return String::new();
     }
+    let all: Vec<String> = std::iter::once(&plan.to).chain(later).map(ToString::to_string).collect();
+    let says = format!("{} upgrades, one after another: {}.", all.len(), all.join(", "));
+    let each = "Each has its own backup, gates and soak. If one goes back, Belay stops there. This is the first one:";
+    output::style().paragraph(Mark::Known, &format!("{says} {each}"))
+}
+
+/// The verdict, the plan, and what it does to workloads.
+pub fn plan_text(prepared: &Prepared) -> String {
+    let (Prepared { plan, preview, .. }, style) = (prepared, output::style());
+    let mut text = verdict_text(prepared);
+    if matches!(prepared.begin, Begin::Close(_)) {
+        return text;
+    }
+    text.extend(prepared.advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
+    text += &series_text(prepared);
     let gap = if style.brief { "" } else { "\n" };
     let preview = preview.as_ref().map(|preview| format!("{gap}{}", preview_text(preview, style))).unwrap_or_default();
     format!("{text}\n{}{preview}{}", cluster_plan_text(plan, style), details_hint())

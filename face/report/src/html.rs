@@ -139,7 +139,7 @@ fn head(report: &Report) -> Markup {
                     }
                 }
                 @if let Some(level) = report.nodes.iter().find_map(|own| own.receipt.as_ref()?.level.as_ref()) {
-                    (figure("Backup", level, "proven before the stop"))
+                    (figure("Backup", crate::proof::level_words(level), "proven before the stop"))
                 }
                 @if !report.resumes.is_empty() {
                     (figure("Resumed", &count(report.resumes.len(), "time", "times"), "after an interruption"))

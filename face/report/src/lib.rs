@@ -76,5 +76,5 @@ pub use run_list::{RunAbout, RunLine, RunResult, runs_text};
 pub use since_text::since_text;
 pub use status_text::status_text;
 pub use style::{Mark, Style};
-pub use text::text;
+pub use text::{outcome_text, text};
 pub use versions_text::{hazards_text, versions_text};

@@ -19,8 +19,9 @@ pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
             Show::SomeBytes => value.as_u64().filter(|bytes| *bytes > 0).map(size),
             Show::Span => value.as_str().and_then(|text| text.parse::<Span>().ok()).map(duration),
 
+            Show::Level => value.as_str().map(|level| level_words(level).to_owned()),
             Show::Objects => value.as_array().map(|objects| count(objects.len(), "object", "objects")),
-            Show::Leftovers => value.as_array().and_then(|paths| kept_files(paths)),
+            Show::Leftovers => value.as_array().and_then(|paths| kept_files(kind, paths)),
         };
         Some(shown.words.replace("{}", &words?))
     });
@@ -36,11 +37,24 @@ pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
     line
 }
 
+/// What the level of a backup's proof means.
+pub(crate) fn level_words(level: &str) -> &str {
+    match level {
+        "decrypts" => "its token fits",
+        "boots" => "K3s starts with it",
+        other => other,
+    }
+}
+
 /// Names the kinds of files that stay on the node. Their paths are in the proof.
-fn kept_files(paths: &[Value]) -> Option<String> {
+fn kept_files(kind: StepKind, paths: &[Value]) -> Option<String> {
+    let (binary, data) = match kind {
+        StepKind::Commit => ("previous binary", "previous data"),
+        _ => ("unused binary", "unused data"),
+    };
     let name = |path: &str| match path.rsplit('/').next()? {
-        name if name.starts_with(".k3s.belay-") => Some("other binary"),
-        name if name.starts_with("server.belay-") => Some("other server/"),
+        name if name.starts_with(".k3s.belay-") => Some(binary),
+        name if name.starts_with("server.belay-") => Some(data),
         _ if path.contains("/backups/") => Some("backup"),
         _ => None,
     };
@@ -66,7 +80,7 @@ mod tests {
     fn kept_files_are_named() {
         let proof = json!({"stays": ["/usr/local/bin/.k3s.belay-r", "/var/lib/rancher/k3s/server.belay-r",
             "/var/lib/belay/node/backups/r"]});
-        assert_eq!(proof_summary(StepKind::Commit, &proof), "other binary, other server/, backup kept");
+        assert_eq!(proof_summary(StepKind::Commit, &proof), "previous binary, previous data, backup kept");
         assert_eq!(proof_summary(StepKind::Commit, &json!({"stays": []})), "");
     }
 

@@ -19,12 +19,18 @@ use crate::{Mark, Style, count, date_and_time, duration, nodes_text, verdict};
 /// written.
 #[must_use]
 pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
-    let mut out = head(report, style);
+    let steps = report.single_server().filter(|_| !report.goal.is_on_clone()).map(|own| finished_steps(own, style));
+    head(report, style) + &steps.unwrap_or_default() + &outcome_text(report, style, place)
+}
+
+/// The same without the title and the steps, for somebody who has just seen those.
+#[must_use]
+pub fn outcome_text(report: &Report, style: Style, place: Option<&str>) -> String {
+    let mut out = String::new();
     if report.goal.is_on_clone() {
         return out + &rehearsal_text(report, style, place) + &next_steps(report, style);
     }
     if let Some(own) = report.single_server() {
-        out.push_str(&finished_steps(own, style));
         out.push_str(&trouble(own, style));
     } else {
         out.push_str(&nodes_text::table(report, style));

@@ -23,7 +23,8 @@ pub(crate) fn verdict(report: &NodeReport) -> String {
         EndState::Committed if report.goal == Goal::Backup => {
             let receipt = report.receipt.as_ref();
             let path = receipt.and_then(|receipt| receipt.path.as_deref()).unwrap_or("an unknown place");
-            let level = receipt.and_then(|receipt| receipt.level.as_deref()).unwrap_or("not proven");
+            let level =
+                receipt.and_then(|receipt| receipt.level.as_deref()).map_or("not proven", crate::proof::level_words);
             let copied = report.copied.as_ref().map_or_else(String::new, |copied| format!(" and in {copied}"));
             format!("{node} is backed up in {path}{copied}; proven: {level}.")
         }

@@ -82,7 +82,7 @@ func (x *box) bootsItsBackup() {
 	x.t.Helper()
 	life := x.life()
 	r := x.run(0, "backup", "--boot")
-	if !strings.Contains(r.Report.Verdict, "proven: boots") {
+	if !strings.Contains(r.Report.Verdict, "proven: K3s starts with it") {
 		x.t.Errorf("the backup was not booted: %s", r.Report.Verdict)
 	}
 	if x.life() != life {

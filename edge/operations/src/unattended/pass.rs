@@ -272,7 +272,7 @@ impl Pass<'_> {
         if self.mode == Mode::Ask {
             screen.count_down(&prepared);
         }
-        screen.show_plan(&prepared);
+        screen.announce(&prepared);
         let does =
             if plan.goal() == Goal::Reboot { "reboots nodes".to_owned() } else { format!("upgrades to {}", plan.to) };
         let running = Outlook::new(State::Running, format!("run {} {does}", plan.id));

@@ -43,7 +43,7 @@ pub fn read_command_line() -> Args {
 }
 
 pub fn command_with_help() -> clap::Command {
-    let all = EXAMPLES.iter().fold(Args::command(), |all, (name, examples)| {
+    let all = EXAMPLES.iter().fold(Args::command().mut_subcommands(accepting_yes), |all, (name, examples)| {
         let lines: String = examples.iter().map(|(words, what)| format!("\n  belay {words:32}{what}")).collect();
         all.mut_subcommand(name, |command| command.after_help(format!("Examples:{lines}")))
     });
@@ -53,6 +53,15 @@ pub fn command_with_help() -> clap::Command {
     let groups: String = MAIN.iter().map(group).collect();
     let usage = "Usage: belay [--node root@SERVER] [--output json] [-v] COMMAND";
     all.help_template(format!("{{about}}\n{usage}\n\n{groups}{OTHERS}"))
+}
+
+/// A script need not know which commands ask.
+fn accepting_yes(command: clap::Command) -> clap::Command {
+    let command = command.mut_subcommands(accepting_yes);
+    if command.get_arguments().any(|it| it.get_id() == "yes") {
+        return command;
+    }
+    command.arg(clap::Arg::new("yes").short('y').long("yes").action(clap::ArgAction::SetTrue).hide(true))
 }
 
 #[cfg(test)]
@@ -72,6 +81,22 @@ mod tests {
         listed.sort_unstable();
         all.sort_unstable();
         assert_eq!(listed, all);
+    }
+
+    #[test]
+    fn commands_that_never_ask_accept_yes() {
+        for words in [
+            "rehearse 1.36",
+            "drill",
+            "backup",
+            "auto enable",
+            "auto import --take-over",
+            "approve p",
+            "knowledge remove",
+        ] {
+            let matches = command_with_help().try_get_matches_from(format!("belay {words} --yes").split(' ')).unwrap();
+            Args::from_arg_matches(&matches).unwrap();
+        }
     }
 
     #[test]

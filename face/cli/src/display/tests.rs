@@ -54,6 +54,17 @@ fn plain_lines_of_a_run_that_goes_back() {
 }
 
 #[test]
+fn a_brief_log_has_a_line_for_each_step_and_the_cause_once() {
+    let brief = Style { brief: true, ..Style::default() };
+    let story = story::committed();
+    let steps = story.records.iter().filter(|it| matches!(it.event, Event::Outcome { .. })).count();
+    assert_eq!(plain(&story, brief).lines().count(), steps + 2);
+    let shown = plain(&story::kubelet_no(), brief);
+    assert_eq!(shown.matches("lease was not renewed").count(), 1, "{shown}");
+    assert!(shown.contains("going back to v1.35.4") && shown.ends_with("restored\n"), "{shown}");
+}
+
+#[test]
 fn live_lines_of_a_run_that_goes_back() {
     assert_golden("live", &live(&story::kubelet_no()));
 }

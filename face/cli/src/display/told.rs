@@ -1,8 +1,7 @@
 //! The lines that the display prints for the records of a journal.
 //!
-//! Two forms: `plain` is a log with a time and at least one line for every record, `live` has only finished steps and
-//! answers that are not yes. The wording of proofs, times and titles is `belay_report`'s, so that screen and report
-//! agree.
+//! `plain` has a time and a line for every record. `live` and a brief log have only finished steps and answers that are
+//! not yes. The wording of proofs, times and titles is `belay_report`'s, so that screen and report agree.
 
 use std::collections::BTreeMap;
 
@@ -101,19 +100,33 @@ impl RecordLines {
         self.current.as_deref()
     }
 
+    /// The lines for a screen that is no terminal. In brief, a cause stands only at the gate or step that has found it.
+    pub fn logged(&mut self, record: &Record) -> Vec<String> {
+        let has_no = self.gates.values().any(|verdict| *verdict == Verdict::No);
+        let shorter = match &record.event {
+            _ if !self.style.brief => return self.plain(record),
+            Event::Intent { .. } | Event::Measured { .. } => None,
+            Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => None,
+            Event::Outcome { step, ok: false, took, .. } if has_no => {
+                Some((Mark::No, format!("{step} {}", duration(*took))))
+            }
+            Event::Turn { reached, cause } if cause.step.is_some() => Some((Mark::Back, self.going_back(*reached, ""))),
+            Event::End { state, .. } => Some((end_mark(*state), state.to_string())),
+            _ => return self.plain(record),
+        };
+        self.update_current(record);
+        shorter.map(|(mark, text)| self.with_time(record, mark, text)).into_iter().collect()
+    }
+
     /// The record as a log line with its time.
     pub fn plain(&mut self, record: &Record) -> Vec<String> {
         let (mark, text) = match &record.event {
             Event::Open { by, belay, .. } => {
                 (Mark::Plain, format!("{}: run {} by {by}, Belay {belay}", self.title, record.run))
             }
-            Event::Resumed { by, belay, .. } => (
-                Mark::Plain,
-                format!(
-                    "{}: run {} resumed by {by}, Belay {belay}, generation {}",
-                    self.title, record.run, record.generation
-                ),
-            ),
+            Event::Resumed { by, belay, .. } => {
+                (Mark::Plain, format!("{}: run {} resumed by {by}, Belay {belay}", self.title, record.run))
+            }
             Event::Intent { step, attempt } => {
                 let again = if *attempt > 1 { format!(", attempt {attempt}") } else { String::new() };
                 let limit = self
@@ -151,10 +164,14 @@ impl RecordLines {
             Event::Unknown(record) => (Mark::Known, unknown_record_text(record)),
         };
         self.update_current(record);
+        vec![self.with_time(record, mark, text)]
+    }
+
+    fn with_time(&self, record: &Record, mark: Mark, text: String) -> String {
         // The name of a step begins with that of its node.
         let begins_with_node = text.starts_with(&format!("{}.", self.node));
         let text = if self.names_node && !begins_with_node { format!("{}: {text}", self.node) } else { text };
-        vec![format!("{} {} {}", self.style.dim(&clock(record.at)), self.style.mark(mark), self.style.plain(&text))]
+        format!("{} {} {}", self.style.dim(&clock(record.at)), self.style.mark(mark), self.style.plain(&text))
     }
 
     /// The lines that stay above the current step: finished steps, and every answer of a gate that is not yes.

@@ -106,7 +106,7 @@ pub(super) fn receipt(report: &NodeReport) -> Markup {
         @if let Some(receipt) = &report.receipt {
             h3 { "Receipt of the backup on " (receipt.node) }
             dl.pairs {
-                @if let Some(level) = &receipt.level { div { dt { "proven" } dd { b { (level) } } } }
+                @if let Some(level) = &receipt.level { div { dt { "proven" } dd { b { (crate::proof::level_words(level)) } } } }
                 @if let Some(path) = &receipt.path { div { dt { "path" } dd { code { (path) } } } }
                 @if let Some(at) = receipt.taken_at_unix.and_then(|at| jiff::Timestamp::from_second(at).ok()) {
                     div { dt { "taken" } dd { (date_and_time(at)) } }

@@ -14,10 +14,7 @@ type stepsOnly struct {
 	shown int
 }
 
-var (
-	result  = regexp.MustCompile(`^\d\d:\d\d:\d\d ([✓✗↩].*)`)
-	gateYes = regexp.MustCompile(` gate \S+: yes`)
-)
+var result = regexp.MustCompile(`^\d\d:\d\d:\d\d ([✓✗↩].*)`)
 
 func (s *stepsOnly) Write(text []byte) (int, error) {
 	s.whole.Write(text)
@@ -27,7 +24,7 @@ func (s *stepsOnly) Write(text []byte) (int, error) {
 			return len(text), nil
 		}
 		s.shown += len(line) + 1
-		if found := result.FindSubmatch(line); found != nil && !gateYes.Match(line) {
+		if found := result.FindSubmatch(line); found != nil {
 			fmt.Fprintf(s.to, "  %s\n", found[1])
 		}
 	}

@@ -9,7 +9,7 @@ func TestOnlyTheEndsOfStepsAreShown(t *testing.T) {
 	var shown strings.Builder
 	screen := &stepsOnly{to: &shown}
 	for _, part := range []string{
-		"  steps  fence · stage\n22:02:14   n1.gate … (at most 60 s)\n22:02:15 ✓ n1.gate gate dns: yes after 49 ms\n22:02:16 ✓ n1.ga",
+		"  steps  fence · stage\n22:02:14   n1.gate … (at most 60 s)\n22:02:16 ✓ n1.ga",
 		"te 3.5 s: 10 gates yes\n22:02:17 ✗ n1.soak gate dns: no\n✓ 2 of 2 sites answer\n",
 	} {
 		if _, err := screen.Write([]byte(part)); err != nil {
