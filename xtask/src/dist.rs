@@ -3,6 +3,8 @@
 mod build;
 mod deb;
 mod elf;
+mod licences;
+mod rpm;
 mod sbom;
 mod tarball;
 mod tree;
@@ -25,9 +27,9 @@ const MAX_BELAY: u64 = 35_000_000;
 /// The oldest glibc on which `belay` starts: that of RHEL 8.
 const GLIBC: (u32, u32) = (2, 28);
 
-const USAGE: &str = "usage: cargo xtask dist [--out DIR] [amd64] [arm64] [armhf] | --deb-of PROGRAMS DIR";
+const USAGE: &str = "usage: cargo xtask dist [--out DIR] [amd64] [arm64] [armhf] | --of PROGRAMS DIR";
 
-/// Builds both programs for each machine, proves their sizes and what they link, and writes tarballs, debs, SBOMs and sums to `--out`,
+/// Builds both programs for each machine, proves their sizes and what they link, and writes tarballs, debs, rpms, SBOMs and sums to `--out`,
 /// by default `packages` in cargo's target directory (its `dist` is cargo's own, named after the profile).
 ///
 /// # Errors
@@ -36,9 +38,9 @@ pub fn run(arguments: &[String]) -> Result<String, String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let own = Machine::own().ok_or("packages are not made on a machine that none is made for")?;
     if let [option, programs, out] = arguments
-        && option == "--deb-of"
+        && option == "--of"
     {
-        return deb_of(&root, own, Path::new(programs), Path::new(out));
+        return pack_built(&root, own, Path::new(programs), Path::new(out));
     }
     let (out, machines) = asked_for(arguments)?;
     let target_dir = sbom::Metadata::read(&root, own.target)?.target_directory();
@@ -67,7 +69,7 @@ pub fn run(arguments: &[String]) -> Result<String, String> {
     let runs = built.iter().find(|(machine, ..)| *machine == own);
     let (_, runs, _) =
         runs.ok_or_else(|| format!("manual pages are made by the program for {}: name it too", own.debian))?;
-    let pages = Pages::of(&root, runs)?;
+    let pages = Pages::of(&root, runs, &machines)?;
     replace_dir(&out)?;
     for (machine, belay, elf) in &built {
         let tree = Tree::of(&pages, *machine, belay, &helpers)?;
@@ -89,13 +91,15 @@ pub fn run(arguments: &[String]) -> Result<String, String> {
 }
 
 /// Packs programs that are built already, for a test of the package's layout.
-fn deb_of(root: &Path, own: Machine, programs: &Path, out: &Path) -> Result<String, String> {
+fn pack_built(root: &Path, own: Machine, programs: &Path, out: &Path) -> Result<String, String> {
     let belay = programs.join("belay");
-    let pages = Pages::of(root, &belay)?;
+    let pages = Pages::of(root, &belay, &[own])?;
     let tree = Tree::of(&pages, own, &belay, &[(own, programs.join("belay-helper"))])?;
     replace_dir(out)?;
-    deb::write(out, (env!("CARGO_PKG_VERSION"), own.debian), &tree, &Elf::read(&belay)?, epoch(root)?)?;
-    sums(out)
+    package(root, out, (own, &Elf::read(&belay)?), &tree, epoch(root)?)?;
+    let sums = sums(out)?;
+    write(&out.join("sha256sums.txt"), sums.as_bytes())?;
+    Ok(sums)
 }
 
 /// Where to, and for which machines: all of them, unless some are named.
@@ -121,6 +125,7 @@ fn package(root: &Path, out: &Path, (machine, belay): (Machine, &Elf), tree: &Tr
     let name = format!("belay-{version}-{}-linux", machine.kernel);
     tarball::write(out, &name, tree, epoch)?;
     deb::write(out, (version, machine.debian), tree, belay, epoch)?;
+    rpm::write(out, version, machine, epoch)?;
     let metadata = sbom::Metadata::read(root, machine.target)?;
     write(&out.join(format!("{name}.cdx.json")), sbom::render(&metadata, version)?.as_bytes())
 }

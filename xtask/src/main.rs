@@ -21,7 +21,7 @@ usage: cargo xtask <task>
   writes   check that every write to the disk goes through belay_journal::durable (ADR 0011)
   checks   print the table of rules, and check that each rule has its fixtures
   docs     write the generated pages: docs/steps.md, docs/facts.md, docs/risks.md, docs/checks/
-  dist     build, prove and pack a release: tarball, deb, bill of materials, sums [--out DIR]
+  dist     build, prove and pack a release: tarball, deb, rpm, bill of materials, sums [--out DIR]
 
   advisories  write the built-in list of advisories from OSV files: --osv DIR --date DATE
   bundle      make and sign a knowledge bundle: --serial N --date DATE --key FILE --out FILE [--osv DIR] [--add FILE]

@@ -27,11 +27,13 @@ pub(super) struct Metadata {
 type Release = (String, String);
 
 #[derive(Deserialize)]
-struct Package {
+pub(super) struct Package {
     id: String,
-    name: String,
-    version: String,
-    license: Option<String>,
+    pub name: String,
+    pub version: String,
+    pub license: Option<String>,
+    pub authors: Vec<String>,
+    pub manifest_path: PathBuf,
     description: Option<String>,
     repository: Option<String>,
     /// None for a crate of ours.
@@ -90,6 +92,12 @@ impl Metadata {
 
     pub(super) fn target_directory(&self) -> PathBuf {
         self.target_directory.clone()
+    }
+
+    /// The crates of others that the programs are built from.
+    pub(super) fn foreign_crates(&self) -> impl Iterator<Item = &Package> {
+        let reachable = self.reachable();
+        self.packages.iter().filter(move |it| it.source.is_some() && reachable.contains_key(it.id.as_str()))
     }
 
     /// Every crate that the programs are built from, the programs included, with what each uses; in a fixed order.

@@ -24,7 +24,7 @@ pub(super) fn write(out: &Path, name: &str, tree: &Tree, epoch: u64) -> Result<(
             .arg(&scratch.0)
             .arg(name),
     )?;
-    succeed(Command::new("gzip").args(["-9", "--no-name"]).arg(&tar))?;
+    succeed(Command::new("gzip").args(["-6", "--no-name"]).arg(&tar))?;
     let file = out.join(format!("{name}.tar.gz"));
     std::fs::copy(tar.with_extension("gz"), &file)
         .map(|_| ())

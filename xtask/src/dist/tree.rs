@@ -51,7 +51,7 @@ impl Item {
 impl Pages {
     /// # Errors
     /// When a file is missing, or the built `belay` does not start here.
-    pub(super) fn of(root: &Path, belay: &Path) -> Result<Self, String> {
+    pub(super) fn of(root: &Path, belay: &Path, machines: &[Machine]) -> Result<Self, String> {
         let pages = Scratch::new("man")?;
         succeed(Command::new(belay).arg("man").arg(&pages.0))?;
         let mut man = Vec::new();
@@ -61,7 +61,8 @@ impl Pages {
         man.sort();
         let script =
             |shell: &'static str| Ok((shell, said(Command::new(belay).args(["completion", shell]))?.into_bytes()));
-        let mut shipped = Vec::new();
+        let mut shipped =
+            vec![("THIRD-PARTY-LICENSES.txt".to_owned(), super::licences::text(root, machines)?.into_bytes())];
         for folder in SHIPPED {
             add_files(root, folder, &mut shipped)?;
         }

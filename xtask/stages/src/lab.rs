@@ -34,8 +34,17 @@ const WITHOUT_BELAY: [&str; 9] =
     ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
 
 /// What tests put on their nodes, or type from. Each counts for the tests whose source names it.
-const READ_BY_TESTS: [&str; 8] =
-    ["README.md", "ansible/", "extras/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
+const READ_BY_TESTS: [&str; 9] = [
+    "README.md",
+    "install.sh",
+    "ansible/",
+    "extras/",
+    "hooks/",
+    "docs/auto/",
+    "docs/manual/",
+    "docs/monitoring/",
+    "docs/rbac/",
+];
 
 /// A test function.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +62,7 @@ pub struct Test {
 const ALSO_NEEDED: [(&str, &[&str]); 11] = [
     ("root-with-databases", &["TestDatabaseInTrouble", "TestServersOnADatabase", "TestServersRestoreADatabase"]),
     ("released-encrypting", &["TestBegunByAReleaseInACluster"]),
-    ("root-of-debian-13", &["TestRehearsal"]),
+    ("root-of-debian-13", &["TestInstalledPackage", "TestRehearsal"]),
     ("released-for-clusters", &["TestBegunByAReleaseInACluster"]),
     ("ansible", &["TestAnsible", "TestAnsibleWithAnAgent"]),
     ("monitoring", &["TestAlertRules", "TestAlertsInARun", "TestBackupsInS3", "TestPrometheus"]),

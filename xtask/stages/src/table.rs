@@ -66,7 +66,8 @@ fn builds() -> Vec<Stage> {
         install -D -s -t "$BIN/under-test" "$CARGO_TARGET_DIR"/suite/belay{{,-helper}}"#,
         programs("under-test", "")
     );
-    vec![ of_rust("programs", &under_test),
+    vec![
+        of_rust("programs", &under_test),
         of_rust("tools", &install("under-test", "", ["belay-sim", "xtask"])),
         of_bench("root", Fetch, "go run -C lab/bench ./cmd/root"),
         of_bench("root-of-debian-13", Fetch, "go run -C lab/bench ./cmd/root -debian-13").after(&["root"]),
@@ -98,13 +99,16 @@ fn builds() -> Vec<Stage> {
         of_rust("fuzz-programs", "xtask/scripts/fuzz --build"),
         of_rust("optimised-programs", "./dev build"),
         of_rust("packages", "./dev dist"),
+        of_bench("packers", Fetch, "./dev install packers"),
         // The optimised packages take longer to build than all other tests take to run.
         of_rust(
             "package-under-test",
             r#"to=$BELAY_CACHE/package-under-test; rm -rf "$to"
-            if [ -n "${BELAY_LAB_SAMPLE:-}" ]; then "$BIN/under-test/xtask" dist --deb-of "$BIN/under-test" "$to"; else ./dev dist --out "$to"; fi"#,
+            [ -n "${BELAY_LAB_SAMPLE:-}" ] || exec ./dev dist --out "$to"
+            DPKG_DEB_COMPRESSOR_LEVEL=0 "$BIN/under-test/xtask" dist --of "$BIN/under-test" "$to""#,
         )
-        .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "extras/", "hooks/"]].concat()).after(&["programs", "tools"]),
+        .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "extras/", "hooks/"]].concat())
+        .after(&["programs", "tools", "packers"]),
         // Unoptimised, so that it fits into a share. The packages have the optimised programs. Cargo takes the crates of one checkout
         // for those of another, so this build has a directory of its own, and keeps only the libraries there.
         of_rust(
@@ -150,7 +154,7 @@ fn quick() -> Vec<Stage> {
     // `cargo fmt` does not find the modules that a macro declares.
     let format = "cargo fmt --check; rustfmt --check --edition 2024 core/steps/src/*.rs edge/runner/src/gates/*.rs
         gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*
-        shellcheck extras/backup-to-s3 extras/check-alerts edge/operations/src/enrolment/*.sh";
+        shellcheck install.sh extras/backup-to-s3 extras/check-alerts edge/operations/src/enrolment/*.sh";
     let layers = r#"for task in layers writes; do "$BIN/under-test/xtask" $task; done"#;
     vec![
         Stage::new(Always, "format", Fetch, Check, format),

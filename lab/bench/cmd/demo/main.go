@@ -23,8 +23,7 @@ release, and goes back by itself. The two reports stay in the present directory.
 `
 
 const onYourServer = `
-On your own server, with the package from ./dev dist:
-  dpkg --install belay_*.deb
+On your own server, with Belay installed (docs/manual/install.md):
   belay versions             # what you can upgrade to
   belay check --to VERSION   # lists the risks; changes nothing
   belay upgrade --to VERSION # shows its plan, and asks first
