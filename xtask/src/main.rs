@@ -11,6 +11,7 @@ mod facts;
 mod floors;
 mod layers;
 mod options;
+mod releases;
 mod sources;
 mod writes;
 
@@ -24,6 +25,7 @@ usage: cargo xtask <task>
   dist     build, prove and pack a release: tarball, deb, rpm, bill of materials, sums [--out DIR]
 
   advisories  write the built-in list of advisories from OSV files: --osv DIR --date DATE
+  releases    add new patches of K3s to the table, from GitHub's list: --from FILE --stable TAG
   bundle      make and sign a knowledge bundle: --serial N --date DATE --key FILE --out FILE [--osv DIR] [--add FILE]
 ";
 
@@ -36,6 +38,7 @@ fn main() -> ExitCode {
         "checks" => checks::run(),
         "docs" => docs::run(),
         "advisories" => advisories::run(&arguments.collect::<Vec<_>>()),
+        "releases" => releases::run(&arguments.collect::<Vec<_>>()),
         "bundle" => bundle::run(&arguments.collect::<Vec<_>>()),
         "dist" => dist::run(&arguments.collect::<Vec<_>>()),
         _ => Err(if task.is_empty() { HELP.to_owned() } else { format!("no task `{task}`\n\n{HELP}") }),

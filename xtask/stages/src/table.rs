@@ -119,6 +119,7 @@ fn builds() -> Vec<Stage> {
         ),
         of_bench("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/bench ./cmd/root -kernels")
             .after(&["root-of-debian-13"]),
+        of_bench("actionlint", Go, "./dev install actionlint"),
         of_bench("ansible", Fetch, "./dev install ansible"),
         of_bench("monitoring", Fetch, "./dev install monitoring"),
         of_rust("cargo-deny", "./dev install cargo-deny"),
@@ -207,6 +208,7 @@ fn long() -> Vec<Stage> {
         of_rust("fuzz-targets", Check, "xtask/scripts/fuzz --seeds")
             .reading(&[RUST, &["fuzz/"]].concat())
             .after(&["fuzz-programs"]),
+        Stage::new(All, "workflows", Go, Check, "actionlint").after(&["actionlint"]),
         Stage::new(All, "ansible-lints", Go, Check, "xtask/scripts/ansible-lints").after(&["ansible"]),
         of_rust("inventories", Tests, &inventories).after(&["ansible"]),
         simulate(

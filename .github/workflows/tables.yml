@@ -1,0 +1,23 @@
+name: tables
+on:
+  schedule: [{cron: "43 4 * * 1"}]
+  workflow_dispatch:
+permissions: {contents: write, pull-requests: write}
+jobs:
+  renew:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - shell: bash
+        run: sudo ./dev tables | tee "$RUNNER_TEMP/notes"
+      - env: {GH_TOKEN: "${{ github.token }}"}
+        run: |
+          git diff --quiet && exit
+          git switch -c "tables-$GITHUB_RUN_ID"
+          git -c user.name=github-actions -c user.email=github-actions@users.noreply.github.com \
+            commit -am "Renew the tables of releases and advisories" -m "$(cat "$RUNNER_TEMP/notes")"
+          gh auth setup-git
+          git push -u origin HEAD
+          gh pr create --fill
