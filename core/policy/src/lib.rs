@@ -1,4 +1,4 @@
-//! The policy for upgrades that nobody types (docs/auto/README.md).
+//! The policy for upgrades that nobody types (docs/manual/policy.md).
 //!
 //! This crate reads a policy from a file, from an object or from Plans of the system-upgrade-controller. It says what
 //! earlier runs and passes mean for the next one, and what the object's status is. `belay_checks::Schedule` decides

@@ -48,7 +48,7 @@ impl ClusterError {
             }
             Self::Untrusted { .. } => "compare server/tls/server-ca.crt with `curl -k https://ADDRESS/cacerts`",
             Self::Denied { status: FORBIDDEN, .. } => {
-                "grant exactly the rights that a check needs: `kubectl apply -f belay-check.yaml`, see docs/rbac/README.md"
+                "grant exactly the rights that a check needs: `kubectl apply -f belay-check.yaml`, see docs/manual/rbac.md"
             }
             Self::Denied { .. } => "run `k3s certificate check`; the client certificate may have expired",
             Self::Address { .. } => "look at https-listen-port and bind-address in /etc/rancher/k3s/config.yaml",

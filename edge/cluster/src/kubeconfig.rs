@@ -1,4 +1,4 @@
-//! Reads a kubeconfig for a check with few rights (docs/rbac/README.md).
+//! Reads a kubeconfig for a check with few rights (docs/manual/rbac.md).
 //!
 //! Belay accepts only what a check needs and what is safe: an https server with its CA, and a token or a client
 //! certificate. A kubeconfig that runs a program, trusts any server or impersonates another user is refused with an
@@ -237,6 +237,6 @@ impl Reader<'_> {
 }
 
 /// The hint for a kubeconfig that has to be written anew.
-const MAKE: &str = "docs/rbac/README.md says how to write one: server, certificate-authority-data and a token";
+const MAKE: &str = "docs/manual/rbac.md says how to write one: server, certificate-authority-data and a token";
 /// The hint for a wrong server address.
 const DIRECT: &str = "name the K3s server as its certificate does: kubectl config set-cluster NAME --server https://HOST:6443 --kubeconfig FILE";

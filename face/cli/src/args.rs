@@ -112,7 +112,7 @@ pub enum Command {
     /// Without a command, this shows the status of the policy.
     ///
     /// The policy is /etc/belay/policy.yaml, or else the object UpgradePolicy/default. It names a channel or a version, how
-    /// old a release must be, and when K3s may be stopped. docs/auto/README.md has all its keys.
+    /// old a release must be, and when K3s may be stopped. docs/manual/policy.md has all its keys.
     Auto(AutoArgs),
     /// Approve a plan: sign it with your SSH key, or let the policy run it
     ///

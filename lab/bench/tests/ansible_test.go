@@ -22,7 +22,7 @@ type control struct {
 	*box
 	home            string
 	program, helper string
-	// check and play are the lines of README.md.
+	// check and play are the lines of the manual.
 	check, play string
 }
 
@@ -87,7 +87,7 @@ func (c *control) upgradesOnce(broken bad.Spec, cause string) {
 }
 
 func newControl(x *box) *control {
-	t, lines := x.t, readmeCommands(x.t, "**With Ansible**")
+	t, lines := x.t, commandsOf(x.t, "docs/manual/coming-from.md", "**With Ansible**")
 	program, helper, err := belay.Built()
 	if err != nil {
 		t.Fatal(err)

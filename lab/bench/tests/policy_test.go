@@ -19,7 +19,7 @@ func TestPolicyFile(t *testing.T) {
 	u := newUnattended(t, labtest.From, lab.Options{})
 	u.lives()
 	life := u.life()
-	expectWords(t, u.types(readmeCommands(t, "**As a file**")...), "The policy is on", "the policy wants 7", "Next: S")
+	expectWords(t, u.types(commandsOf(t, "docs/manual/automate.md", "**As a file**")...), "The policy is on", "the policy wants 7", "Next: S")
 	u.types("belay --state /root/other tend", "systemctl is-active belay.timer")
 
 	day := func(n int) string { return u.at(n, 0).Format(time.DateOnly) }

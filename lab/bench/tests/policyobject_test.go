@@ -25,7 +25,7 @@ func TestPolicyObject(t *testing.T) {
 	u.types("belay auto disable", "rm /etc/belay/policy.yaml")
 	expectWords(t, u.run(2, "auto", "enable").Refusal, "there is no policy")
 
-	lines := readmeCommands(t, "**As an object**")
+	lines := commandsOf(t, "docs/manual/automate.md", "**As an object**")
 	u.types(lines[0])
 	u.soonLists("upgradepolicies")
 	expectWords(t, u.types(lines[1:]...), "from UpgradePolicy/default")

@@ -46,7 +46,7 @@ func (x *box) checksWithFewRights() {
 	}
 }
 
-// grant does what docs/rbac/README.md says, and returns the token.
+// grant does what docs/manual/rbac.md says, and returns the token.
 func (x *box) grant() string {
 	x.t.Helper()
 	role, err := os.ReadFile("../../../docs/rbac/belay-check.yaml")

@@ -52,7 +52,7 @@ func (u *unattended) takesOver() {
 	expectWords(t, u.run(1, "auto", "import", "--take-over").Refusal, "Plan default/servers is at work on n1")
 	u.applies(sucPlan("servers", "Exists", ""))
 
-	lines := readmeCommands(t, "**From the system-upgrade-controller**")
+	lines := commandsOf(t, "docs/manual/coming-from.md", "**From the system-upgrade-controller**")
 	expectWords(t, u.types(lines[0], lines[1]+" --dry-run", "test ! -e /etc/belay/policy.yaml"), "channel: stable", "America/Chicago")
 	selects(len(u.nodes()))
 	expectWords(t, u.types(lines[1:]...), "can leave Git now", "Next: Sat")

@@ -55,7 +55,7 @@ func (x *box) withoutPeople() *unattended {
 	u.put(byTheTest, "[Unit]\nConditionPathExists=/never\n")
 	u.put("/etc/default/belay", "BELAY_CHANNELS=http://127.0.0.1:8098\nBELAY_NO_FOLLOW_UP=true\nBELAY_WITNESS=none\nBELAY_MIRROR="+u.b.Mirror+"\n")
 	u.put("/etc/belay/notify.yaml", `notify: [{command: "tee -a /root/told"}]`)
-	u.put("/root/policy.yaml", readmeBlock(t, "## Upgrades that run by themselves"))
+	u.put("/root/policy.yaml", blockOf(t, "docs/manual/automate.md", "Write a"))
 	u.stable.Store(labtest.To)
 	u.serveChannel()
 	return u

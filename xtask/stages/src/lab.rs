@@ -34,17 +34,8 @@ const WITHOUT_BELAY: [&str; 9] =
     ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
 
 /// What tests put on their nodes, or type from. Each counts for the tests whose source names it.
-const READ_BY_TESTS: [&str; 9] = [
-    "README.md",
-    "install.sh",
-    "ansible/",
-    "extras/",
-    "hooks/",
-    "docs/auto/",
-    "docs/manual/",
-    "docs/monitoring/",
-    "docs/rbac/",
-];
+const READ_BY_TESTS: [&str; 8] =
+    ["install.sh", "ansible/", "extras/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
 
 /// A test function.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -199,9 +190,11 @@ mod tests {
     fn a_page_counts_only_for_the_tests_that_read_it() {
         let tests = tests(&crate::root()).unwrap();
         let reads = |name: &str, page| tests.iter().find(|it| it.name == name).unwrap().reads.contains(&page);
-        for (reader, page) in
-            [("TestTutorial", "docs/manual/"), ("TestPolicyFile", "README.md"), ("TestAlertRules", "docs/monitoring/")]
-        {
+        for (reader, page) in [
+            ("TestTutorial", "docs/manual/"),
+            ("TestInstalledPackage", "install.sh"),
+            ("TestAlertRules", "docs/monitoring/"),
+        ] {
             assert!(reads(reader, page) && !reads("TestServersUpgrade", page), "{page}");
         }
     }

@@ -1,4 +1,4 @@
-//! Security advisories: the list, its sources, and what an upgrade does to it (docs/advisories.md).
+//! Security advisories: the list, its sources, and what an upgrade does to it (docs/manual/advisories.md).
 
 pub(crate) mod balance;
 pub(crate) mod component;

@@ -5,7 +5,7 @@ use belay_policy::{Aftermath, PastRun, UpgradePolicy, line_of, read_policy_file}
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 
-pub const MANUAL: &str = include_str!("../../../../docs/auto/README.md");
+pub const MANUAL: &str = include_str!("../../../../docs/manual/policy.md");
 
 pub fn policy_of_manual() -> &'static str {
     MANUAL.split("```").find_map(|block| block.strip_prefix("yaml\n")).unwrap()

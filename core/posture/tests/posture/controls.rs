@@ -29,7 +29,7 @@ fn the_controls_can_be_read_and_the_manual_has_each_name_to_accept() {
     let of_gate: Vec<&str> = controls().iter().filter(|it| it.gate).map(|it| it.name.as_str()).collect();
     assert_eq!(of_gate, OF_GATE.map(|(name, ..)| name));
     for name in acceptable_names() {
-        assert!(include_str!("../../../../docs/posture.md").contains(&format!("`{name}`")), "{name}");
+        assert!(include_str!("../../../../docs/manual/posture.md").contains(&format!("`{name}`")), "{name}");
     }
 }
 

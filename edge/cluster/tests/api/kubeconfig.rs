@@ -31,7 +31,7 @@ impl Desk {
         path
     }
 
-    /// Writes a kubeconfig of the form in docs/rbac/README.md, with these fields of the cluster and the user.
+    /// Writes a kubeconfig of the form in docs/manual/rbac.md, with these fields of the cluster and the user.
     fn write_with(&self, cluster: &str, user: &str) -> PathBuf {
         self.write(&format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: belay-check\n\
@@ -155,7 +155,7 @@ fn unsupported_and_unsafe_settings_are_refused_with_the_reason() {
     ] {
         desk.assert_refused(&desk.write_with(&cluster, &user), reason, "");
     }
-    desk.assert_refused(&desk.dir.path().join("none"), "could not be read", "docs/rbac/README.md");
+    desk.assert_refused(&desk.dir.path().join("none"), "could not be read", "docs/manual/rbac.md");
     desk.assert_refused(&desk.write(&format!("token: [{SECRET}")), "not valid YAML", "kubectl config view");
     desk.assert_refused(
         &desk.write(&format!("- {SECRET}\n")),

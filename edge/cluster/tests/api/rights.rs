@@ -65,7 +65,7 @@ async fn a_missing_right_affects_only_the_facts_that_need_it() {
             let expected = format!("the right `{right}` is missing (HTTP 403)");
             assert!(why.len() == 1 && why.iter().all(|why| why.contains(&expected)), "{read:?}: {why:?}");
             assert!(
-                gathered.unread.iter().all(|unread| unread.fix.as_deref().unwrap().contains("docs/rbac/README.md"))
+                gathered.unread.iter().all(|unread| unread.fix.as_deref().unwrap().contains("docs/manual/rbac.md"))
             );
             let of_workloads = [Read::Deployments, Read::StatefulSets, Read::DaemonSets].contains(&read);
             let kept = [

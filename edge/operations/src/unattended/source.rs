@@ -11,7 +11,7 @@ use crate::given_file::{ensure_only_owner_writes, read_given};
 use crate::plan_inputs::accepted::parse_acceptance;
 
 const USUAL_FILE: &str = "/etc/belay/policy.yaml";
-const MANUAL: &str = "docs/auto/README.md has an example and all keys";
+const MANUAL: &str = "docs/manual/policy.md has an example and all keys";
 
 /// A policy as the user wrote it, and where.
 pub struct Source {

@@ -203,7 +203,7 @@ fn api_hint(error: &ClusterError, kubeconfig: Option<&Kubeconfig>) -> Option<Str
     let Some(file) = kubeconfig.map(|kubeconfig| kubeconfig.path().display()) else { return error.hint() };
     match error {
         ClusterError::Denied { status: 401, .. } => Some(format!(
-            "Write a new token into {file}: docs/rbac/README.md. `kubectl --kubeconfig {file} auth whoami` says whether it is valid."
+            "Write a new token into {file}: docs/manual/rbac.md. `kubectl --kubeconfig {file} auth whoami` says whether it is valid."
         )),
         ClusterError::Untrusted { clock: false, .. } => Some(format!(
             "Write the CA of this cluster into {file} (certificate-authority-data), and a name or address that is in its server's certificate."
@@ -221,7 +221,7 @@ fn without_credentials(inspected: &Inspected, error: &LinkError) -> Unread {
         return Unread::new(CLUSTER_FACTS, error.to_string(), error.hint());
     }
     let why = format!("needs root: the API is asked with the administrator's certificate, and {error}");
-    let fix = format!("{AS_ROOT} Or let somebody else ask: `belay check --kubeconfig FILE` (docs/rbac/README.md).");
+    let fix = format!("{AS_ROOT} Or let somebody else ask: `belay check --kubeconfig FILE` (docs/manual/rbac.md).");
     Unread::new(CLUSTER_FACTS, why, Some(fix))
 }
 

@@ -76,7 +76,7 @@ impl RunError {
             Self::Link(error) => error.hint(),
             Self::Damaged { path, .. } => Some(format!("look at the disk (dmesg), then remove the file: rm {}", path.display())),
             Self::OtherCluster { .. } => Some(
-                "name a kubeconfig of this cluster (docs/rbac/README.md), or none to use the administrator's credentials"
+                "name a kubeconfig of this cluster (docs/manual/rbac.md), or none to use the administrator's credentials"
                     .to_owned(),
             ),
             Self::NoRun { last: Some(last), .. } => Some(format!("the last run here is {last}; all of them: belay report --list")),

@@ -58,7 +58,7 @@ pub fn a_kubeconfig_of_another_cluster_is_refused() {
     let other = rcgen::CertificateParams::new(vec!["n1".into()]).unwrap().self_signed(&key).unwrap();
     write_kubeconfig(&scene, &other.pem());
     let said = scene.output_of(CHECK, None);
-    assert!(said.contains("is of another cluster than n1") && said.contains("docs/rbac/README.md"), "{said}");
+    assert!(said.contains("is of another cluster than n1") && said.contains("docs/manual/rbac.md"), "{said}");
     assert_eq!(scene.requests(), ["inspect"]);
 }
 

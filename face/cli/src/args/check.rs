@@ -14,7 +14,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["hosts", "inventory", "without"])]
     pub facts: Option<PathBuf>,
     /// Read the API with the rights of this kubeconfig instead of as the cluster's administrator. Its current context
-    /// needs a token or a client certificate. Facts that it may not read stay unknown. docs/rbac/README.md shows how to
+    /// needs a token or a client certificate. Facts that it may not read stay unknown. docs/manual/rbac.md shows how to
     /// make one
     #[arg(long, value_name = "FILE", conflicts_with = "facts")]
     pub kubeconfig: Option<PathBuf>,

@@ -105,7 +105,7 @@ fn refuses_missing_and_invalid_facts() {
 fn refuses_missing_and_invalid_kubeconfigs_without_showing_secrets() {
     let workspace = Workspace::new();
     let missing = ["check", "--kubeconfig", "none.kubeconfig"];
-    workspace.refuses(1, "the kubeconfig none.kubeconfig: it could not be read", "docs/rbac/README.md", &missing);
+    workspace.refuses(1, "the kubeconfig none.kubeconfig: it could not be read", "docs/manual/rbac.md", &missing);
     let secret = "belay-canary-secret";
     let file = workspace.write("check.kubeconfig", &format!("users: [{{name: u, user: {{token: {secret}"));
     workspace.refuses(1, "it is not valid YAML", "kubectl config view --kubeconfig", &["check", "--kubeconfig", &file]);

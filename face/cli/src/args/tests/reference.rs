@@ -60,7 +60,7 @@ fn every_command_line_of_the_manual_is_read() {
     {
         let text = fs::read_to_string(&file).unwrap();
         for line in text.split(['`', '\n']).filter(|it| it.starts_with("belay ") && !it.starts_with("belay help")) {
-            let line = line.split(['#', '>']).next().unwrap();
+            let line = line.split(['#', '>', '|']).next().unwrap();
             let wrong = parse(line).err().filter(|error| {
                 use clap::error::ErrorKind::*;
                 // A sentence may name an option without its value.

@@ -10,7 +10,7 @@ use belay_runner::{Api, open_api};
 use crate::args::{ImportArgs, OutputFormat};
 use crate::output;
 
-const BY_HAND: &str = "correct the Plans, or write the policy by hand: docs/auto/README.md";
+const BY_HAND: &str = "correct the Plans, or write the policy by hand: docs/manual/policy.md";
 
 pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Result<Exit, Error> {
     ensure_root(context.node())?;

@@ -19,12 +19,7 @@ func inRepository(t *testing.T, path string) string {
 	return whole
 }
 
-// readmeBlock is the first block of code that follows these words in README.md.
-func readmeBlock(t *testing.T, after string) string {
-	t.Helper()
-	return blockOf(t, "README.md", after)
-}
-
+// blockOf is the first block of code that follows these words.
 func blockOf(t *testing.T, page, after string) string {
 	t.Helper()
 	text, err := os.ReadFile(inRepository(t, page))
@@ -36,12 +31,12 @@ func blockOf(t *testing.T, page, after string) string {
 	return block
 }
 
-// readmeCommands are the three lines of such a block.
-func readmeCommands(t *testing.T, after string) []string {
+// commandsOf are the three lines of such a block.
+func commandsOf(t *testing.T, page, after string) []string {
 	t.Helper()
-	lines := strings.Split(strings.TrimSpace(readmeBlock(t, after)), "\n")
+	lines := strings.Split(strings.TrimSpace(blockOf(t, page, after)), "\n")
 	if len(lines) != 3 {
-		t.Fatalf("README.md has %d commands after %q", len(lines), after)
+		t.Fatalf("%s has %d commands after %q", page, len(lines), after)
 	}
 	return lines
 }
