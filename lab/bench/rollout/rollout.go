@@ -1,4 +1,4 @@
-// Package rollout gives a whole cluster a new version in three ways, and
+// Package rollout gives a whole cluster a new version in several ways, and
 // measures how long that takes and what the cluster notices.
 package rollout
 
@@ -23,7 +23,7 @@ import (
 type Way string
 
 const (
-	// Script copies the binary, restarts K3s, and goes to the next node.
+	// Script copies the binary to all nodes. Then it restarts K3s on one after the other, and waits until that is Ready.
 	Script Way = "script"
 	// Controller does what the system-upgrade-controller does with the plans in
 	// K3s' manual: servers first, one node at a time, each cordoned; its job copies
@@ -42,7 +42,7 @@ func (s Shape) Ways() []Way {
 	if s.Servers > 1 {
 		return []Way{Restart, Controller, Belay}
 	}
-	return []Way{Script, Controller, Belay}
+	return []Way{Script, Belay}
 }
 
 // Run is what one rollout cost.
@@ -50,6 +50,8 @@ type Run struct {
 	Way Way
 	// Seconds until every node was Ready with the new version.
 	Seconds float64
+	// Preparation is the part of them before the first stop.
+	Preparation float64
 	// Pods there were, and how many of them were not Ready for a time or got
 	// another container.
 	Pods, Disturbed int
@@ -155,7 +157,8 @@ func (b *Bench) Measure(ctx context.Context, way Way) (Run, error) {
 	}
 	stop := k3s.WatchAbsence(b.nodes())
 	begin := time.Now()
-	err = b.change(ctx, way)
+	firstStop, err := b.change(ctx, way)
+	run.Preparation = firstStop.Sub(begin).Seconds()
 	if err == nil {
 		err = b.untilAllRun(ctx, way)
 	}
@@ -225,51 +228,6 @@ func (b *Bench) witnesses(ctx context.Context) (hear func(*Run) error, err error
 		run.Served, err = client.Stop()
 		return err
 	}, err
-}
-
-func (b *Bench) change(ctx context.Context, way Way) error {
-	if way == Restart {
-		for _, n := range b.nodes() {
-			if _, err := n.Must(ctx, "systemctl", "restart", k3s.Service(n)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	if way == Belay {
-		r, err := b.Belay.Run(ctx, "upgrade", "--to", b.To, "--soak", soak, "--yes")
-		if err == nil && r.Code != 0 {
-			err = errors.New(r.String())
-		}
-		return err
-	}
-	binary, err := b.Releases.Binary(b.To)
-	if err != nil {
-		return err
-	}
-	for _, n := range b.nodes() {
-		if way == Controller {
-			if err := b.kubectlWhenUp(ctx, "cordon", n.Name); err != nil {
-				return err
-			}
-		}
-		if err := n.PutFile(ctx, binary, "/root/k3s-new", 0o755); err != nil {
-			return err
-		}
-		restart := `mv /root/k3s-new /usr/local/bin/k3s; systemctl restart "$1"`
-		if way == Controller {
-			restart = `mv /root/k3s-new /usr/local/bin/k3s; kill "$(systemctl show -p MainPID --value "$1")"`
-		}
-		if _, err := n.Must(ctx, "sh", "-ec", restart, "restart", k3s.Service(n)); err != nil {
-			return err
-		}
-		if way == Controller {
-			if err := b.kubectlWhenUp(ctx, "uncordon", n.Name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // kubectlWhenUp asks until the API answers, as a controller does.

@@ -17,7 +17,7 @@ func (s Shape) Marks() (begin, end string) {
 }
 
 var names = map[Way]string{
-	Script: "script: copy, restart, next", Controller: "order of the system-upgrade-controller", Belay: "Belay",
+	Script: "script: copy, restart, wait until Ready", Controller: "order of the system-upgrade-controller", Belay: "Belay",
 	Restart: "only a restart of each, in turn",
 }
 
@@ -27,15 +27,16 @@ func (s Shape) Table(runs []Run) string {
 		return servedTable(s.Ways(), runs)
 	}
 	of := func(way Way, number func(Run) float64) []float64 { return numbers(runs, way, number) }
-	seconds := func(r Run) float64 { return r.Seconds }
+	seconds := func(r Run) float64 { return r.Seconds - r.Preparation }
+	preparation := func(r Run) float64 { return r.Preparation }
 	disturbed := func(r Run) float64 { return float64(r.Disturbed) }
 	script := gap.Median(of(Script, seconds))
 	var b strings.Builder
-	b.WriteString("| | total time | ratio to the script | pods disturbed | nodes away at once |\n|---|---|---|---|---|\n")
+	b.WriteString("| | first stop to the end | ratio to the script | preparation | pods disturbed | nodes away at once |\n|---|---|---|---|---|---|\n")
 	for _, way := range s.Ways() {
 		times := of(way, seconds)
-		fmt.Fprintf(&b, "| %s | %.0f s (%.0f–%.0f) | %.2f | %.0f of %d | %.0f |\n", names[way], gap.Median(times),
-			slices.Min(times), slices.Max(times), gap.Median(times)/script, slices.Max(of(way, disturbed)), runs[0].Pods,
+		fmt.Fprintf(&b, "| %s | %.0f s (%.0f–%.0f) | %.2f | %.0f s | %.0f of %d | %.0f |\n", names[way], gap.Median(times),
+			slices.Min(times), slices.Max(times), gap.Median(times)/script, gap.Median(of(way, preparation)), slices.Max(of(way, disturbed)), runs[0].Pods,
 			slices.Max(of(way, func(r Run) float64 { return float64(r.AtOnce) })))
 	}
 	return b.String()

@@ -25,10 +25,10 @@ const usage = `usage: ./dev bench cluster [--runs N] [--publish]
        ./dev bench waves [--released] [--agents N]
        ./dev bench database
 
-cluster: one server with three agents gets a new version in three ways, by a plain
-script (copy, restart, next), in the order of the system-upgrade-controller, and by
-Belay. ha: three servers and two agents are only restarted, and then get a new
-version by the latter two, while a client that knows all servers reads and writes.
+cluster: one server with three agents gets a new version by a script that waits for
+each node, and by Belay. ha: three servers and two agents are only restarted, and then
+get a new version in the order of the system-upgrade-controller and by Belay,
+while a client that knows all servers reads and writes.
 waves: Belay upgrades one server and many agents with its usual soak.
 database: Belay backs up 500,000 rows from PostgreSQL, and from MariaDB.
 
