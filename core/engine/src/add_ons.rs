@@ -89,7 +89,8 @@ fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: 
     let runs = |it: &&Missing| it.add_on.workload != CHART_JOBS;
     // With a third image the add-on was replaced, though not as the release's list says.
     let stays = |it: &&Missing| it.runs.tag() == tag_of(&it.add_on.from) && !may_stay(it.add_on.name());
-    if let Some(it) = due().filter(runs).find(stays) {
+    // A server with the other version applies its own manifests at each of its starts, so only the last one can be blamed.
+    if let Some(it) = due().filter(runs).find(stays).filter(|_| is_last) {
         let evidence = Evidence { add_on: Some(it.add_on.name().to_owned()), ..Evidence::default() };
         return GateResult::NotYet { says: it.left_open().says, evidence: json!(evidence) };
     }
@@ -174,6 +175,16 @@ mod tests {
         assert!(!counts(name, &[front(1, "a:1")], &[front(1, "a:1")], &stuck));
         assert!(counts(name, &[front(1, "a:1")], &[front(1, "a:2")], &stuck), "it began at the turn of another server");
         assert!(!counts(name, &[front(0, "a:1")], &[front(0, "a:2")], &calm), "it was broken before");
+    }
+
+    #[test]
+    fn coredns_that_an_old_server_has_put_back_is_a_no_only_at_the_last_server() {
+        let add_on = Replaced { workload: DNS_DEPLOYMENT.into(), from: "coredns:1".into(), to: "coredns:2".into() };
+        let old = [Missing { add_on, runs: ImageName::parse("coredns:1").unwrap() }];
+        assert!(matches!(judge_missing(&old, |_| false, false, false), GateResult::Working { .. }));
+        let GateResult::Yes { evidence, .. } = judge_missing(&old, |_| false, false, true) else { panic!("no yes") };
+        assert_eq!(Evidence::shown_in(&evidence).left_open.unwrap()[0].says, "coredns runs 1, not 2");
+        assert!(matches!(judge_missing(&old, |_| false, true, true), GateResult::NotYet { .. }));
     }
 
     #[test]
