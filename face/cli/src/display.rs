@@ -163,11 +163,11 @@ impl Sink for Display {
             self.show_node(&node, Some(progress));
         }
         if let Screen::Plain(to) = &mut self.screen
-            && !progress.doing.is_empty()
             && self.written.elapsed() >= QUIET
         {
             self.written = Instant::now();
-            let _ = writeln!(to, "{:11}{} … {}", "", progress.step, progress.doing);
+            let doing = if progress.doing.is_empty() { "at work" } else { &progress.doing };
+            let _ = writeln!(to, "{:11}{} … {doing}", "", progress.step);
         }
         self.show_status();
     }

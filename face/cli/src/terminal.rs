@@ -38,9 +38,8 @@ impl Screen for Terminal {
         if !style.brief || !output::is_text() || prepared.plan.goal() != belay_plan::Goal::Upgrade {
             return self.show_plan(prepared);
         }
-        let artifact = prepared.plan.nodes.iter().find_map(|node| node.artifacts.first());
-        let trust = artifact.map(|it| style.paragraph(Mark::Known, &format!("trust: {}", it.trust)));
-        output::print(&(verdict_text(prepared) + &trust.unwrap_or_default() + &series_text(prepared)));
+        let caveats = belay_report::caveats_text(&prepared.plan, style);
+        output::print(&(verdict_text(prepared) + &caveats + &series_text(prepared)));
     }
 
     fn ask(&self, question: &str) -> Result<(), Error> {
@@ -125,6 +124,10 @@ fn verdict_text(prepared: &Prepared) -> String {
         // `belay check` does not show those of a reboot, and nothing leads back from one.
         let most = if plan.goal() == belay_plan::Goal::Reboot { warnings.len() } else { MAX_WARNINGS };
         text.extend(warnings.iter().take(most).map(line));
+        let rest: Vec<String> = warnings.iter().skip(most).map(|it| it.rule.to_string()).collect();
+        text.extend(
+            (!rest.is_empty()).then(|| style.paragraph(Mark::Unsure, &format!("also: {}", belay_report::names(&rest)))),
+        );
     } else if !findings.is_empty() {
         text += &belay_report::findings_text(findings, true, style);
     }

@@ -30,6 +30,13 @@ pub(crate) fn changes_text(changes: &Changes, style: Style) -> String {
     if out.is_empty() { out } else { format!("{out}\n") }
 }
 
+/// The same without the figures that are about as before.
+pub(crate) fn worse_changes_text(changes: &Changes, style: Style) -> String {
+    let mut worse = changes.clone();
+    worse.compared.retain(|row| growth(row).is_some());
+    changes_text(&worse, style)
+}
+
 pub(crate) fn figure(figure: Figure) -> String {
     match figure {
         Figure::Time(time) => duration(time),
@@ -70,6 +77,8 @@ mod tests {
         assert!(lines[1].starts_with("API, slowest 1 %") && !lines[1].ends_with('×'), "{text}");
         assert!(lines[2].ends_with("3.1 ×"), "{text}");
         assert!(text.contains("New errors: 1 kind") && text.contains("14 ×, still coming"), "{text}");
+        let worse = worse_changes_text(&changes, Style::default());
+        assert!(!worse.contains("API") && worse.contains("datastore") && worse.contains("New errors"), "{worse}");
         assert_eq!(changes_text(&Changes::default(), Style::default()), "");
     }
 }

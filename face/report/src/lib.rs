@@ -63,7 +63,7 @@ pub use model::{
     ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, restore_effects,
 };
 pub use objects_text::objects_text;
-pub use plan_text::plan_text;
+pub use plan_text::{caveats_text, plan_text};
 pub use preview_text::preview_text;
 pub use proof::proof_summary;
 pub use quantity::{clock, count, date_and_time, duration, names, planned_duration, size, title};

@@ -1,6 +1,8 @@
 //! A plan on one screen, which the user confirms before anything is changed.
 
-use belay_plan::{GateName, Goal, NodePlan, StepKind, WayClass};
+use std::collections::BTreeSet;
+
+use belay_plan::{GateName, Goal, NodePlan, Plan, StepKind, WayClass};
 
 use crate::add_ons_text::add_ons_rows;
 use crate::host_text::host_rows;
@@ -118,6 +120,30 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
         ),
     );
     sheet.out
+}
+
+/// What the gates of an upgrade do not cover, and who vouches for its binary. Even the shortest log must have these.
+#[must_use]
+pub fn caveats_text(plan: &Plan, style: Style) -> String {
+    let servers = || plan.nodes.iter().filter(|node| node.way_back.class != WayClass::Swap);
+    let nodes = || plan.nodes.iter();
+    let rows: [(&str, BTreeSet<String>); 6] = [
+        ("not asked", servers().flat_map(|node| gates(node).1).map(|gate| format!("gate {gate}")).collect()),
+        ("unwatched", nodes().flat_map(|node| node.unwatched.clone()).collect()),
+        ("skipped", nodes().flat_map(|node| node.skipped_checks.clone()).collect()),
+        ("accepted", nodes().flat_map(|node| &node.accepted).map(|risk| risk.rule.clone()).collect()),
+        (
+            "no return",
+            nodes()
+                .filter_map(|node| {
+                    Some(format!("after {} on {}", node.way_back.point_of_no_return.as_ref()?, node.node()))
+                })
+                .collect(),
+        ),
+        ("trust", nodes().filter_map(|node| Some(node.artifacts.first()?.trust.clone())).collect()),
+    ];
+    let filled = rows.into_iter().filter(|(_, all)| !all.is_empty());
+    filled.map(|(label, all)| style.row(label, 11, &Vec::from_iter(all).join(" · "))).collect()
 }
 
 /// Writes titles, and rows with a label of this width in front.

@@ -2,10 +2,11 @@
 
 use belay_engine::{EndState, SiteAnswer, Verdict};
 use belay_plan::{Goal, StepKind, WayClass};
+use belay_vitals::Changes;
 use serde_json::Value;
 
 use crate::advisories_text::{advisories_text, in_effect};
-use crate::changes_text::changes_text;
+use crate::changes_text::{changes_text, worse_changes_text};
 use crate::cluster_verdict::BEFORE_COMMAND;
 use crate::dns_text::dns_sentence;
 use crate::model::{GateReport, Lost, NodeReport, PortReport, Report, StepOutcome, StepReport, TurnReport};
@@ -20,12 +21,16 @@ use crate::{Mark, Style, count, date_and_time, duration, nodes_text, verdict};
 #[must_use]
 pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
     let steps = report.single_server().filter(|_| !report.goal.is_on_clone()).map(|own| finished_steps(own, style));
-    head(report, style) + &steps.unwrap_or_default() + &outcome_text(report, style, place)
+    head(report, style) + &steps.unwrap_or_default() + &outcome(report, style, place, changes_text)
 }
 
-/// The same without the title and the steps, for somebody who has just seen those.
+/// The same without the title and the steps, for somebody who has just seen those. It has only the figures that have grown much.
 #[must_use]
 pub fn outcome_text(report: &Report, style: Style, place: Option<&str>) -> String {
+    outcome(report, style, place, worse_changes_text)
+}
+
+fn outcome(report: &Report, style: Style, place: Option<&str>, changes_text: fn(&Changes, Style) -> String) -> String {
     let mut out = String::new();
     if report.goal.is_on_clone() {
         return out + &rehearsal_text(report, style, place) + &next_steps(report, style);
