@@ -37,7 +37,7 @@ choose_package() {
 	*) die "Belay has no package for $(uname -m)" "build it from its source" ;;
 	esac
 	usual=tar
-	if [ -w /usr/bin ] && [ ! -e /opt/belay ]; then
+	if [ -w /usr/bin ] && [ -w /usr/local ] && [ ! -e /opt/belay ]; then
 		if dpkg-query --show libc6 >/dev/null 2>&1; then usual=deb; elif rpm --query glibc >/dev/null 2>&1; then usual=rpm; fi
 	fi
 	method=$(printf '%s' "${INSTALL_BELAY_METHOD:-$usual}" | tr '[:upper:]' '[:lower:]')
@@ -49,10 +49,11 @@ choose_package() {
 	esac
 }
 
-# The guard shows a run that another machine has begun on this node.
+# The guard shows a run that another machine has begun on this node. A rehearsal that was killed never ends, and needs nothing.
 ensure_no_open_run() {
 	if [ -e /etc/systemd/system/belay-guard.service ] ||
-		belay report --list --output json 2>/dev/null | grep -Eq '"result": *"(goes-on|left)"'; then
+		belay report --list --output json 2>/dev/null | tr -d ' \n' |
+		grep -Eq '"result":"(goes-on|left","about":."goal":"(upgrade|restore|reboot|backup))"'; then
 		die "a run is open, and needs the Belay that began it" "let it end; \`belay status\` says how"
 	fi
 }
