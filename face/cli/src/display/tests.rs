@@ -59,7 +59,14 @@ fn a_brief_log_has_a_line_for_each_step_and_the_cause_once() {
     let story = story::committed();
     let steps = story.records.iter().filter(|it| matches!(it.event, Event::Outcome { .. })).count();
     assert_eq!(plain(&story, brief).lines().count(), steps + 2);
-    let shown = plain(&story::kubelet_no(), brief);
+    let mut story = story::kubelet_no();
+    for record in &mut story.records {
+        if let Event::Outcome { fault: Some(fault), .. } = &mut record.event {
+            fault.message += " Its log says: no room";
+        }
+    }
+    let shown = plain(&story, brief);
+    assert!(shown.contains("n1.gate 32.1 s: Its log says: no room\n"), "{shown}");
     assert_eq!(shown.matches("lease was not renewed").count(), 1, "{shown}");
     assert!(shown.contains("going back to v1.35.4") && shown.ends_with("restored\n"), "{shown}");
 }

@@ -37,6 +37,8 @@ pub(super) struct RecordLines {
     current: Option<String>,
     /// The last answer of each gate of the current step.
     gates: BTreeMap<&'static str, Verdict>,
+    /// What the last gate said that did not say yes.
+    last_no: String,
 }
 
 impl RecordLines {
@@ -59,6 +61,7 @@ impl RecordLines {
             steps: plan.steps().cloned().chain(back).map(|step| (step.id, (step.kind, step.deadline))).collect(),
             current: None,
             gates: BTreeMap::new(),
+            last_no: String::new(),
         }
     }
 
@@ -102,13 +105,17 @@ impl RecordLines {
 
     /// The lines for a screen that is no terminal. In brief, a cause stands only at the gate or step that has found it.
     pub fn logged(&mut self, record: &Record) -> Vec<String> {
-        let has_no = self.gates.values().any(|verdict| *verdict == Verdict::No);
+        let has_no = self.gates.values().any(|verdict| *verdict != Verdict::Yes);
         let shorter = match &record.event {
             _ if !self.style.brief => return self.plain(record),
             Event::Intent { .. } | Event::Measured { .. } => None,
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => None,
-            Event::Outcome { step, ok: false, took, .. } if has_no => {
-                Some((Mark::No, format!("{step} {}", duration(*took))))
+            Event::Outcome { step, ok: false, took, fault, .. } if has_no => {
+                // The step may add to the gate's words, such as the last line of K3s' log.
+                let whole = fault_text(fault.as_ref());
+                let added =
+                    whole.split_once(&self.last_no).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' ']));
+                Some((Mark::No, with_detail(&format!("{step} {}", duration(*took)), added)))
             }
             Event::Turn { reached, cause } if cause.step.is_some() => Some((Mark::Back, self.going_back(*reached, ""))),
             Event::End { state, .. } => Some((end_mark(*state), state.to_string())),
@@ -236,6 +243,9 @@ impl RecordLines {
             }
             Event::Gate { answer, .. } => {
                 self.gates.insert(answer.name.name(), answer.verdict);
+                if answer.verdict != Verdict::Yes {
+                    answer.says.trim_end_matches('.').clone_into(&mut self.last_no);
+                }
             }
             Event::Outcome { .. } | Event::Turn { .. } | Event::Superseded { .. } | Event::End { .. } => {
                 self.current = None;
