@@ -99,7 +99,8 @@ fn describe(key: &OwnKey, site: &Site, public_key: &str) -> String {
          key    {}, which never leaves this server\n  \
          pod    privileged, in kube-system, from {}\n  \
          line   {}\n\
-         The pod adds that line to root's authorized_keys on each node that lacks it, and returns the host key.",
+         The pod adds that line to root's authorized_keys on each node that lacks it, and returns the host key.\n\
+         If a Plan of the system-upgrade-controller is disabled on this server, passes disable it on those nodes too.",
         site.server,
         key.path("key"),
         site.image,
