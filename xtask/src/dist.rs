@@ -50,16 +50,14 @@ pub fn run(arguments: &[String]) -> Result<String, String> {
     // Every package has all helpers: whoever sits at a PC uploads them to other machines.
     let mut helpers = Vec::new();
     let mut said = String::new();
-    for machine in &machines {
-        let helper = machine.build_helper(&root, &target_dir)?;
+    for (machine, helper) in machines.iter().zip(build::helpers(&machines, &root, &target_dir)?) {
         let elf = Elf::read(&helper)?;
         promises_of_helper(&elf)?;
         said.push_str(&format!("{} {elf}\n", machine.debian));
         helpers.push((*machine, helper));
     }
     let mut built = Vec::new();
-    for machine in &machines {
-        let belay = machine.build_belay(&root, &target_dir, GLIBC)?;
+    for (machine, belay) in machines.iter().zip(build::coordinators(&machines, &root, &target_dir)?) {
         let elf = Elf::read(&belay)?;
         promises_of_belay(&elf)?;
         said.push_str(&format!("{} {elf}\n", machine.debian));

@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::succeed;
+use super::{GLIBC, succeed};
 
 /// A machine that is packaged for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,40 +38,38 @@ impl Machine {
         let own = std::env::consts::ARCH;
         MACHINES.into_iter().find(|machine| machine.target.split('-').next().is_some_and(|name| name.starts_with(own)))
     }
+}
 
-    /// Builds the static helper.
-    ///
-    /// # Errors
-    /// When the build fails.
-    pub(super) fn build_helper(self, root: &Path, target_dir: &Path) -> Result<PathBuf, String> {
-        let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let name = self.target.replace('-', "_");
-        succeed(
-            Command::new(&cargo)
-                .args(["build", "--locked", "--target", self.target, "--profile", "helper", "--bin", "belay-helper"])
-                .env("RUSTFLAGS", "-C target-feature=+crt-static")
-                .env(format!("CC_{name}"), self.linker)
-                .env(format!("CARGO_TARGET_{}_LINKER", name.to_uppercase()), self.linker)
-                .current_dir(root),
-        )
-        .map_err(|error| format!("{error}\n./dev dist brings compiler and library for {}", self.debian))?;
-        Ok(target_dir.join(self.target).join("helper/belay-helper"))
+/// Builds the static helper for each machine, and returns their paths in that order.
+///
+/// One call of cargo builds all of them. The end of a whole-program build uses one processor, and so these ends overlap.
+///
+/// # Errors
+/// When the build fails.
+pub(super) fn helpers(machines: &[Machine], root: &Path, target_dir: &Path) -> Result<Vec<PathBuf>, String> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args(["build", "--locked", "--profile", "helper", "--bin", "belay-helper"]);
+    for machine in machines {
+        let name = machine.target.replace('-', "_");
+        cargo.args(["--target", machine.target]).env(format!("CC_{name}"), machine.linker);
+        cargo.env(format!("CARGO_TARGET_{}_LINKER", name.to_uppercase()), machine.linker);
     }
+    succeed(cargo.env("RUSTFLAGS", "-C target-feature=+crt-static").current_dir(root))
+        .map_err(|error| format!("{error}\n./dev dist brings the compilers and libraries"))?;
+    Ok(machines.iter().map(|machine| target_dir.join(machine.target).join("helper/belay-helper")).collect())
+}
 
-    /// Builds `belay` against the symbols of `glibc`.
-    ///
-    /// # Errors
-    /// When the build fails, or cargo-zigbuild is not there.
-    pub(super) fn build_belay(self, root: &Path, target_dir: &Path, glibc: (u32, u32)) -> Result<PathBuf, String> {
-        // Not through `cargo zigbuild`: the cargo that runs this need not be the one that has it in its path.
-        succeed(
-            Command::new("cargo-zigbuild")
-                .args(["zigbuild", "--locked", "--target"])
-                .arg(format!("{}.{}.{}", self.target, glibc.0, glibc.1))
-                .args(["--profile", "dist", "--bin", "belay"])
-                .current_dir(root),
-        )
-        .map_err(|error| format!("{error}\n./dev dist brings cargo-zigbuild and zig"))?;
-        Ok(target_dir.join(self.target).join("dist/belay"))
+/// Builds `belay` in the same way, against the symbols of `GLIBC`.
+///
+/// # Errors
+/// When the build fails, or cargo-zigbuild is not there.
+pub(super) fn coordinators(machines: &[Machine], root: &Path, target_dir: &Path) -> Result<Vec<PathBuf>, String> {
+    // Not through `cargo zigbuild`: the cargo that runs this need not be the one that has it in its path.
+    let mut cargo = Command::new("cargo-zigbuild");
+    cargo.args(["zigbuild", "--locked", "--profile", "dist", "--bin", "belay"]);
+    for machine in machines {
+        cargo.arg("--target").arg(format!("{}.{}.{}", machine.target, GLIBC.0, GLIBC.1));
     }
+    succeed(cargo.current_dir(root)).map_err(|error| format!("{error}\n./dev dist brings cargo-zigbuild and zig"))?;
+    Ok(machines.iter().map(|machine| target_dir.join(machine.target).join("dist/belay")).collect())
 }
