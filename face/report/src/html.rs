@@ -124,7 +124,7 @@ fn head(report: &Report) -> Markup {
                     (figure(if alone { "API gap of this server alone" } else { "API gap" }, &gaps, &format!("{remark} expected about {}", planned_duration(own.expect.api_gap))))
                 }
                 @if let Some(dns) = report.dns {
-                    @let away = if dns.failed == 0 { "never".to_owned() } else { duration(dns.away) };
+                    @let away = time_away(dns.away, crate::dns_text::unasked_time(report).is_none());
                     (figure("DNS away", &away, &format!("{} of {} questions failed", dns.failed, dns.asked)))
                 }
                 @if let Some(took) = report.took {
@@ -157,6 +157,16 @@ fn head(report: &Report) -> Markup {
                 p.alarm { b { "The journal is not valid. " } (unsound) }
             }
         }
+    }
+}
+
+/// Only a watch without a break can say "never".
+fn time_away(away: belay_facts::Span, is_complete: bool) -> String {
+    match (away.as_millis(), is_complete) {
+        (0, true) => "never".to_owned(),
+        (0, false) => "not seen".to_owned(),
+        (_, true) => duration(away),
+        (_, false) => format!("at least {}", duration(away)),
     }
 }
 

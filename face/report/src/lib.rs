@@ -38,6 +38,7 @@ mod rule_text;
 mod rules_text;
 mod run_list;
 mod since_text;
+mod sites_text;
 mod status_text;
 mod style;
 mod text;

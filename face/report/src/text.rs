@@ -1,6 +1,6 @@
 //! The report of a run on one screen.
 
-use belay_engine::{EndState, SiteAnswer, Verdict};
+use belay_engine::{EndState, Verdict};
 use belay_plan::{Goal, StepKind, WayClass};
 use belay_vitals::Changes;
 use serde_json::Value;
@@ -14,6 +14,7 @@ use crate::posture_text::posture_text;
 use crate::quantity::planned_duration;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
 use crate::since_text::follow_ups_text;
+use crate::sites_text::sites_text;
 use crate::{Mark, Style, count, date_and_time, duration, nodes_text, verdict};
 
 /// Shows the steps, why the run went back if it did, and the result. `place` is the path of the HTML report, if one was
@@ -46,7 +47,7 @@ fn outcome(report: &Report, style: Style, place: Option<&str>, changes_text: fn(
     out.extend(
         dns_sentence(report).map(|says| style.paragraph(if lost_questions { Mark::Unsure } else { Mark::Yes }, &says)),
     );
-    out.push_str(&sites(report, style));
+    out.push_str(&sites_text(report, style));
     out.extend(crate::approval_text::approval_sentence(report).map(|says| style.paragraph(Mark::Yes, &says)));
     out.extend(
         crate::host_text::hook_lines(report).iter().map(|says| style.paragraph(Mark::Known, &format!("hook {says}"))),
@@ -90,34 +91,6 @@ fn shortages(report: &NodeReport, style: Style) -> String {
         style.paragraph(Mark::Unsure, &says)
     });
     lines.collect()
-}
-
-/// The number of sites that answer as before, and those that were away or still are.
-fn sites(report: &Report, style: Style) -> String {
-    const MAX_SITES: usize = 5;
-    let answers = report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse()).count();
-    let Some(longest) = report.sites.iter().map(|site| site.away).max() else { return String::new() };
-    let all = report.sites.len();
-    let well = format!("{answers} of {} as before", count(all, "site answers", "sites answer"));
-    let mut lines = vec![match longest.as_millis() {
-        0 if has_unwatched_outages(report) => format!("{well}; Belay did not watch them during each drain and reboot"),
-        0 => format!("{well}; no probe failed"),
-        _ if has_unwatched_outages(report) => format!("{well}; the longest outage was at least {}", duration(longest)),
-        _ => format!("{well}; the longest outage was {}", duration(longest)),
-    }];
-    let bad = report.sites.iter().filter(|site| site.is_worse());
-    lines.extend(bad.take(MAX_SITES).map(|site| {
-        let now = site.now.as_ref().map(SiteAnswer::to_string).unwrap_or_default();
-        format!("{site}: {} before, {now} now", site.before)
-    }));
-    style.paragraph(if answers == all { Mark::Yes } else { Mark::No }, &lines.join(" · "))
-}
-
-/// Belay watches the sites from a server in its turn, and only while that machine is up.
-fn has_unwatched_outages(report: &Report) -> bool {
-    let agents = report.nodes.iter().filter(|own| own.way_back.class == WayClass::Swap);
-    let is_drain = |step: &StepReport| step.kind == Some(StepKind::Drain) && step.state != StepOutcome::NotReached;
-    report.goal == Goal::Reboot || agents.flat_map(|own| &own.steps).any(is_drain)
 }
 
 fn head(report: &Report, style: Style) -> String {

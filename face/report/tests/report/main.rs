@@ -13,6 +13,7 @@ mod posture;
 mod preview;
 mod route;
 mod several_servers;
+mod sites;
 mod status;
 mod story;
 mod text;

@@ -141,6 +141,24 @@ fn a_plan() {
 }
 
 #[test]
+fn the_brief_log_keeps_each_caveat_of_the_plan() {
+    let mut plan = story::plan();
+    plan.unwatched = vec!["shop.example/".into()];
+    plan.skipped_checks = vec!["till".into()];
+    plan.way_back.point_of_no_return = Some("start".into());
+    let shown = belay_report::caveats_text(&belay_plan::Plan::of_one(plan), Style::default());
+    let rows = [
+        "not asked  gate charts · gate dns",
+        "unwatched  shop.example/",
+        "skipped    till",
+        "accepted   belay-unknown-release",
+        "no return  after start on n1",
+        "trust      sums over https",
+    ];
+    assert_eq!(shown.lines().map(str::trim).collect::<Vec<_>>(), rows);
+}
+
+#[test]
 fn the_plan_of_class_binary_explains_its_way_back() {
     let shown = plan_text(&story::within_a_minor(), Style::default()).replace('\u{a0}', " ");
     let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -1,0 +1,43 @@
+//! How the cluster's sites answered during a run.
+
+use belay_engine::SiteAnswer;
+use belay_plan::{Goal, StepKind, WayClass};
+
+use crate::model::{Report, StepOutcome, StepReport};
+use crate::{Mark, Style, count, duration};
+
+/// The number of sites that answer as before, and those that were away or still are.
+pub(crate) fn sites_text(report: &Report, style: Style) -> String {
+    const MAX_SITES: usize = 5;
+    let answers = report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse()).count();
+    let Some(longest) = report.sites.iter().map(|site| site.away).max() else { return String::new() };
+    let all = report.sites.len();
+    let well = format!("{answers} of {} as before", count(all, "site answers", "sites answer"));
+    let mut lines = vec![match (longest.as_millis(), unwatched_time(report)) {
+        (0, None) => format!("{well}; no probe failed"),
+        (0, Some(when)) => format!("{well}; Belay did not watch them {when}"),
+        (_, None) => format!("{well}; the longest outage was {}", duration(longest)),
+        (_, Some(when)) => {
+            format!("{well}; the longest outage was at least {}; Belay did not watch them {when}", duration(longest))
+        }
+    }];
+    let bad = report.sites.iter().filter(|site| site.is_worse());
+    lines.extend(bad.take(MAX_SITES).map(|site| {
+        let now = site.now.as_ref().map(SiteAnswer::to_string).unwrap_or_default();
+        format!("{site}: {} before, {now} now", site.before)
+    }));
+    style.paragraph(if answers == all { Mark::Yes } else { Mark::No }, &lines.join(" · "))
+}
+
+/// When Belay did not watch the sites. It watches from a server in its turn, and only while it runs and that machine is up.
+pub(crate) fn unwatched_time(report: &Report) -> Option<&'static str> {
+    let agents = report.nodes.iter().filter(|own| own.way_back.class == WayClass::Swap);
+    let is_drain = |step: &StepReport| step.kind == Some(StepKind::Drain) && step.state != StepOutcome::NotReached;
+    let is_disruptive = report.goal == Goal::Reboot || agents.flat_map(|own| &own.steps).any(is_drain);
+    match (is_disruptive, report.resumes.is_empty()) {
+        (false, true) => None,
+        (true, true) => Some("during each drain and reboot"),
+        (false, false) => Some("while the run was interrupted"),
+        (true, false) => Some("during each drain, reboot and interruption"),
+    }
+}
