@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	apitest "k8s.io/cri-api/pkg/apis/testing"
 
 	"belay.test/dist/face/images"
+	"belay.test/dist/face/podnet"
 )
 
 // runtimeService is upstream's fake container runtime with the few things that
@@ -35,7 +35,7 @@ type runtimeService struct {
 	ends   map[string][]string // the command of each container
 	tokens map[string]string   // the file of each container's service account token
 	api    *rest.Config
-	net    podNetwork
+	net    *podnet.Network
 	onHost map[string]*hostCommand
 	// ports are those of each sandbox
 	ports map[string][]int32
@@ -58,7 +58,7 @@ func newRuntime(containerd, dir string, store images.Store, api *rest.Config, as
 		ask:                ask,
 		state:              filepath.Join(dir, "bench-state.json"),
 		ends:               map[string][]string{},
-		net:                podNetwork{open: map[string][]net.Listener{}},
+		net:                podnet.New(),
 		ports:              map[string][]int32{},
 	}
 	ready := func(kind string) *runtimeapi.RuntimeCondition {
@@ -99,11 +99,22 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, config *runtimeapi.P
 	r.ports[id] = ports
 	r.Unlock()
 	if config.GetLinux().GetSecurityContext().GetNamespaceOptions().GetNetwork() != runtimeapi.NamespaceMode_NODE {
-		if err := r.net.raise(ip, ports); err != nil {
+		if err := r.net.Raise(id, ip, ports); err != nil {
 			return "", err
 		}
 	}
 	return id, r.save()
+}
+
+// portsOf returns the TCP ports that the containers of a pod declare.
+func portsOf(config *runtimeapi.PodSandboxConfig) []int32 {
+	var ports []int32
+	for _, p := range config.GetPortMappings() {
+		if p.GetProtocol() == runtimeapi.Protocol_TCP {
+			ports = append(ports, p.GetContainerPort())
+		}
+	}
+	return ports
 }
 
 // waitForRange asks the API itself: the kubelet looks at its Node only every
@@ -270,11 +281,7 @@ func (r *runtimeService) RemoveContainer(ctx context.Context, id string) error {
 }
 
 func (r *runtimeService) StopPodSandbox(ctx context.Context, id string) error {
-	r.Lock()
-	if s, ok := r.Sandboxes[id]; ok {
-		r.net.drop(s.GetNetwork().GetIp())
-	}
-	r.Unlock()
+	r.net.Drop(id)
 	return r.saved(r.FakeRuntimeService.StopPodSandbox(ctx, id))
 }
 

@@ -81,7 +81,7 @@ func (r *runtimeService) load() error {
 		r.Sandboxes[sandbox.Id] = sandbox
 		r.ports[sandbox.Id] = saved.Ports
 		if sandbox.State == runtimeapi.PodSandboxState_SANDBOX_READY {
-			if err := r.net.raise(sandbox.GetNetwork().GetIp(), saved.Ports); err != nil {
+			if err := r.net.Raise(sandbox.Id, sandbox.GetNetwork().GetIp(), saved.Ports); err != nil {
 				return err
 			}
 		}
