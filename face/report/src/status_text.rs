@@ -18,8 +18,10 @@ pub fn status_text(status: &Status, style: Style) -> String {
         nodes.sort_by_key(|node| node.state == NodeState::Ready);
     }
     let longest = nodes.iter().take(shown).map(|node| node.name.chars().count()).max().unwrap_or(0);
+    let is_in_run = status.run.as_ref().is_some_and(|run| run.open.is_some());
     for node in nodes.iter().take(shown) {
-        let (role, (mark, state)) = (if node.is_server { "server" } else { "agent" }, describe(node.state));
+        let role = if node.is_server { "server" } else { "agent" };
+        let (mark, state) = describe(node.state, is_in_run);
         let version = node.version.as_ref().map_or_else(|| "?".to_owned(), ToString::to_string);
         let line = format!("{:longest$}  {role:6}  {version:14}  {state}", node.name);
         text += &format!("{} {}\n", style.mark(mark), style.plain(&line));
@@ -49,12 +51,14 @@ pub fn status_text(status: &Status, style: Style) -> String {
     format!("{text}\n{} {}\n", style.bold("Next:"), style.plain(&advice.next))
 }
 
-const fn describe(state: NodeState) -> (Mark, &'static str) {
+const fn describe(state: NodeState, is_in_run: bool) -> (Mark, &'static str) {
     match state {
         NodeState::Ready => (Mark::Yes, "ready"),
         NodeState::NotReady => (Mark::No, "not ready"),
         NodeState::NoApi => (Mark::No, "API does not answer"),
         NodeState::Stopped => (Mark::No, "K3s is stopped"),
+        // The facts of an open run do not say whether its marker is there.
+        NodeState::HeldDown if is_in_run => (Mark::No, "K3s is down in this run"),
         NodeState::HeldDown => (Mark::No, "K3s is held down"),
         NodeState::DatastoreDamaged => (Mark::No, "datastore is damaged"),
         NodeState::DatabaseAway => (Mark::No, "cannot read its database"),

@@ -73,6 +73,20 @@ fn an_open_run_comes_before_the_node_that_it_holds_down() {
     assert_eq!(open(Life::Gone, true), "belay report r2");
 }
 
+/// Regression: after a kill at the stop, K3s was called held down, and `systemctl start k3s` started it.
+#[test]
+fn only_a_marker_that_belay_has_seen_holds_k3s_down() {
+    let shown = |open| {
+        let mut status = well();
+        status.nodes[0].state = NodeState::HeldDown;
+        status.run = Some(RunStatus { open, ..status.run.clone().unwrap() });
+        belay_report::status_text(&status, belay_report::Style::default())
+    };
+    assert!(shown(None).contains("K3s is held down"));
+    let in_run = shown(Some(Life::Gone));
+    assert!(in_run.contains("K3s is down in this run") && !in_run.contains("held down"), "{in_run}");
+}
+
 #[test]
 fn a_healthy_cluster_is_well() {
     assert_eq!(next(|_| {}), (true, "belay check stable".to_owned()));
