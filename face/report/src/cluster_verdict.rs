@@ -4,7 +4,7 @@ use belay_engine::EndState;
 use belay_plan::Goal;
 
 use crate::model::{NodeReport, Report, TurnReport};
-use crate::verdict::{cause, next_for_node, next_for_sites, not_well_yet, on_same_nodes};
+use crate::verdict::{cause, next_for_node, next_for_sites, not_well_yet, on_same_nodes, where_to_look};
 use crate::{count, names, reboot_text};
 
 /// Says what happened to the worst node, and then how all nodes stand.
@@ -47,7 +47,7 @@ fn tally(report: &Report) -> String {
     match (done, nodes.as_slice()) {
         (1, [only]) => format!("{} runs {version}{gates}.", only.node),
         (0, [_]) => "No other node was part of this run.".to_owned(),
-        (0, _) => format!("None of the {} nodes has committed to {version}.", nodes.len()),
+        (0, _) => format!("No node has committed to {version}."),
         _ => format!("{done} of {} run {version}{gates}.", count(nodes.len(), "node", "nodes")),
     }
 }
@@ -74,5 +74,6 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
         "{when}the same command, with all options that you gave it, {BEFORE_COMMAND}{}",
         completed(vec![command]).concat()
     );
-    [next_for_sites(worst), hint, Some(go_on)].into_iter().flatten().collect()
+    let log = (!when.is_empty()).then(|| where_to_look(worst));
+    [next_for_sites(worst), hint, log, Some(go_on)].into_iter().flatten().collect()
 }

@@ -238,9 +238,8 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         }
         EndState::Restored | EndState::Unchanged if report.goal == Goal::Restore => {
             let mut next: Vec<String> = hint.into_iter().collect();
-            next.push(
-                "read the report. The present data were kept; `belay restore` lists what can be restored.".to_owned(),
-            );
+            next.push(where_to_look(report));
+            next.push("the present data were kept; `belay restore` lists what can be restored.".to_owned());
             next
         }
         EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(|turn| turn.asked) => {
@@ -248,10 +247,10 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         }
         EndState::Restored => {
             let mut next: Vec<String> = hint.into_iter().collect();
-            next.push(
-                "read the report. When the cause is mended, make a new plan; this one cannot be applied again."
-                    .to_owned(),
-            );
+            next.push(where_to_look(report));
+            next.push(format!(
+                "when the cause is mended, `belay upgrade --to {to}` makes a new plan; this one cannot be applied again."
+            ));
             next
         }
         EndState::Unchanged if report.goal == Goal::Backup => {
@@ -271,6 +270,12 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
             "its files stay on the node: `belay restore` lists the backups, `belay prune` removes the rest.".to_owned(),
         ],
     }
+}
+
+/// Leads to K3s' log of the time of the run. The pattern fits every name that K3s' installer gives a unit.
+pub(crate) fn where_to_look(report: &NodeReport) -> String {
+    let since = report.started.map_or_else(String::new, |at| format!(" --since '{}'", crate::date_and_time(at)));
+    format!("read K3s' log on {}: `journalctl -u 'k3s*'{since}`", report.node)
 }
 
 /// How to do the same again, after a run that was not at fault.
