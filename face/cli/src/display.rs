@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write};
 use std::time::{Duration, Instant};
 
-use belay_engine::Record;
+use belay_engine::{EndState, Record};
 use belay_facts::Span;
 use belay_plan::Plan;
 use belay_runner::{NodeRecord, Progress, Sink};
@@ -107,11 +107,12 @@ impl Display {
         }
     }
 
-    /// The state of the API, and how many nodes are ready if the run has several.
+    /// The state of the API, and how many nodes have committed if the run has several.
     fn status_line(&self) -> String {
-        let (all, over) = (self.lines.len(), self.lines.values().filter(|lines| lines.is_over()).count());
+        let all = self.lines.len();
+        let done = self.lines.values().filter(|lines| lines.end() == Some(EndState::Committed)).count();
         let api = self.api.status_line();
-        let nodes = if all > 1 { format!("{over} of {all} nodes done") } else { String::new() };
+        let nodes = if all > 1 { format!("{done} of {all} nodes done") } else { String::new() };
         [nodes, api].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" · ")
     }
 }

@@ -43,6 +43,9 @@ pub use step::{Attempt, Found, StepOutcome, StepReport};
 pub use turn::TurnReport;
 pub use unmeasured::Unmeasured;
 
+/// The verdict of a run at work names the present step of so many nodes.
+const MAX_UNDER_WAY: usize = 3;
+
 /// What holds for a whole run. One server is a cluster of one. `json.rs` has the released format.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
@@ -127,7 +130,9 @@ impl Report {
     #[must_use]
     pub fn in_progress(mut self, who: &str) -> Self {
         if self.end.is_none() {
-            self.verdict = format!("This run is in progress: {who} is running it.");
+            let steps = self.nodes.iter().filter_map(|node| node.steps.iter().rev().find_map(StepReport::under_way));
+            let first = format!("This run is in progress: {who} is running it.");
+            self.verdict = std::iter::once(first).chain(steps.take(MAX_UNDER_WAY)).collect::<Vec<_>>().join(" ");
             self.next = vec![format!("`belay watch {0}` follows it, `belay halt {0}` stops it safely.", self.run)];
         }
         self

@@ -72,6 +72,31 @@ fn a_brief_log_has_a_line_for_each_step_and_the_cause_once() {
 }
 
 #[test]
+fn every_screen_says_that_a_step_is_repeated() {
+    let mut story = story::committed();
+    for record in &mut story.records {
+        if let Event::Intent { step, attempt } = &mut record.event {
+            *attempt = if step == "n1.gate" { 2 } else { 1 };
+        }
+    }
+    for shown in [plain(&story, Style { brief: true, ..Style::default() }), live(&story)] {
+        let repeated: Vec<&str> = shown.lines().filter(|line| line.contains("attempt")).collect();
+        assert!(matches!(repeated[..], [line] if line.contains("gate") && line.contains("attempt 2")), "{shown}");
+    }
+}
+
+#[test]
+fn only_a_node_that_has_committed_counts_as_done() {
+    for (story, line) in [(story::committed(), "1 of 2 nodes done"), (story::kubelet_no(), "0 of 2 nodes done")] {
+        let screen = Screen::Plain(Box::new(Captured::default()));
+        let mut display = Display::with_screen(&Plan::of_one(story.plan.clone()), Style::default(), screen);
+        display.lines.insert("a1".to_owned(), RecordLines::new(&story.plan, Style::default()));
+        story.records.iter().for_each(|record| display.event(story.plan.node(), record));
+        assert!(display.status_line().starts_with(line), "{}", display.status_line());
+    }
+}
+
+#[test]
 fn live_lines_of_a_run_that_goes_back() {
     assert_golden("live", &live(&story::kubelet_no()));
 }

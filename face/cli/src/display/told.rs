@@ -1,7 +1,7 @@
 //! The lines that the display prints for the records of a journal.
 //!
-//! `plain` has a time and a line for every record. `live` and a brief log have only finished steps and answers that are
-//! not yes. The wording of proofs, times and titles is `belay_report`'s, so that screen and report agree.
+//! `plain` has a time and a line for every record. `live` and a brief log have only finished steps, repeated ones, and
+//! answers that are not yes. The wording of proofs, times and titles is `belay_report`'s, so that screen and report agree.
 
 use std::collections::BTreeMap;
 
@@ -82,9 +82,9 @@ impl RecordLines {
         Some(current_step_line(self.style, self.step_name(self.current_step()?), self.column, progress))
     }
 
-    /// Whether the run of the node has ended.
-    pub const fn is_over(&self) -> bool {
-        self.end.is_some()
+    /// How the run of the node has ended.
+    pub const fn end(&self) -> Option<EndState> {
+        self.end
     }
 
     /// The line of one of several nodes while it takes no step.
@@ -108,7 +108,7 @@ impl RecordLines {
         let has_no = self.gates.values().any(|verdict| *verdict != Verdict::Yes);
         let shorter = match &record.event {
             _ if !self.style.brief => return self.plain(record),
-            Event::Intent { .. } | Event::Measured { .. } => None,
+            Event::Intent { attempt: ..=1, .. } | Event::Measured { .. } => None,
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => None,
             Event::Outcome { step, ok: false, took, fault, .. } if has_no => {
                 // The step may add to the gate's words, such as the last line of K3s' log.
@@ -226,6 +226,9 @@ impl RecordLines {
             Event::Note { says } => paragraph(Mark::Known, says),
             Event::Superseded { says } => paragraph(Mark::No, says),
             Event::Unknown(record) => paragraph(Mark::Known, &unknown_record_text(record)),
+            Event::Intent { step, attempt: attempt @ 2.. } => {
+                paragraph(Mark::Known, &format!("{} begins again: attempt {attempt}", self.step_name(step)))
+            }
             Event::Intent { .. } | Event::Measured { .. } => Vec::new(),
             // The report follows on standard output. A blank line separates it from the steps.
             Event::End { .. } => vec![String::new()],

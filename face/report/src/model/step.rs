@@ -95,6 +95,20 @@ impl StepOutcome {
 }
 
 impl StepReport {
+    /// Since when the step is at work, and why it is repeated; `None` if it has not begun, or has ended.
+    pub(super) fn under_way(&self) -> Option<String> {
+        let (present, earlier) = self.attempts.split_last().filter(|_| self.state == StepOutcome::Unknown)?;
+        let failed = earlier.last().and_then(|attempt| attempt.fault.as_ref());
+        let again = failed.map_or_else(String::new, |fault| {
+            format!(
+                " This is attempt {}; the last one failed: {}.",
+                present.number,
+                fault.message.trim_end_matches('.')
+            )
+        });
+        Some(format!("The step {} began at {} UTC.{again}", self.id, crate::clock(present.started)))
+    }
+
     /// A step of the plan that has not begun.
     fn from_plan(step: &Step, back: bool) -> Self {
         Self {

@@ -36,10 +36,26 @@ fn every_run_has_a_valid_journal_and_the_right_end() {
 #[test]
 fn a_running_run_is_not_called_interrupted() {
     let running = report(&story::open()).in_progress("process 4711 on n1");
-    assert_eq!(running.verdict, "This run is in progress: process 4711 on n1 is running it.");
+    let began = belay_report::clock(story::open().records.last().unwrap().at);
+    let step = format!("The step n1.swap began at {began} UTC.");
+    assert_eq!(running.verdict, format!("This run is in progress: process 4711 on n1 is running it. {step}"));
     assert!(running.next.iter().all(|next| next.contains("belay watch") && !next.contains("resume")));
     let ended = report(&story::committed());
     assert_eq!(ended.clone().in_progress("process 4711 on n1").verdict, ended.verdict);
+}
+
+#[test]
+fn a_running_run_says_why_it_repeats_a_step() {
+    let mut story = story::open();
+    story.outcome(
+        "n1.swap",
+        10,
+        serde_json::Value::Null,
+        Some(story::fault(belay_engine::FaultKind::Deadline, "too slow", None)),
+    );
+    story.event(belay_engine::Event::Intent { step: "n1.swap".into(), attempt: 2 });
+    let verdict = report(&story).in_progress("process 4711 on n1").verdict;
+    assert!(verdict.ends_with("This is attempt 2; the last one failed: too slow."), "{verdict}");
 }
 
 #[test]
