@@ -20,6 +20,8 @@ pub struct NetworkTarget {
     pub name: String,
     /// With ports.
     pub addresses: Vec<String>,
+    /// The pod that has the first address, with its namespace.
+    pub first_pod: Option<String>,
 }
 
 impl Api {
@@ -48,7 +50,7 @@ fn targets(pods: &[Pod], services: &[Service], slices: &[EndpointSlice]) -> Vec<
 
 /// Some ready pods of each node that have an address of their own and a TCP port.
 fn pods_by_node(pods: &[Pod]) -> Vec<NetworkTarget> {
-    let mut nodes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut nodes: BTreeMap<&str, Vec<(String, String)>> = BTreeMap::new();
     for pod in pods {
         let (Some(spec), Some(status)) = (&pod.spec, &pod.status) else { continue };
         let ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
@@ -61,13 +63,14 @@ fn pods_by_node(pods: &[Pod]) -> Vec<NetworkTarget> {
             && ready
             && spec.host_network != Some(true)
         {
-            nodes.entry(node).or_default().push(with_port(ip, port));
+            let name = format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any());
+            nodes.entry(node).or_default().push((with_port(ip, port), name));
         }
     }
-    let target = |(node, mut addresses): (&str, Vec<String>)| {
-        addresses.sort();
-        addresses.truncate(PODS_OF_NODE);
-        NetworkTarget { name: format!("pods on {node}"), addresses }
+    let target = |(node, mut pods): (&str, Vec<(String, String)>)| {
+        pods.sort();
+        let (addresses, names): (Vec<String>, Vec<String>) = pods.into_iter().take(PODS_OF_NODE).unzip();
+        NetworkTarget { name: format!("pods on {node}"), addresses, first_pod: names.into_iter().next() }
     };
     nodes.into_iter().take(MAX_GROUPS).map(target).collect()
 }
@@ -76,7 +79,7 @@ fn cluster_address(service: &Service) -> Option<NetworkTarget> {
     let spec = service.spec.as_ref()?;
     let ip = spec.cluster_ip.as_ref().filter(|ip| !ip.is_empty() && *ip != "None")?;
     let port = spec.ports.iter().flatten().find(|port| port.protocol.as_deref().is_none_or(|it| it == "TCP"))?;
-    Some(NetworkTarget { name: full_name(service), addresses: vec![with_port(ip, port.port)] })
+    Some(NetworkTarget { name: full_name(service), addresses: vec![with_port(ip, port.port)], first_pod: None })
 }
 
 /// What a service without a selector leads to. The API server's own one does not count, because other gates ask the API.
@@ -106,6 +109,7 @@ fn outside(service: &Service, slices: &[EndpointSlice]) -> Option<NetworkTarget>
     (!addresses.is_empty()).then(|| NetworkTarget {
         name: format!("what {} leads to", full_name(service)),
         addresses: addresses.into_iter().collect(),
+        first_pod: None,
     })
 }
 
@@ -124,7 +128,7 @@ mod tests {
     use super::*;
 
     fn pod(node: &str, ip: &str, ready: &str, more: &Value) -> Pod {
-        let mut pod = json!({ "metadata": { "name": "p" },
+        let mut pod = json!({ "metadata": { "namespace": "shop", "name": format!("at-{ip}") },
             "spec": { "nodeName": node, "containers": [{ "name": "c", "ports": [{ "containerPort": 53, "protocol": "UDP" }, { "containerPort": 80 }] }] },
             "status": { "podIP": ip, "conditions": [{ "type": "Ready", "status": ready }] } });
         pod["spec"].as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -147,6 +151,9 @@ mod tests {
             .map(|target| format!("{}: {}", target.name, target.addresses.join(", ")))
             .collect();
         assert_eq!(shown, ["pods on n1: 10.42.0.8:80", "pods on n2: 10.42.1.4:80", "pods on n3: [2001:db8::1]:80"]);
+        let two = [pod("n1", "10.42.0.9", "True", &none), pod("n1", "10.42.0.8", "True", &none)];
+        let target = &targets(&two, &[], &[])[0];
+        assert_eq!((&*target.addresses[0], target.first_pod.as_deref()), ("10.42.0.8:80", Some("shop/at-10.42.0.8")));
     }
 
     #[test]
@@ -189,7 +196,11 @@ mod tests {
             slice("shop", "web", "10.42.0.3"),
         ];
         let found = targets(&[], &services, &slices);
-        let target = |name: &str, address: &str| NetworkTarget { name: name.into(), addresses: vec![address.into()] };
+        let target = |name: &str, address: &str| NetworkTarget {
+            name: name.into(),
+            addresses: vec![address.into()],
+            first_pod: None,
+        };
         assert_eq!(
             found,
             [

@@ -108,7 +108,8 @@ async fn reach_all(
         let answers: Vec<String> = why.by_ref().take(target.addresses.len()).collect();
         match target.addresses.iter().zip(&answers).next() {
             Some((address, error)) if answers.iter().all(|why| !why.is_empty()) => {
-                missing.push((target.name.clone(), format!("{address}: {error}")));
+                let pod = target.first_pod.as_ref().map_or_else(String::new, |pod| format!("{pod} at "));
+                missing.push((target.name.clone(), format!("{pod}{address}: {error}")));
             }
             _ => reached.push(target.name.clone()),
         }
