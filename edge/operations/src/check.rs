@@ -59,6 +59,9 @@ pub struct Checked {
     pub users: Vec<ApiUser>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reached: Vec<Reached>,
+    /// The nodes that told nothing about themselves. The notes have the causes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unjudged: Vec<String>,
     /// `None` without a K3s, and for the time since a run.
     pub advisories: Option<AdvisoryBalance>,
     pub preview: Option<Preview>,
@@ -107,6 +110,7 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
     // They are saved once now, in case that a node which the user has named does not answer.
     let save = |facts: &Facts| asked.save_facts.as_ref().map_or(Ok(()), |file| write_json(file, "the facts", facts));
     save(&facts)?;
+    let mut unjudged = Vec::new();
     let reached = if wants_cluster {
         reach_all(&options, &facts, context.node()).await?
     } else if is_live && has_other_nodes(&facts) {
@@ -118,7 +122,8 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
                 Default::default()
             }
         };
-        notes.extend(problems.iter().map(describe_unjudged));
+        notes.extend(problems.iter().map(Problem::describe_unjudged));
+        unjudged.extend(problems.into_iter().map(|problem| problem.node));
         reached
     } else {
         Vec::new()
@@ -153,6 +158,7 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         next: next.unwrap_or_default(),
         users,
         reached,
+        unjudged,
         advisories,
         preview,
         facts,
@@ -173,8 +179,8 @@ pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]
     }
     let policy = accepted_risks(accept, &context.known()?.knowledge)?;
     let (Gathered { facts, notes, .. }, findings) = judge_since(context, &run, &policy).await?;
-    let (known, next, users, reached) = Default::default();
-    Ok(Checked { to: None, findings, known, notes, next, users, reached, advisories: None, preview: None, facts })
+    let (to, known, next, users, reached, unjudged, advisories, preview) = Default::default();
+    Ok(Checked { to, findings, known, notes, next, users, reached, unjudged, advisories, preview, facts })
 }
 
 /// A node to which Belay could log in, if the cluster has several.
@@ -186,6 +192,15 @@ pub struct Reached {
     pub at: String,
 }
 
+impl std::fmt::Display for Reached {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.at == node_name(None) {
+            true => write!(f, "{} is this machine", self.node),
+            false => write!(f, "{} answers at {}", self.node, self.at),
+        }
+    }
+}
+
 /// Adds what a node says about itself to the facts, so that the rules judge it, too.
 fn add_facts(facts: &mut Facts, node: ReachedNode) -> Reached {
     facts.nodes.extend(node.inspected.map(|inspected| inspected.node));
@@ -194,12 +209,6 @@ fn add_facts(facts: &mut Facts, node: ReachedNode) -> Reached {
 
 fn has_other_nodes(facts: &Facts) -> bool {
     facts.cluster.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1)
-}
-
-/// The note about a node that the rules could not judge.
-fn describe_unjudged(problem: &Problem) -> String {
-    let next = problem.next.as_ref().map_or_else(String::new, |next| format!(". Next: {next}"));
-    format!("{} was not judged: {}{next}", problem.node, problem.why.trim_end_matches('.'))
 }
 
 fn read_baseline(file: &Path) -> Result<Baseline, Error> {

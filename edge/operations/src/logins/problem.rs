@@ -11,6 +11,8 @@ use super::route::Route;
 use crate::error::Error;
 use crate::root::is_root;
 
+const OFFER: &str = "or let Belay hand out a key of its own, as root on a server: belay auto enrol";
+
 /// A reason why a node cannot take part.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Problem {
@@ -89,6 +91,13 @@ impl Problem {
         }
         None
     }
+
+    /// The note of a check that goes on without this node.
+    pub fn describe_unjudged(&self) -> String {
+        let next = self.next.as_ref().map_or_else(String::new, |next| format!(". Next: {next}"));
+        let offer = if self.lacks_key { format!("; {OFFER}") } else { String::new() };
+        format!("{} was not judged: {}{next}{offer}", self.node, self.why.trim_end_matches('.'))
+    }
 }
 
 pub const fn role_name(role: NodeRole) -> &'static str {
@@ -115,8 +124,7 @@ pub fn refusal(mut problems: Vec<Problem>, nodes: usize) -> Error {
     let error = hints
         .into_iter()
         .fold(Error::refused(message), |error, (nodes, next)| error.with_hint(format!("{}: {next}", nodes.join(", "))));
-    let offer = "or let Belay hand out a key of its own, as root on a server: belay auto enrol";
-    let error = error.with_hints(problems.iter().any(|problem| problem.lacks_key).then_some(offer));
+    let error = error.with_hints(problems.iter().any(|problem| problem.lacks_key).then_some(OFFER));
     // After `sudo belay`, a key that the user has is not one that Belay can use.
     if is_root() && std::env::var_os("SUDO_USER").is_some() {
         return error

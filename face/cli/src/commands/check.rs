@@ -59,12 +59,18 @@ struct JudgedBy<'a> {
     notes: &'a [String],
 }
 
-fn text(Checked { to, findings, known, notes, next, users, reached, advisories, preview, facts }: &Checked) -> String {
+fn text(checked: &Checked) -> String {
+    let Checked { to, findings, known, notes, next, users, reached, unjudged, advisories, preview, facts } = checked;
     let style = output::style();
     if facts.since.is_some() {
         return belay_report::since_text(facts, findings, style) + &unread_text(notes);
     }
-    let mut text = if findings.is_empty() && !known.is_empty() {
+    let mut text = String::new();
+    if !unjudged.is_empty() {
+        let names = belay_report::names(unjudged);
+        text += &style.paragraph(Mark::Unsure, &format!("This check did not look at {names}. The cause stands below."));
+    }
+    text += &if findings.is_empty() && !known.is_empty() {
         style.paragraph(Mark::Yes, "nothing new was found. An upgrade still heeds the known findings.")
     } else {
         belay_report::findings_text(findings, !style.brief, style)
@@ -75,7 +81,7 @@ fn text(Checked { to, findings, known, notes, next, users, reached, advisories, 
     if style.brief && reached.len() > 3 {
         text += &style.paragraph(Mark::Yes, &format!("{} nodes answer", reached.len()));
     } else {
-        text.extend(reached.iter().map(|it| style.paragraph(Mark::Yes, &format!("{} answers at {}", it.node, it.at))));
+        text.extend(reached.iter().map(|it| style.paragraph(Mark::Yes, &it.to_string())));
     }
     // Other users cannot read the records of root, so they cannot know that there was no drill.
     let knows_drills = facts.cluster.is_some() && facts.nodes.iter().any(|node| node.helper.uid == 0);

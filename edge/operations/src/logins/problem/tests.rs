@@ -34,6 +34,14 @@ fn each_problem_names_the_command_that_mends_it() {
 }
 
 #[test]
+fn a_check_offers_the_enrolment_only_if_a_key_is_the_problem() {
+    let note = |error| Problem::of_link(&route(true, NodeRole::Agent), &LinkError::Ssh(error)).describe_unjudged();
+    let (to, says) = (|| "pi@192.0.2.7".parse().unwrap(), String::new);
+    assert!(note(SshError::Denied { to: to(), says: says() }).ends_with(": belay auto enrol"));
+    assert!(!note(SshError::Unreachable { to: to(), says: says() }).contains("enrol"));
+}
+
+#[test]
 fn only_the_node_itself_may_answer_for_it() {
     let base = include_str!("../../../../../core/checks/fixtures/base.json");
     let facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
