@@ -28,6 +28,9 @@ pub(crate) fn advisories_sentence(balance: &AdvisoryBalance) -> String {
     if !unknown.is_empty() {
         parts.push(format!("not counted, version unknown: {}", unknown.join(", ")));
     }
+    if balance.unlike_tables {
+        parts.push("counted from the download, whose components differ from Belay's tables".to_owned());
+    }
     let own = match balance.own_records {
         0 => String::new(),
         records => format!(" and {} of yours", count(records, "record", "records")),

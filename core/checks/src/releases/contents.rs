@@ -65,6 +65,11 @@ impl Contents {
         self
     }
 
+    /// Whether the two have different versions of a component that both know.
+    pub(crate) fn contradicts(&self, other: &Self) -> bool {
+        self.0.iter().any(|(component, version)| other.of(*component).is_some_and(|it| it != version))
+    }
+
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.0.len() == AdvisoryComponent::ALL.len()

@@ -30,6 +30,9 @@ pub struct Releases {
     learned: BTreeMap<K3sVersion, Components>,
     #[serde(default)]
     contents: BTreeMap<K3sVersion, Contents>,
+    /// The releases that have told other contents than the tables have.
+    #[serde(skip)]
+    pub(crate) unlike_tables: BTreeSet<K3sVersion>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -229,6 +232,9 @@ impl Releases {
     /// Notes what a release tells of its contents. That overrules the tables: somebody may have built it otherwise.
     pub(crate) fn learn_contents(&mut self, tag: &K3sVersion, told: &Contents) {
         let before = self.contents.remove(tag).unwrap_or_default();
+        if before.contradicts(told) {
+            self.unlike_tables.insert(tag.clone());
+        }
         self.contents.insert(tag.clone(), before.overruled_by(told));
     }
 

@@ -98,6 +98,7 @@ fn a_release_beyond_the_tables_counts_only_with_what_it_tells_itself() {
         let known = balance_with(to(tag), &knowledge);
         assert_eq!([Runc, Coredns].map(|it| versions(&known, it)), ["1.4.2 1.4.3", "1.14.2 1.15.0"]);
         assert!(ids(&known.closes).contains(&"CVE-2026-41579") && known.not_counted == not_counted, "{tag}");
+        assert_eq!(known.unlike_tables, tag == "v1.36.3+k3s1", "the tables have only this one, with another CoreDNS");
     }
 }
 

@@ -40,6 +40,12 @@ fn a_run_that_went_back_or_saw_nothing_afterwards_claims_no_closed_advisories() 
 }
 
 #[test]
+fn a_count_that_the_download_has_changed_says_so() {
+    let line = advisories_text(&AdvisoryBalance { unlike_tables: true, ..balance() }, Style::default());
+    assert!(words(&line).contains("counted from the download, whose components differ from Belay's tables"), "{line}");
+}
+
+#[test]
 fn the_page_and_json_have_every_advisory() {
     let report = report(&story::committed(), true);
     let (page, json) = (html(&report), serde_json::to_string(&report).unwrap());

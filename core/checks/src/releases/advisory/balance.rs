@@ -33,6 +33,9 @@ pub struct AdvisoryBalance {
     /// Whether the versions after the upgrade were read from the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub seen: bool,
+    /// The downloaded target has other versions of its components than the tables say, and these were counted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unlike_tables: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,6 +117,7 @@ impl AdvisoryBalance {
             list_days,
             own_records: list.own_records,
             seen: afterwards.is_some(),
+            unlike_tables: afterwards.is_none() && to.is_some_and(|to| releases.unlike_tables.contains(to)),
         }
     }
 }
