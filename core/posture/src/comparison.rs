@@ -163,7 +163,7 @@ impl Comparison {
             (self.better.len(), "better"),
             (self.different.len(), "different"),
             (self.same, "as before"),
-            (self.unknown.len(), "unknown"),
+            (self.unknown.len(), "not read"),
         ];
         let parts = counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}"));
         parts.collect::<Vec<_>>().join(", ")

@@ -10,7 +10,7 @@ const MUCH: u64 = 20;
 pub(crate) fn changes_text(changes: &Changes, style: Style) -> String {
     let mut out = String::new();
     if !changes.compared.is_empty() {
-        out.push_str(&style.dim(&format!("  {:28}{:>12}{:>12}", "", "before", "now")));
+        out.push_str(&style.dim(&format!("  {:28}{:>12}{:>12}", "Speed and load of K3s", "before", "now")));
         out.push('\n');
     }
     for row in &changes.compared {
@@ -73,7 +73,7 @@ mod tests {
         let text = changes_text(&changes, Style::default());
         let lines: Vec<String> =
             text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
-        assert_eq!(lines[0], "before now");
+        assert_eq!(lines[0], "Speed and load of K3s before now");
         assert!(lines[1].starts_with("API, slowest 1 %") && !lines[1].ends_with('×'), "{text}");
         assert!(lines[2].ends_with("3.1 ×"), "{text}");
         assert!(text.contains("New errors: 1 kind") && text.contains("14 ×, still coming"), "{text}");

@@ -109,8 +109,9 @@ fn describe_group(plan: &Plan, group: &Group, style: Style) -> String {
         && group.nodes.iter().filter_map(|name| plan.node(name)).any(|node| node.host.drain.is_some());
     let drains =
         if drains { "; a drain waits for another if they share a budget, or all replicas of a workload" } else { "" };
+    let each = if group.nodes.len() > 1 { " each" } else { "" };
     format!(
-        "{}: {}, {how}, about {longest} each{soaks}{drains}",
+        "{}: {}, {how}, about {longest}{each}{soaks}{drains}",
         group.name,
         if style.brief { names(&nodes) } else { nodes.join(", ") }
     )

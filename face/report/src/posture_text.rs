@@ -15,7 +15,7 @@ pub(crate) fn directed(comparison: &Comparison) -> impl Iterator<Item = (&'stati
 
 /// The counts, and then a line for each change. Nodes with the same line share it. Empty if nothing was compared.
 pub(crate) fn posture_lines(report: &Report) -> Vec<String> {
-    let counts = report.posture.iter().map(|it| (&it.node, format!("security: {}", it.comparison.summary())));
+    let counts = report.posture.iter().map(|it| (&it.node, format!("security settings: {}", it.comparison.summary())));
     let mut changes: Vec<_> =
         report.posture.iter().flat_map(|it| directed(&it.comparison).map(move |change| (&it.node, change))).collect();
     changes.sort_by_key(|(_, (direction, _))| *direction != "worse");

@@ -43,7 +43,8 @@ impl Down {
         };
         let all = processes(places)?;
         let mut running = k3s_processes(&all, &step.program_dir(), &cgroup);
-        for (process, role) in &running {
+        // While the unit runs, its processes say nothing new.
+        for (process, role) in running.iter().filter(|_| unit.active_state != "active") {
             blockers.push(format!("process {} ({}) is running", process.pid, role_name(*role)));
         }
         running.retain(|(_, role)| *role == K3sRole::Containerd);

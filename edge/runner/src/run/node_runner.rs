@@ -89,8 +89,8 @@ impl NodeRunner {
         runner.take_over_from_node().await?;
         // Until here the run has waited only for the disk and the helper, because the API may be away for long.
         let says = format!(
-            "went on {} after this process started, with the journal and what the node remembers",
-            clock.process_age()
+            "went on from the journal and the node's own records, after {} ms",
+            clock.process_age().as_millis()
         );
         runner.recorder.record(Event::Note { says })?;
         Ok(runner)

@@ -35,7 +35,7 @@ fn every_form_shows_the_last_comparison() {
     let report = report(&story());
     let shown = text(&report, Style::default(), None);
     for line in [
-        "security: 1 worse, 1 better, 1 different, 40 as before, 1 unknown",
+        "security settings: 1 worse, 1 better, 1 different, 40 as before, 1 not read",
         "worse: port <10255> is open; accepted",
         "better: a lock",
         "different: a list",
