@@ -1,10 +1,11 @@
 //! Reads what is going on in the cluster. It waits for nothing, so that it answers also while K3s is down.
 
 use belay_engine::{ClosingTask, ClusterEnd, EndState, LeftOpen, NodeStatus, PolicyLine, Proven, RunStatus, Status};
-use belay_facts::{Facts, NodeFacts, RehearsalOutcome, Retention, choose_backups};
+use belay_facts::{Facts, Life, NodeFacts, RehearsalOutcome, Retention, choose_backups};
 use belay_node::Restorable;
 use belay_plan::Goal;
 use belay_policy::State;
+use belay_report::NodeReport;
 use belay_runner::{Clock, Holding, RunDir, gather, timer};
 
 use crate::context::Context;
@@ -100,7 +101,14 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
     let needs_human = matches!(end, Ok(Some(ClusterEnd::Whole(EndState::NeedsHuman))));
     let owed = owed_tasks(context, &dir, false).unwrap_or_default();
     let open = (held.is_some() || !owed.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
-    let says = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
+    let is_interrupted = open.as_ref().is_some_and(|holding| holding.life == Life::Gone);
+    let says = match read_report(&dir) {
+        Ok(report) => match report.nodes.iter().find_map(NodeReport::guard_sentence).filter(|_| is_interrupted) {
+            Some(guard) => format!("{} {guard}", report.verdict),
+            None => report.verdict,
+        },
+        Err(error) => error.message,
+    };
     // A pass repeats a withdrawal that has failed, and its own line tells of that.
     let (mut named, says) = match owed_tasks(context, &dir, true) {
         Ok(named) => (named, says),

@@ -25,7 +25,7 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
         let _ = writeln!(text, "  Belay copies the backup to {} (receive-backup).", receive.join(", "));
     }
     if !reboots {
-        let _ = writeln!(text, "  Every node gets the new binary before the first one is stopped. Then:");
+        let _ = writeln!(text, "  Every node gets its next binary before the first one is stopped. Then:");
     }
     for (position, group) in plan.order.iter().enumerate() {
         let _ = writeln!(text, "  {}. {}", position + 1, describe_group(plan, group, style));

@@ -34,8 +34,11 @@ pub(crate) fn table(report: &Report, style: Style) -> String {
         };
         let mut parts = vec![format!("{name} {change}"), node.result_name().to_owned()];
         parts.extend(node.turn_took().map(duration));
-        parts
-            .extend(node.disturbed.as_ref().map(|found| format!("{} of {} pods disturbed", found.count(), found.pods)));
+        parts.extend(
+            node.disturbed
+                .as_ref()
+                .map(|found| format!("{} of {} pods restarted or replaced", found.count(), found.pods)),
+        );
         style.paragraph(mark(node), &parts.join(" · "))
     };
     report.nodes.iter().map(line).collect::<String>() + "\n"
@@ -60,7 +63,9 @@ pub(crate) fn result(report: &Report, style: Style, place: Option<&str>) -> Stri
 
 /// How long the API was away, as a sentence without its full stop. `None` if the run has no server.
 pub(crate) fn gap_sentence(report: &Report) -> Option<String> {
-    let gap = report.client_gap.as_ref()?.figure();
+    let measured = report.client_gap.as_ref()?;
+    let is_a_part = measured.interrupted && !measured.outages.is_empty();
+    let gap = measured.figure() + if is_a_part { ", without the time in which the run was interrupted" } else { "" };
     Some(if report.has_several_servers() {
         format!("API gap for a client that knows all servers: {gap}")
     } else {

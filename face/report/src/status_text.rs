@@ -1,6 +1,7 @@
 //! What is going on, and what to type, on one screen.
 
 use belay_engine::{NodeState, NodeStatus, Proven, Status};
+use belay_facts::Life;
 
 use crate::{Mark, Style, count, date_and_time};
 
@@ -11,7 +12,12 @@ const MAX_NODES: usize = 8;
 pub fn status_text(status: &Status, style: Style) -> String {
     let advice = status.advice();
     let row = |label, text: &str| style.row(label, 8, text);
-    let mut text = style.paragraph(if advice.well { Mark::Yes } else { Mark::No }, &advice.verdict) + "\n";
+    let mark = match (advice.well, status.run.as_ref().and_then(|run| run.open)) {
+        (true, _) => Mark::Yes,
+        (false, Some(Life::Lives)) => Mark::Known,
+        (false, _) => Mark::No,
+    };
+    let mut text = style.paragraph(mark, &advice.verdict) + "\n";
     let mut nodes: Vec<&NodeStatus> = status.nodes.iter().collect();
     let shown = if style.brief { MAX_NODES } else { nodes.len() };
     if nodes.len() > shown {
@@ -38,7 +44,7 @@ pub fn status_text(status: &Status, style: Style) -> String {
     text += "\n";
     text += &row(
         "run",
-        &status.run.as_ref().map_or("none yet".to_owned(), |it| format!("{}: {}", it.run, style.cut(&it.says, 240))),
+        &status.run.as_ref().map_or("none yet".to_owned(), |it| format!("{}: {}", it.run, style.cut(&it.says, 400))),
     );
     text.extend(
         status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("open", &style.cut(&open.says, 240))),

@@ -206,6 +206,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         if may_be_down(report) {
             next.push("K3s may be down until then. Do not start it by hand.".to_owned());
         }
+        next.extend(report.guard_sentence());
         return next;
     };
     let hint = report.turn.as_ref().and_then(|turn| turn.fault.as_ref()).and_then(|fault| fault.hint.clone());

@@ -22,6 +22,9 @@ pub struct ClientGap {
     pub complete: bool,
     /// Whether the run of a server was interrupted, so that nobody asked for a while.
     pub interrupted: bool,
+    /// The run of a server has not ended. Its probes reach the journal only then.
+    #[serde(skip)]
+    pub is_open: bool,
 }
 
 impl ClientGap {
@@ -30,7 +33,7 @@ impl ClientGap {
     pub fn figure(&self) -> String {
         match (self.outages.is_empty(), self.complete) {
             (true, true) => "none".to_owned(),
-            (true, false) if self.interrupted => "not measured".to_owned(),
+            (true, false) if self.interrupted || self.is_open => "not measured".to_owned(),
             (true, false) => "none seen".to_owned(),
             (false, true) => duration(self.gap),
             (false, false) => format!("at least {}", duration(self.gap)),
@@ -61,7 +64,8 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
     let outages = joined(periods);
     let gap = outages.iter().map(|(from, to)| quantity::between(*from, *to)).sum();
     let interrupted = servers.iter().any(|server| !server.api.unmeasured.is_empty());
-    (!servers.is_empty()).then_some(ClientGap { gap, outages, complete, interrupted })
+    let is_open = servers.iter().any(|server| server.end.is_none());
+    (!servers.is_empty()).then_some(ClientGap { gap, outages, complete, interrupted, is_open })
 }
 
 fn outages(server: &NodeReport) -> Vec<Period> {

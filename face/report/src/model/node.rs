@@ -1,7 +1,7 @@
 use belay_checks::Acceptance;
 use belay_engine::{DnsProbe, EndState, Event, LeftOpen, Record, RunState, WatchedSite};
 use belay_facts::{Destination, Digest, K3sVersion, Span};
-use belay_plan::{Artifact, Expect, Goal, NodePlan, RestoreSource, WayBack, WayClass};
+use belay_plan::{Artifact, Expect, Goal, NodePlan, RestoreSource, StepKind, WayBack, WayClass};
 use belay_vitals::{Changes, Load};
 
 use super::{
@@ -140,6 +140,15 @@ impl NodeReport {
     #[must_use]
     pub fn state(&self) -> Option<EndState> {
         self.end.as_ref().map(|end| end.state)
+    }
+
+    /// What the node does if nobody resumes its upgrade. `None` unless its guard would take it back.
+    #[must_use]
+    pub fn guard_sentence(&self) -> Option<String> {
+        let done = |kind| self.steps.iter().find(|step| step.kind == Some(kind) && step.state == StepOutcome::Done);
+        let is_on_its_way = self.goal == Goal::Upgrade && self.end.is_none() && self.turn.is_none();
+        let guard = done(StepKind::ArmGuard).filter(|_| is_on_its_way && done(StepKind::Soak).is_none())?;
+        Some(format!("{} has a guard: {}.", self.node, guard.says))
     }
 
     pub(crate) fn why(&self) -> &str {

@@ -41,6 +41,30 @@ fn text(report: &Report) -> String {
     belay_report::text(report, Style { width: 400, ..Style::default() }, None)
 }
 
+/// Regression: K3s was down after a kill, and the report said "API gap none seen".
+#[test]
+fn an_interrupted_run_claims_no_gap_and_names_the_guard() {
+    let killed = text(&report(&[story::open(), on("a1", 0, Story::begin())]));
+    assert!(killed.contains("API gap not measured."), "{killed}");
+    assert!(killed.contains("n1 has a guard: the node goes back by itself after "), "{killed}");
+    let mut server = story::resumed();
+    let end = server.records.pop().unwrap();
+    server.measured(&[(20_000, 5_000)]);
+    server.records.push(end);
+    let resumed = text(&report(&[server, on("a1", 0, story::committed())]));
+    assert!(resumed.contains(", without the time in which the run was interrupted."), "{resumed}");
+}
+
+#[test]
+fn only_a_guard_that_would_go_back_is_named() {
+    let is_named = |until| {
+        let mut story = Story::begin();
+        story.forward(until);
+        story.report().nodes[0].guard_sentence().is_some()
+    };
+    assert_eq!([StepKind::ArmGuard, StepKind::Stop, StepKind::Commit].map(is_named), [false, true, false]);
+}
+
 #[test]
 fn a_release_that_never_ran_is_not_blamed() {
     let report = report(&[story::committed(), on("a1", 500, story::refused_at_the_stop())]);

@@ -88,6 +88,16 @@ fn only_a_marker_that_belay_has_seen_holds_k3s_down() {
 }
 
 #[test]
+fn a_run_at_work_is_not_marked_as_a_fault() {
+    let mark = |open| {
+        let mut status = well();
+        status.run = Some(RunStatus { open: Some(open), ..status.run.clone().unwrap() });
+        belay_report::status_text(&status, belay_report::Style::default()).chars().next().unwrap()
+    };
+    assert_eq!([Life::Lives, Life::Gone].map(mark), ['·', '✗']);
+}
+
+#[test]
 fn a_healthy_cluster_is_well() {
     assert_eq!(next(|_| {}), (true, "belay check stable".to_owned()));
     assert_eq!(next(|status| status.backup = None), (true, "belay backup".to_owned()));
