@@ -146,7 +146,9 @@ pub async fn clean_up_if_due(context: &Context, policy: &UpgradePolicy, memory: 
     memory.cleaned = Some((now, last));
     match clean_up(context, policy.retention()).await {
         Ok(0) => {}
-        Ok(removed) => log::info!("removed {} that old runs had left", count(removed, "item", "items")),
+        Ok(removed) => {
+            log::info!("removed {} that old runs had left, as `belay prune` does", count(removed, "item", "items"))
+        }
         Err(error) => log::warn!("Belay could not clean up: {}", error.message),
     }
 }

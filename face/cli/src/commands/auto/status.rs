@@ -1,7 +1,7 @@
 //! `belay auto status`: the policy, the last pass, and what a pass would do now.
 
 use belay_operations::{Context, Error, Exit, unattended::Source, unattended::foresee_pass};
-use belay_policy::{Switch, write_policy_file};
+use belay_policy::{State, Switch, write_policy_file};
 use belay_report::date_and_time;
 use belay_runner::Clock;
 
@@ -35,6 +35,9 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Err
         None => section("Last pass", "  none yet\n"),
     }
     section(if switch.enabled { "Now" } else { "What a pass would find now" }, &format!("  {now}"));
+    if switch.enabled && now.state == State::Due {
+        output::print("  A pass starts at every quarter of an hour. To make one now: belay tend\n");
+    }
     Ok(exit)
 }
 
