@@ -74,6 +74,6 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
         "{when}the same command, with all options that you gave it, {BEFORE_COMMAND}{}",
         completed(vec![command]).concat()
     );
-    let log = (!when.is_empty()).then(|| where_to_look(worst));
+    let log = where_to_look(worst).filter(|_| !when.is_empty());
     [next_for_sites(worst), hint, log, Some(go_on)].into_iter().flatten().collect()
 }

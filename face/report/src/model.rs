@@ -130,7 +130,7 @@ impl Report {
     #[must_use]
     pub fn in_progress(mut self, who: &str) -> Self {
         if self.end.is_none() {
-            let steps = self.nodes.iter().filter_map(|node| node.steps.iter().rev().find_map(StepReport::under_way));
+            let steps = self.nodes.iter().filter_map(|node| node.latest_step()?.under_way());
             let first = format!("This run is in progress: {who} is running it.");
             self.verdict = std::iter::once(first).chain(steps.take(MAX_UNDER_WAY)).collect::<Vec<_>>().join(" ");
             self.next = vec![format!("`belay watch {0}` follows it, `belay halt {0}` stops it safely.", self.run)];

@@ -239,7 +239,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         }
         EndState::Restored | EndState::Unchanged if report.goal == Goal::Restore => {
             let mut next: Vec<String> = hint.into_iter().collect();
-            next.push(where_to_look(report));
+            next.extend(where_to_look(report));
             next.push("the present data were kept; `belay restore` lists what can be restored.".to_owned());
             next
         }
@@ -248,7 +248,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         }
         EndState::Restored => {
             let mut next: Vec<String> = hint.into_iter().collect();
-            next.push(where_to_look(report));
+            next.extend(where_to_look(report));
             next.push(format!(
                 "when the cause is mended, `belay upgrade --to {to}` makes a new plan; this one cannot be applied again."
             ));
@@ -273,10 +273,11 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
     }
 }
 
-/// Leads to K3s' log of the time of the run. The pattern fits every name that K3s' installer gives a unit.
-pub(crate) fn where_to_look(report: &NodeReport) -> String {
+/// Leads to K3s' log of the time of the run, if the run has stopped K3s. The pattern fits every name that K3s' installer gives a unit.
+pub(crate) fn where_to_look(report: &NodeReport) -> Option<String> {
+    report.begun(StepKind::Stop)?;
     let since = report.started.map_or_else(String::new, |at| format!(" --since '{}'", crate::date_and_time(at)));
-    format!("read K3s' log on {}: `journalctl -u 'k3s*'{since}`", report.node)
+    Some(format!("read K3s' log on {}: `journalctl -u 'k3s*'{since}`", report.node))
 }
 
 /// How to do the same again, after a run that was not at fault.

@@ -55,7 +55,7 @@ async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exi
     warn_of_variables_of_this_shell(&read_defaults()?);
     if recipients()?.is_empty() {
         output::print_note(
-            "warning: nobody will hear of these upgrades\n  next: write /etc/belay/notify.yaml, as the manual shows: /usr/share/doc/belay/docs/manual/messages.md",
+            "warning: nobody will hear of these upgrades\n  next: write /etc/belay/notify.yaml, as docs/manual/messages.md shows; the package has it in /usr/share/doc/belay",
         );
     }
     if !dry_run {

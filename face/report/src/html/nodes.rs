@@ -10,7 +10,7 @@ use crate::{clock, duration};
 pub(super) fn table(report: &Report) -> Markup {
     let content = html! {
         div.scroll { table {
-            thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "its turn" } th { "its own API away" } th { "pods disturbed" } } }
+            thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "its turn" } th { "its own API away" } th { "pods restarted or replaced" } } }
             tbody { @for (index, node) in report.nodes.iter().enumerate() { (row(index, node)) } }
         } }
     };

@@ -142,13 +142,26 @@ impl NodeReport {
         self.end.as_ref().map(|end| end.state)
     }
 
-    /// What the node does if nobody resumes its upgrade. `None` unless its guard would take it back.
+    /// What the node does if nobody resumes its upgrade. `None` unless its guard surely takes it back: before `stop` it has nothing
+    /// to undo, and the step `gate` may have told it to keep the new version.
     #[must_use]
     pub fn guard_sentence(&self) -> Option<String> {
-        let done = |kind| self.steps.iter().find(|step| step.kind == Some(kind) && step.state == StepOutcome::Done);
+        let is_done = |kind| self.begun(kind).is_some_and(|step| step.state == StepOutcome::Done);
         let is_on_its_way = self.goal == Goal::Upgrade && self.end.is_none() && self.turn.is_none();
-        let guard = done(StepKind::ArmGuard).filter(|_| is_on_its_way && done(StepKind::Soak).is_none())?;
-        Some(format!("{} has a guard: {}.", self.node, guard.says))
+        let goes_back = is_on_its_way && is_done(StepKind::Stop) && self.begun(StepKind::Gate).is_none();
+        let guard = self.begun(StepKind::ArmGuard).filter(|_| goes_back)?;
+        Some(format!("{} has a guard: {}. It may have done so already.", self.node, guard.says))
+    }
+
+    /// The first step of this kind, if it has begun.
+    pub(crate) fn begun(&self, kind: StepKind) -> Option<&StepReport> {
+        self.steps.iter().find(|step| step.kind == Some(kind) && !step.attempts.is_empty())
+    }
+
+    /// The step that has begun last, unless an earlier process began it.
+    pub(super) fn latest_step(&self) -> Option<&StepReport> {
+        let began = |step: &&StepReport| step.attempts.last().map(|attempt| attempt.started);
+        self.steps.iter().max_by_key(began).filter(|step| began(step) >= self.resumes.last().map(|resume| resume.at))
     }
 
     pub(crate) fn why(&self) -> &str {

@@ -62,7 +62,8 @@ fn only_a_guard_that_would_go_back_is_named() {
         story.forward(until);
         story.report().nodes[0].guard_sentence().is_some()
     };
-    assert_eq!([StepKind::ArmGuard, StepKind::Stop, StepKind::Commit].map(is_named), [false, true, false]);
+    let before = [StepKind::ArmGuard, StepKind::Stop, StepKind::Keep, StepKind::Gate, StepKind::Soak, StepKind::Commit];
+    assert_eq!(before.map(is_named), [false, false, true, true, false, false]);
 }
 
 #[test]

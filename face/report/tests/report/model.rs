@@ -45,6 +45,15 @@ fn a_running_run_is_not_called_interrupted() {
 }
 
 #[test]
+fn a_step_that_a_killed_process_began_is_not_at_work() {
+    let mut story = story::open();
+    story.now += 1000;
+    story.event(belay_engine::Event::Resumed { by: "root".into(), belay: "0.2.0".into(), back: false });
+    let verdict = report(&story).in_progress("process 4711 on n1").verdict;
+    assert_eq!(verdict, "This run is in progress: process 4711 on n1 is running it.");
+}
+
+#[test]
 fn a_running_run_says_why_it_repeats_a_step() {
     let mut story = story::open();
     story.outcome(
