@@ -234,8 +234,11 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(TurnReport::is_without_fault) => {
             let halted = report.turn.as_ref().is_some_and(|turn| turn.halted.is_some());
             let cause = report.turn.as_ref().map_or_else(String::new, cause);
-            let meaning = if halted { "nothing was at fault" } else { "it is not known whether the release works" };
-            vec![format!("{meaning}: {cause}."), how_to_repeat(report)]
+            let meaning = match halted {
+                true => format!("nothing was at fault: {cause}."),
+                false => "it is not known whether the release works.".to_owned(),
+            };
+            vec![meaning, how_to_repeat(report)]
         }
         EndState::Restored | EndState::Unchanged if report.goal == Goal::Restore => {
             let mut next: Vec<String> = hint.into_iter().collect();

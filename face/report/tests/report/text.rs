@@ -46,7 +46,8 @@ fn restored_by_the_guard_of_the_node() {
         "the guard of n1 acted at 2026-11-23 17:20:01 UTC: its coordinator was silent for 212s, and the lease is 210s";
     let story = story::guarded(says);
     let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains(says), "{text}");
+    assert!(matches!(text.matches(says).count(), 1 | 2), "{text}");
+    assert!(!report(&story).next.concat().contains(says), "the lines above have the cause");
     let ticket = markdown(&report(&story));
     assert!(ticket.contains("n1 is back on v1.35.4+k3s1: the guard of n1 acted"), "{ticket}");
     assert!(!ticket.contains("failed on n1"), "the release was not tested: {ticket}");
