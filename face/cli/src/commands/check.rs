@@ -68,7 +68,7 @@ fn text(checked: &Checked) -> String {
     let mut text = String::new();
     if !unjudged.is_empty() {
         let names = belay_report::names(unjudged);
-        text += &style.paragraph(Mark::Unsure, &format!("This check did not look at {names}. The cause stands below."));
+        text += &style.paragraph(Mark::Unsure, &format!("Belay could not inspect {names}. The cause stands below."));
     }
     text += &if findings.is_empty() && !known.is_empty() {
         style.paragraph(Mark::Yes, "nothing new was found. An upgrade still heeds the known findings.")
