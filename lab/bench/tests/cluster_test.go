@@ -106,7 +106,10 @@ func TestClusterWithoutResume(t *testing.T) {
 	for i, want := range []string{labtest.To, labtest.From, labtest.From} {
 		labtest.Until(t, time.Minute, "a node to tell "+want, func() bool { return kubeletOf(x, x.agents[i].Name) == want })
 	}
-	x.run(3, "resume") // it takes over what the nodes did alone
+	r := x.run(3, "resume") // it takes over what the nodes did alone
+	if cause := "its coordinator was silent for"; !strings.Contains(r.Stdout, cause) || strings.Contains(r.Stderr, cause) {
+		t.Errorf("the report must have the cause, and the log must not repeat it:\n%s", clip(r.String(), 3000))
+	}
 	x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	x.allRun(labtest.To, labtest.To)
 }

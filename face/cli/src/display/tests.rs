@@ -72,6 +72,22 @@ fn a_brief_log_has_a_line_for_each_step_and_the_cause_once() {
 }
 
 #[test]
+fn only_the_log_of_one_node_says_why_its_guard_went_back() {
+    let says = "the guard of n1 acted: its coordinator was silent for 212s";
+    let story = story::guarded(says);
+    for (has_others, times) in [(false, 1), (true, 0)] {
+        for show in [RecordLines::logged, RecordLines::live] {
+            let lines = RecordLines::new(&story.plan, Style { brief: true, ..Style::default() });
+            let mut lines = if has_others { lines.with_node_names(2) } else { lines };
+            let shown: Vec<String> = story.records.iter().flat_map(|record| show(&mut lines, record)).collect();
+            let shown = shown.join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
+            assert_eq!(shown.matches(says).count(), times, "{shown}");
+            assert!(shown.contains("going back to v1.35.4"), "{shown}");
+        }
+    }
+}
+
+#[test]
 fn every_screen_says_that_a_step_is_repeated() {
     let mut story = story::committed();
     for record in &mut story.records {

@@ -117,7 +117,7 @@ impl RecordLines {
                     whole.split_once(&self.last_no).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' ']));
                 Some((Mark::No, with_detail(&format!("{step} {}", duration(*took)), added)))
             }
-            Event::Turn { reached, cause } if cause.step.is_some() => Some((Mark::Back, self.going_back(*reached, ""))),
+            Event::Turn { reached, cause } => Some((Mark::Back, self.going_back(*reached, self.untold(cause)))),
             Event::End { state, .. } => Some((end_mark(*state), state.to_string())),
             _ => return self.plain(record),
         };
@@ -218,11 +218,7 @@ impl RecordLines {
             }
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => Vec::new(),
             Event::Gate { answer, .. } => paragraph(verdict(answer.verdict).0, &gate_text(answer)),
-            Event::Turn { reached, cause } => {
-                // If a step or a gate is the cause, the lines above show it already.
-                let why = if cause.step.is_none() { cause.why.as_str() } else { "" };
-                paragraph(Mark::Back, &self.going_back(*reached, why))
-            }
+            Event::Turn { reached, cause } => paragraph(Mark::Back, &self.going_back(*reached, self.untold(cause))),
             Event::Note { says } => paragraph(Mark::Known, says),
             Event::Superseded { says } => paragraph(Mark::No, says),
             Event::Unknown(record) => paragraph(Mark::Known, &unknown_record_text(record)),
@@ -260,6 +256,12 @@ impl RecordLines {
 
     fn title(&self, rest: &str) -> String {
         format!("{}{}", self.style.bold(&self.title), self.style.dim(rest))
+    }
+
+    /// The cause of a turn, unless the reader gets it twice elsewhere. A step or a gate has its own line above. The report of
+    /// several nodes has the cause at the node, and again in the result.
+    fn untold<'a>(&self, cause: &'a TurnCause) -> &'a str {
+        if cause.step.is_some() || self.names_node { "" } else { &cause.why }
     }
 
     fn going_back(&self, reached: Reached, why: &str) -> String {
