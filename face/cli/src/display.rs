@@ -120,7 +120,8 @@ impl Display {
 fn lines_of_nodes(plan: &Plan, style: belay_report::Style) -> BTreeMap<String, RecordLines> {
     let longest = plan.nodes.iter().map(|node| node.node().chars().count()).max().unwrap_or(0);
     let lines = plan.nodes.iter().map(|node| {
-        let lines = RecordLines::new(node, style);
+        let mut lines = RecordLines::new(node, style);
+        lines.is_in_cluster = !plan.is_single_server();
         (node.node().to_owned(), if plan.nodes.len() > 1 { lines.with_node_names(longest) } else { lines })
     });
     lines.collect()

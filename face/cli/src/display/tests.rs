@@ -72,13 +72,14 @@ fn a_brief_log_has_a_line_for_each_step_and_the_cause_once() {
 }
 
 #[test]
-fn only_the_log_of_one_node_says_why_its_guard_went_back() {
+fn only_the_log_of_a_single_server_says_why_its_guard_went_back() {
     let says = "the guard of n1 acted: its coordinator was silent for 212s";
     let story = story::guarded(says);
-    for (has_others, times) in [(false, 1), (true, 0)] {
+    let single = Plan::of_one(story.plan.clone());
+    let one_of_a_cluster = Plan { belay: "plan/v2".to_owned(), ..single.clone() };
+    for (plan, times) in [(single, 1), (one_of_a_cluster, 0)] {
         for show in [RecordLines::logged, RecordLines::live] {
-            let lines = RecordLines::new(&story.plan, Style { brief: true, ..Style::default() });
-            let mut lines = if has_others { lines.with_node_names(2) } else { lines };
+            let mut lines = lines_of_nodes(&plan, Style { brief: true, ..Style::default() }).remove("n1").unwrap();
             let shown: Vec<String> = story.records.iter().flat_map(|record| show(&mut lines, record)).collect();
             let shown = shown.join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
             assert_eq!(shown.matches(says).count(), times, "{shown}");

@@ -23,6 +23,8 @@ pub(super) struct RecordLines {
     node: String,
     /// Whether every line names the node.
     names_node: bool,
+    /// Whether the report of a cluster follows. A run on one agent has such a report, too.
+    pub is_in_cluster: bool,
     /// The width of the column for names of steps.
     column: usize,
     end: Option<EndState>,
@@ -48,6 +50,7 @@ impl RecordLines {
             style,
             node: plan.node().to_owned(),
             names_node: false,
+            is_in_cluster: false,
             column: NAME_WIDTH,
             end: None,
             is_the_api: !plan.way_back.class.is_of_member() || plan.expect.api_gap != Span::ZERO,
@@ -117,7 +120,7 @@ impl RecordLines {
                     whole.split_once(&self.last_no).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' ']));
                 Some((Mark::No, with_detail(&format!("{step} {}", duration(*took)), added)))
             }
-            Event::Turn { reached, cause } => Some((Mark::Back, self.going_back(*reached, self.untold(cause)))),
+            Event::Turn { reached, cause } => Some((Mark::Back, self.going_back(*reached, self.cause_to_print(cause)))),
             Event::End { state, .. } => Some((end_mark(*state), state.to_string())),
             _ => return self.plain(record),
         };
@@ -218,7 +221,9 @@ impl RecordLines {
             }
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => Vec::new(),
             Event::Gate { answer, .. } => paragraph(verdict(answer.verdict).0, &gate_text(answer)),
-            Event::Turn { reached, cause } => paragraph(Mark::Back, &self.going_back(*reached, self.untold(cause))),
+            Event::Turn { reached, cause } => {
+                paragraph(Mark::Back, &self.going_back(*reached, self.cause_to_print(cause)))
+            }
             Event::Note { says } => paragraph(Mark::Known, says),
             Event::Superseded { says } => paragraph(Mark::No, says),
             Event::Unknown(record) => paragraph(Mark::Known, &unknown_record_text(record)),
@@ -259,9 +264,9 @@ impl RecordLines {
     }
 
     /// The cause of a turn, unless the reader gets it twice elsewhere. A step or a gate has its own line above. The report of
-    /// several nodes has the cause at the node, and again in the result.
-    fn untold<'a>(&self, cause: &'a TurnCause) -> &'a str {
-        if cause.step.is_some() || self.names_node { "" } else { &cause.why }
+    /// a cluster has the cause at the node, and again in the result.
+    fn cause_to_print<'a>(&self, cause: &'a TurnCause) -> &'a str {
+        if cause.step.is_some() || self.is_in_cluster { "" } else { &cause.why }
     }
 
     fn going_back(&self, reached: Reached, why: &str) -> String {
