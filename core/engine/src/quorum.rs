@@ -81,7 +81,12 @@ mod tests {
     use super::*;
 
     fn etcd(members: usize) -> EtcdFacts {
-        let member = |number| EtcdMember { id: format!("{number}"), name: format!("n{number}-1a"), learner: false };
+        let member = |number| EtcdMember {
+            id: format!("{number}"),
+            name: format!("n{number}-1a"),
+            learner: false,
+            address: None,
+        };
         EtcdFacts {
             cluster: Some("c1".into()),
             server: None,

@@ -225,6 +225,9 @@ pub struct DatastoreFacts {
     pub path: Option<String>,
     /// The total size of its files in bytes.
     pub size: u64,
+    /// The size of the other files in `server/` that a rollback copy includes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_files: Option<u64>,
     /// `ok`, or the first lines that the integrity check printed.
     pub integrity: Option<String>,
     /// The highest revision that the datastore has assigned.
@@ -303,6 +306,9 @@ pub struct EtcdMember {
     /// Empty until the member has started for the first time.
     pub name: String,
     pub learner: bool,
+    /// The host of its first peer URL. It is known without the API, also for a server that joined after a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
 }
 
 /// A certificate from a file, or one that a server presented.

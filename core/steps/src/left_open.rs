@@ -1,4 +1,4 @@
-use belay_facts::{ClusterFacts, K3sVersion};
+use belay_facts::{ClusterFacts, K3sVersion, Workload};
 use belay_vitals::full_name;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,8 @@ pub enum OpenKind {
     AddOn,
     /// A chart of the user.
     Chart,
+    /// An application that does not start after a rollback or a restore.
+    Workload,
     Node,
     Control,
 }
@@ -28,6 +30,16 @@ pub enum OpenKind {
 impl LeftOpen {
     /// The name of what stands for add-ons whose pods did not get ready.
     pub const ROLLOUTS: &str = "rollouts";
+
+    /// The name of the entry for workloads that Belay could not read.
+    pub const ALL_WORKLOADS: &str = "workloads";
+
+    /// A pod without a Deployment, StatefulSet or DaemonSet is in no list of workloads, so its entry stays open.
+    fn is_workload_healthy(&self, now: &ClusterFacts) -> bool {
+        let is_meant = |it: &&Workload| self.name == Self::ALL_WORKLOADS || full_name(it) == self.name;
+        let is_healthy = |all: &Vec<Workload>| all.iter().filter(is_meant).all(|it| it.ready >= it.desired);
+        !self.name.starts_with("Pod ") && now.workloads.as_ref().is_some_and(is_healthy)
+    }
 
     /// Whether the cluster shows that this is no longer so. `then` is the cluster at the end of the run, which led to `version`.
     #[must_use]
@@ -40,6 +52,7 @@ impl LeftOpen {
         match self.what {
             OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
             OpenKind::Control => false,
+            OpenKind::Workload => self.is_workload_healthy(now),
             _ if self.name == Self::ROLLOUTS => now
                 .workloads
                 .as_ref()

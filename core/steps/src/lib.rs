@@ -21,6 +21,7 @@ mod sizes;
 pub mod stored;
 mod summary;
 mod target;
+mod volume;
 
 pub use applies::{Applies, Run};
 pub use declaration::{Declaration, Idempotence, NodeStep, StepType, markdown};
@@ -36,6 +37,7 @@ pub use site::{KnownSite, Site, SiteAnswer, WatchedSite};
 pub use sizes::Sizes;
 pub use summary::Summary;
 pub use target::NodeTarget;
+pub use volume::{DirectoryState, LocalVolumes, VolumeDirectory};
 
 // The one order of all steps. A line has the type, the name, the file, and the proof in the coordinator's journal.
 // `[coordinator]`: the step has work there. After `=>` come the helper's proof, and its name in the node's own journal.

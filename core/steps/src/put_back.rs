@@ -45,6 +45,9 @@ pub struct PutBackProof {
     pub links: Vec<DataLink>,
     /// Files of the user that were taken over from the abandoned directory, relative to `server/`.
     pub carried: Vec<String>,
+    /// Why some audit logs or etcd snapshots are only in the abandoned directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_error: Option<String>,
     /// False if the abandoned datastore could not be read to its end.
     pub lost_complete: bool,
     /// The datastore that is left cannot be read, or is that of another cluster. So later writes are not known.

@@ -63,6 +63,9 @@ pub struct StageProof {
     pub inner: Digest,
     /// Whether `data/<hash>` existed before this run.
     pub extracted_before: bool,
+    /// How many files and links in `data/<hash>` were damaged, and were extracted again.
+    #[serde(default, skip_serializing_if = "crate::put_back::is_zero")]
+    pub repaired: u64,
     /// Who has approved the binary, if the node asks for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approver: Option<String>,

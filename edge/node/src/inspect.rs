@@ -1,7 +1,8 @@
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_facts::{NodeFacts, Span, Unread};
 use belay_wire::{Credentials, Inspection, Reply, Request};
+use tokio::time::Instant;
 
 use crate::without_root::{is_denied, without_root};
 use crate::{Link, LinkError, certificates};

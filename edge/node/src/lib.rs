@@ -12,6 +12,8 @@ mod fetch;
 mod held;
 mod inspect;
 mod link;
+#[cfg(feature = "mock-nodes")]
+pub mod mock;
 mod objects;
 mod own_helper;
 mod prune;

@@ -74,6 +74,11 @@ impl Link {
     /// If the node cannot be reached, or its helper cannot be started.
     pub async fn open(node: &str, destination: Option<&Destination>) -> Result<Self, LinkError> {
         log::debug!("opens a link to {node}");
+        #[cfg(feature = "mock-nodes")]
+        if let Some(stream) = crate::mock::log_in(destination) {
+            let (output, input) = tokio::io::split(stream?);
+            return Self::shake_hands(node, Box::new(input), Box::new(output), Peer::Local { _child: None }).await;
+        }
         match destination {
             Some(destination) => Self::open_remote(node, destination).await,
             None => Self::open_local(node).await,

@@ -6,12 +6,13 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{Event, Expectation, Fault, FaultKind, GateAnswer, GateResult, Verdict, WaitingIsPointless};
 use belay_facts::Span;
 use belay_plan::{GateName, Step};
 use serde_json::Value;
+use tokio::time::Instant;
 
 use self::cause::record_failed_gate;
 use self::waiting::Waiting;

@@ -4,12 +4,12 @@
 //! `checks` decides what follows from the answers.
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
 use belay_cluster::Api;
 use belay_facts::Destination;
 use belay_node::Link;
 use belay_plan::{OwnCheck, Question};
+use tokio::time::Instant;
 
 use crate::facts::gather::{connect_as_admin, endpoint_of_route};
 use crate::records::error::RunError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Coordinator, Digest, EtcdFacts, Facts, Inventory, Life, NodeFacts, Span, UserlandFacts, WayClass};
-use belay_steps::{LostObject, StepKind};
+use belay_steps::{DirectoryState, LocalVolumes, LostObject, StepKind};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -95,6 +95,8 @@ pub enum Reply {
     Leftovers(Vec<Leftover>),
     Restorables(Vec<Restorable>),
     Difference(Difference),
+    /// One state for each path of the request.
+    Directories(Vec<DirectoryState>),
     LostValues(LostValues),
     Earlier(Box<Earlier>),
     Abandonment(Abandonment),
@@ -256,6 +258,11 @@ pub struct Difference {
     /// Why the present datastore could not be read. Then no change can be listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread: Option<String>,
+    /// The user's files in `server/` that get their earlier content back, or are removed. Paths are absolute.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reverted_files: Vec<String>,
+    #[serde(default)]
+    pub volumes: LocalVolumes,
 }
 
 /// Why a request failed. `message` is a sentence: what was attempted on which object, and why it failed.

@@ -104,6 +104,8 @@ pub enum Request {
     },
     /// Asks which changes would be lost if one of these states were restored now. Answer: `Reply::Difference`.
     Difference { what: CopyKind, run: String, within: Span },
+    /// Asks whether the directories of these local volumes exist, and contain anything. Answer: `Reply::Directories`.
+    Directories { paths: Vec<String> },
     /// Asks for the content of the users' objects that the way back of a run has lost. Answer: `Reply::LostValues`.
     LostValues { run: String },
     /// Asks for the objects of the cluster, read from its datastore. The helper reads the latest copy of the last day.

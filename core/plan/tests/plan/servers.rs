@@ -17,7 +17,8 @@ fn servers(count: usize, leader: &str) -> Facts {
     let datastore = first.datastore.as_mut().unwrap();
     datastore.kind = DatastoreKind::Etcd;
     datastore.etcd = Some(serde_json::from_value(etcd).unwrap());
-    let member = |number| EtcdMember { id: format!("{number}"), name: format!("n{number}-1a"), learner: false };
+    let member =
+        |number| EtcdMember { id: format!("{number}"), name: format!("n{number}-1a"), learner: false, address: None };
     datastore.etcd.as_mut().unwrap().members = (1..=count).map(member).collect();
     for number in (1..=count).rev() {
         first.name = format!("n{number}");

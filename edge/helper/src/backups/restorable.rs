@@ -184,7 +184,16 @@ pub(crate) fn difference(places: &Places, what: CopyKind, run: &str, within: Dur
     let (Lost { complete, mut objects, uncounted, is_of_another, .. }, unread) = compared?;
     let unlisted = objects.len().saturating_sub(LISTED) as u64;
     objects.truncate(LISTED);
-    Ok(Difference { complete, objects, unlisted, uncounted, present_lost: is_of_another || unread.is_some(), unread })
+    Ok(Difference {
+        complete,
+        objects,
+        unlisted,
+        uncounted,
+        present_lost: is_of_another || unread.is_some(),
+        unread,
+        reverted_files: Vec::new(),
+        volumes: Default::default(),
+    })
 }
 
 /// The live datastore. If K3s is stopped, this reads its files, whatever the reason for the stop is.

@@ -36,6 +36,7 @@ pub(crate) fn datastore_facts(
         external: None,
         path: None,
         size: 0,
+        other_files: None,
         integrity: None,
         revision: None,
         keys: None,

@@ -129,6 +129,7 @@ fn probe_without_exchange(step: &Step<'_>) -> Result<Found<PutBackProof>, Fault>
         abandoned_revision: None,
         links: data_links(&step.program_dir()),
         carried: Vec::new(),
+        history_error: None,
         lost_complete: true,
         present_lost: false,
         lost: Vec::new(),

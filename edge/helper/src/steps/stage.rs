@@ -122,6 +122,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
         data_hash,
         inner,
         extracted_before,
+        repaired: 0,
         approver,
     })
 }

@@ -76,7 +76,7 @@ fn a_put_back_is_exact_and_names_everything_that_is_lost() {
     assert_eq!(proof.uncounted, BTreeMap::from([("leases".to_owned(), 1)]));
     assert!(proof.lost_complete);
     assert_eq!((proof.kept_revision, proof.abandoned_revision, proof.revision), (5, Some(11), 1040));
-    assert_eq!(proof.carried, ["db/snapshots/second", "manifests/later.yaml", "manifests/mine.yaml"]);
+    assert_eq!(proof.carried, ["manifests/later.yaml", "manifests/mine.yaml"]);
     assert_eq!(fs::metadata(node.path("k3s/server")).unwrap().ino(), proof.server_inode);
     assert!(fs::read_to_string(format!("{}/manifests/ccm.yaml", proof.abandoned)).unwrap().contains("new"));
     // Asked again, it gives the same answer and exchanges nothing a second time.

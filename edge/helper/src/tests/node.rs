@@ -22,7 +22,7 @@ mod listing;
 mod stubs;
 
 pub use listing::listing;
-pub use stubs::{hash_of, k3s};
+pub use stubs::{IPTABLES, hash_of, k3s};
 
 pub const RUN: &str = "2026-11-23-3fa9";
 pub const OLD: &str = "v1.35.4+k3s1";
@@ -124,8 +124,10 @@ impl Node {
         write(&format!("k3s/data/{}/bin/k3s", hash_of(OLD)), &format!("inner {OLD}"), 0o755);
         let sums = format!("{}  k3s\n", Digest::of(format!("inner {OLD}").as_bytes()).hex());
         write(&format!("k3s/data/{}/bin/.sha256sums", hash_of(OLD)), &sums, 0o644);
-        write(&format!("k3s/data/{}/bin/.links", hash_of(OLD)), "kubectl k3s\n", 0o644);
-        symlink("k3s", old.join("bin/kubectl")).unwrap();
+        let links: String = stubs::links(OLD).iter().map(|(name, target)| format!("{name} {target}\n")).collect();
+        write(&format!("k3s/data/{}/bin/.links", hash_of(OLD)), &links, 0o644);
+        fs::create_dir(old.join("bin/aux")).unwrap();
+        stubs::links(OLD).iter().for_each(|(name, target)| symlink(target, old.join("bin").join(name)).unwrap());
         symlink(&old, at("k3s/data/current")).unwrap();
         fs::create_dir(at("k3s/data/cni")).unwrap();
         symlink(old.join("bin/cni"), at("k3s/data/cni/cni")).unwrap();

@@ -51,10 +51,9 @@ fn an_extracted_version_is_verified_before_it_is_used() {
     fs::write(bin.join(".sha256sums"), format!("{}  k3s\n", Digest::of(format!("inner {NEW}").as_bytes()).hex()))
         .unwrap();
     fs::write(bin.join(".links"), "").unwrap();
-    assert!(node.fault(node.stage(), FaultKind::Failed).contains("sha256sums"));
-    fs::write(bin.join("k3s"), format!("inner {NEW}")).unwrap();
     let proof = proven::<Stage>(node.act(node.stage()));
     assert!(proof.extracted_before);
+    assert_eq!(fs::read_to_string(bin.join("k3s")).unwrap(), format!("inner {NEW}"));
 }
 
 #[test]

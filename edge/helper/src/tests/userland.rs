@@ -26,7 +26,7 @@ fn a_file_that_changed_since_it_was_extracted_is_named() {
     let node = running();
     let bin = node.path("k3s/data").join(hash_of(OLD)).join("bin");
     let userland = crate::facts::userland::userland(&node.places).unwrap();
-    assert_eq!((userland.data_hash, userland.listed, userland.damaged.len()), (hash_of(OLD), 2, 0));
+    assert_eq!((userland.data_hash, userland.listed, userland.damaged.len()), (hash_of(OLD), 8, 0));
     let whole = fs::read(bin.join("k3s")).unwrap();
     let mut flipped = whole.clone();
     flipped[3] ^= 1;

@@ -1,12 +1,13 @@
 //! Reads the facts of a node, or facts that `belay check --save-facts` saved.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_facts::{Destination, Facts};
 use belay_runner::{
     Clock, Gathered, Kubeconfig, StateDir, add_unwatched, gather, gather_objects, gather_userland, gather_when_up,
 };
+use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::given_file::read_given;

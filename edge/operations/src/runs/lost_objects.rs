@@ -1,12 +1,13 @@
 //! Writes the user's objects that a way back has lost into one file, for `kubectl apply`. Belay never applies it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_facts::Destination;
 use belay_journal::durable;
 use belay_report::{LostObject, Report, SavedObjects};
 use belay_runner::open_api;
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::context::Context;
 use crate::error::Error;

@@ -1,7 +1,7 @@
 //! Gathers facts during the first minutes after a boot: waits for K3s, so that the user gets an answer and not the
 //! message that the API is away.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::Patience;
 use belay_facts::{Facts, NodeFacts, NodeRole, Span, UnitFacts};
@@ -13,6 +13,7 @@ use crate::facts::work::work_progress;
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use belay_cluster::Kubeconfig;
+use tokio::time::Instant;
 
 /// How long K3s may make no progress before Belay stops waiting for it. A user sits at the terminal meanwhile.
 const PROGRESS_LIMIT: Span = Span::seconds(120);

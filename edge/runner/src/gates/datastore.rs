@@ -74,7 +74,7 @@ mod tests {
             server: None,
             cluster_version: None,
             storage: None,
-            members: vec![EtcdMember { id: "25".into(), name: "n1".into(), learner: false }],
+            members: vec![EtcdMember { id: "25".into(), name: "n1".into(), learner: false, address: None }],
             alarms: Vec::new(),
             healthy: Some(true),
             leader: None,

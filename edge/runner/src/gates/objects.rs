@@ -1,8 +1,9 @@
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_facts::Span;
 use belay_rehearsal::{compare, not_restored};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::Expectation;
 use crate::gates::GateResult;

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::{Door, Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
 use belay_steps::{Evidence, KnownSite};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::{Expectation, GateResult};
 use crate::session::Session;

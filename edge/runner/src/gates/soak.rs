@@ -4,13 +4,14 @@
 //! what its verdict means, is in `gates.rs`.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{Fault, FaultKind, GateAnswer, LeftOpen, Verdict};
 use belay_facts::Span;
 use belay_plan::{GateName, Step};
 use belay_posture::Comparison;
 use belay_steps::{Evidence, Impact, SoakProof};
+use tokio::time::Instant;
 
 use super::waiting::Waiting;
 use super::{

@@ -1,10 +1,11 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::Api;
 use belay_plan::{OwnCheck, Question};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::{OwnAnswer, question};
 

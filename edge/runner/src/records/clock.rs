@@ -17,7 +17,8 @@ impl Clock {
     /// Calendar time, for people. It may jump.
     #[must_use]
     pub fn wall(&self) -> jiff::Timestamp {
-        jiff::Timestamp::now()
+        let now = jiff::Timestamp::now();
+        now.checked_add(skipped_in_tests()).unwrap_or(now)
     }
 
     /// Time since the boot, with the time that the machine was suspended. It never jumps while the machine runs.
@@ -25,7 +26,7 @@ impl Clock {
     pub fn since_boot(&self) -> Span {
         let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
         let millis = now.tv_sec.saturating_mul(1000).saturating_add(now.tv_nsec / 1_000_000);
-        Span::millis(u64::try_from(millis).unwrap_or(0))
+        Span::millis(u64::try_from(i128::from(millis) + skipped_in_tests().as_millis()).unwrap_or(0))
     }
 
     /// Whether the calendar may still be that of the last power cut. A machine that reaches no time server within an
@@ -57,4 +58,13 @@ impl Clock {
     pub fn boot_id(&self) -> &str {
         &self.boot_id
     }
+}
+
+/// How far a test has moved tokio's clock, so that it sits out no deadline. The clocks here must agree with that one.
+fn skipped_in_tests() -> jiff::SignedDuration {
+    if !cfg!(feature = "short-deadlines") {
+        return jiff::SignedDuration::ZERO;
+    }
+    let moved = tokio::time::Instant::now().into_std();
+    moved.saturating_duration_since(std::time::Instant::now()).try_into().unwrap_or_default()
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::Probe;
 use belay_engine::{Command, EndState, Event, Halt, Permit, Proofs, Record, RunState};
@@ -18,6 +18,7 @@ use belay_steps::StepType;
 use belay_steps::stored::UnreadableProof;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::records::clock::Clock;
 use crate::records::error::RunError;

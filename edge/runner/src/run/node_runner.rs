@@ -4,13 +4,14 @@
 //! steps, asks the node and its cluster, and waits. It decides nothing itself. `leaving.rs` has the ways to leave a run
 //! open.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{Act, Answer, Circumstances, Command, Driver, Event, Fault, FaultKind, NodeTale, Record, RunState};
 use belay_facts::{Facts, Mutant, mutated};
 use belay_plan::NodePlan;
 use belay_wire::Op;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::records::clock::Clock;
 use crate::records::error::RunError;

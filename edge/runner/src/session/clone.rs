@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::Write as _;
 use std::os::fd::AsRawFd as _;
 use std::path::PathBuf;
-use std::time::Instant;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,6 +14,7 @@ use belay_plan::{Goal, NodePlan};
 use belay_rehearsal::{Census, Revisions, Seen, Webhook};
 use belay_wire::{Credentials, MakeClone};
 use rustix::fs::{MemfdFlags, memfd_create};
+use tokio::time::Instant;
 
 use crate::session::Session;
 use crate::stored_copy::StoredCopy;

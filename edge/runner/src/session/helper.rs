@@ -1,10 +1,9 @@
-use std::time::Instant;
-
 use belay_facts::{Destination, Facts};
 use belay_node::Link;
 use belay_plan::{Artifact, Goal, NodePlan};
 use belay_vitals::LoadMeter;
 use belay_wire::{CLONE_UNIT, NodeTarget};
+use tokio::time::Instant;
 
 use super::dns::DnsAnswers;
 use super::node_watch::NodeWatch;

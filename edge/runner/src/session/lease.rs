@@ -1,10 +1,11 @@
 //! Keeps the coordinator's lease on the node. If the lease runs out, the node's guard takes over and goes back.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{Fault, FaultKind};
 use belay_node::LinkError;
 use belay_wire::{GuardReport, Request};
+use tokio::time::Instant;
 
 use super::requests::QUESTION_TIMEOUT;
 use super::{Session, link_fault};

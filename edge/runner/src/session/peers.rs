@@ -2,7 +2,7 @@
 //! how its etcd is, because one server's view of the others can be wrong.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::Peer;
 use belay_facts::{Destination, EtcdFacts, KubeNode, Span};
@@ -10,6 +10,7 @@ use belay_node::Link;
 use belay_wire::{Reply, Request};
 use jiff::Timestamp;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::has_role;
 use super::server_link::ServerNode;

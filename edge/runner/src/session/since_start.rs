@@ -1,7 +1,6 @@
-use std::time::Instant;
-
 use belay_engine::{AddOnGate, ChartGate};
 use belay_vitals::ChartState;
+use tokio::time::Instant;
 
 /// What the gates have seen since K3s was last started. A way back begins anew, so that the old version gets the same
 /// time as the new one had.

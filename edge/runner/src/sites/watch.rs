@@ -1,11 +1,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{Site, SiteAnswer, WatchedSite};
 use belay_facts::Span;
 use belay_steps::KnownSite;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::client::SiteClient;
 

@@ -1,7 +1,7 @@
 //! The step `drain`, and the end of its cordon.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::{Api, ClusterError, Cordon};
 use belay_engine::{Fault, drain_to_confirm};
@@ -9,6 +9,7 @@ use belay_facts::{NodePod, NodePods, Span, Workload};
 use belay_plan::{BUDGET_RULE, Goal, Moving, Stay, Step, StepKind, may_leave, refusing_budget, workload_of};
 use belay_steps::{Baseline, Drain, MoveProof, NOT_DRAINED};
 use belay_vitals::{PodLife, full_name};
+use tokio::time::Instant;
 
 use crate::gates::{network, routes};
 use crate::records::recorder::Recorder;

@@ -1,11 +1,10 @@
 //! The steps `gate` and `soak`, which judge the version that was started.
 
-use std::time::Instant;
-
 use belay_engine::{Expectation, Fault, FaultKind, Proofs, first_intent};
 use belay_plan::{GateName, Goal, Step, StepKind};
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{Asked, Gate, GateProof, Impact, Op, Soak, SoakProof};
+use tokio::time::Instant;
 
 use crate::gates;
 use crate::records::recorder::Recorder;

@@ -1,12 +1,13 @@
 //! The steps `hooks` and `update`, and the second call of each hook at the end of the run.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{EndState, Fault};
 use belay_facts::{HookFacts, Span};
 use belay_plan::{Goal, Step, StepKind};
 use belay_steps::{Hooks, Summary, Update};
 use belay_wire::{HookCall, HookInput, HookState, Reply, Request};
+use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;

@@ -1,11 +1,12 @@
 //! The step `spare-pods` of a reboot: CoreDNS answers on another node before its pod on this one ends.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::{ClusterError, Cordon, SpareOwner, SpareState};
 use belay_facts::Span;
 use belay_plan::{Step, StepKind};
 use belay_steps::MoveProof;
+use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;

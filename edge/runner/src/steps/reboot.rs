@@ -1,12 +1,13 @@
 //! The step `reboot`: asks the node for it, and waits until the node is back.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_engine::{Fault, FaultKind, first_intent};
 use belay_facts::Span;
 use belay_plan::Step;
 use belay_steps::{Drain, Op, Reboot, RebootProof, Rebooted, SparePods};
 use belay_wire::{Reply, StepProbe, Way};
+use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};

@@ -1,12 +1,13 @@
 //! The step `spare-pods`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_cluster::{ClusterError, SpareOwner, SpareState};
 use belay_engine::{EndState, Record};
 use belay_facts::Span;
 use belay_plan::{AddOns, Goal, Step};
 use belay_steps::{MoveProof, SparePods};
+use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;

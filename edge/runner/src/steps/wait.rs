@@ -1,8 +1,9 @@
 //! How every step waits for the cluster: it looks, says what it waits for, and gives up at its deadline or at a halt.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use belay_facts::Span;
+use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 

@@ -241,6 +241,7 @@ fn answer_step(mutation: &Mutation) -> Reply {
             data_hash: "h".into(),
             inner: digest,
             extracted_before: false,
+            repaired: 0,
         }),
         Op::Stop(_) => {
             let (active_state, invocation) = ("inactive".into(), "1".into());
@@ -275,6 +276,7 @@ fn answer_step(mutation: &Mutation) -> Reply {
             abandoned_revision: None,
             links: Vec::new(),
             carried: Vec::new(),
+            history_error: None,
             present_lost: false,
             lost_complete: true,
             lost: Vec::new(),

@@ -107,7 +107,8 @@ impl Cluster {
 
     /// What the real rule says about a stop of this server.
     pub fn may_stop(&self, n: usize) -> Result<String, String> {
-        let member = |node: &Node| EtcdMember { id: node.name.clone(), name: node.name.clone(), learner: false };
+        let member =
+            |node: &Node| EtcdMember { id: node.name.clone(), name: node.name.clone(), learner: false, address: None };
         let servers = || self.nodes.iter().filter(|node| node.is_server);
         let etcd = serde_json::json!({ "members": servers().map(member).collect::<Vec<_>>(), "alarms": [] });
         let etcd = EtcdFacts { healthy: Some(self.serves(Data::Present)), ..serde_json::from_value(etcd).unwrap() };

@@ -52,6 +52,7 @@ fn the_report_reads_every_field_about_lost_writes() {
         abandoned_revision: Some(7),
         links: Vec::new(),
         carried: vec!["manifests/mine.yaml".into()],
+        history_error: None,
         lost_complete: true,
         lost: vec![object],
         lost_unlisted: 2,

@@ -42,7 +42,8 @@ fn facts() -> Facts {
     let datastore = node.datastore.as_mut().unwrap();
     datastore.kind = DatastoreKind::Etcd;
     datastore.etcd = Some(serde_json::from_value(etcd).unwrap());
-    let member = |number| EtcdMember { id: format!("{number}"), name: format!("n{number}-1a"), learner: false };
+    let member =
+        |number| EtcdMember { id: format!("{number}"), name: format!("n{number}-1a"), learner: false, address: None };
     datastore.etcd.as_mut().unwrap().members = (1..=3).map(member).collect();
     for name in ["n1", "n2", "n3"] {
         node.name = name.into();

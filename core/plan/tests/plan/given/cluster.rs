@@ -37,7 +37,12 @@ pub fn facts_with_agents(servers: usize, agents: usize, version: &str) -> Facts 
         "cluster": "c1", "server": "3.6.7", "cluster_version": "3.6.0", "storage": "3.6.0", "members": [], "alarms": [],
         "healthy": true, "leader": true, "quota": null, "in_use": null,
     });
-    let member = |name: &String| EtcdMember { id: name.clone(), name: format!("{name}-1a2b3c4d"), learner: false };
+    let member = |name: &String| EtcdMember {
+        id: name.clone(),
+        name: format!("{name}-1a2b3c4d"),
+        learner: false,
+        address: None,
+    };
     let datastore = node.datastore.as_mut().unwrap();
     (datastore.kind, datastore.revision) = (DatastoreKind::Etcd, Some(REVISIONS.0));
     datastore.etcd = Some(serde_json::from_value(etcd).unwrap());

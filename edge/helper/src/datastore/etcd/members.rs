@@ -160,7 +160,12 @@ pub(super) struct Member {
 
 fn member(id: &[u8], json: &[u8]) -> EtcdMember {
     let written: Member = serde_json::from_slice(json).unwrap_or_default();
-    EtcdMember { id: String::from_utf8_lossy(id).into_owned(), name: written.name, learner: written.learner }
+    EtcdMember {
+        id: String::from_utf8_lossy(id).into_owned(),
+        name: written.name,
+        learner: written.learner,
+        address: None,
+    }
 }
 
 /// The ids of the cluster and of its member here: only the log names the first.

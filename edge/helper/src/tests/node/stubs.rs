@@ -5,14 +5,26 @@ use belay_facts::Digest;
 /// A `k3s` that prints its version, and extracts itself to the given data directory.
 pub fn k3s(version: &str) -> String {
     let hash = Digest::of(version.as_bytes()).hex();
+    let link = |(name, target)| format!("ln -s {target} {name}; echo '{name} {target}' >> .links\n");
+    let links: String = links(version).into_iter().map(link).collect();
     format!(
         "#!/bin/sh\n# {hash}\nif [ \"$1\" = --version ]; then echo \"k3s version {version} (706aea60)\"; exit 0; fi\n\
          if [ \"$1 $2\" = 'etcd-snapshot save' ]; then echo \"$@\" > \"$K3S_DATA_DIR/../saved\"\n\
          cp \"$K3S_DATA_DIR/../snapshot\" \"$K3S_DATA_DIR/server/db/snapshots/$4-n1-1795472986\"; exit; fi\n\
          if [ \"$1\" = etcd-snapshot ]; then echo \"$2 $3\" >> \"$K3S_DATA_DIR/../asked\"; exit; fi\n\
-         d=$K3S_DATA_DIR/data/{hash}/bin\nmkdir -p \"$d\" || exit 1\ncd \"$d\" || exit 1\n\
-         printf 'inner {version}' > k3s\nln -s k3s kubectl\necho 'kubectl k3s' > .links\nsha256sum k3s > .sha256sums\n"
+         d=$K3S_DATA_DIR/data/{hash}/bin\nmkdir -p \"$d/aux\" || exit 1\ncd \"$d\" || exit 1\n\
+         printf 'inner {version}' > k3s\n{links}sha256sum k3s > .sha256sums\n"
     )
+}
+
+pub const IPTABLES: [&str; 6] =
+    ["iptables", "iptables-save", "iptables-restore", "ip6tables", "ip6tables-save", "ip6tables-restore"];
+
+/// The links that a version extracts. Only the old one has those of k3s-root, because each link costs a process.
+pub fn links(version: &str) -> Vec<(String, &'static str)> {
+    let of_k3s_root =
+        IPTABLES.iter().filter(|_| version == super::OLD).map(|name| (format!("aux/{name}"), "iptables-detect.sh"));
+    of_k3s_root.chain([("kubectl".to_owned(), "k3s")]).collect()
 }
 
 pub fn hash_of(version: &str) -> String {

@@ -1,0 +1,22 @@
+//! Lets a test answer in the place of the helpers, in its own process.
+
+use std::sync::{Mutex, PoisonError};
+
+use belay_facts::Destination;
+use tokio::io::DuplexStream;
+
+use crate::LinkError;
+
+/// Stands in for a login. `None` is this machine.
+pub type Login = Box<dyn Fn(Option<&Destination>) -> Result<DuplexStream, LinkError> + Send>;
+
+static LOGIN: Mutex<Option<Login>> = Mutex::new(None);
+
+/// Every link that this process opens from now on uses `login`.
+pub fn replace_logins(login: Login) {
+    *LOGIN.lock().unwrap_or_else(PoisonError::into_inner) = Some(login);
+}
+
+pub(crate) fn log_in(destination: Option<&Destination>) -> Option<Result<DuplexStream, LinkError>> {
+    LOGIN.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(|login| login(destination))
+}
