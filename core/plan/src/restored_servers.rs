@@ -1,6 +1,8 @@
 //! Plans the restore of several servers, which begin a new cluster of etcd together from the backup of the first one (ADR 0028),
 //! and that of the servers of an external database (ADR 0042).
 
+use std::collections::BTreeMap;
+
 use belay_facts::{Mutant, NodeFacts, NodeRole, mutated};
 use belay_steps::{Restorable, Together};
 
@@ -25,6 +27,8 @@ pub struct Members {
     count: usize,
     /// Those that keep their data: the user left them out, or the backup does not know them.
     pub stay: Vec<String>,
+    /// Where etcd or the backup has each member. The API may be down, and the backup lacks those that joined later.
+    pub addresses: BTreeMap<String, String>,
     is_served: bool,
     /// They are the servers of an external database, so none of them may go on.
     pub share_database: bool,
@@ -70,6 +74,11 @@ fn servers_with_data(earlier: &EarlierState) -> Vec<&str> {
     members.chain(of_database.map(|it| it.name.as_str())).collect()
 }
 
+/// K3s appends a dash and eight digits to the name of the node.
+fn node_of_member(name: &str) -> &str {
+    name.rsplit_once('-').map_or(name, |(node, _)| node)
+}
+
 fn ensure_same_kind_of_database(node: &NodeFacts, copy: &Restorable) -> Result<(), Refusal> {
     let is_same = node.datastore.as_ref().is_some_and(|datastore| datastore.exact_kind() == copy.datastore);
     if is_same { Ok(()) } else { Err(Refusal::NoDatabase(node.name.clone())) }
@@ -86,15 +95,21 @@ impl GoingBack {
         let share_database = earlier.copy.datastore.is_sql_server();
         let then = servers_with_data(earlier);
         let etcd = self.server()?.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
-        // K3s appends a dash and eight digits to the name of the node.
-        let names = etcd.iter().flat_map(|etcd| &etcd.members).map(|it| it.name.as_str());
-        let mut now: Vec<&str> = names.map(|name| name.rsplit_once('-').map_or(name, |(node, _)| node)).collect();
-        let nodes = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-        now.extend(nodes.filter(|node| share_database && node.is_server()).map(|node| node.name.as_str()));
+        let present = || etcd.iter().flat_map(|etcd| &etcd.members);
+        let mut now: Vec<&str> = present().map(|it| node_of_member(&it.name)).collect();
+        if now.is_empty() {
+            // A damaged datastore does not tell its members, but the API may.
+            let nodes = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+            let has_data = nodes.filter(|node| if share_database { node.is_server() } else { node.has_etcd() });
+            now.extend(has_data.map(|node| node.name.as_str()));
+        }
+        let mut addresses: BTreeMap<String, String> = earlier.server.members.iter().cloned().collect();
+        addresses.extend(present().filter_map(|it| Some((node_of_member(&it.name).to_owned(), it.address.clone()?))));
         let now = if now.is_empty() { &then } else { &now };
         let stays = |name: &&&str| is_left_out(name) || !then.iter().any(|it| it.eq_ignore_ascii_case(name));
         let stay = now.iter().filter(stays).map(|name| (*name).to_owned()).collect();
-        let members = Members { count: now.len(), stay, is_served: self.facts.cluster.is_some(), share_database };
+        let members =
+            Members { count: now.len(), stay, addresses, is_served: self.facts.cluster.is_some(), share_database };
         self.facts = with_earlier_cluster(self.facts.clone(), &earlier.server, earlier.facts.clone());
         for node in self.facts.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
             // A node that was lost a moment ago still counts as ready, and no gate may wait for it.

@@ -7,6 +7,7 @@
 mod certificates;
 mod clone;
 mod config_export;
+mod connect;
 mod error;
 mod fetch;
 mod held;

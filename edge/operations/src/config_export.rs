@@ -39,7 +39,13 @@ pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Resu
                 // A planner's key starts the helper that is installed, which may not know this request yet.
                 let usual = || format!("install this version of Belay there, or leave it out: --without {}", node.name);
                 let next = Some(error.hint().unwrap_or_else(usual));
-                problems.push(Problem { node: node.name.clone(), why: error.to_string(), next, lacks_key: false });
+                problems.push(Problem {
+                    node: node.name.clone(),
+                    why: error.to_string(),
+                    next,
+                    lacks_key: false,
+                    is_unreachable: false,
+                });
             }
         }
     }

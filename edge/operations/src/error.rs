@@ -29,6 +29,8 @@ pub enum Detail {
     LostWrites(Box<LostWrites>),
     /// A node that is to be left out is not in the cluster.
     UnknownNode,
+    /// A read has failed, and may succeed if it is repeated.
+    Unread,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,11 @@ pub enum Kind {
 impl Error {
     pub fn refused(message: impl std::fmt::Display) -> Self {
         Self { kind: Kind::Refused, message: message.to_string(), hints: Vec::new(), detail: None }
+    }
+
+    /// A refusal because something could not be read.
+    pub(crate) fn unread(message: impl std::fmt::Display) -> Self {
+        Self::refused(message).with_detail(Detail::Unread)
     }
 
     pub fn usage(message: impl std::fmt::Display) -> Self {

@@ -7,4 +7,5 @@ pub mod reboot;
 pub mod restore;
 pub mod rollback;
 mod several_servers;
+mod split_brain;
 pub mod upgrade;

@@ -21,6 +21,8 @@ pub struct Problem {
     pub next: Option<String>,
     /// An enrolment would mend it.
     pub lacks_key: bool,
+    /// Nothing answers at its address, not even with a refusal.
+    pub is_unreachable: bool,
 }
 
 impl Problem {
@@ -55,14 +57,16 @@ impl Problem {
             None if is_of_keys && is_enrolled => Some("see the cause, and mend it: belay auto enrol".to_owned()),
             None => error.hint(),
         };
-        Self { node: node.clone(), why: error.to_string(), next, lacks_key: is_of_keys && !is_enrolled }
+        let is_unreachable = error.away() == Some(Away::Silent);
+        Self { node: node.clone(), why: error.to_string(), next, lacks_key: is_of_keys && !is_enrolled, is_unreachable }
     }
 
     /// The problem if another machine answers than the node that Belay looks for.
     pub fn of_identity(route: &Route, found: &Inspected, ca: Option<Digest>) -> Option<Self> {
         let (node, at) = (&route.node, node_name(route.to.as_ref()));
         let other_address = || Some(format!("name the address of {node}: --host {node}=[USER@]HOST"));
-        let problem = |why: String, next| Some(Self { node: node.clone(), why, next, lacks_key: false });
+        let problem =
+            |why: String, next| Some(Self { node: node.clone(), why, next, lacks_key: false, is_unreachable: false });
         if found.node.role == NodeRole::None {
             return problem(
                 format!("{at} is a machine without K3s, which calls itself {}", found.node.name),

@@ -158,14 +158,18 @@ pub(super) struct Member {
     pub peers: Vec<String>,
 }
 
+impl Member {
+    /// The host of its first peer URL.
+    pub(super) fn address(&self) -> Option<String> {
+        let host = self.peers.first()?.strip_prefix("https://")?.rsplit_once(':')?.0;
+        Some(host.trim_start_matches('[').trim_end_matches(']').to_owned())
+    }
+}
+
 fn member(id: &[u8], json: &[u8]) -> EtcdMember {
     let written: Member = serde_json::from_slice(json).unwrap_or_default();
-    EtcdMember {
-        id: String::from_utf8_lossy(id).into_owned(),
-        name: written.name,
-        learner: written.learner,
-        address: None,
-    }
+    let address = written.address();
+    EtcdMember { id: String::from_utf8_lossy(id).into_owned(), name: written.name, learner: written.learner, address }
 }
 
 /// The ids of the cluster and of its member here: only the log names the first.

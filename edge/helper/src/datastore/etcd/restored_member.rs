@@ -196,12 +196,8 @@ fn id_of(bytes: &[u8]) -> u64 {
 /// The node and the address of each member in a snapshot. K3s does not start on a machine that lacks the address of its
 /// member (`pkg/etcd`, `Test`).
 pub(crate) fn peer_addresses(snapshot: &Path) -> Vec<(String, String)> {
-    let address = |member: &Member| {
-        let host = member.peers.first()?.strip_prefix("https://")?.rsplit_once(':')?.0;
-        Some(host.trim_start_matches('[').trim_end_matches(']').to_owned())
-    };
     let members = stored_members(snapshot).unwrap_or_default();
-    members.iter().filter_map(|one| Some((node_of(&one.member).to_owned(), address(&one.member)?))).collect()
+    members.iter().filter_map(|one| Some((node_of(&one.member).to_owned(), one.member.address()?))).collect()
 }
 
 #[cfg(test)]
