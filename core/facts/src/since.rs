@@ -25,6 +25,11 @@ pub struct Since {
     pub shortages: Vec<ShortageSince>,
 }
 
+impl Since {
+    /// The name under which a failed read of workloads, pods or Services is listed among the unread facts.
+    pub const UNREAD: &str = "since.cluster";
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct K3sRestarts {

@@ -63,6 +63,18 @@ impl ClusterError {
         matches!(self, Self::Absent { .. })
     }
 
+    /// Whether the same request may succeed a moment later.
+    #[must_use]
+    pub const fn is_transient(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreachable { .. }
+                | Self::Timeout { .. }
+                | Self::Unreadable { .. }
+                | Self::Status { status: 429 | 500.., .. }
+        )
+    }
+
     /// Adds the missing right, if the request was denied with status 403.
     pub(crate) fn with_missing_right(mut self, missing: &Right) -> Self {
         if let Self::Denied { status: FORBIDDEN, right, .. } = &mut self {

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::address::Address;
 use crate::charts::path_on_servers;
-use crate::{Api, Endpoint, tls};
+use crate::{Api, ClusterError, Endpoint, tls};
 
 const ASKING: &str = "reading the security posture";
 const ANONYMOUS_TIME: Duration = Duration::from_secs(10);
@@ -41,53 +41,62 @@ pub async fn lets_anonymous_in(endpoint: &Endpoint, server_ca: &str) -> Option<b
 }
 
 impl Api {
-    /// Whether a user without any role may do something that does not exist. Only `AlwaysAllow` says yes to that.
-    pub async fn allows_everything(&self) -> Option<bool> {
-        let (_, served) = self.get(ASKING, "/apis/authorization.k8s.io/v1", MAX_ANSWER).await.ok()?;
-        if !served.contains("\"subjectaccessreviews\"") {
-            return None;
+    /// Whether a user without any role may do something that does not exist. Only `AlwaysAllow` allows that. `None` if the API
+    /// has no access reviews.
+    pub async fn allows_everything(&self) -> Result<Option<bool>, ClusterError> {
+        let unreadable =
+            |error: serde_json::Error| ClusterError::Unreadable { asking: ASKING.to_owned(), why: error.to_string() };
+        let served = match self.get(ASKING, "/apis/authorization.k8s.io/v1", MAX_ANSWER).await? {
+            (StatusCode::NOT_FOUND, _) => return Ok(None),
+            (status, text) if !status.is_success() => {
+                return Err(ClusterError::of_status(ASKING, status.as_u16(), &text));
+            }
+            (_, text) => serde_json::from_str::<Value>(&text).map_err(unreadable)?,
+        };
+        if !served.to_string().contains("\"subjectaccessreviews\"") {
+            return Ok(None);
         }
         let nothing = json!({ "group": "belay.invalid", "resource": "nothing", "verb": "nothing" });
         let review = json!({ "metadata": {}, "spec": { "user": "belay:nobody", "resourceAttributes": nothing } });
-        let review: SubjectAccessReview = serde_json::from_value(review).ok()?;
+        let review: SubjectAccessReview = serde_json::from_value(review).map_err(unreadable)?;
         let reviews = kube::Api::<SubjectAccessReview>::all(self.client.clone());
-        Some(self.ask(ASKING, reviews.create(&PostParams::default(), &review)).await.ok()?.status?.allowed)
+        Ok(self.ask(ASKING, reviews.create(&PostParams::default(), &review)).await?.status.map(|it| it.allowed))
     }
 
     /// Whether the API has counted a call of this admission plugin. If not, it may be on all the same.
-    pub async fn has_called_plugin(&self, name: &str) -> bool {
+    pub async fn has_called_plugin(&self, name: &str) -> Result<bool, ClusterError> {
         let label = format!("name=\"{name}\"");
         let is_call = |line: &str| line.starts_with("apiserver_admission_controller_") && line.contains(&label);
-        self.metrics().await.is_ok_and(|metrics| metrics.lines().any(is_call))
+        Ok(self.metrics().await?.lines().any(is_call))
     }
 
     /// Who is bound to `cluster-admin` in the whole cluster, such as `group system:masters`.
-    pub async fn cluster_admins(&self) -> Option<BTreeSet<String>> {
+    pub async fn cluster_admins(&self) -> Result<BTreeSet<String>, ClusterError> {
         let bindings = kube::Api::<ClusterRoleBinding>::all(self.client.clone());
-        let bindings = self.ask(ASKING, bindings.list(&ListParams::default().match_any())).await.ok()?;
+        let bindings = self.ask(ASKING, bindings.list(&ListParams::default().match_any())).await?;
         let of_admins = bindings.into_iter().filter(|binding| binding.role_ref.name == "cluster-admin");
         let name = |Subject { kind, namespace, name, .. }| match namespace.filter(|_| kind == "ServiceAccount") {
             Some(namespace) => format!("service account {namespace}/{name}"),
             None => format!("{} {name}", kind.to_lowercase()),
         };
-        Some(of_admins.flat_map(|binding| binding.subjects).flatten().map(name).collect())
+        Ok(of_admins.flat_map(|binding| binding.subjects).flatten().map(name).collect())
     }
 
     /// The ports that kube-proxy may hold on a node for Services: node ports, and those for the health checks of load balancers.
-    pub async fn ports_of_services(&self) -> Option<BTreeSet<u16>> {
+    pub async fn ports_of_services(&self) -> Result<BTreeSet<u16>, ClusterError> {
         let services = kube::Api::<Service>::all(self.client.clone());
-        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await.ok()?;
+        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await?;
         let ports = services.into_iter().filter_map(|service| service.spec).flat_map(|spec| {
             spec.ports.into_iter().flatten().filter_map(|port| port.node_port).chain(spec.health_check_node_port)
         });
-        Some(ports.filter_map(|port| u16::try_from(port).ok()).collect())
+        Ok(ports.filter_map(|port| u16::try_from(port).ok()).collect())
     }
 
     /// The Services in `kube-system` that K3s has made from its manifests and its own charts.
-    pub async fn add_on_services(&self) -> Option<Services> {
+    pub async fn add_on_services(&self) -> Result<Services, ClusterError> {
         let services = kube::Api::<Service>::namespaced(self.client.clone(), "kube-system");
-        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await.ok()?;
-        let charts = self.helm_charts().await.ok()?;
+        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await?;
+        let charts = self.helm_charts().await?;
         let is_of_k3s = |service: &Service| {
             let annotation = |name: &str| service.annotations().get(name).map_or("", String::as_str);
             annotation("objectset.rio.cattle.io/owner-gvk").ends_with("Kind=Addon")
@@ -95,14 +104,14 @@ impl Api {
                     .iter()
                     .any(|it| path_on_servers(it).is_some() && it.name_any() == annotation("meta.helm.sh/release-name"))
         };
-        Some(services.into_iter().filter(is_of_k3s).map(|service| (service.name_any(), exposure(service))).collect())
+        Ok(services.into_iter().filter(is_of_k3s).map(|service| (service.name_any(), exposure(service))).collect())
     }
 
     /// The networks from which the pods of a node get their addresses.
-    pub async fn pod_networks(&self, node: &str) -> Option<Vec<String>> {
+    pub async fn pod_networks(&self, node: &str) -> Result<Vec<String>, ClusterError> {
         let nodes = kube::Api::<Node>::all(self.client.clone());
-        let spec = self.ask_for(ASKING, nodes.get(node)).await.ok()?.and_then(|node| node.spec).unwrap_or_default();
-        Some(spec.pod_cidrs.into_iter().flatten().chain(spec.pod_cidr).collect())
+        let spec = self.ask_for(ASKING, nodes.get(node)).await?.and_then(|node| node.spec).unwrap_or_default();
+        Ok(spec.pod_cidrs.into_iter().flatten().chain(spec.pod_cidr).collect())
     }
 
     /// The configuration that a kubelet runs with, after flags and files are merged. It may contain secrets.

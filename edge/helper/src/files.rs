@@ -6,6 +6,7 @@ pub(crate) mod content;
 pub(crate) mod digests;
 pub(crate) mod fault;
 pub(crate) mod memory_file;
+pub(crate) mod optional;
 pub(crate) mod places;
 pub(crate) mod stamp;
 pub(crate) mod tree;

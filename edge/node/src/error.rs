@@ -1,5 +1,5 @@
 use belay_facts::Span;
-use belay_wire::{Fault, FrameError};
+use belay_wire::{Fault, FaultKind, FrameError};
 
 use crate::SshError;
 
@@ -47,6 +47,17 @@ impl LinkError {
             Self::Ssh(SshError::Unreachable { .. }) => Some(Away::Silent),
             Self::Ssh(SshError::Silent { .. }) => Some(Away::Refuses),
             _ => None,
+        }
+    }
+
+    /// Whether the same request may succeed over a new link. A login that failed has had its own timeout, and a repeated one
+    /// can look like an attack.
+    #[must_use]
+    pub const fn is_transient(&self) -> bool {
+        match self {
+            Self::Channel { .. } | Self::Silent { .. } | Self::Confused { .. } => true,
+            Self::Fault(fault) => matches!(fault.kind, FaultKind::Failed | FaultKind::Deadline | FaultKind::Io),
+            _ => false,
         }
     }
 

@@ -45,7 +45,7 @@ pub async fn abandon(
     let node = reboot.as_ref().map_or_else(|| context.node_for(first.as_ref()), |plan| context.server_of(plan));
     ensure_root(node.as_ref())?;
     let mut link = open_link(node.as_ref()).await?;
-    let held = find_open_run(context, &mut link).await;
+    let held = find_open_run(context, &mut link).await?;
     let run = choose_run(named, held.as_ref(), here.as_ref())?;
     let held = held.filter(|held| held.run == run);
     if let Some(held) = held.as_ref().filter(|held| matches!(held.life, Life::Lives | Life::Paused)) {

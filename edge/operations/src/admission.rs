@@ -1,5 +1,7 @@
 //! The refusals that every operation meets. A refusal here reaches all commands, each rung of a ladder, and the policy.
 
+use belay_facts::Facts;
+use belay_node::LinkError;
 use belay_plan::Goal;
 
 use crate::context::Context;
@@ -16,16 +18,36 @@ use crate::runs::since::commit_time;
 
 pub mod approval;
 
+/// A request that nothing has refused so far.
+#[must_use]
+pub enum Admission {
+    Complete,
+    /// The login has failed, so the node may have an open run. The planner goes first: it names a wrong option, and has better
+    /// hints for a node that stays unreachable.
+    NodeNotAsked(LinkError),
+}
+
+impl Admission {
+    pub fn ensure_complete(self) -> Result<(), Error> {
+        match self {
+            Self::Complete => Ok(()),
+            Self::NodeNotAsked(why) => {
+                Err(Error::unread(format!("Belay could not check for an unfinished run: {why}")))
+            }
+        }
+    }
+}
+
 /// Refuses before anything slow begins.
-pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> Result<(), Error> {
+pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> Result<Admission, Error> {
     let server = match request {
-        _ if mode == Mode::Plan => return Ok(()),
+        _ if mode == Mode::Plan => return Ok(Admission::Complete),
         Request::Apply { file, .. } => read_plan(file).map_or(context.node().cloned(), |plan| context.server_of(&plan)),
         Request::Resume { run } | Request::Rollback { run, .. } => {
             let (dir, ..) = find_run(context, run.as_deref())?;
             // K3s may be down, so nothing may keep an open run from its end.
             if matches!(request, Request::Resume { .. }) || commit_time(&dir)?.is_none() {
-                return Ok(());
+                return Ok(Admission::Complete);
             }
             context.server_of(&dir.plan()?)
         }
@@ -37,10 +59,12 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
     }
     // A user who thinks of abandoning a run wants to see first whether a restore would work.
     if mode == Mode::DryRun && matches!(request, Request::Rollback { .. } | Request::Restore { .. }) {
-        return Ok(());
+        return Ok(Admission::Complete);
     }
-    // If the node does not answer, the next request reports the error.
-    let Ok(mut link) = open_link(server.as_ref()).await else { return Ok(()) };
+    let mut link = match open_link(server.as_ref()).await {
+        Ok(link) => link,
+        Err(why) => return Ok(Admission::NodeNotAsked(why)),
+    };
     if link.only_plans() && mode != Mode::DryRun {
         return Err(Error::refused(format!(
             "your SSH key for {} may only check, plan and show the status",
@@ -48,7 +72,7 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
         ))
         .with_hint("write a plan for somebody who may apply it: belay plan RELEASE -o plan.yaml"));
     }
-    ensure_no_open_run_on_node(context, &mut link).await
+    ensure_no_open_run_on_node(context, &mut link).await.map(|()| Admission::Complete)
 }
 
 /// Refuses a plan before anybody sees it.
@@ -70,6 +94,9 @@ pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<
         ))
         .with_hint("let the system's own tools change K3s there. Before that, type: belay check && belay backup"));
     }
+    if matches!(first.goal, Goal::Upgrade | Goal::Reboot) {
+        ensure_health_checks_are_known(facts)?;
+    }
     if prepared.is_on_clone() || only_looks(first.goal) {
         return Ok(());
     }
@@ -79,4 +106,13 @@ pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<
             .with_hint("make a new plan: belay plan --to TAG -o plan.yaml"));
     }
     Ok(())
+}
+
+/// A plan has no health check for what the cluster lacks, such as DNS. A failed read must not look like that.
+fn ensure_health_checks_are_known(facts: &Facts) -> Result<(), Error> {
+    const NEEDED: [&str; 5] =
+        ["cluster.dns", "cluster.workloads", "cluster.charts", "cluster.chart_jobs", "cluster.pods"];
+    let Some(unread) = facts.unread.iter().find(|it| NEEDED.contains(&it.fact.as_str())) else { return Ok(()) };
+    Err(Error::refused(format!("Belay cannot plan its health checks, because a read has failed: {}", unread.why))
+        .with_hint("run the same command again when the API answers. To list what Belay cannot read: belay check"))
 }

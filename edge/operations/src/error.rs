@@ -70,6 +70,14 @@ impl Error {
         Self::refused(message).with_detail(Detail::Unread)
     }
 
+    fn unread_if(is_transient: bool, message: impl std::fmt::Display) -> Self {
+        if is_transient { Self::unread(message) } else { Self::refused(message) }
+    }
+
+    pub(crate) fn is_unread(&self) -> bool {
+        matches!(self.detail.as_deref(), Some(Detail::Unread))
+    }
+
     pub fn usage(message: impl std::fmt::Display) -> Self {
         Self::refused(message).with_kind(Kind::Usage)
     }
@@ -148,7 +156,18 @@ impl From<RunError> for Error {
             | RunError::Unwritten { .. } => Kind::NeedsHuman,
             _ => Kind::Refused,
         };
-        Self::refused(&error).with_kind(kind).with_hints(error.hint())
+        let is_transient = match &error {
+            RunError::Link(error) => error.is_transient(),
+            RunError::Cluster(error) => error.is_transient(),
+            _ => false,
+        };
+        Self::unread_if(is_transient, &error).with_kind(kind).with_hints(error.hint())
+    }
+}
+
+impl From<LinkError> for Error {
+    fn from(error: LinkError) -> Self {
+        Self::unread_if(error.is_transient(), &error).with_hints(error.hint())
     }
 }
 
@@ -163,7 +182,7 @@ macro_rules! refusals {
     )*};
 }
 
-refusals!(LinkError, ReleaseError, BundleError);
+refusals!(ReleaseError, BundleError);
 
 impl From<KubeconfigError> for Error {
     fn from(error: KubeconfigError) -> Self {
@@ -173,7 +192,7 @@ impl From<KubeconfigError> for Error {
 
 impl From<ClusterError> for Error {
     fn from(error: ClusterError) -> Self {
-        Self::refused(error)
+        Self::unread_if(error.is_transient(), error)
     }
 }
 

@@ -22,6 +22,10 @@ use crate::runs::on_clone::run_on_clone;
 use crate::runs::run::{hosts, read_end, resume_run, start_run};
 use crate::runs::signals::listen_for_signals;
 
+/// Planning changes nothing, so after a failed read Belay repeats all of it.
+const PLANNING_ATTEMPTS: u32 = 3;
+const PLANNING_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
+
 /// How an operation has ended, if nothing refused it.
 pub enum Outcome {
     /// The cluster is as the user wants it. That is no error, so that a script can run twice.
@@ -75,7 +79,16 @@ pub(crate) fn prepare(
     request: &Request,
     mode: Mode,
 ) -> impl Future<Output = Result<Prepared, Error>> {
-    Box::pin(plan_and_admit(context, request, mode))
+    Box::pin(async move {
+        for _ in 1..PLANNING_ATTEMPTS {
+            match Box::pin(plan_and_admit(context, request, mode)).await {
+                Err(error) if error.is_unread() => log::debug!("plans again: {}", error.message),
+                planned => return planned,
+            }
+            tokio::time::sleep(PLANNING_PAUSE).await;
+        }
+        Box::pin(plan_and_admit(context, request, mode)).await
+    })
 }
 
 async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Result<Prepared, Error> {
@@ -86,7 +99,7 @@ async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Res
         Request::Resume { run: None } => &Request::Resume { run: last_that_owes(context).map(|run| run.id()) },
         other => other,
     };
-    admit_request(context, request, mode).await?;
+    let admission = admit_request(context, request, mode).await?;
     let (keys, approval) = (keys_of_request(context, request)?, approval_of(request)?);
     let prepared = match request {
         Request::Upgrade(asked) => upgrade::prepare(context, asked).await?,
@@ -106,6 +119,7 @@ async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Res
         }
         Request::Rehearse { release, from } => clone::prepare(context, release.as_deref(), from.as_ref()).await?,
     };
+    admission.ensure_complete()?;
     let is_new = matches!(prepared.begin, Begin::New(_));
     let plan = match request {
         Request::Apply { .. } => ensure_encrypted_to(&prepared.plan, &keys).map(|()| prepared.plan)?,

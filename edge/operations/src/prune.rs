@@ -38,7 +38,7 @@ pub async fn prune(
     let mut here = [cached_files(context)?, kept_logs(context)?].concat();
     here.extend(keep.map(|keep| by_policy::spare_copies(context, keep)).transpose()?.into_iter().flatten());
     // The node would refuse as well, but only Belay can say whether the other process still runs.
-    if let Some(holding) = find_open_run(context, &mut link).await {
+    if let Some(holding) = find_open_run(context, &mut link).await? {
         return Err(open_run_error(&holding));
     }
     let on_node = link.leftovers(keep).await?;

@@ -216,11 +216,19 @@ async fn find_worse(context: &Context, run: &RunDir) -> (Vec<String>, Vec<String
         Ok(judged) => judged,
         Err(error) => return (vec![format!("Belay could not look: {}", error.message)], Vec::new()),
     };
-    let silent = gathered.facts.cluster.is_none().then(|| "the API of K3s does not answer".to_owned());
+    let unread = gathered.facts.unread.iter().find(|it| it.fact == belay_facts::Since::UNREAD);
+    let silent = match gathered.facts.cluster {
+        None => Some("the API of K3s does not answer".to_owned()),
+        Some(_) => unread.map(|it| format!("Belay could not look: {}", it.why)),
+    };
+    // The timer may lack the SSH keys with which a user has upgraded the other nodes, so this only informs.
+    let has_nodes = gathered.facts.since.as_ref().is_some_and(|since| since.k3s_restarts.is_some());
+    let unread_nodes =
+        (!has_nodes).then(|| "Belay could not read the restarts and errors of K3s on every node".to_owned());
     let in_words = |informs| {
         findings.iter().filter(move |it| (it.severity == Severity::Info) == informs).filter_map(worse_in_words)
     };
-    (silent.into_iter().chain(in_words(false)).collect(), in_words(true).collect())
+    (silent.into_iter().chain(in_words(false)).collect(), in_words(true).chain(unread_nodes).collect())
 }
 
 /// A shortage during the run is over, and its report has told of it. It must not hold a policy up.

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use belay_cluster::Api;
+use belay_cluster::{Api, ClusterError};
 use belay_engine::{Event, Record, RunState, done_at};
-use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span};
+use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Unread};
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, NodePlan, StepKind};
 use belay_posture::{Reading, compare_services};
@@ -19,6 +19,7 @@ use jiff::Timestamp;
 
 use crate::facts::admin_api::open_api;
 use crate::facts::gather::Gathered;
+use crate::facts::retry::retry;
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use crate::records::run_dir::RunDir;
@@ -87,22 +88,22 @@ pub async fn gather_since(
             }));
         }
     }
-    let api = match open_api(&server.name, server.destination.as_ref()).await {
+    let mut failed = Vec::new();
+    match retry(|| open_api(&server.name, server.destination.as_ref())).await {
         Ok((link, api)) => {
             add_sites(&link, &earlier, &mut since).await;
-            Some(api)
+            let reads = [
+                add_workloads(&api, &earlier, &mut since).await,
+                add_services(&api, &earlier, &mut since).await,
+                add_pods(&api, &earlier, passed, &mut since).await,
+            ];
+            failed.extend(reads.into_iter().filter_map(Result::err).map(|error| error.to_string()));
+            add_latencies(&api, server, &earlier, &mut since).await;
         }
-        Err(why) => {
-            gathered.notes.push(why.to_string());
-            None
-        }
-    };
-    if let Some(api) = &api {
-        add_workloads(api, &earlier, &mut since).await;
-        add_services(api, &earlier, &mut since, &mut gathered.notes).await;
-        add_pods(api, &earlier, passed, &mut since).await;
-        add_latencies(api, server, &earlier, &mut since).await;
+        Err(why) => failed.push(why.to_string()),
     }
+    gathered.facts.unread.extend(failed.iter().map(|why| Unread::new(Since::UNREAD, why, None)));
+    gathered.notes.extend(failed);
     add_nodes(nodes, &earlier, passed, &mut since, &mut gathered.notes).await;
     gathered.facts.since = Some(since);
     Ok(())
@@ -139,36 +140,38 @@ async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
     since.lost_sites = Some(lost);
 }
 
-async fn add_workloads(api: &Api, earlier: &[Earlier], since: &mut Since) {
+async fn add_workloads(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
     // Only a server lists the workloads of the whole cluster.
     let before = earlier.iter().find(|one| one.baseline.counted.is_some());
     let before = before.and_then(|one| one.baseline.workloads.as_ref());
-    if let (Some(before), Ok(now)) = (before, api.workloads().await) {
-        since.lost_workloads = Some(find_worse(false, before, &now));
+    if let Some(before) = before {
+        since.lost_workloads = Some(find_worse(false, before, &retry(|| api.workloads()).await?));
     }
+    Ok(())
 }
 
-async fn add_services(api: &Api, earlier: &[Earlier], since: &mut Since, notes: &mut Vec<String>) {
+async fn add_services(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
     let readings = earlier.iter().filter_map(|one| Some((one, one.posture.as_ref()?)));
     let Some((first, before)) = readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(one, _)| one.begun)
     else {
-        return;
+        return Ok(());
     };
     let accepted: Vec<String> = first.plan.accepted.iter().map(|risk| risk.rule.clone()).collect();
-    let now = api.add_on_services().await;
-    notes.extend(now.is_none().then(|| "the Services of the add-ons".to_owned()));
+    let now = retry(|| api.add_on_services()).await?;
     since.wider_services =
-        compare_services(before, now.as_ref(), &accepted).going_back().map(|it| it.says.clone()).collect();
+        compare_services(before, Some(&now), &accepted).going_back().map(|it| it.says.clone()).collect();
+    Ok(())
 }
 
-async fn add_pods(api: &Api, earlier: &[Earlier], passed: Span, since: &mut Since) {
+async fn add_pods(api: &Api, earlier: &[Earlier], passed: Span, since: &mut Since) -> Result<(), ClusterError> {
     let mut restarted = Vec::new();
     for one in earlier {
         let (Some(before), Some(after)) = (&one.baseline.pods, &one.soak.pods) else { continue };
-        let Ok(now) = api.pod_lives(one.plan.node()).await else { return };
+        let now = retry(|| api.pod_lives(one.plan.node())).await?;
         restarted.extend(restarts_since((before, one.begun), after, (&now, passed)));
     }
     since.pod_restarts = Some(restarted);
+    Ok(())
 }
 
 async fn add_latencies(api: &Api, server: &ServerNode, earlier: &[Earlier], since: &mut Since) {

@@ -12,16 +12,14 @@ use crate::model::{NodeReport, Report, StepOutcome, StepReport};
 ///
 /// Steps and gates that were not reached, and gates that were not asked, are `skipped`. A gate without an answer in
 /// time is a failure of type `inconclusive`. A step with an unknown outcome is an `error`.
-#[must_use]
-pub fn junit(report: &Report) -> String {
+pub fn junit(report: &Report) -> Result<String, quick_junit::SerializeError> {
     let mut all = quick_junit::Report::new(format!("belay {}", report.run));
     all.set_time(report.took.unwrap_or_default().duration()).add_test_suites([
         suite("steps", report, report.steps().map(step_case).collect()),
         suite("gates", report, report.nodes.iter().flat_map(gates).collect()),
         suite("run", report, vec![end_case(report)]),
     ]);
-    // Writing to a String cannot fail.
-    all.to_string().unwrap_or_default()
+    all.to_string()
 }
 
 fn suite(name: &str, report: &Report, cases: Vec<TestCase>) -> TestSuite {

@@ -17,6 +17,7 @@ use crate::backups::restorable::path_in_backup;
 use crate::datastore::external::without_passwords;
 use crate::datastore::home::names_in;
 use crate::files::fault::Attempt as _;
+use crate::files::optional::if_exists;
 use crate::files::tree;
 use crate::files::tree::TreeCopy;
 
@@ -42,11 +43,12 @@ impl<'a> StoredFiles<'a> {
     /// leads nowhere.
     pub(crate) fn add(&mut self, from: &Path) -> Result<(), Fault> {
         let to = path_in_backup(self.backup, from);
-        let Ok(real) = fs::canonicalize(from) else { return Ok(()) };
-        if to.symlink_metadata().is_ok() {
-            return Ok(());
-        }
         let what = || format!("{} could not be backed up", from.display());
+        let real = match fs::canonicalize(from) {
+            Err(error) if error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error()) => None,
+            found => if_exists(found).attempt(what)?,
+        };
+        let Some(real) = real.filter(|_| to.symlink_metadata().is_err()) else { return Ok(()) };
         if let Some(parent) = to.parent() {
             durable::create_dir(parent, 0o700).attempt(what)?;
         }

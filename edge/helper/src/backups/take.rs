@@ -23,6 +23,7 @@ use crate::facts::discovery::Installation;
 use crate::facts::named_files::named_files;
 use crate::files::digests::{digest_file, digests_below};
 use crate::files::fault::{Attempt as _, failed, refused};
+use crate::files::optional::text_or_empty;
 use crate::files::tree;
 use crate::files::tree::{partial_path, size_of};
 use crate::node::step::Step;
@@ -50,7 +51,8 @@ pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, asked: Backup) -> Result
 /// that the datastore was written with, and the copy might not decrypt. K3s' source names these stages in
 /// pkg/secretsencrypt/config.go.
 pub(crate) fn refuse_rotation(server: &Path) -> Result<(), Fault> {
-    let Ok(state) = fs::read_to_string(server.join("cred/encryption-state.json")) else { return Ok(()) };
+    let path = server.join("cred/encryption-state.json");
+    let state = text_or_empty(&path).attempt(|| format!("{} could not be read", path.display()))?;
     let rotating = ["reencrypt_request", "reencrypt_active", "prepare", "rotate"];
     match rotating.into_iter().find(|stage| state.contains(stage)) {
         Some(stage) => Err(refused(format!(

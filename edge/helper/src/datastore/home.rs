@@ -9,6 +9,7 @@ use belay_facts::{DatastoreKind, Mutant, mutated};
 use belay_wire::{Apart, Fault};
 
 use crate::files::fault::{Attempt as _, refused};
+use crate::files::optional::{if_exists, text_or_empty};
 use crate::files::places::Places;
 use crate::files::tree::{TreeCopy, copy_file};
 
@@ -100,7 +101,10 @@ impl Home {
 
     /// Why this server could not be put back exactly; `None` where it can.
     pub(crate) fn no_way_back(&self, places: &Places, kind: DatastoreKind) -> Option<String> {
-        let mounts = mounts(places);
+        let mounts = match read_mounts(places) {
+            Ok(mounts) => mounts,
+            Err(error) => return Some(format!("the mounts of this node could not be read: {error}")),
+        };
         let carries = |at: &Path| match kind {
             DatastoreKind::Sqlite => self.server.join("db") == at,
             DatastoreKind::Etcd => [self.server.join("db"), self.server.join(ETCD)].iter().any(|path| path == at),
@@ -161,7 +165,7 @@ pub(crate) fn copy_datastore(
         DatastoreKind::Sqlite => {
             for part in ["", "-wal"] {
                 let from = home.at(format!("{SQLITE}{part}"));
-                let Ok(meta) = fs::metadata(&from) else { continue };
+                let Some(meta) = if_exists(fs::metadata(&from)).attempt(what)? else { continue };
                 copying(&from, meta.len());
                 let to = to.join(format!("{SQLITE}{part}"));
                 // Through links: what is copied is the database, not its name.
@@ -228,7 +232,12 @@ fn with_part(file: &Path, part: &str) -> PathBuf {
 }
 
 /// Every mount point that this process sees.
+fn read_mounts(places: &Places) -> std::io::Result<Vec<PathBuf>> {
+    let mounts = text_or_empty(&places.proc.join("self/mountinfo"))?;
+    Ok(mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(crate::files::places::mount_point).collect())
+}
+
+/// The same for paths. [`Home::no_way_back`] refuses a run before it relies on mounts that cannot be read.
 fn mounts(places: &Places) -> Vec<PathBuf> {
-    let mounts = fs::read_to_string(places.proc.join("self/mountinfo")).unwrap_or_default();
-    mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(crate::files::places::mount_point).collect()
+    read_mounts(places).unwrap_or_default()
 }

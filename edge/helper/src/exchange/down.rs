@@ -9,6 +9,7 @@ use crate::facts::listeners::listeners;
 use crate::facts::process::{K3sRole, Process, holds_socket, k3s_processes, processes};
 use crate::facts::unit::Unit;
 use crate::files::fault::{Attempt as _, refused};
+use crate::files::optional::if_exists;
 use crate::node::step::Step;
 use belay_wire::Fault;
 
@@ -91,7 +92,7 @@ fn role_name(role: K3sRole) -> &'static str {
 fn locked_by_another(step: &Step<'_>) -> Result<Option<String>, Fault> {
     for (name, lock) in locks(step.target().datastore) {
         let path = step.home().at(name);
-        if !fs::exists(&path).unwrap_or(false) {
+        if matches!(if_exists(fs::metadata(&path)), Ok(None)) {
             continue;
         }
         let file = OpenOptions::new().read(true).write(true).open(&path);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use belay_facts::NextBoot;
 
 use crate::facts::discovery::Installation;
+use crate::files::optional::text_or_empty;
 use crate::files::places::{Places, mount_point};
 
 /// Name, Linux' own value, and what the kubelet demands (`setupKernelTunables` in its `pkg/kubelet/cm`).
@@ -23,17 +24,17 @@ const TUNABLES: [(&str, &str, &str); 6] = [
 const SYSCTL_DIRS: [&str; 4] = ["lib/sysctl.d", "usr/lib/sysctl.d", "usr/local/lib/sysctl.d", "etc/sysctl.d"];
 const SHARES: [&str; 7] = ["nfs", "nfs4", "cifs", "smb3", "ceph", "fuse.glusterfs", "fuse.sshfs"];
 
-/// `database` is SQLite's file, if that is not K3s' own.
-pub(crate) fn next_boot(places: &Places, found: &Installation, database: Option<String>) -> NextBoot {
+/// `database` is SQLite's file, if that is not K3s' own. `None` if the mounts could not be read.
+pub(crate) fn next_boot(places: &Places, found: &Installation, database: Option<String>) -> Option<NextBoot> {
     let data =
         ["server/db/etcd", "server/db", "agent/containerd", "storage", ""].map(|below| found.data_dir.join(below));
     let others = found.unit.program().map(str::to_owned).into_iter().chain(database).map(PathBuf::from);
     read(places, &data.into_iter().chain(others).filter_map(|path| fs::canonicalize(path).ok()).collect::<Vec<_>>())
 }
 
-fn read(places: &Places, needed: &[PathBuf]) -> NextBoot {
+fn read(places: &Places, needed: &[PathBuf]) -> Option<NextBoot> {
     let mounts: BTreeMap<PathBuf, String> =
-        text(&places.proc.join("self/mountinfo")).lines().filter_map(mount).collect();
+        text_or_empty(&places.proc.join("self/mountinfo")).ok()?.lines().filter_map(mount).collect();
     let shares = mounts.iter().filter(|(at, kind)| SHARES.contains(&kind.as_str()) && !at.starts_with(&places.kubelet));
     let named = |(at, kind): (&PathBuf, &String)| format!("{} ({kind})", at.display());
     let network_mounts = shares.map(named).collect();
@@ -42,13 +43,13 @@ fn read(places: &Places, needed: &[PathBuf]) -> NextBoot {
         let now = TUNABLES.map(|(name, ..)| {
             (name.to_owned(), text(&places.proc.join("sys").join(name.replace('.', "/"))).trim().to_owned())
         });
-        return NextBoot {
+        return Some(NextBoot {
             wrong_sysctls: wrong_sysctls(&now.into_iter().filter(|(_, value)| !value.is_empty()).collect()),
             network_mounts,
             ..NextBoot::default()
-        };
+        });
     }
-    let fstab = text(&places.etc.join("fstab"));
+    let fstab = text_or_empty(&places.etc.join("fstab")).ok()?;
     let at_boot: Vec<[&str; 3]> = fstab.lines().filter_map(mounted_at_boot).collect();
     let in_fstab = |at: &Path| {
         at_boot
@@ -64,12 +65,12 @@ fn read(places: &Places, needed: &[PathBuf]) -> NextBoot {
     let has_swap = text(&places.proc.join("swaps")).lines().count() > 1;
     let swap =
         at_boot.iter().filter(|[.., kind]| *kind == "swap" && !has_swap).map(|[source, ..]| (*source).to_owned());
-    NextBoot {
+    Some(NextBoot {
         wrong_sysctls: wrong_sysctls(&sysctls_at_boot(places)),
         lost_mounts: lost.map(named).collect(),
         returning_swap: swap.collect(),
         network_mounts,
-    }
+    })
 }
 
 fn text(path: &Path) -> String {
@@ -142,6 +143,16 @@ mod tests {
     use super::*;
 
     fn boot_of(files: &[(&str, &str)]) -> NextBoot {
+        read_with(files).unwrap()
+    }
+
+    #[test]
+    fn mounts_that_cannot_be_read_are_unknown() {
+        assert_eq!(read_with(&[("proc/self/mountinfo/a directory", "")]), None);
+        assert_eq!(read_with(&[("etc/fstab/a directory", "")]), None);
+    }
+
+    fn read_with(files: &[(&str, &str)]) -> Option<NextBoot> {
         let root = tempfile::tempdir().unwrap();
         for (name, text) in files {
             fs::create_dir_all(root.path().join(name).parent().unwrap()).unwrap();

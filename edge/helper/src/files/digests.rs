@@ -10,6 +10,7 @@ use belay_wire::Fault;
 use sha2::{Digest as _, Sha256};
 
 use crate::files::fault::Attempt as _;
+use crate::files::optional::if_exists;
 use crate::files::stamp::Stamp;
 
 /// The SHA-256 of a file's content, and its length.
@@ -97,7 +98,7 @@ pub(crate) fn digests_below(root: &Path) -> Result<BTreeMap<String, Digest>, Fau
     let mut todo = vec![root.to_path_buf()];
     while let Some(path) = todo.pop() {
         let what = || format!("{} could not be read", path.display());
-        let Ok(meta) = fs::symlink_metadata(&path) else { continue };
+        let Some(meta) = if_exists(fs::symlink_metadata(&path)).attempt(what)? else { continue };
         if meta.is_dir() {
             for entry in fs::read_dir(&path).attempt(what)? {
                 todo.push(entry.attempt(what)?.path());

@@ -111,7 +111,7 @@ pub fn inspect(places: &Places) -> Result<Inspection, Fault> {
             .filter(|found| found.role == NodeRole::Server)
             .and_then(|found| encryption(&found.data_dir.join("server"))),
         around: Some(Surroundings {
-            next_boot: found.as_ref().map(|found| next_boot(places, found, other_file(found))),
+            next_boot: found.as_ref().and_then(|found| next_boot(places, found, other_file(found))),
             ..surroundings::look(places, &data_dir, found.as_ref())
         }),
     };

@@ -17,6 +17,7 @@ use crate::backups::restorable::restorables;
 use crate::datastore::home::{Home, beside};
 use crate::facts::links::data_links;
 use crate::files::fault::{Attempt as _, refused};
+use crate::files::optional::if_exists;
 use crate::files::places::Places;
 use crate::files::tree::{inode, partial_path, remove_tree, size_of};
 use crate::node::channel::Channel;
@@ -187,9 +188,10 @@ fn share_of(path: &Path) -> u64 {
     }
 }
 
+/// If the file cannot be read, all backups stay.
 fn retention_of_policy(places: &Places) -> Option<Retention> {
-    let json = fs::read(places.state.join(RETENTION)).ok()?;
-    Some(serde_json::from_slice(&json).unwrap_or(Retention::All))
+    let json = if_exists(fs::read(places.state.join(RETENTION))).transpose()?;
+    Some(json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or(Retention::All))
 }
 
 /// Removes the journals of backups and reboots of which nothing else is left. Approvals need those of all other runs.

@@ -36,7 +36,8 @@ pub async fn find_backup(context: &Context, run: Option<&str>, from: Option<&Cop
     };
     copy.send(&mut open_link(context.node()).await?, show_progress)
         .await
-        .map_err(|error| Error::from(error).with_file(&copy.path))?;
+        // Another attempt would send the whole backup again.
+        .map_err(|error| Error::refused(&error).with_hints(error.hint()).with_file(&copy.path))?;
     Ok(copy.run)
 }
 

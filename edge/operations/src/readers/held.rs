@@ -22,7 +22,7 @@ pub fn ensure_no_open_run_here(context: &Context, wanted: &NodePlan) -> Result<(
 /// Fails if the node has an unfinished run, also one that was started on another machine. Commands call this first, so
 /// that the user learns of the other run before anything slow begins.
 pub async fn ensure_no_open_run_on_node(context: &Context, link: &mut Link) -> Result<(), Error> {
-    match find_open_run(context, link).await {
+    match find_open_run(context, link).await? {
         Some(holding) => Err(RunError::OpenRun(Box::new(holding)).into()),
         None => Ok(()),
     }
@@ -30,8 +30,8 @@ pub async fn ensure_no_open_run_on_node(context: &Context, link: &mut Link) -> R
 
 /// The unfinished run of a node, and the process that works on it. If the run's directory is on this machine, it tells
 /// more than the node.
-pub async fn find_open_run(context: &Context, link: &mut Link) -> Option<Holding> {
-    let held = link.held().await.ok().flatten()?;
+pub async fn find_open_run(context: &Context, link: &mut Link) -> Result<Option<Holding>, Error> {
+    let Some(held) = link.held().await? else { return Ok(None) };
     let dir = context.state.run(&held.run);
-    Some(if dir.plan_path().is_file() { dir.holding() } else { Holding::of_node(held) })
+    Ok(Some(if dir.plan_path().is_file() { dir.holding() } else { Holding::of_node(held) }))
 }

@@ -173,16 +173,26 @@ pub async fn forget_retention() {
     }
 }
 
-/// The last good backup on this server, and whether the cluster that runs is another one. `None` also if the node does not tell.
-pub async fn last_good_backup() -> Option<(KnownBackup, bool)> {
-    let (mut link, present) = match open_api("this node", None).await {
-        Ok((link, api)) => (link, api.cluster_id().await.unwrap_or_default()),
-        Err(_) => (crate::logins::link::open_link(None).await.ok()?, String::new()),
+/// What the backups on this server say about the cluster that runs.
+pub struct BackupState {
+    pub last_good: Option<KnownBackup>,
+    /// Whether that backup is of another cluster than the one that runs.
+    pub is_of_earlier_cluster: Result<bool, Error>,
+}
+
+pub async fn read_backup_state() -> BackupState {
+    let present = async { Ok::<_, Error>(open_api("this node", None).await?.1.cluster_id().await?) }.await;
+    let copies = async { crate::logins::link::open_link(None).await?.restorables().await }.await;
+    let backups = match copies {
+        Ok(copies) => Restorable::backups_among(&copies),
+        Err(error) => return BackupState { last_good: None, is_of_earlier_cluster: Err(error.into()) },
     };
-    let backups = Restorable::backups_among(&link.restorables().await.ok()?);
     let choice = choose_backups(&backups, Retention::All);
-    let earlier = choice.of_earlier_cluster(&present);
-    Some((earlier.or(choice.good.first().copied())?.clone(), earlier.is_some()))
+    let earlier = choice.of_earlier_cluster(present.as_deref().unwrap_or_default());
+    BackupState {
+        last_good: earlier.or(choice.good.first().copied()).cloned(),
+        is_of_earlier_cluster: if earlier.is_some() { Ok(true) } else { present.map(|_| false) },
+    }
 }
 
 pub fn outlook_of_another_cluster(earlier: &KnownBackup) -> Outlook {

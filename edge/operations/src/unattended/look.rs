@@ -7,7 +7,7 @@ use belay_policy::{Approval, ChannelFile, Decision, Memory, Outlook, Situation, 
 use belay_releases::{CHANNELS, ChannelFileError, read_channel_file, resolve_channel};
 use belay_runner::{Clock, open_api};
 
-use super::backups::{last_good_backup, outlook_of_another_cluster};
+use super::backups::{BackupState, outlook_of_another_cluster, read_backup_state};
 use super::open_run::outlook_of_unfinished;
 use super::source::Source;
 use crate::context::{Context, today};
@@ -36,13 +36,13 @@ impl Observation {
 pub async fn look(context: &Context, memory: &mut Memory) -> Observation {
     let source = Source::read().await;
     let generation = source.as_ref().ok().and_then(Source::generation);
-    let good = Box::pin(last_good_backup()).await;
-    let earlier = good.as_ref().and_then(|(backup, is_another)| is_another.then_some(backup));
+    let BackupState { last_good, is_of_earlier_cluster } = Box::pin(read_backup_state()).await;
+    let earlier = is_of_earlier_cluster.map(|is_earlier| last_good.as_ref().filter(|_| is_earlier));
     let (decision, situation) = find(context, source, earlier, memory).await.unwrap_or_else(|error| {
         let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
         (Decision::Rest(outlook_of_error(state, error)), None)
     });
-    Observation { decision, generation, situation, backed_up: good.map(|(backup, _)| backup.taken_at) }
+    Observation { decision, generation, situation, backed_up: last_good.map(|backup| backup.taken_at) }
 }
 
 pub fn outlook_of_error(state: State, error: Error) -> Outlook {
@@ -52,7 +52,7 @@ pub fn outlook_of_error(state: State, error: Error) -> Outlook {
 async fn find(
     context: &Context,
     source: Result<Source, Error>,
-    earlier: Option<&KnownBackup>,
+    earlier: Result<Option<&KnownBackup>, Error>,
     memory: &mut Memory,
 ) -> Result<(Decision, Option<Situation>), Error> {
     let history = read_history(context)?;
@@ -60,7 +60,7 @@ async fn find(
         return Ok((Decision::Rest(outlook_of_unfinished(context, run)), None));
     }
     // A policy that is an object is lost with its cluster, so this comes first.
-    if let Some(earlier) = earlier {
+    if let Ok(Some(earlier)) = earlier {
         return Ok((Decision::Rest(outlook_of_another_cluster(earlier)), None));
     }
     let mut policy = source?.valid_policy(context)?;
@@ -78,6 +78,12 @@ async fn find(
         return Err(Error::refused("this machine has just booted, and no time server has set its clock yet"));
     }
     let (running, auto) = (running_releases(&policy.without).await?, context.state.auto());
+    earlier.map_err(|error| {
+        Error::refused(format!(
+            "Belay could not verify that K3s still runs the cluster of its backups: {}",
+            error.message
+        ))
+    })?;
     let proposed_plan =
         memory.proposal.as_ref().map(|proposal| auto.plan_path(&proposal.id)).filter(|file| file.exists());
     let channel = match policy.follows_file() {

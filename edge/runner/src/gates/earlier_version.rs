@@ -6,9 +6,11 @@ use belay_plan::{GateName, Goal, Step};
 use belay_posture::Change;
 use belay_steps::{Evidence, Impact};
 
+use super::posture::wider_services;
 use super::soak::PROGRESS_LIMIT;
 use super::waiting::Waiting;
 use super::{Expectation, ask_until_settled, ended_invocation, record_failed_gate};
+use crate::facts::retry::retry;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -42,14 +44,26 @@ pub async fn wait_for_applications(
             recorder.note(format!("the old version is back, but {}", answer.says))?;
         }
     }
-    for Change { control, says, .. } in super::posture::wider_services(session, expected).await {
-        let next =
-            "close that Service: set the new names of your values too, in the HelmChartConfig of its chart".to_owned();
-        open.push(LeftOpen { what: OpenKind::Control, name: control, says, next });
-    }
+    open.extend(exposed_services(session, expected).await);
     for LeftOpen { says, .. } in &open {
         recorder.note(format!("the old version is back, but {says}"))?;
     }
     proof.left_open = has_add_ons.then_some(open).or(proof.left_open.take());
     Ok(())
+}
+
+async fn exposed_services(session: &mut Session, expected: &Expectation) -> Vec<LeftOpen> {
+    let exposed = |Change { control, says, .. }| {
+        let next = "close that Service: set the new names of your values too, in the HelmChartConfig of its chart";
+        LeftOpen { what: OpenKind::Control, name: control, says, next: next.to_owned() }
+    };
+    match retry(async || wider_services(session, expected).await).await {
+        Ok(wider) => wider.into_iter().map(exposed).collect(),
+        Err(error) => vec![LeftOpen {
+            what: OpenKind::AddOn,
+            name: LeftOpen::ROLLOUTS.to_owned(),
+            says: format!("Belay could not verify the Services of the add-ons: {error}"),
+            next: "check which of them are exposed: k3s kubectl -n kube-system get services".to_owned(),
+        }],
+    }
 }

@@ -24,11 +24,14 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let datastore_before = session.cluster.before.asked_node().and_then(|node| node.datastore.as_ref());
     let etcd_before = etcd_id(datastore_before.and_then(|datastore| datastore.etcd.as_ref()));
     let etcd_now = match etcd_before {
-        Some(_) => session.observe().await.ok().and_then(|seen| etcd_id(seen.etcd.as_ref())),
-        None => None,
+        Some(_) if session.has_etcd() => match session.observe().await {
+            Ok(seen) => etcd_id(seen.etcd.as_ref()).ok_or_else(|| "etcd's id could not be read".to_owned()).map(Some),
+            Err(error) => Err(format!("etcd's id could not be read: {error}")),
+        },
+        _ => Ok(None),
     };
     let evidence = json!({
-        "etcd": { "was": etcd_before, "is": etcd_now },
+        "etcd": { "was": etcd_before, "is": etcd_now.as_ref().ok() },
         "kube-system": { "was": before.id, "is": now.id },
         "ca": { "was": before.ca, "is": session.cluster.ca_digest() },
         "nodes": { "were": nodes_before, "are": now.nodes },
@@ -41,6 +44,11 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
         let says = format!("It is another cluster: the UID of kube-system was {} and is {}", before.id, now.id);
         return GateResult::No { says, evidence };
     }
+    // After the CA and the UID, because another cluster must be stopped at once.
+    let etcd_now = match etcd_now {
+        Ok(id) => id,
+        Err(why) => return GateResult::not_yet(why),
+    };
     if let (Some(was), Some(is)) = (&etcd_before, &etcd_now)
         && was != is
     {

@@ -1,10 +1,12 @@
 use std::time::Duration;
 
+use belay_cluster::ClusterError;
 use belay_posture::{Change, compare, compare_services};
 use belay_steps::Evidence;
 use serde_json::json;
 
 use super::{Expectation, GateResult};
+use crate::facts::retry::retry;
 use crate::session::Session;
 
 /// A no needs a second reading after this time, because a port may be open only for a moment.
@@ -38,8 +40,9 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
 }
 
 /// The Services that are exposed more widely than before, and not accepted. This reads little, so the soak asks in every round.
-pub(super) async fn wider_services(session: &mut Session, expected: &Expectation) -> Vec<Change> {
-    let Some(before) = expected.posture.as_ref().filter(|before| before.services.is_some()) else { return Vec::new() };
-    let now = async { session.cluster.api().await.ok()?.add_on_services().await }.await;
-    compare_services(before, now.as_ref(), &expected.accepted).going_back().cloned().collect()
+pub(super) async fn wider_services(session: &mut Session, expected: &Expectation) -> Result<Vec<Change>, ClusterError> {
+    let Some(before) = expected.posture.as_ref().filter(|before| before.services.is_some()) else { return Ok(Vec::new()) };
+    let api = session.cluster.api().await?;
+    let now = retry(|| api.add_on_services()).await?;
+    Ok(compare_services(before, Some(&now), &expected.accepted).going_back().cloned().collect())
 }

@@ -144,8 +144,8 @@ async fn ask_round(
 ) -> Taken<Option<Working>> {
     let mut working = None;
     pending.left_open = None;
-    // A private site must not stay open until the end of the soak.
-    let is_exposed = !super::posture::wider_services(session, expected).await.is_empty();
+    // A private site must not stay open until the end of the soak. If this read fails, the one at that end decides.
+    let is_exposed = super::posture::wider_services(session, expected).await.is_ok_and(|wider| !wider.is_empty());
     for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
         session.renew_lease().await?;
         let answer = ask_once(gate, session, expected).await;

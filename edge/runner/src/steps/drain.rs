@@ -84,7 +84,7 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, recorder: 
     Err(Fault::refused(message))
 }
 
-async fn is_going_down(session: &mut Session) -> bool {
+pub(super) async fn is_going_down(session: &mut Session) -> bool {
     session
         .observe()
         .await

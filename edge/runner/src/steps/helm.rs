@@ -6,19 +6,23 @@ use std::time::Duration;
 use belay_engine::Fault;
 use belay_facts::Span;
 use belay_plan::{Goal, WayClass};
+use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 use crate::session::Session;
+use crate::session::short_deadlines::shortened_in_tests;
+use crate::steps::drain::is_going_down;
 use crate::steps::wait::{GaveUp, Wait};
 
 const LONGEST: Span = Span::seconds(10 * 60);
 /// A version that a gate or a user has refused must not stay long.
 const LONGEST_GOING_BACK: Span = Span::seconds(30);
-/// Helm can do nothing with an API that takes longer.
+/// As long as a health check waits for an API that is starting.
+const LONGEST_UNKNOWN: Span = Span::seconds(180);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(500);
 
-/// Only an upgrade or a reboot fails if Helm goes on working. An API that does not answer holds nothing up.
+/// An upgrade or a reboot fails if Helm continues to work, or if Belay cannot find out. A rollback proceeds in both cases.
 pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result<(), Fault> {
     let (plan, cluster) = (recorder.plan(), session.cluster.before.cluster.as_ref());
     let goes_back = recorder.state().turn().is_some() || plan.goal == Goal::Restore;
@@ -27,17 +31,30 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
         return Ok(());
     }
     let wait = Wait::begin(if goes_back { LONGEST_GOING_BACK } else { LONGEST }, POLL);
+    let mut answered = Instant::now();
     loop {
         let now = session.clock.wall();
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, async { session.cluster.api().await?.helm_work(now).await });
-        let Ok(Ok(Some(work))) = asked.await else { return Ok(()) };
+        let work = match asked
+            .await
+            .map_or_else(|_| Err("the API did not answer".to_owned()), |it| it.map_err(|it| it.to_string()))
+        {
+            Ok(None) => return Ok(()),
+            Ok(Some(work)) => {
+                answered = Instant::now();
+                work
+            }
+            // If K3s is stopping already, as after a resume, waiting protects nothing.
+            Err(_) if goes_back || is_going_down(session).await => return Ok(()),
+            Err(error) => format!("Belay could not read whether Helm is working: {error}"),
+        };
         let why = match wait.pause(recorder, &format!("waiting: {work}")).await {
-            Ok(()) => {
+            Ok(()) if answered.elapsed() < shortened_in_tests(LONGEST_UNKNOWN).duration() => {
                 session.renew_lease().await?;
                 continue;
             }
             Err(GaveUp::Late(_)) if goes_back => return Ok(()),
-            Err(GaveUp::Late(_)) => work,
+            Ok(()) | Err(GaveUp::Late(_)) => work,
             Err(halt) => format!("{work}; {halt}"),
         };
         let hint = "let Helm finish, then type the same command again. See: k3s kubectl get jobs -A";

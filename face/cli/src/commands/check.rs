@@ -122,7 +122,7 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
     match format {
         Output::Sarif => return output::json(&check_sarif(&report, env!("CARGO_PKG_VERSION"))),
         Output::Markdown => output::print(&check_markdown(&report)),
-        _ => output::print(&check_junit(&report)),
+        _ => output::print(&check_junit(&report).map_err(Error::internal)?),
     }
     Ok(())
 }

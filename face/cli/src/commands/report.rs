@@ -23,7 +23,7 @@ pub fn report(context: &Context, args: &ReportArgs, format: Output) -> Result<Ex
     match args.format.unwrap_or(format) {
         Output::Json => output::json(&report)?,
         Output::Markdown => output::print(&belay_report::markdown(&report)),
-        Output::Junit => output::print(&belay_report::junit(&report)),
+        Output::Junit => output::print(&belay_report::junit(&report).map_err(Error::internal)?),
         Output::Html => output::print(&belay_report::html(&report)),
         Output::Text | Output::Sarif => {
             let html = args.out.clone().unwrap_or_else(|| dir.report_path("html"));

@@ -8,8 +8,7 @@ use crate::junit::{case, failed, printable, skipped};
 ///
 /// Findings that fail because of `--fail-on` are a `failure` with their severity as its type. Accepted and known
 /// findings are `skipped`. All others pass, with their text in `system-out`.
-#[must_use]
-pub fn check_junit(report: &CheckReport<'_>) -> String {
+pub fn check_junit(report: &CheckReport<'_>) -> Result<String, quick_junit::SerializeError> {
     let of_finding = |finding: &Finding, is_known: bool| {
         let with = |status| case(&format!("check.{}", place(finding)), &finding.rule, status);
         match &finding.accepted {
@@ -26,6 +25,5 @@ pub fn check_junit(report: &CheckReport<'_>) -> String {
     suite.add_test_cases(report.known.iter().map(|finding| of_finding(finding, true)));
     suite.add_test_cases(passed.map(|rule| case("check", &rule.id, TestCaseStatus::success())));
     let to = report.to.map(|to| format!(" --to {to}")).unwrap_or_default();
-    // Writing to a String cannot fail.
-    quick_junit::Report::new(format!("belay check{to}")).add_test_suite(suite).to_string().unwrap_or_default()
+    quick_junit::Report::new(format!("belay check{to}")).add_test_suite(suite).to_string()
 }

@@ -55,7 +55,8 @@ fn only_new_findings_of_enough_severity_fail_in_junit() {
             users: &[],
             advisories: None,
             rules: &rules,
-        });
+        })
+        .unwrap();
         let document = roxmltree::Document::parse(&xml).unwrap();
         let count = |tag: &str| document.descendants().filter(|node| node.has_tag_name(tag)).count();
         assert_eq!(count("failure"), failures, "{xml}");

@@ -103,7 +103,7 @@ fn a_node_that_went_back_decides_sign_headline_and_next() {
     assert!(text.ends_with("goes on with the rest:\n        belay upgrade --to v1.36.3+k3s1\n"), "{text}");
     let markdown = belay_report::markdown(&report);
     assert!(markdown.contains("· halted ·") && markdown.contains("| a1.gate | failed |"), "{markdown}");
-    let junit = belay_report::junit(&report);
+    let junit = belay_report::junit(&report).unwrap();
     assert!(junit.contains("classname=\"belay.a1\"") && junit.contains(" type=\"restored\">"), "{junit}");
 }
 

@@ -7,7 +7,7 @@ use belay_report::junit;
 use story::Story;
 
 fn junit_of(story: &Story) -> String {
-    junit(&story.report())
+    junit(&story.report()).unwrap()
 }
 
 /// The suite, class, name and result of every test case.
