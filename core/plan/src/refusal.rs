@@ -142,9 +142,11 @@ impl Refusal {
             Self::StillRuns(nodes) => {
                 format!("stop it on {}: systemctl stop k3s. Then type the same command again", nodes.join(", "))
             }
-            Self::NobodyAsks | Self::Artifact { .. } | Self::Nodes(_) | Self::Servers(_) | Self::Datastore { .. } => {
-                return None;
-            }
+            Self::Datastore { node, .. } => format!(
+                "to return to that kind, stop K3s on {node}, undo the change of `cluster-init` or `datastore-endpoint`, move \
+                 /var/lib/rancher/k3s/server/db elsewhere, and run the command again. To list later backups: belay restore"
+            ),
+            Self::NobodyAsks | Self::Artifact { .. } | Self::Nodes(_) | Self::Servers(_) => return None,
         })
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Rehearsal,
     ]),
     precondition: "this run has fenced the node; if the node has approvers, one of them has approved the binary",
-    effect: "puts the new binary into a slot beside the installed one and extracts its programs",
+    effect: "puts the new binary into a slot beside the installed one and extracts its programs; replaces damaged files of an earlier extraction",
     proof: "digest read back on the node; `--version` prints the tag; the files match `.sha256sums` in `data/<hash>`",
     undo: "`release` removes the slot",
     idempotence: Idempotence::ProbeThenDo,
@@ -28,6 +28,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Shown::digest("digest", "{}"),
         Shown::text("approver", "approved by {}"),
         Shown::text("slot", "in {}"),
+        Shown::number("repaired", "damaged files extracted again: {}"),
     ],
 };
 

@@ -54,8 +54,15 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
         _ => context.node().cloned(),
     };
     ensure_root(server.as_ref())?;
-    if !context.is_in_pass && !matches!(request, Request::Rehearse { .. }) {
-        recipients()?;
+    if !context.is_in_pass
+        && !matches!(request, Request::Rehearse { .. })
+        && let Err(error) = recipients()
+    {
+        // An emergency must not wait for a file about notifications.
+        if !matches!(request, Request::Rollback { .. } | Request::Restore { .. }) {
+            return Err(error);
+        }
+        log::warn!("not everybody will be notified: {}", error.message);
     }
     // A user who thinks of abandoning a run wants to see first whether a restore would work.
     if mode == Mode::DryRun && matches!(request, Request::Rollback { .. } | Request::Restore { .. }) {

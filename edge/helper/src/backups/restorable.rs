@@ -31,7 +31,7 @@ use crate::node::step::needs_others;
 pub(crate) fn restorables(places: &Places) -> Vec<Restorable> {
     let runs = known_runs(places);
     let mut found: Vec<Restorable> =
-        runs.iter().flat_map(|run| [restorable_backup(places, run), restorable_copy(run)]).flatten().collect();
+        runs.iter().flat_map(|run| [restorable_backup(places, run), restorable_copy(places, run)]).flatten().collect();
     found.sort_unstable_by(|a, b| (a.taken_at_unix, a.what, &a.run).cmp(&(b.taken_at_unix, b.what, &b.run)));
     found
 }
@@ -55,7 +55,7 @@ pub(crate) fn find_restorable(places: &Places, what: CopyKind, run: &str) -> Res
     let known = runs.into_iter().find(|known| known.id == run);
     let found = known.and_then(|run| {
         let one = match what {
-            CopyKind::Kept => restorable_copy(&run),
+            CopyKind::Kept => restorable_copy(places, &run),
             CopyKind::Backup => restorable_backup(places, &run),
         };
         Some((one?, run))
@@ -74,7 +74,7 @@ pub(crate) fn find_restorable(places: &Places, what: CopyKind, run: &str) -> Res
 
 /// The stopped copy of a run that committed, with the binary that the run replaced. An agent, and one of
 /// several servers, has only the binary.
-fn restorable_copy(run: &NodeRun) -> Option<Restorable> {
+fn restorable_copy(places: &Places, run: &NodeRun) -> Option<Restorable> {
     let target = run.target.as_ref()?;
     let committed = run.ended.as_deref() == Some("committed") && run.put_back.is_none();
     let binary = Path::new(&target.binary).with_file_name(format!(".k3s.belay-{}", run.id));
@@ -86,6 +86,11 @@ fn restorable_copy(run: &NodeRun) -> Option<Restorable> {
     if !committed {
         return None;
     }
+    // Without a stopped copy, a missing binary means that a later run or `belay prune` has removed the rollback.
+    let size = |path: &Path| fs::metadata(path).ok().map(|meta| meta.len());
+    let stored = path_in_backup(&places.backup_dir(&run.id), Path::new(&target.binary));
+    let is_lost = run.kept.is_some() && size(&stored).is_some_and(|stored| size(&binary) != Some(stored));
+    let binary = if is_lost { stored } else { binary };
     Some(Restorable {
         what: CopyKind::Kept,
         about: AboutBackup::default(),

@@ -31,7 +31,7 @@ pub(crate) fn verify(dir: &Path, digests: &SeenDigests) -> Result<Digest, Fault>
     }
     for (name, target) in read_pairs(&bin.join(".links"))? {
         let path = path_inside(&bin, &name)?;
-        if fs::read_link(&path).ok().as_deref() != Some(Path::new(&target)) {
+        if !is_link_to(&path, Path::new(&target)) {
             return Err(failed(format!("{} is not a link to {target}", path.display())));
         }
     }
@@ -51,11 +51,21 @@ pub(crate) fn damaged(dir: &Path) -> Result<(u64, Vec<String>), Fault> {
         }
     }
     for (name, target) in &links {
-        if fs::read_link(path_inside(&bin, name)?).ok().as_deref() != Some(Path::new(target)) {
+        if !is_link_to(&path_inside(&bin, name)?, Path::new(target)) {
             damaged.push(format!("{name}: not a link to {target}"));
         }
     }
     Ok(((sums.len() + links.len()) as u64, damaged))
+}
+
+/// Whether a link has the target that the release lists, or one that K3s gives it later.
+///
+/// On a host without its own iptables, K3s runs `bin/aux/iptables-detect.sh` from k3s-root. At its first call, that script
+/// points the six iptables links to the backend that it has chosen. Nothing else in K3s or k3s-root changes an extracted file.
+pub(crate) fn is_link_to(link: &Path, listed: &Path) -> bool {
+    let is_backend = |found: &Path| ["xtables-nft-multi", "xtables-legacy-multi"].map(Path::new).contains(&found);
+    fs::read_link(link)
+        .is_ok_and(|found| found == listed || listed == Path::new("iptables-detect.sh") && is_backend(&found))
 }
 
 /// Reads a file with two words on each line.

@@ -19,6 +19,11 @@ pub(crate) fn stale(message: impl Into<String>) -> Fault {
     fault(FaultKind::Stale, message)
 }
 
+/// Adds what the user can do instead.
+pub(crate) fn with_hint(fault: Fault, hint: impl Into<String>) -> Fault {
+    Fault { hint: Some(hint.into()), ..fault }
+}
+
 pub(crate) fn human(message: impl Into<String>, hint: &str) -> Fault {
     Fault { hint: Some(hint.into()), ..fault(FaultKind::Human, message) }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use belay_facts::{CopyKind, DatastoreKind};
 use belay_journal::durable;
 use belay_steps::Rebuild;
-use belay_wire::{Apart, Fault, RebuildProof};
+use belay_wire::{Apart, Fault, FaultKind, RebuildProof};
 
 use crate::backups::receipt::prove;
 use crate::backups::restorable::{find_restorable, path_in_backup, server_dir_in_backup};
@@ -20,7 +20,7 @@ use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{is_put_aside, never_written_again};
 use crate::facts::discovery::Installation;
 use crate::facts::token;
-use crate::files::fault::{Attempt as _, failed, refused};
+use crate::files::fault::{Attempt as _, failed, refused, with_hint};
 use crate::files::tree::{TreeCopy, copy_attributes, copy_file, inode, partial_path, remove_tree};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
@@ -55,7 +55,8 @@ impl Effect for Rebuild {
             refusal.map_err(|why| refused(why.to_string()))?;
         }
         if self.takes_only_datastore() && !step.server().join("tls").is_dir() {
-            return Err(refused("this machine has no K3s server whose certificates could stay"));
+            let hint = "restore the other servers without it (--without), then join it to the restored cluster";
+            return Err(with_hint(refused("this machine has no K3s server whose certificates could stay"), hint));
         }
         let found = Installation::of_unit(step.places, &target.unit)?;
         let server = match what {
@@ -65,7 +66,13 @@ impl Effect for Rebuild {
             }
             CopyKind::Backup => path_in_backup(Path::new(&earlier.path), &step.server()),
         };
-        token::matches(&found.config, &server).map_err(|why| refused(format!("nothing can be restored: {why}")))?;
+        token::matches(&found.config, &server).map_err(|why| {
+            let hint = format!(
+                "set the token from {} in K3s' configuration, then run the command again",
+                server.join("token").display()
+            );
+            with_hint(refused(format!("nothing can be restored: {why}")), hint)
+        })?;
         Ok(Before::default())
     }
 
@@ -82,6 +89,10 @@ impl Effect for Rebuild {
         let made = rebuild(step, self, &partial, apart.as_ref())
             .and_then(|()| durable::rename(&partial, &path).attempt(|| format!("{} is not complete", path.display())))
             .and_then(|()| proof(step, self, &path, apart.clone()));
+        let made = made.map_err(|fault| match fault.kind {
+            FaultKind::Failed | FaultKind::Refused if fault.hint.is_none() => with_hint(fault, other_source(self)),
+            _ => fault,
+        });
         if made.is_err() {
             for old in [Some(path), Some(partial), apart.map(|apart| apart.path.into())].into_iter().flatten() {
                 let _ = remove_tree(&old);
@@ -92,6 +103,16 @@ impl Effect for Rebuild {
 
     fn remembered(run: &NodeRun, proof: &RebuildProof) -> bool {
         run.rebuilt.as_ref() == Some(proof)
+    }
+}
+
+/// What else leads to an earlier state, if this copy is damaged.
+fn other_source(asked: &Rebuild) -> String {
+    match asked.what {
+        CopyKind::Kept => format!("restore the backup of that run instead: belay restore {}", asked.run),
+        CopyKind::Backup => {
+            "list the other backups: belay restore. To use a copy from elsewhere, add: --from DIR".to_owned()
+        }
     }
 }
 

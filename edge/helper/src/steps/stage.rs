@@ -4,7 +4,6 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use belay_journal::{crash_point, durable};
@@ -12,9 +11,9 @@ use belay_steps::Stage;
 use belay_wire::{ArtifactSpec, Fault, StageProof};
 use rustix::fs::{Gid, OFlags, Uid};
 
+use crate::backups::restorable::restorables;
 use crate::facts::extracted;
 use crate::facts::version::stated_version;
-use crate::files::command::run_well;
 use crate::files::digests::digest_file;
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::tree;
@@ -23,6 +22,11 @@ use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
 use crate::node::step::Step;
+
+mod extract;
+mod repair;
+
+use extract::{Extracted, extract, run_staged};
 
 impl Effect for Stage {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<StageProof>, Fault> {
@@ -63,7 +67,12 @@ impl Effect for Stage {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<StageProof, Fault> {
-        let staged = stage_artifact(step, &self.artifact, self.have.as_deref());
+        let mut staged = stage_artifact(step, &self.artifact, self.have.as_deref());
+        if let (Err(_), Some(have)) = (&staged, &self.have)
+            && let Some(other) = other_copy(step, &self.artifact, have)
+        {
+            staged = stage_artifact(step, &self.artifact, Some(&other));
+        }
         let cleaned = tree::remove_tree(&scratch(step));
         if staged.is_err() {
             let _ = durable::remove(&step.slot());
@@ -76,6 +85,13 @@ impl Effect for Stage {
     fn remembered(run: &NodeRun, proof: &StageProof) -> bool {
         run.staged.as_ref() == Some(proof)
     }
+}
+
+/// An intact copy of an earlier binary, if the one at `have` is lost or damaged. Each backup includes its binary.
+fn other_copy(step: &Step<'_>, artifact: &ArtifactSpec, have: &str) -> Option<String> {
+    let is_intact = |path: &str| digest_file(Path::new(path)).is_ok_and(|(digest, _)| digest == artifact.digest);
+    let copies = restorables(step.places).into_iter().filter(|copy| copy.binary_digest == artifact.digest);
+    if is_intact(have) { None } else { copies.map(|copy| copy.binary).find(|path| is_intact(path)) }
 }
 
 /// The scratch data directory. It is in the file system of the real one, so that its content can be moved there.
@@ -108,12 +124,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
         failed(format!("the artifact says `{said}`, and should be {}", artifact.tag))
     })?;
     step.channel.progress("extracting the new version ahead of time", 0, 0);
-    run_staged(&slot, &scratch, &["kubectl", "version", "--client"], Duration::from_secs(120))?;
-    crash_point(format_args!("extracted"));
-    if step.places.is_clone() {
-        copy_live_programs(step, &slot, &scratch)?;
-    }
-    let (data_hash, inner, extracted_before) = move_extracted(step, &slot, &scratch)?;
+    let Extracted { data_hash, inner, extracted_before, repaired } = extract(step, &slot, &scratch)?;
     let approver = Accepted::read(step.places, &step.mutation.run).map(|accepted| accepted.approver);
     Ok(StageProof {
         slot: slot.to_string_lossy().into_owned(),
@@ -122,7 +133,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
         data_hash,
         inner,
         extracted_before,
-        repaired: 0,
+        repaired,
         approver,
     })
 }
@@ -185,56 +196,4 @@ fn make_executable(step: &Step<'_>, slot: &Path) -> Result<(), Fault> {
     tree::copy_xattrs(&binary, slot).attempt(what)?;
     fs::set_permissions(slot, meta.permissions()).attempt(what)?;
     File::open(slot).and_then(|file| file.sync_all()).attempt(what)
-}
-
-/// Runs the staged binary with nothing but a scratch data directory in its environment. Otherwise it would move the
-/// links in the live data directory, which the running kubelet uses.
-fn run_staged(slot: &Path, scratch: &Path, arguments: &[&str], within: Duration) -> Result<String, Fault> {
-    let mut command = Command::new(slot);
-    command
-        .args(arguments)
-        .env_clear()
-        .env("K3S_DATA_DIR", scratch)
-        .env("HOME", scratch)
-        .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
-        .current_dir(scratch);
-    let output = run_well(&mut command, within);
-    Ok(output.attempt(|| format!("the artifact did not answer `{}`", arguments.join(" ")))?.stdout)
-}
-
-/// K3s extracts nothing if the live data directory has its programs, as after an upgrade that went back. A clone does
-/// not see that directory, so it needs a copy.
-fn copy_live_programs(step: &Step<'_>, slot: &Path, scratch: &Path) -> Result<(), Fault> {
-    let (live, own) = (step.places.default_data_dir.join("data"), scratch.join("data"));
-    if !extracted::hashes(&own).is_empty() {
-        return Ok(());
-    }
-    let Some(hash) = extracted::hash_named_in(slot, &live)? else { return Ok(()) };
-    durable::create_dir(&own, 0o755).attempt(|| format!("{} could not be created", own.display()))?;
-    tree::TreeCopy::new(&|_| false, &mut |_, _| {}).copy(&live.join(&hash), &own.join(&hash))
-}
-
-/// Verifies the extracted files and moves them into the live `data/`, where it changes nothing else. Returns the hash
-/// that names them, the digest of the inner executable, and whether they were there before.
-fn move_extracted(step: &Step<'_>, slot: &Path, scratch: &Path) -> Result<(String, belay_facts::Digest, bool), Fault> {
-    let live = step.program_dir().join("data");
-    durable::create_dir(&live, 0o755).attempt(|| format!("{} could not be created", live.display()))?;
-    let fresh = extracted::hashes(&scratch.join("data"));
-    let hash = match fresh.as_slice() {
-        [hash] => hash.clone(),
-        // K3s extracts nothing if its default data directory has these files already.
-        [] => extracted::hash_named_in(slot, &live)?.ok_or_else(|| {
-            failed("the artifact ran but extracted no files, and this node does not have them either")
-        })?,
-        more => return Err(failed(format!("the artifact extracted {} versions instead of one", more.len()))),
-    };
-    let there = live.join(&hash);
-    if there.exists() {
-        return Ok((hash, extracted::verify(&there, &step.digests)?, true));
-    }
-    let made = scratch.join("data").join(&hash);
-    let inner = extracted::verify(&made, &step.digests)?;
-    extracted::sync_file_system(&made)?;
-    durable::rename(&made, &there).attempt(|| format!("{} could not be moved into place", there.display()))?;
-    Ok((hash, inner, false))
 }

@@ -18,6 +18,7 @@ mod elsewhere;
 mod etcd;
 mod etcd_restore;
 mod exchange;
+mod extracted;
 mod fence;
 mod forward;
 mod guard;

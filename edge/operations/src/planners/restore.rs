@@ -89,7 +89,15 @@ pub async fn read_earlier(
     let copy = copies.iter().find(|copy| copy.what == what && copy.run == run).cloned();
     let copy = copy.ok_or_else(|| missing_copy(what, run, &copies))?;
     let facts = context.state.find(Some(run)).ok().and_then(|dir| dir.facts("facts.json"));
-    Ok(EarlierState { copy, server: link.earlier(what, run).await?, facts })
+    let server = link.earlier(what, run).await.map_err(|error| {
+        Error::from(error).with_hint(match what {
+            CopyKind::Kept => {
+                format!("if the rollback copy is damaged, restore the backup of that run: belay restore {run}")
+            }
+            CopyKind::Backup => "if the backup is damaged, list the others: belay restore".to_owned(),
+        })
+    })?;
+    Ok(EarlierState { copy, server, facts })
 }
 
 /// Lists the writes that would be lost, unless the user has typed the time `since`. The error names the command that goes on.
