@@ -89,6 +89,12 @@ pub struct ExternalFacts {
 }
 
 impl DatastoreFacts {
+    /// The size of a rollback copy: the datastore, and the other files of `server/`.
+    #[must_use]
+    pub fn size_of_copy(&self) -> u64 {
+        self.size.saturating_add(self.other_files.unwrap_or(0))
+    }
+
     /// The kind that plans and backups name. The field `kind` has stayed as scripts and rules know it.
     #[must_use]
     pub fn exact_kind(&self) -> DatastoreKind {

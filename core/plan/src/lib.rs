@@ -38,6 +38,7 @@ mod restored_servers;
 mod room;
 mod step;
 mod storage;
+mod volume_effects;
 mod waves;
 mod way_back;
 
@@ -76,5 +77,6 @@ pub use restored_servers::Members;
 pub use room::{NoRoom, ensure_room_for_backups};
 pub use step::Step;
 pub use storage::StorageKind;
+pub use volume_effects::{VolumeEffect, returning_volumes, volume_effects};
 pub use waves::AtOnce;
 pub use way_back::WayBack;

@@ -224,7 +224,7 @@ impl Measures {
     pub(crate) fn of(node: &NodeFacts, binary: u64, soak: Span) -> Self {
         Self(Sizes {
             binary,
-            datastore: node.datastore.as_ref().map_or(0, |d| d.size),
+            datastore: node.datastore.as_ref().map_or(0, belay_facts::DatastoreFacts::size_of_copy),
             timeout_stop: node.unit.as_ref().map_or(Span::seconds(90), |unit| unit.timeout_stop),
             last_start: last_start(node).unwrap_or(Span::seconds(30)),
             soak,

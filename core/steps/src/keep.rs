@@ -9,7 +9,7 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 pub(crate) const DECLARATION: Declaration = Declaration {
     applies: Applies::always(&[Run::Upgrade, Run::Restore, Run::Rehearsal, Run::Drill]),
     precondition: "K3s is stopped, and neither K3s nor the node has started since `stop`",
-    effect: "copies `server/`, and a datastore that lies elsewhere, each to a place beside the original",
+    effect: "copies `server/` without audit logs and etcd snapshots, and a datastore that lies elsewhere, each to a place beside the original",
     proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy; it holds the revision that the API had confirmed",
     undo: "`swap-back` removes the copy; with class `binary`, `release` removes it",
     idempotence: Idempotence::ProbeThenDo,

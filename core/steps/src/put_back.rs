@@ -12,15 +12,17 @@ use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
 pub(crate) const DECLARATION: Declaration = Declaration {
     applies: Applies::ON_THE_WAY_BACK,
     precondition: "K3s is stopped, the configuration has the token of the stopped copy, and that copy is no older than the backup",
-    effect: "exchanges `server/` and binary with the stopped copy and the old binary; raises the revision",
+    effect: "exchanges `server/` and binary with the stopped copy and the old binary; raises the revision. Audit logs and etcd snapshots stay in place",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
     undo: "none: it is the last way back",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `keep`",
     lasts: |sizes| (StepKind::Keep.declaration().lasts)(sizes),
     request: |given| Some(Op::PutBack(PutBack { seen: given.seen })),
-    shows: &[Shown::objects("lost", "{} set aside"), Shown::number("revision", "revisions continue above {}")],
+    shows: &[Shown::objects("lost", "{} set aside"), Shown::number("revision", "revisions continue above {}"), HISTORY_ERROR],
 };
+
+pub(crate) const HISTORY_ERROR: Shown = Shown::text("history-error", "{}; save them from `server.belay-*` before the next upgrade");
 
 /// Asks for an exchange of `server/` and the binary with the stopped copy and the old binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

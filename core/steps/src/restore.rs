@@ -9,14 +9,14 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 pub(crate) const DECLARATION: Declaration = Declaration {
     applies: Applies::always(&[Run::Restore, Run::RestoreAside]),
     precondition: "K3s is stopped, the datastore is as `keep` saw it, and slot and rebuilt directory are unchanged",
-    effect: "exchanges `server/` and binary with the rebuilt directory and the slot; raises the revision",
+    effect: "exchanges `server/` and binary with the rebuilt directory and the slot; raises the revision. Audit logs and etcd snapshots stay in place",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
     undo: "`put-back`. With class `aside` there is none: the previous state stays as files, but no step puts it back",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.binary + sizes.datastore.saturating_mul(4)),
     request: |given| Some(Op::Restore(Restore { seen: given.seen })),
-    shows: &[Shown::objects("lost", "{} given up"), Shown::number("revision", "revisions continue above {}")],
+    shows: &[Shown::objects("lost", "{} given up"), Shown::number("revision", "revisions continue above {}"), crate::put_back::HISTORY_ERROR],
 };
 
 /// Asks for an exchange of `server/` and the binary with the rebuilt directory and the slot.

@@ -19,7 +19,7 @@ pub use changes::{Changes, Comparison, Figure, NewError, errors_after_return, ne
 pub use counted::{Counted, Latency};
 pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
 pub use log_line::{error_kind, logged_at, refusal, warning_kind};
-pub use pod_activity::{PodActivity, Stuck, registry_answer};
+pub use pod_activity::{PodActivity, Stuck, UnreadyPod, registry_answer};
 pub use pod_life::{PodLife, restarts_since};
 pub use progress::{ChartState, Rollout};
 pub use prometheus::{Sample, samples};

@@ -12,6 +12,18 @@ pub struct PodActivity {
     pub stuck: BTreeMap<String, Stuck>,
 }
 
+/// A pod that should be ready, and is not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnreadyPod {
+    /// `namespace/name`.
+    pub name: String,
+    /// Such as `Deployment shop/web`. A pod without a controller is its own workload.
+    pub workload: String,
+    pub node: Option<String>,
+    /// `None` if it may only be slow.
+    pub stuck: Option<Stuck>,
+}
+
 /// Why a pod cannot start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stuck {

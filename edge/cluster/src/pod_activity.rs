@@ -1,17 +1,40 @@
 //! Reads what the pods of all nodes are doing: which get ready, which pull an image, and why others cannot start.
 
-use belay_vitals::{PodActivity, Stuck, registry_answer};
+use std::collections::BTreeMap;
+
+use belay_facts::NodePod;
+use belay_vitals::{PodActivity, Stuck, UnreadyPod, registry_answer};
 use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 
 use crate::chart_jobs::CHART;
-use crate::pods::has_ended;
+use crate::pods::{has_ended, pod_facts};
 use crate::{Api, ClusterError, canary_pod};
 
 impl Api {
     /// What the pods are doing, without Belay's own.
     pub async fn pod_activity(&self) -> Result<PodActivity, ClusterError> {
+        Ok(self.pods_with_activity().await?.1)
+    }
+
+    /// The pods of applications that have not ended and are not ready, with the kubelet's or the scheduler's reason.
+    pub async fn unready_pods(&self) -> Result<Vec<UnreadyPod>, ClusterError> {
+        let (pods, mut activity) = self.pods_with_activity().await?;
+        let is_unready = |pod: &&Pod| {
+            !has_ended(pod) && !has_finished_starting(pod) && pod.namespace().as_deref() != Some("kube-system")
+        };
+        let describe = |pod: &Pod| {
+            let NodePod { namespace, name, owner, .. } = pod_facts(pod, &BTreeMap::new());
+            let (kind, owner) = owner.as_deref().and_then(|owner| owner.split_once(' ')).unwrap_or(("Pod", &name));
+            let (workload, name) = (format!("{kind} {namespace}/{owner}"), format!("{namespace}/{name}"));
+            let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
+            UnreadyPod { stuck: activity.stuck.remove(&name), name, workload, node }
+        };
+        Ok(pods.iter().filter(is_unready).map(describe).collect())
+    }
+
+    async fn pods_with_activity(&self) -> Result<(Vec<Pod>, PodActivity), ClusterError> {
         let mut pods = self.all_from_cache("listing the pods", &kube::Api::<Pod>::all(self.client.clone())).await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !canary_pod::is_of_belay(pod));
         // Only an event tells a pull from a volume that cannot be mounted. Events have no cache, so they are read on need.
@@ -19,7 +42,8 @@ impl Api {
             true => tokio::join!(self.events_of_pods("reason=Pulling"), self.events_of_pods("type=Warning")),
             false => Default::default(),
         };
-        Ok(activity(&pods, &pulls, &warnings))
+        let activity = activity(&pods, &pulls, &warnings);
+        Ok((pods, activity))
     }
 
     /// Why the kubelet does not start this pod in `kube-system`. The pod's own status says only `ContainerCreating`.

@@ -12,6 +12,7 @@ pub(crate) mod lost;
 pub(crate) mod mark;
 pub(crate) mod snapshots;
 pub(crate) mod sqlite;
+pub(crate) mod volumes;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

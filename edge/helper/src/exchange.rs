@@ -4,10 +4,12 @@
 pub(crate) mod binary;
 pub(crate) mod carry;
 pub(crate) mod down;
+pub(crate) mod history;
 pub(crate) mod lay_down;
 pub(crate) mod marker;
 pub(crate) mod packaged;
 pub(crate) mod plan;
+pub(crate) mod reverted;
 pub(crate) mod rows;
 pub(crate) mod sides;
 pub(crate) mod stopped_copy;

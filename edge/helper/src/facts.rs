@@ -12,6 +12,7 @@ pub(crate) mod encryption;
 pub(crate) mod extracted;
 pub(crate) mod firewall;
 pub(crate) mod flush;
+pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod hooks;
 pub(crate) mod kernel_modules;

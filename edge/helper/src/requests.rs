@@ -6,6 +6,7 @@ pub(crate) mod audit;
 pub(crate) mod cluster_facts;
 pub(crate) mod config_export;
 pub(crate) mod connect;
+pub(crate) mod difference;
 pub(crate) mod directories;
 pub(crate) mod dns_watch;
 pub(crate) mod earlier;

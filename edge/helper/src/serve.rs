@@ -33,6 +33,7 @@ use crate::node::lease::Renewal;
 use crate::node::metrics;
 use crate::node::run::NodeRun;
 use crate::node::runs::open_runs;
+use crate::requests::difference::difference;
 use crate::requests::directories::directory_state;
 use crate::requests::dns_watch::DnsWatch;
 use crate::requests::load_watch::LoadWatch;
@@ -263,7 +264,7 @@ fn answer_request<W: Write>(
         Request::Remember { run } => summarize_run(places, run),
         Request::Restorables => Ok(Reply::Restorables(restorable::restorables(places))),
         Request::Difference { what, run, within } => {
-            Ok(Reply::Difference(restorable::difference(places, *what, run, within.duration())?))
+            Ok(Reply::Difference(difference(places, *what, run, within.duration())?))
         }
         Request::Directories { paths } => Ok(Reply::Directories(paths.iter().map(|it| directory_state(it)).collect())),
         Request::LostValues { run } => Ok(Reply::LostValues(crate::datastore::lost::kept_values(places, run))),

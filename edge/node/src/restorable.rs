@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use belay_facts::{CopyKind, Digest, Span};
-use belay_wire::{Difference, Earlier, LostValues, Reply, Request, Restorable};
+use belay_wire::{Difference, DirectoryState, Earlier, LostValues, Reply, Request, Restorable};
 use tokio::io::AsyncRead;
 
 use crate::{Link, LinkError};
@@ -84,15 +84,27 @@ impl Link {
         }
     }
 
+    /// What the node has in the directories of these local volumes.
+    ///
+    /// # Errors
+    /// If the node does not answer.
+    pub async fn directories(&mut self, paths: Vec<String>) -> Result<Vec<DirectoryState>, LinkError> {
+        let (count, what) = (paths.len(), "check the directories of volumes");
+        match self.call(&Request::Directories { paths }, what, LIST, |_| {}).await? {
+            Reply::Directories(states) if states.len() == count => Ok(states),
+            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
+        }
+    }
+
     /// The objects that were written after one of these earlier states.
     ///
     /// # Errors
     /// A fault if the state no longer exists or a datastore cannot be read, or any other error if the node does not
     /// answer.
-    pub async fn difference(&mut self, what: CopyKind, run: &str) -> Result<Difference, LinkError> {
-        let request = Request::Difference { what, run: run.to_owned(), within: COMPARE };
+    pub async fn difference(&mut self, what: CopyKind, run: &str, within: Span) -> Result<Difference, LinkError> {
+        let request = Request::Difference { what, run: run.to_owned(), within };
         let doing = "compare its datastore with an earlier state";
-        match self.call(&request, doing, COMPARE + LIST, |_| {}).await? {
+        match self.call(&request, doing, within + LIST, |_| {}).await? {
             Reply::Difference(difference) => Ok(difference),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: doing.to_owned() }),
         }

@@ -4,7 +4,7 @@ use belay_checks::Finding;
 use belay_facts::Author;
 use belay_knowledge::BundleError;
 use belay_node::{Difference, LinkError, Restorable};
-use belay_plan::{PlanError, Refusal};
+use belay_plan::{PlanError, Refusal, VolumeEffect};
 use belay_releases::ReleaseError;
 use belay_report::LostObject;
 use belay_runner::{ClusterError, KubeconfigError, RunError};
@@ -39,6 +39,7 @@ pub struct LostWrites {
     /// The time that confirms the loss.
     pub since: jiff::Timestamp,
     pub lost: Difference,
+    pub volumes: Vec<VolumeEffect>,
 }
 
 /// The kind of an error, which decides the exit code.

@@ -22,6 +22,7 @@ use crate::session::Session;
 
 mod cause;
 mod earlier_version;
+mod restored_workloads;
 mod servers;
 mod soak;
 mod waiting;

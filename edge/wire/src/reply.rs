@@ -241,7 +241,7 @@ impl std::fmt::Debug for LostValues {
 }
 
 /// What clients have written since an earlier state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Difference {
     /// False if some of the changes can no longer be found.
@@ -263,6 +263,9 @@ pub struct Difference {
     pub reverted_files: Vec<String>,
     #[serde(default)]
     pub volumes: LocalVolumes,
+    /// Why the list of files or of volumes is incomplete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// Why a request failed. `message` is a sentence: what was attempted on which object, and why it failed.

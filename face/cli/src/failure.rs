@@ -20,11 +20,12 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
         }
         Some(Detail::LostWrites(loss)) if output::is_text() => print_lost_objects(loss),
         Some(Detail::LostWrites(loss)) => {
-            let LostWrites { earlier, since, lost } = &**loss;
+            let LostWrites { earlier, since, lost, volumes } = &**loss;
             model = json!({
                 "error": model.get("error"), "earlier": earlier, "discard-writes-since": since,
                 "lost": loss.objects(), "present-lost": lost.present_lost,
                 "lost-complete": lost.complete, "uncounted": lost.uncounted,
+                "reverted-files": lost.reverted_files, "volumes": volumes,
             });
         }
         _ => {}

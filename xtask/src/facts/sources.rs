@@ -130,6 +130,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.datastore.kind", "`datastore-endpoint` of the configuration, and what is in `DATA/server/db`"),
     ("node.datastore.path", "the same"),
     ("node.datastore.size", "the files of it"),
+    ("node.datastore.other_files", "the rest of `DATA/server`, without audit logs and etcd snapshots"),
     (
         "node.datastore.integrity",
         "SQLite's `quick_check`; of an etcd that cannot be asked, every page of `member/snap/db`",

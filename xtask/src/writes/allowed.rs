@@ -7,7 +7,7 @@ pub struct Allowed {
 
 const NEW: &[&str] = &["OpenOptions.create_new", "OpenOptions.write"];
 
-pub const ALLOWED: [Allowed; 31] = [
+pub const ALLOWED: [Allowed; 32] = [
     Allowed {
         file: "edge/helper/src/backups/shared_binary.rs",
         calls: &["hard_link"],
@@ -104,6 +104,11 @@ pub const ALLOWED: [Allowed; 31] = [
         file: "edge/helper/src/exchange/carry.rs",
         calls: &["hard_link"],
         why: "links a snapshot into the stopped copy; the next line syncs the directory",
+    },
+    Allowed {
+        file: "edge/helper/src/exchange/history.rs",
+        calls: &["hard_link"],
+        why: "links a log or a snapshot into the copy that becomes live; the next line syncs the directory",
     },
     Allowed {
         file: "edge/helper/src/steps/stage.rs",

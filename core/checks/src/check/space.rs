@@ -8,7 +8,7 @@ const MIB: u64 = 1 << 20;
 /// K3s extracts about 290 MB of programs under `data/<hash>` for each version.
 const EXTRACTED: u64 = 300 * MIB;
 
-/// Room for the other files of `server/`: tls, cred, manifests, charts.
+/// Room for the usual other files of `server/`: tls, cred, manifests, charts.
 const SERVER_FILES: u64 = 16 * MIB;
 
 /// The step `fence` reserves this, and room for a copy of the database, so that etcd can start again on a full disk. At its
@@ -58,10 +58,11 @@ fn needs_of_server(binary: u64, datastore: &DatastoreFacts) -> Vec<(&'static str
         DatastoreKind::Etcd => datastore.size.saturating_add(ETCD_START),
         _ => 0,
     };
+    let unusual = datastore.other_files.unwrap_or(0).saturating_sub(SERVER_FILES);
     vec![
         ("datastore", datastore.size.saturating_mul(2).saturating_add(start)),
         ("binary", binary),
-        ("data", EXTRACTED.saturating_add(server.saturating_mul(2)).saturating_add(start)),
-        ("state", server.saturating_add(binary)),
+        ("data", EXTRACTED.saturating_add(server.saturating_mul(2)).saturating_add(start).saturating_add(unusual)),
+        ("state", server.saturating_add(binary).saturating_add(unusual)),
     ]
 }

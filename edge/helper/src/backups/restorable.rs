@@ -3,26 +3,18 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use belay_facts::{BackupOrigin, BackupReason, CopyKind, DatastoreKind};
-use belay_journal::durable;
+use belay_facts::{BackupOrigin, BackupReason, CopyKind};
 use belay_steps::AboutBackup;
-use belay_wire::{Difference, Fault, NodeTarget, Restorable};
+use belay_wire::{Fault, Restorable};
 
 use crate::backups::confirmed::refuse_short_copy;
 use crate::backups::known_runs::IMPORTED_FILE;
 use crate::backups::known_runs::known_runs;
 use crate::backups::origin::{keep_origin, origin_of};
 use crate::backups::receipt::RECEIPT;
-use crate::datastore::home::{Home, SQLITE};
-use crate::datastore::live::{datastore_kind, live_home};
-use crate::datastore::lost::{LISTED, Lost, Since, compare};
-use crate::datastore::{Datastore, save_online};
-use crate::facts::discovery::Installation;
-use crate::files::fault::{Attempt as _, refused};
+use crate::files::fault::refused;
 use crate::files::places::Places;
-use crate::files::tree;
 use crate::files::tree::inode;
 use crate::node::run::NodeRun;
 use crate::node::step::needs_others;
@@ -161,68 +153,4 @@ pub(crate) fn server_dir_in_backup(backup: &Path, data_dir: &Path) -> Result<Pat
         );
     }
     Err(refused(format!("the backup at {} has no certificates of a server", backup.display())))
-}
-
-/// Lists what clients have written since that earlier state, by comparing it with the live datastore. Changes nothing;
-/// for etcd it takes a snapshot and removes it again.
-pub(crate) fn difference(places: &Places, what: CopyKind, run: &str, within: Duration) -> Result<Difference, Fault> {
-    let (earlier, run) = find_restorable(places, what, run)?;
-    let target = run.target.as_ref().ok_or_else(|| refused("that run acted on no node"))?;
-    let then = match what {
-        CopyKind::Kept => {
-            let apart = run.kept.as_ref().and_then(|kept| kept.apart.as_ref());
-            Datastore::of_home(&Home::copied(&earlier.path, apart), earlier.datastore)
-        }
-        CopyKind::Backup => {
-            Datastore::stored(&Path::new(&earlier.path).join(earlier.datastore.stored_name()), earlier.datastore)
-        }
-    };
-    let then = then.attempt(|| format!("the datastore in {} could not be read", earlier.path))?;
-    let scratch = places.state.join("difference");
-    let compared = match read_live_datastore(places, target, &scratch, within) {
-        Ok(now) => compare(&then, Since::copied(earlier.revision), &now)
-            .map(|lost| (lost, None))
-            .or_else(|error| Ok((Lost::default(), Some(error.to_string())))),
-        Err(fault) => Ok((Lost::default(), Some(fault.message))),
-    };
-    tree::remove_tree(&scratch)?;
-    let (Lost { complete, mut objects, uncounted, is_of_another, .. }, unread) = compared?;
-    let unlisted = objects.len().saturating_sub(LISTED) as u64;
-    objects.truncate(LISTED);
-    Ok(Difference {
-        complete,
-        objects,
-        unlisted,
-        uncounted,
-        present_lost: is_of_another || unread.is_some(),
-        unread,
-        reverted_files: Vec::new(),
-        volumes: Default::default(),
-    })
-}
-
-/// The live datastore. If K3s is stopped, this reads its files, whatever the reason for the stop is.
-fn read_live_datastore(
-    places: &Places,
-    target: &NodeTarget,
-    scratch: &Path,
-    within: Duration,
-) -> Result<Datastore, Fault> {
-    let what = || "the present datastore could not be read";
-    let found = Installation::of_unit(places, &target.unit)?;
-    let (home, kind) = (live_home(&found), datastore_kind(&found));
-    if kind != target.datastore {
-        return Err(refused("the present datastore is of another kind"));
-    }
-    if kind == DatastoreKind::Sqlite && fs::metadata(home.at(SQLITE)).is_ok_and(|meta| meta.len() == 0) {
-        return Err(refused(format!("the present datastore {} is empty", home.at(SQLITE).display())));
-    }
-    if kind == DatastoreKind::Sqlite || kind == DatastoreKind::Etcd && found.unit.active_state != "active" {
-        return Datastore::of_home(&home, kind).attempt(what);
-    }
-    tree::remove_tree(scratch)?;
-    durable::create_dir(scratch, 0o700).attempt(what)?;
-    let copy = scratch.join("snapshot.db");
-    save_online(places, target, "difference", &copy, within, &mut |_| {})?;
-    Datastore::stored(&copy, kind).attempt(what)
 }

@@ -1,6 +1,7 @@
 //! The facts of the datastore that a server uses. K3s may write to it meanwhile, at any rate (ADR 0045).
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use belay_facts::{BootstrapFacts, DatastoreFacts, DatastoreKind, TokenFit, Unread};
@@ -8,14 +9,16 @@ use belay_wire::Fault;
 
 use crate::datastore::bootstrap::{self, Row};
 use crate::datastore::growth::growth;
-use crate::datastore::home::{Home, SQLITE};
+use crate::datastore::home::{Home, SQLITE, is_old_etcd};
 use crate::datastore::live::{datastore_kind, live_home, open_instead, other_file};
+use crate::datastore::mark::is_of_datastore;
 use crate::datastore::sqlite::{Database, DatabaseError};
 use crate::datastore::{etcd, external};
 use crate::facts::discovery::Installation;
+use crate::facts::history::History;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
-use crate::files::tree::size_of;
+use crate::files::tree::{files_below, size_of};
 
 /// Limits for SQLite's own check. Its log grows for as long as somebody reads, so the facts of a running K3s get the short one.
 /// `prove-backup` takes the time that it needs, on the copy.
@@ -36,7 +39,7 @@ pub(crate) fn datastore_facts(
         external: None,
         path: None,
         size: 0,
-        other_files: None,
+        other_files: kind.is_embedded().then(|| size_of_other_files(places, found, &home, kind)).flatten(),
         integrity: None,
         revision: None,
         keys: None,
@@ -91,6 +94,19 @@ pub(crate) fn datastore_facts(
         None => {}
     }
     Some(facts)
+}
+
+/// The size of what `keep` copies besides the datastore. `None` if it cannot be read, as without root.
+fn size_of_other_files(places: &Places, found: &Installation, home: &Home, kind: DatastoreKind) -> Option<u64> {
+    let (history, mounts) = (History::of(&found.config, home.server()), home.mounted(places));
+    let has_datastore = home.apart(places, kind).is_none();
+    let left_out = |name: &Path| {
+        history.contains(name)
+            || is_old_etcd(name)
+            || has_datastore && is_of_datastore(kind, name)
+            || mounts.iter().any(|mount| Path::new(mount) == name)
+    };
+    Some(files_below(home.server(), &left_out).ok()?.values().sum())
 }
 
 fn see_log(found: &Installation) -> Option<String> {

@@ -152,6 +152,12 @@ pub(crate) fn is_not_of_datastore(name: &str) -> bool {
     name.starts_with(".belay-") || name == "lost+found"
 }
 
+/// Whether a path below `server` is in an old directory of etcd, as K3s leaves it when it restores a snapshot or rejoins a
+/// cluster (pkg/etcd/etcd.go in K3s' source). It is large and never written again, so a copy shares its files by hard links.
+pub(crate) fn is_old_etcd(name: &Path) -> bool {
+    ["db/etcd-old-", "db/etcd-backup-"].iter().any(|beginning| name.to_string_lossy().starts_with(beginning))
+}
+
 /// Copies the datastore's own files below `to`, as `db/…`, where there are none, and makes them durable.
 pub(crate) fn copy_datastore(
     home: &Home,

@@ -1,21 +1,28 @@
-//! Carries the user's files over from the abandoned `server/`: manifests and snapshots that were added while the
-//! abandoned version ran.
+//! Carries the user's files over from the abandoned `server/`: new and changed manifests, and new files that K3s'
+//! configuration names.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use belay_journal::durable;
 use belay_wire::Fault;
 
 use crate::exchange::packaged::{Leaving, is_of_every_version};
+use crate::facts::config::Config;
+use crate::facts::named_files::named_files;
 use crate::files::digests::digests_below;
 use crate::files::fault::Attempt as _;
 use crate::files::tree;
 
-/// Lists the files to carry over: the user's manifests that are new or changed, and snapshots that the copy lacks. The
-/// names are relative to `server/` and sorted.
-pub(crate) fn files_to_carry_over(abandoned: &Path, kept: &Path, leaving: &Leaving) -> Result<Vec<String>, Fault> {
-    let mut carry = Vec::new();
+/// Lists the files to carry over. The names are relative to `server/` and sorted.
+pub(crate) fn files_to_carry_over(
+    abandoned: &Path,
+    kept: &Path,
+    leaving: &Leaving,
+    config: Option<&Config>,
+) -> Result<Vec<String>, Fault> {
+    let needed = config.into_iter().flat_map(|config| needed_files(config, abandoned, kept));
+    let mut carry: Vec<String> = needed.map(|name| name.to_string_lossy().into_owned()).collect();
     let new = digests_below(&abandoned.join("manifests"))?;
     let old = digests_below(&kept.join("manifests"))?;
     for (name, digest) in new {
@@ -23,21 +30,21 @@ pub(crate) fn files_to_carry_over(abandoned: &Path, kept: &Path, leaving: &Leavi
             carry.push(format!("manifests/{name}"));
         }
     }
-    // If `db` is a link or a mount point, both directories share it and there is nothing to carry over.
-    let has_own_db = fs::symlink_metadata(kept.join("db")).is_ok_and(|db| db.is_dir());
-    for dir in ["db/snapshots", "db/.metadata"].into_iter().filter(|_| has_own_db) {
-        for entry in fs::read_dir(abandoned.join(dir)).into_iter().flatten().flatten() {
-            let name = format!("{dir}/{}", entry.file_name().to_string_lossy());
-            if entry.file_type().is_ok_and(|kind| kind.is_file()) && !kept.join(&name).exists() {
-                carry.push(name);
-            }
-        }
-    }
     carry.sort_unstable();
+    carry.dedup();
     Ok(carry)
 }
 
-/// Copies the named files; makes hard links for snapshots, which are large. Repeating it gives the same result.
+/// The files in `server` that the configuration names and the copy lacks, such as a new audit policy. A rollback leaves the
+/// configuration as it is, and K3s would not start without them.
+pub(crate) fn needed_files(config: &Config, server: &Path, copy: &Path) -> Vec<PathBuf> {
+    let name = |path: PathBuf| Some(fs::canonicalize(path).ok()?.strip_prefix(server).ok()?.to_owned());
+    let names = named_files(config).into_iter().filter_map(name);
+    names.filter(|name| !name.starts_with("db") && copy.join(name).symlink_metadata().is_err()).collect()
+}
+
+/// Copies the named files. Repeating it gives the same result. The plans of earlier versions also name snapshots, which are
+/// large and get hard links.
 pub(crate) fn carry_over(abandoned: &Path, kept: &Path, names: &[String]) -> Result<(), Fault> {
     for name in names {
         let (from, to) = (abandoned.join(name), kept.join(name));

@@ -173,7 +173,7 @@ pub(crate) fn exchange_proof(step: &Step<'_>, plan: &ExchangePlan, lost: Lost) -
         abandoned_revision: plan.abandoned_revision,
         links: data_links(&step.program_dir()),
         carried: plan.carry.clone(),
-        history_error: None,
+        history_error: plan.history_error.clone(),
         lost_complete: lost.complete,
         present_lost,
         lost: listed,

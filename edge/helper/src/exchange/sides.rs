@@ -99,7 +99,9 @@ pub(crate) fn sides_of_copy(step: &Step<'_>, copy: &Path, apart: Option<&Apart>)
     if let Some(apart) = apart {
         pairs_of_paths.extend(pairs(&home, step.target().datastore, Path::new(&apart.path)));
     }
-    pairs_of_paths.iter().filter_map(|(live, beside)| Side::new(live, beside)).collect()
+    // A log that both directories share by a hard link needs no exchange, and its inode could not tell whether it had one.
+    let sides = pairs_of_paths.iter().filter_map(|(live, beside)| Side::new(live, beside));
+    sides.filter(|side| side.follows || side.comes != side.goes).collect()
 }
 
 /// The largest parts of `server/name` that have no mount point in them, each with its counterpart in `copy`.

@@ -44,20 +44,6 @@ pub(crate) fn check_stopped_copy(step: &Step<'_>, proof: &KeepProof) -> Result<R
     Ok(Ok(()))
 }
 
-/// Whether a file below `server` is never written again, so that the copy can share it by a hard link: snapshots, and
-/// old directories of etcd. They are large.
-pub(crate) fn never_written_again(name: &Path) -> bool {
-    let mut parts = name.components().map(|part| part.as_os_str().to_string_lossy().into_owned());
-    let (Some(db), Some(dir)) = (parts.next(), parts.next()) else { return false };
-    db == "db" && (dir == "snapshots" || dir == ".metadata" || is_put_aside(&dir))
-}
-
-/// Whether a directory in `db` is an old one of etcd, as K3s leaves it when it restores a snapshot or rejoins a cluster
-/// (pkg/etcd/etcd.go in K3s' source).
-pub(crate) fn is_put_aside(name: &str) -> bool {
-    name.starts_with("etcd-old-") || name.starts_with("etcd-backup-")
-}
-
 /// Whether K3s may have run since the stopped copy was made, even if its start failed. It has not if systemd still
 /// shows the invocation that was stopped for the copy, and the datastore is unchanged. systemd forgets the invocation
 /// at a boot; then K3s counts as not started only if this run's journal has no intent to start it.

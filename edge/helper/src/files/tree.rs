@@ -19,6 +19,7 @@ use rustix::fs::{
 
 use crate::files::content::{TrimmedHash, pieces};
 use crate::files::fault::{Attempt as _, failed, refused};
+use crate::files::optional::if_exists;
 
 /// Copies a directory, and records what it has copied.
 pub(crate) struct TreeCopy<'a> {
@@ -224,6 +225,23 @@ pub(crate) fn size_of(path: &Path) -> u64 {
         return meta.len();
     }
     fs::read_dir(path).into_iter().flatten().flatten().map(|entry| size_of(&entry.path())).sum()
+}
+
+/// The files and links below `root` with their sizes, by relative path. Follows no link, and enters nothing that is `left_out`.
+pub(crate) fn files_below(root: &Path, left_out: &dyn Fn(&Path) -> bool) -> io::Result<BTreeMap<PathBuf, u64>> {
+    let (mut found, mut todo) = (BTreeMap::new(), vec![PathBuf::new()]);
+    while let Some(dir) = todo.pop() {
+        for entry in if_exists(fs::read_dir(root.join(&dir)))?.into_iter().flatten() {
+            let entry = entry?;
+            let name = dir.join(entry.file_name());
+            match if left_out(&name) { None } else { if_exists(entry.metadata())? } {
+                Some(meta) if meta.is_dir() => todo.push(name),
+                Some(meta) if meta.is_file() || meta.is_symlink() => drop(found.insert(name, meta.len())),
+                _ => {}
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// The name of a copy that is not complete yet. A complete copy is renamed to `keep`.

@@ -186,6 +186,9 @@ pub struct ExchangePlan {
     pub abandoned_revision: Option<u64>,
     /// The user's files to carry over, relative to `server/`.
     pub carry: Vec<String>,
+    /// Why some audit logs or etcd snapshots stay behind in the abandoned directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_error: Option<String>,
     pub begun_up: u64,
     /// Everything that is exchanged, in order. Empty in older journals, which exchange `server` as a whole.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

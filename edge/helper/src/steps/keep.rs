@@ -10,10 +10,11 @@ use belay_wire::{Apart, Fault, KeepProof};
 
 use crate::backups::confirmed::require_confirmed;
 use crate::datastore::Datastore;
-use crate::datastore::home::{Home, beside, copy_datastore, refuse_mounts};
+use crate::datastore::home::{Home, beside, copy_datastore, is_old_etcd, refuse_mounts};
 use crate::datastore::mark::{is_marked, is_of_datastore, mark, mark_of, stamps};
 use crate::exchange::down::{Down, is_last_invocation};
-use crate::exchange::stopped_copy::{check_stopped_copy, never_written_again};
+use crate::exchange::stopped_copy::check_stopped_copy;
+use crate::facts::history::History;
 use crate::facts::links;
 use crate::files::fault::{Attempt as _, failed, refused, stale};
 use crate::files::tree;
@@ -93,7 +94,10 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
     durable::remove(&step.reserve()).attempt(|| "the reserve for the copy could not be freed")?;
     let apart = copy_separate_datastore(step, &home, kind)?;
     let before = stamps(&home, kind)?;
-    let total = crate::files::tree::size_of(&server);
+    let history = History::of_unit(step.places, &step.target().unit, &server);
+    let mounts: &[String] = apart.as_ref().map_or(&[], |apart| &apart.mounts);
+    let left_out = |name: &Path| history.contains(name) || mounts.iter().any(|mount| Path::new(mount) == name);
+    let total = tree::files_below(&server, &left_out).map_or(0, |sizes| sizes.values().sum());
     let mut done = 0;
     let channel = &mut *step.channel;
     let mut copying = |_: &Path, bytes| {
@@ -103,9 +107,7 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
     // A datastore outside `server` has been copied above. `server` may still contain an old one that is not in use, so
     // its files are not hashed.
     let needs_digest = |name: &Path| apart.is_none() && is_of_datastore(kind, name);
-    let mounts: &[String] = apart.as_ref().map_or(&[], |apart| &apart.mounts);
-    let left_out = |name: &Path| mounts.iter().any(|mount| Path::new(mount) == name);
-    let mut copied = tree::TreeCopy::new(&never_written_again, &mut copying);
+    let mut copied = tree::TreeCopy::new(&is_old_etcd, &mut copying);
     (copied.hashed, copied.left_out) = (&needs_digest, &left_out);
     let datastore = Home::copied(&partial.to_string_lossy(), apart.as_ref());
     // Computes the mark by reading the copy again, as the kernel has it.

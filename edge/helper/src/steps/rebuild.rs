@@ -13,12 +13,12 @@ use crate::backups::restorable::{find_restorable, path_in_backup, server_dir_in_
 use crate::backups::stored_files::restore_links;
 use crate::datastore::bootstrap::shared_files;
 use crate::datastore::etcd::Founders;
-use crate::datastore::home::{ETCD, Home, SQLITE, beside, copy_datastore};
+use crate::datastore::home::{ETCD, Home, SQLITE, beside, copy_datastore, is_old_etcd};
 use crate::datastore::mark::{is_marked, is_of_datastore, mark};
 use crate::datastore::{Datastore, make, refuse_foreign};
 use crate::exchange::packaged::Leaving;
-use crate::exchange::stopped_copy::{is_put_aside, never_written_again};
 use crate::facts::discovery::Installation;
+use crate::facts::history::History;
 use crate::facts::token;
 use crate::files::fault::{Attempt as _, failed, refused, with_hint};
 use crate::files::tree::{TreeCopy, copy_attributes, copy_file, inode, partial_path, remove_tree};
@@ -138,12 +138,13 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
     let what = asked.what;
     let (earlier, run) = find_restorable(step.places, what, &asked.run)?;
     let from = Path::new(&earlier.path);
+    let history = History::of_unit(step.places, &step.target().unit, &step.server());
     match what {
         CopyKind::Kept => {
             let kept = run.kept.ok_or_else(|| refused("that run kept nothing"))?;
             let kind = earlier.datastore;
             let kept_home = Home::copied(&kept.path, kept.apart.as_ref());
-            copy_tree(step, from, to, &never_written_again, &|name| is_of_datastore(kind, name))?;
+            copy_tree(step, from, to, &is_old_etcd, &|name| is_of_datastore(kind, name) || history.contains(name))?;
             let home = home_for_datastore(step, to, apart)?;
             copy_datastore(&kept_home, kind, home.server(), &mut |_, _| {})?;
             if !is_marked(&kept_home, kind, &kept.mark)? || !is_marked(&home, kind, &kept.mark)? {
@@ -158,7 +159,7 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
             if run.proven.as_ref().is_none_or(|proven| (proven.digest, proven.root) != (receipt.digest, receipt.root)) {
                 return Err(failed(format!("the backup {} is not what its receipt says", from.display())));
             }
-            rebuild_from_backup(step, asked, from, to, apart)
+            rebuild_from_backup(step, asked, (from, &history), to, apart)
         }
     }
 }
@@ -198,12 +199,12 @@ fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&Apart>) -> Resu
 }
 
 /// Copies everything that the backup has, unless it is one of another server. What it lacks comes from the live directory, as far as that can be read:
-/// administrators keep files of their own there, such as admission and audit policies. The live datastore is not
-/// copied.
+/// administrators keep files of their own there, such as admission and audit policies. The live datastore and the
+/// history are not copied.
 fn rebuild_from_backup(
     step: &mut Step<'_>,
     asked: &Rebuild,
-    backup: &Path,
+    (backup, history): (&Path, &History),
     to: &Path,
     apart: Option<&Apart>,
 ) -> Result<(), Fault> {
@@ -212,22 +213,29 @@ fn rebuild_from_backup(
     if asked.takes_only_datastore() {
         durable::create_dir(to, 0o700).attempt(what)?;
     } else {
-        copy_tree(step, &path_in_backup(backup, &live), to, &never_written_again, &|_| false)?;
+        copy_tree(step, &path_in_backup(backup, &live), to, &|_| false, &|name| history.contains(name))?;
         restore_links(backup, &live.join("manifests"), &to.join("manifests"))?;
     }
     let leaving = Leaving::old_version(step);
     for entry in fs::read_dir(&live).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        if name == "db" || to.join(&name).symlink_metadata().is_ok() {
+        if name == "db" || history.contains(Path::new(&name)) || to.join(&name).symlink_metadata().is_ok() {
             continue;
         }
         let copied = match entry.file_type().attempt(what)? {
             kind if kind.is_dir() => {
                 let is_packaged = |file: &Path| name == "manifests" && leaving.has_written(&file.to_string_lossy());
-                let left_out = |file: &Path| entry.path().join(file).is_file() && is_packaged(file);
+                let left_out = |file: &Path| {
+                    history.contains(&Path::new(&name).join(file))
+                        || entry.path().join(file).is_file() && is_packaged(file)
+                };
                 copy_tree(step, &entry.path(), &to.join(&name), &|_| false, &left_out)
             }
             kind if kind.is_file() => copy_file(&entry.path(), &to.join(&name)).attempt(what),
+            // Such as `logs`, if the audit log is on another disk.
+            kind if kind.is_symlink() => fs::read_link(entry.path())
+                .and_then(|target| durable::replace_link(&to.join(&name), &target))
+                .attempt(what),
             _ => Ok(()),
         };
         if let Err(fault) = copied {
@@ -249,10 +257,10 @@ fn rebuild_from_backup(
         make(&backup.join(kind.stored_name()), &live, home.server(), kind, asked.founders(step)).attempt(what)?;
     }
     let db = to.join("db");
-    // Old directories of etcd, which K3s keeps when it resets etcd. `restore` carries the snapshots over.
+    // Old directories of etcd, which K3s keeps when it resets etcd.
     for entry in fs::read_dir(live.join("db")).into_iter().flatten().flatten().filter(|_| apart.is_none()) {
         let name = entry.file_name();
-        if is_put_aside(&name.to_string_lossy()) && entry.file_type().attempt(what)?.is_dir() {
+        if is_old_etcd(&Path::new("db").join(&name)) && entry.file_type().attempt(what)?.is_dir() {
             copy_tree(step, &entry.path(), &db.join(&name), &|_| true, &|_| false)?;
         }
     }

@@ -16,12 +16,14 @@ use crate::datastore::lost::{Lost, Since, compare, keep_values};
 use crate::datastore::mark::is_marked;
 use crate::exchange::binary::has_binary;
 use crate::exchange::down::Down;
+use crate::exchange::history::link_history;
 use crate::exchange::marker::{drop_marker, raise_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::plan::{LARGE_MARGIN, MARGIN, exchange_as_planned, exchange_proof, is_live, is_or_was_live};
 use crate::exchange::stopped_copy::check_stopped_copy;
 use crate::exchange::{carry, lay_down, sides};
 use crate::facts::discovery::Installation;
+use crate::facts::history::History;
 use crate::facts::links::{data_links, links_for};
 use crate::facts::token;
 use crate::files::fault::{Attempt as _, failed, refused, stale};
@@ -107,10 +109,13 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     keep_values(step.places, &step.mutation.run, &lost);
     let staged = step.run().staged.clone().ok_or_else(|| refused("nothing is staged on this node"))?;
     let highest = rebuilt.revision.max(kept.revision).max(seen);
+    // The stopped copy has no history, and `release` removes the directory that has it now.
+    link_history(step, &History::of(&found.config, &step.server()), path, rebuilt.apart.as_ref())?;
     Ok(ExchangePlan {
+        history_error: None,
         kept_inode: rebuilt.inode,
         abandoned_inode: kept.server_inode,
-        carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step))?,
+        carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step), Some(&found.config))?,
         sides: sides::sides_of_copy(step, path, rebuilt.apart.as_ref()),
         apart: rebuilt.apart,
         keep: rebuilt.path,
@@ -149,11 +154,15 @@ fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     // Several servers need the same revision. The last one of a broken datastore is unknown.
     let revision = together.map_or(rebuilt.revision.max(seen).saturating_add(LARGE_MARGIN), |it| it.revision);
     let revision = step.run().rows_exchanged.as_ref().map_or(revision, |rows| rows.revision);
+    let config = Installation::of_unit(step.places, &target.unit).ok().map(|found| found.config);
+    let history = config.as_ref().map_or_else(History::default, |config| History::of(config, &step.server()));
     Ok(ExchangePlan {
+        history_error: link_history(step, &history, path, rebuilt.apart.as_ref()).err().map(|fault| fault.message),
         kept_inode: rebuilt.inode,
         abandoned_inode: inode(&step.server()).unwrap_or(0),
         // Carries the user's files over from the broken server, if they can be read.
-        carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step)).unwrap_or_default(),
+        carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step), config.as_ref())
+            .unwrap_or_default(),
         sides: sides::sides_of_copy(step, path, rebuilt.apart.as_ref()),
         apart: rebuilt.apart,
         keep: rebuilt.path,

@@ -13,8 +13,8 @@ use belay_wire::{ArtifactSpec, Op, Restorable};
 use super::node::{NEW, Node, OLD, Quiet, RUN, hash_of, listing};
 use super::restore::{LATER, earlier_state, version};
 use crate::alone::recover::recover;
-use crate::backups::restorable::difference;
 use crate::datastore::home::Home;
+use crate::requests::difference::difference;
 use crate::requests::earlier::earlier;
 use crate::requests::imported;
 

@@ -11,9 +11,9 @@ use super::etcd::{etcd, node_with};
 use super::node::{NEW, Node, OLD, RUN};
 use super::restore::{LATER, begin_restore_run, changes, earlier_state, interrupt_restore, prepare_restore, version};
 use crate::alone::recover::recover;
-use crate::backups::restorable::difference;
 use crate::datastore::etcd::Store;
 use crate::datastore::etcd::fixture::{Etcd, snapshot};
+use crate::requests::difference::difference;
 
 const SINCE: [(&str, Change); 4] = [
     ("changed", Change::Changed),

@@ -23,6 +23,7 @@ mod fence;
 mod forward;
 mod guard;
 mod guard_cut;
+mod history;
 mod images;
 mod inventory;
 mod kept_backups;

@@ -9,13 +9,14 @@ use belay_wire::{ArtifactSpec, Change, FaultKind, Op, PutBackProof, Restorable, 
 
 use super::node::{NEW, Node, OLD, Quiet, RUN, hash_of, k3s, listing};
 use crate::alone::recover::recover;
-use crate::backups::restorable::{difference, restorables};
+use crate::backups::restorable::restorables;
 use crate::exchange::plan::exchange_as_planned;
 use crate::node::effect::Effect as _;
 use crate::node::journal::NodeJournal;
 use crate::node::record::NodeEvent;
 use crate::node::run::NodeRun;
 use crate::node::step::Step;
+use crate::requests::difference::difference;
 
 pub const LATER: &str = "2026-11-24-77aa";
 

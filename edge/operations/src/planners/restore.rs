@@ -1,16 +1,16 @@
-//! Plans a restore, and has what a rollback shares with it. Belay replaces the present only after the user has confirmed the
-//! loss of later writes.
+//! Plans a restore, and has what a rollback shares with it.
 
 use std::path::Path;
 
 use belay_facts::{CopyKind, Destination};
 use belay_node::{Link, Restorable};
 use belay_plan::{EarlierState, GoingBack, Refusal};
-use belay_report::{restore_effects, size};
+use belay_report::size;
 
+use super::loss::ensure_loss_is_confirmed;
 use super::several_servers::plan_servers;
 use crate::context::{Context, today};
-use crate::error::{Detail, Error, LostWrites};
+use crate::error::Error;
 use crate::logins::link::open_link;
 use crate::logins::options::NodeOptions;
 use crate::plan_inputs::backup_place::backup_directory;
@@ -60,7 +60,7 @@ pub async fn prepare(
     } else {
         back.plan_server(&earlier)?
     };
-    ensure_loss_is_confirmed(&mut link, &back, &earlier.copy, earlier.copy.taken_at(), (asked, mode)).await?;
+    ensure_loss_is_confirmed(context, &back, (&earlier.copy, earlier.copy.taken_at()), asked, mode).await?;
     Ok(Prepared::new(plan, back.facts))
 }
 
@@ -98,44 +98,6 @@ pub async fn read_earlier(
         })
     })?;
     Ok(EarlierState { copy, server, facts })
-}
-
-/// Lists the writes that would be lost, unless the user has typed the time `since`. The error names the command that goes on.
-pub async fn ensure_loss_is_confirmed(
-    link: &mut Link,
-    back: &GoingBack,
-    copy: &Restorable,
-    since: jiff::Timestamp,
-    (asked, mode): (&GoBack, Mode),
-) -> Result<(), Error> {
-    back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
-    // In whole seconds, since the user types the time as Belay has printed it.
-    let typed = asked.discard_writes_since.map(jiff::Timestamp::as_second);
-    if typed == Some(since.as_second()) || mode == Mode::DryRun || !back.loses_writes(copy) {
-        return Ok(());
-    }
-    let since = jiff::Timestamp::from_second(since.as_second()).unwrap_or(since);
-    let loss = LostWrites { earlier: copy.clone(), since, lost: link.difference(copy.what, &copy.run).await? };
-    let (verb, moment, state) = match copy.what {
-        CopyKind::Kept => ("rollback", "commit", format!("as it was before run {}", copy.run)),
-        CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
-    };
-    let wrong_time =
-        typed.map(|_| format!("the time that you typed is not that of the {moment}; ")).unwrap_or_default();
-
-    let what = match &loss.lost.unread {
-        Some(unread) => format!("all later writes go away, and they are not known: {unread}"),
-        None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
-    };
-    let server =
-        back.facts.asked_node().and_then(|node| back.ssh.get(&node.name)).filter(|_| copy.what == CopyKind::Backup);
-    let node = server.map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
-    let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
-    let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
-    Err(Error::refused(format!("{wrong_time}if you go back to {} {state}, {what}", copy.version))
-        .with_hint(format!("to go back, type the time of the {moment}: {command}"))
-        .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
-        .with_detail(Detail::LostWrites(Box::new(loss))))
 }
 
 /// The error if the node no longer has the copy. It names what else leads back.

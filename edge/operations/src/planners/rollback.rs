@@ -6,7 +6,8 @@ use belay_facts::CopyKind;
 use belay_plan::{Goal, GoingBack, NodePlan, Plan, StepKind, nodes_to_roll_back};
 use belay_runner::{RunDir, RunError};
 
-use super::restore::{ensure_loss_is_confirmed, hint_for_other_rollback, read_cluster, read_earlier};
+use super::loss::ensure_loss_is_confirmed;
+use super::restore::{hint_for_other_rollback, read_cluster, read_earlier};
 use crate::context::Context;
 use crate::error::Error;
 use crate::logins::facts::add_other_nodes;
@@ -116,7 +117,7 @@ async fn prepare_committed(
     let mut link = open_link(server.as_ref()).await?;
     let earlier = read_earlier(context, &mut link, CopyKind::Kept, &run.id).await?;
     let plan = back.plan_server(&earlier)?.with_add_ons_from_before(&run, back.date);
-    ensure_loss_is_confirmed(&mut link, &back, &earlier.copy, committed_at, (asked, mode)).await?;
+    ensure_loss_is_confirmed(context, &back, (&earlier.copy, committed_at), asked, mode).await?;
     Ok(Prepared::new(plan, back.facts))
 }
 

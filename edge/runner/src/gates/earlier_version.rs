@@ -2,15 +2,15 @@
 //! version is left to try.
 
 use belay_engine::{GateAnswer, LeftOpen, OpenKind, Verdict};
-use belay_plan::{GateName, Goal, Step};
+use belay_plan::{GateName, Goal, Step, StepKind};
 use belay_posture::Change;
 use belay_steps::{Evidence, Impact};
 
 use super::posture::wider_services;
+use super::restored_workloads::unstarted_workloads;
 use super::soak::PROGRESS_LIMIT;
 use super::waiting::Waiting;
 use super::{Expectation, ask_until_settled, ended_invocation, record_failed_gate};
-use crate::facts::retry::retry;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -25,6 +25,7 @@ pub async fn wait_for_applications(
     let plan = recorder.plan();
     let is_planned = |gate| plan.steps().any(|step| step.gates.contains(&gate));
     let has_add_ons = is_planned(GateName::AddOns) || plan.goal == Goal::Restore && plan.has_api();
+    let has_restored = !expected.goes_back && plan.has_api() && plan.steps().any(|step| step.kind == StepKind::Restore);
     let gates =
         [(GateName::AddOns, has_add_ons), (GateName::Routes, expected.goes_back && is_planned(GateName::Routes))];
     let (mut waiting, mut open) = (Waiting::begin(session, PROGRESS_LIMIT), Vec::new());
@@ -45,6 +46,9 @@ pub async fn wait_for_applications(
         }
     }
     open.extend(exposed_services(session, expected).await);
+    if has_restored {
+        open.extend(unstarted_workloads(session, recorder).await?);
+    }
     for LeftOpen { says, .. } in &open {
         recorder.note(format!("the old version is back, but {says}"))?;
     }
@@ -57,7 +61,7 @@ async fn exposed_services(session: &mut Session, expected: &Expectation) -> Vec<
         let next = "close that Service: set the new names of your values too, in the HelmChartConfig of its chart";
         LeftOpen { what: OpenKind::Control, name: control, says, next: next.to_owned() }
     };
-    match retry(async || wider_services(session, expected).await).await {
+    match wider_services(session, expected).await {
         Ok(wider) => wider.into_iter().map(exposed).collect(),
         Err(error) => vec![LeftOpen {
             what: OpenKind::AddOn,

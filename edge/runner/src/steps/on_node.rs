@@ -63,7 +63,7 @@ pub(super) fn node_request(session: &Session, step: &Step, seen: u64) -> Option<
     (step.kind.declaration().request)(&given)
 }
 
-/// How many bytes the node reserves on its disk: for the copy of the datastore that `keep` makes, 20 % more because the
+/// How many bytes the node reserves on its disk: for the copy of `server/` that `keep` makes, 20 % more because the
 /// datastore may grow until then, and 16 MiB for the journal.
 fn reserved_bytes(session: &Session) -> u64 {
     // A plan that stages no binary has no step `keep`.
@@ -76,7 +76,7 @@ fn reserved_bytes(session: &Session) -> u64 {
         .nodes
         .first()
         .and_then(|node| node.datastore.as_ref())
-        .map_or(0, |datastore| datastore.size);
+        .map_or(0, belay_facts::DatastoreFacts::size_of_copy);
     size.saturating_add(size / 5).saturating_add(16 * 1024 * 1024)
 }
 

@@ -11,11 +11,13 @@ use crate::datastore::home::Home;
 use crate::datastore::lost::{Lost, Since, compare, keep_values};
 use crate::datastore::mark::is_marked;
 use crate::exchange::down::Down;
+use crate::exchange::history::link_history;
 use crate::exchange::marker::{drop_marker, raise_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::plan::{LARGE_MARGIN, MARGIN, is_live};
 use crate::exchange::{carry, sides};
 use crate::facts::discovery::Installation;
+use crate::facts::history::History;
 use crate::facts::token;
 use crate::files::fault::{Attempt as _, human, refused, stale};
 use crate::files::tree::inode;
@@ -75,10 +77,16 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     keep_values(step.places, &step.mutation.run, &lost);
     let highest = kept_revision.max(abandoned_revision.unwrap_or(0)).max(seen);
     let margin = if abandoned_revision.is_some() { MARGIN } else { LARGE_MARGIN };
+    // A log must not prevent a rollback. The proof says where it is then.
+    let history = History::of(&found.config, &step.server());
+    let history_error =
+        link_history(step, &history, Path::new(&kept.path), kept.apart.as_ref()).err().map(|it| it.message);
+    let leaving = Leaving::new_version(step);
     Ok(ExchangePlan {
+        history_error,
         kept_inode: kept.keep_inode,
         abandoned_inode: live,
-        carry: carry::files_to_carry_over(&step.server(), Path::new(&kept.path), &Leaving::new_version(step))?,
+        carry: carry::files_to_carry_over(&step.server(), Path::new(&kept.path), &leaving, Some(&found.config))?,
         sides: sides::sides_of_copy(step, Path::new(&kept.path), kept.apart.as_ref()),
         keep: kept.path,
         binary: target.old,

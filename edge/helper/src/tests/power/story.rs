@@ -9,7 +9,10 @@ use belay_wire::{Fault, Op};
 
 use crate::alone::recover::recover;
 use crate::node::run::NodeRun;
+use crate::tests::history::with_audit_log;
 use crate::tests::node::{Node, listing};
+
+const AUDIT_LOG: &str = "logs/audit.log";
 
 /// A run on a node that begins with a state on the disk.
 pub struct Story {
@@ -33,6 +36,9 @@ impl Act {
                 node.put("/registry/configmaps/default/created", "new");
                 node.put("/registry/configmaps/default/changed", "two");
                 node.delete("/registry/configmaps/default/deleted");
+                // It may be repeated after a cut, and must then give the same file.
+                let log = node.path("k3s/server").join(AUDIT_LOG);
+                belay_journal::durable::replace(&log, b"before\nafter\n", 0o600).unwrap();
                 Ok(())
             }
         }
@@ -55,7 +61,7 @@ pub const ALL: &[Story] = &[
     },
     Story {
         name: "put-back",
-        before: |_| {},
+        before: |node| with_audit_log(node, AUDIT_LOG),
         acts: |node| {
             let mut acts = forward(node, 8, []);
             acts.push(Act::Write);
@@ -108,6 +114,10 @@ pub fn whole(node: &Node) -> Result<(), String> {
         if fs::metadata(node.path(name)).map_or(0, |meta| meta.len()) == 0 {
             return Err(format!("K3s may start, and {name} is missing or empty"));
         }
+    }
+    let has_audit_log = fs::read_to_string(node.path("etc/rancher/k3s/config.yaml")).unwrap().contains(AUDIT_LOG);
+    if has_audit_log && !node.path("k3s/server").join(AUDIT_LOG).exists() {
+        return Err("K3s may start, and its audit log is missing".to_owned());
     }
     let current = node.current();
     if !current.join("bin/k3s").exists() {
@@ -164,5 +174,7 @@ pub fn end(node: &Node) -> String {
     let names = listing(&node.path("k3s"));
     let names: Vec<String> = names.into_iter().filter(|name| !name.starts_with("server.belay-")).collect();
     let names = names.join("\n");
+    let log = fs::read_to_string(node.path("k3s/server").join(AUDIT_LOG)).ok();
+    assert!(log.as_ref().is_none_or(|log| log == "before\nafter\n"), "the audit log was rewound to {log:?}");
     format!("{} {ended:?} {:?}\n{names}", node.version(), node.live())
 }

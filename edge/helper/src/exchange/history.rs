@@ -1,0 +1,64 @@
+//! Keeps audit logs and etcd snapshots in place when `server/` is exchanged with a copy.
+//!
+//! Before the exchange, the copy gets a hard link to each of these files. Both directories then have the same files, so no
+//! power cut can lose a record, nothing large is copied while K3s is down, and a log shipper keeps its position.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use belay_journal::{crash_point, durable};
+use belay_wire::{Apart, Fault};
+
+use crate::facts::history::History;
+use crate::files::fault::Attempt as _;
+use crate::files::tree::{copy_attributes, files_below, inode};
+use crate::node::step::Step;
+
+/// Gives `copy` exactly the history of the live directory. K3s must be down. It is safe to repeat.
+pub(crate) fn link_history(
+    step: &Step<'_>,
+    history: &History,
+    copy: &Path,
+    apart: Option<&Apart>,
+) -> Result<(), Fault> {
+    let live = step.server();
+    let what = || format!("the audit logs and etcd snapshots in {} could not be kept in place", live.display());
+    // A mount point is not exchanged, so its files stay by themselves.
+    let is_mount = |name: &Path| apart.is_some_and(|it| it.mounts.iter().any(|mount| Path::new(mount) == name));
+    let list = |dir: &Path| -> Result<Vec<PathBuf>, Fault> {
+        Ok(files_below(dir, &is_mount).attempt(what)?.into_keys().filter(|name| history.contains(name)).collect())
+    };
+    let present = list(&live)?;
+    // The copies of earlier versions of Belay include the history of their time.
+    for name in list(copy)?.iter().filter(|name| inode(&copy.join(name)) != inode(&live.join(name))) {
+        durable::remove(&copy.join(name)).attempt(what)?;
+    }
+    // One file that fails must not keep the others out.
+    let linked: Vec<io::Result<()>> = present.iter().map(|name| link(&live, copy, name)).collect();
+    linked.into_iter().collect::<io::Result<()>>().attempt(what)
+}
+
+fn link(live: &Path, copy: &Path, name: &Path) -> io::Result<()> {
+    let (from, to) = (live.join(name), copy.join(name));
+    let mut dirs: Vec<&Path> = name.ancestors().skip(1).collect();
+    dirs.reverse();
+    for dir in dirs.into_iter().skip(1) {
+        if copy.join(dir).is_symlink() {
+            return Err(io::Error::other(format!("{} was a link before", live.join(dir).display())));
+        } else if !copy.join(dir).exists() {
+            durable::create_dir(&copy.join(dir), 0o700)?;
+            copy_attributes(&live.join(dir), &copy.join(dir))?;
+        }
+    }
+    // The API server never syncs its audit log.
+    if !from.is_symlink() {
+        File::open(&from)?.sync_all()?;
+    }
+    if inode(&to).is_none() {
+        fs::hard_link(&from, &to)?;
+    }
+    durable::sync_parent(&to)?;
+    crash_point(format_args!("linked {}", to.display()));
+    Ok(())
+}

@@ -1,0 +1,88 @@
+//! Shows what a rollback or a restore discards. Belay replaces the present only after the user has confirmed that.
+
+use belay_facts::{CopyKind, Destination, Span};
+use belay_node::{Difference, LinkError, Restorable};
+use belay_plan::{GoingBack, VolumeEffect};
+use belay_report::restore_effects;
+use jiff::Timestamp;
+
+use super::volumes::read_volume_effects;
+use crate::context::Context;
+use crate::error::{Detail, Error, LostWrites};
+use crate::logins::link::open_link;
+use crate::request::{GoBack, Mode};
+
+/// Enough to read two complete datastores from a slow disk, and to take a snapshot of etcd first.
+const COMPARE: Span = Span::seconds(300);
+/// After the user has decided, a broken datastore must not delay its own restore.
+const COMPARE_AGAIN: Span = Span::seconds(20);
+/// How many files, and how many volumes, get a line. JSON output has all of them.
+const MAX_SHOWN: usize = 20;
+
+/// Warns of files and volumes. Lists the writes that would be lost, unless the user has given the time `since`. The error names
+/// the command that continues.
+pub async fn ensure_loss_is_confirmed(
+    context: &Context,
+    back: &GoingBack,
+    (copy, since): (&Restorable, Timestamp),
+    asked: &GoBack,
+    mode: Mode,
+) -> Result<(), Error> {
+    back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    // In whole seconds, since the user types the time as Belay has printed it.
+    let typed = asked.discard_writes_since.map(Timestamp::as_second);
+    let needs_confirmation = typed != Some(since.as_second()) && mode != Mode::DryRun && back.loses_writes(copy);
+    let server = back.facts.asked_node().and_then(|node| back.ssh.get(&node.name));
+    let lost = read_difference(server, copy, if needs_confirmation { COMPARE } else { COMPARE_AGAIN }).await;
+    let volumes = read_volume_effects(context, back, &asked.nodes, &lost.volumes).await;
+    warn_of_files(&lost, &volumes);
+    if !needs_confirmation {
+        return Ok(());
+    }
+    let since = Timestamp::from_second(since.as_second()).unwrap_or(since);
+    let loss = LostWrites { earlier: copy.clone(), since, lost, volumes };
+    let (verb, moment, state) = match copy.what {
+        CopyKind::Kept => ("rollback", "commit", format!("as it was before run {}", copy.run)),
+        CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
+    };
+    let wrong_time =
+        typed.map(|_| format!("the time that you typed is not that of the {moment}; ")).unwrap_or_default();
+    let what = match &loss.lost.unread {
+        Some(unread) => format!("all later writes go away, and they are not known: {unread}"),
+        None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
+    };
+    let node = server.filter(|_| copy.what == CopyKind::Backup).map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
+    let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
+    let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
+    Err(Error::refused(format!("{wrong_time}if you go back to {} {state}, {what}", copy.version))
+        .with_hint(format!("to go back, type the time of the {moment}: {command}"))
+        .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
+        .with_detail(Detail::LostWrites(Box::new(loss))))
+}
+
+/// A comparison that fails prevents no rollback. The user confirms a loss of unknown size then.
+async fn read_difference(server: Option<&Destination>, copy: &Restorable, within: Span) -> Difference {
+    let read = async || open_link(server).await?.difference(copy.what, &copy.run, within).await;
+    let read = match read().await {
+        Err(error) if error.is_transient() && !matches!(error, LinkError::Silent { .. }) => read().await,
+        read => read,
+    };
+    read.unwrap_or_else(|error| Difference {
+        unread: Some(error.to_string()),
+        notes: vec![format!("the local volumes and the files in server/ could not be compared: {error}")],
+        ..Difference::default()
+    })
+}
+
+fn warn_of_files(lost: &Difference, volumes: &[VolumeEffect]) {
+    let files = lost.reverted_files.iter().map(|path| format!("{path} is reverted to its earlier state"));
+    for (lines, what) in
+        [(files.collect(), "files"), (volumes.iter().map(ToString::to_string).collect::<Vec<_>>(), "volumes")]
+    {
+        lines.iter().take(MAX_SHOWN).for_each(|line| log::warn!("{line}"));
+        if lines.len() > MAX_SHOWN {
+            log::warn!("and {} more {what}; --output json lists all", lines.len() - MAX_SHOWN);
+        }
+    }
+    lost.notes.iter().for_each(|note| log::warn!("{note}"));
+}

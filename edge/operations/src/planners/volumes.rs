@@ -1,0 +1,55 @@
+//! Checks on the nodes whether the local volumes that come back still have their files.
+
+use std::collections::BTreeMap;
+
+use belay_facts::Destination;
+use belay_plan::{GoingBack, VolumeEffect, returning_volumes, volume_effects};
+use belay_steps::{DirectoryState, LocalVolumes, VolumeDirectory};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::logins::link::open_link;
+use crate::logins::options::NodeOptions;
+use crate::logins::route::{Known, destination};
+use crate::request::Nodes;
+
+/// A node that does not answer makes its volumes unknown, and prevents nothing.
+pub async fn read_volume_effects(
+    context: &Context,
+    back: &GoingBack,
+    nodes: &Nodes,
+    volumes: &LocalVolumes,
+) -> Vec<VolumeEffect> {
+    let mut by_node: BTreeMap<Option<&str>, Vec<&VolumeDirectory>> = BTreeMap::new();
+    returning_volumes(volumes).into_iter().for_each(|it| by_node.entry(it.node.as_deref()).or_default().push(it));
+    let mut returning = Vec::new();
+    for (node, directories) in by_node {
+        let read = async {
+            let mut link = open_link(login_of(context, back, nodes, node).await?.as_ref()).await?;
+            Ok::<_, Error>(link.directories(directories.iter().map(|it| it.path.clone()).collect()).await?)
+        };
+        let unknown = |error: Error| vec![DirectoryState::Unknown(error.message); directories.len()];
+        let states = read.await.unwrap_or_else(unknown);
+        returning.extend(directories.into_iter().zip(states));
+    }
+    volume_effects(volumes, returning)
+}
+
+async fn login_of(
+    context: &Context,
+    back: &GoingBack,
+    nodes: &Nodes,
+    name: Option<&str>,
+) -> Result<Option<Destination>, Error> {
+    let server = back.facts.asked_node().map_or("", |node| node.name.as_str());
+    let all = back.facts.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let name =
+        name.or((all.len() < 2).then_some(server)).ok_or_else(|| Error::refused("it is not tied to one node"))?;
+    if name == server || back.ssh.contains_key(name) {
+        return Ok(back.ssh.get(name).cloned());
+    }
+    let options = NodeOptions::with_enrolment(context, nodes)?;
+    let node = all.iter().find(|node| node.name == name && !options.is_left_out(name));
+    let node = node.ok_or_else(|| Error::refused("that node is left out, or not in the cluster"))?;
+    destination(&options, node, Known { name: server, to: back.ssh.get(server) }).await
+}
