@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use belay_facts::Retention;
 use belay_journal::durable;
 use belay_runner::Holding;
+use belay_system::share;
 use serde::Serialize;
 
 use crate::context::Context;
@@ -74,19 +75,19 @@ pub struct Item {
 
 impl Item {
     fn new(what: &'static str, path: &Path, run: Option<String>) -> Self {
-        Self { what, bytes: size_of(path), path: path.to_string_lossy().into_owned(), run }
+        let bytes = share::access(path, |path| Ok(size_of(path))).unwrap_or(0);
+        Self { what, bytes, path: path.to_string_lossy().into_owned(), run }
     }
 
     /// The file by which a copy or a run is found goes first, so that a kill leaves none that only looks whole.
     fn remove(&self) -> Result<(), Error> {
-        let path = Path::new(&self.path);
-        let gone = match path.is_dir() {
+        let gone = share::access(Path::new(&self.path), |path| match path.is_dir() {
             true => ["receipt.json", "plan.yaml"]
                 .iter()
                 .try_for_each(|name| durable::remove(&path.join(name)))
                 .and_then(|()| durable::remove_tree(path)),
             false => durable::remove(path),
-        };
+        });
         gone.map_err(|error| Error::refused(format!("{} could not be removed: {error}", self.path)))
     }
 }

@@ -18,7 +18,7 @@ pub async fn channels(from: &str) -> Result<Vec<Channel>, ReleaseError> {
         let path = Path::new(from.strip_prefix("file://").unwrap_or(from));
         let failed =
             |source| ReleaseError::File { what: "could not read the channels in", path: from.to_owned(), source };
-        std::fs::read_to_string(path).map_err(failed)?
+        belay_system::share::access(path, |path| std::fs::read_to_string(path)).map_err(failed)?
     };
     answer::channels(&text).map_err(|why| ReleaseError::NoChannels { from: from.to_owned(), why })
 }

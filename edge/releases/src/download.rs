@@ -110,7 +110,10 @@ impl WantedFile<'_> {
     /// Returns whether the file may consist of several pieces.
     async fn fill(&self, progress: &mut impl FnMut(Download)) -> Result<bool, ReleaseError> {
         let url = match &self.from {
-            Location::Path(path) => return self.copy(path, progress).map(|()| false),
+            Location::Path(path) => {
+                let copied = belay_system::share::guard(path, self.copy(path, progress)).await;
+                return copied.map_err(ReleaseError::of_file("could not read", path))?.map(|()| false);
+            }
             Location::Url(url) => url,
         };
         let (mut furthest, mut breaks) = (self.part_size(), 0);
@@ -172,14 +175,14 @@ impl WantedFile<'_> {
         }
     }
 
-    fn copy(&self, path: &Path, progress: &mut impl FnMut(Download)) -> Result<(), ReleaseError> {
+    async fn copy(&self, path: &Path, progress: &mut impl FnMut(Download)) -> Result<(), ReleaseError> {
         let failed = |source| ReleaseError::of_file("could not read", path)(source);
-        let mut source = File::open(path).map_err(failed)?;
-        let total = source.metadata().map_err(failed)?.len();
+        let mut source = tokio::fs::File::open(path).await.map_err(failed)?;
+        let total = source.metadata().await.map_err(failed)?.len();
         self.discard_part()?;
         let (mut file, mut bytes, mut buffer) = (self.open_part()?, 0, vec![0u8; 1024 * 1024]);
         loop {
-            let read = source.read(&mut buffer).map_err(failed)?;
+            let read = tokio::io::AsyncReadExt::read(&mut source, &mut buffer).await.map_err(failed)?;
             let Some(chunk) = buffer.get(..read).filter(|chunk| !chunk.is_empty()) else { return Ok(()) };
             self.append(&mut file, chunk, &mut bytes)?;
             progress(Download::Arrived { bytes, total });
@@ -203,12 +206,18 @@ impl WantedFile<'_> {
 
 /// A pass of the policy and a user may want one release at the same time. Only one of them may append to its file.
 async fn lock(directory: &Path, progress: &mut impl FnMut(Download)) -> Result<File, ReleaseError> {
+    const LONGEST_WAIT: std::time::Duration = std::time::Duration::from_secs(6 * 60 * 60);
     let lock = File::open(directory).map_err(ReleaseError::of_file("could not open", directory))?;
     // On a file system without locks, the digest still protects the cache.
     let is_taken = || matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
     if is_taken() {
         progress(Download::Waits);
+        let begun = tokio::time::Instant::now();
         while is_taken() {
+            if begun.elapsed() > LONGEST_WAIT {
+                let why = std::io::Error::other("another belay process has held it for six hours");
+                return Err(ReleaseError::of_file("could not lock", directory)(why));
+            }
             web::pause(0).await;
         }
     }

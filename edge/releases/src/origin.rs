@@ -41,7 +41,7 @@ impl Origin {
     pub fn ensure_exists(&self) -> Result<(), ReleaseError> {
         let Self::Directory(dir) = self else { return Ok(()) };
         let why = |source| ReleaseError::NoMirror { path: dir.display().to_string(), source };
-        std::fs::read_dir(dir).map(drop).map_err(why)
+        belay_system::share::access(dir, |dir| std::fs::read_dir(dir).map(drop)).map_err(why)
     }
 
     /// Refuses plain http. It is allowed if the server is this machine, or if the user has pinned the binary or

@@ -15,8 +15,9 @@ pub async fn read_location(at: &Location, limit: usize) -> Result<Vec<u8>, Relea
         Location::Path(path) => {
             let failed =
                 |source| ReleaseError::File { what: "could not read", path: path.display().to_string(), source };
-            let file = std::fs::File::open(path).map_err(failed)?;
-            file.take(limit as u64).read_to_end(&mut bytes).map_err(failed)?;
+            let read =
+                move |path: &_| std::fs::File::open(path)?.take(limit as u64).read_to_end(&mut bytes).map(|_| bytes);
+            return belay_system::share::access(path, read).map_err(failed);
         }
         Location::Url(url) => {
             let mut response = web::get(&web::client(true)?, url).await?;

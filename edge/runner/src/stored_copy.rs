@@ -3,6 +3,7 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::{BackupOrigin, Digest};
 use belay_node::{Link, LinkError, Restorable};
+use belay_system::share;
 use belay_wire::{Fault, FaultKind};
 use serde::Deserialize;
 use tokio::io::AsyncReadExt as _;
@@ -51,6 +52,12 @@ impl StoredCopy {
     /// # Errors
     /// If the directory cannot be read.
     pub fn find_in(dir: &Path, keys: &Identities) -> std::io::Result<Vec<Self>> {
+        let keys = keys.clone();
+        // The name of a directory is that of its run, also if the user typed `.`.
+        share::access(dir, move |dir| Self::list(&std::fs::canonicalize(dir)?, &keys))
+    }
+
+    fn list(dir: &Path, keys: &Identities) -> std::io::Result<Vec<Self>> {
         if dir.is_file() {
             return Ok(vec![Self::read_encrypted(dir, keys)]);
         }
@@ -118,16 +125,19 @@ impl StoredCopy {
     /// # Errors
     /// If the copy is encrypted, and its keys do not open it.
     pub fn ensure_opens(&self) -> Result<(), Unopened> {
-        self.keys.as_ref().map_or(Ok(()), |keys| encrypted::read_head(&self.path, keys).map(drop))
+        let Some(keys) = self.keys.clone() else { return Ok(()) };
+        share::access(&self.path, move |path| Ok(encrypted::read_head(path, &keys).map(drop)))
+            .map_err(Unopened::Unreadable)?
     }
 
     /// The bytes in all its files that can be read.
     #[must_use]
     pub fn size(&self) -> u64 {
-        match self.keys {
-            Some(_) => self.path.metadata().map_or(0, |meta| meta.len()),
-            None => files(&self.path).into_iter().flatten().map(|(_, size)| size).sum(),
-        }
+        let size = match self.keys {
+            Some(_) => share::access(&self.path, |path| Ok(path.metadata()?.len())),
+            None => share::access(&self.path, files).map(|files| files.iter().map(|(_, size)| size).sum()),
+        };
+        size.unwrap_or(0)
     }
 
     /// Sends the copy to the node, which then checks the backup. `progress` gets the number of sent bytes and of all
@@ -135,7 +145,12 @@ impl StoredCopy {
     ///
     /// # Errors
     /// If a file cannot be read here or written there, or the backup is incomplete.
-    pub async fn send(&self, link: &mut Link, mut progress: impl FnMut(u64, u64)) -> Result<Restorable, LinkError> {
+    pub async fn send(&self, link: &mut Link, progress: impl FnMut(u64, u64)) -> Result<Restorable, LinkError> {
+        share::guard(&self.path, self.send_files(link, progress)).await.map_err(|source| self.unreadable(source))??;
+        link.adopt_backup(&self.run, &self.journalled).await
+    }
+
+    async fn send_files(&self, link: &mut Link, mut progress: impl FnMut(u64, u64)) -> Result<(), LinkError> {
         let (mut done, total) = (0, self.size());
         let mut begin_file = |size| {
             progress(done, total);
@@ -144,7 +159,7 @@ impl StoredCopy {
         match &self.keys {
             Some(keys) => self.send_decrypted(link, keys, &mut begin_file).await?,
             None => {
-                for (name, size) in files(&self.path).map_err(|source| self.unreadable(source))? {
+                for (name, size) in share::access(&self.path, files).map_err(|source| self.unreadable(source))? {
                     begin_file(size);
                     let path = self.path.join(&name);
                     let mut file = tokio::fs::File::open(&path).await.map_err(|source| self.unreadable(source))?;
@@ -153,7 +168,7 @@ impl StoredCopy {
             }
         }
         progress(total, total);
-        link.adopt_backup(&self.run, &self.journalled).await
+        Ok(())
     }
 
     /// A thread decrypts, because age and tar block. It names each file before it writes its bytes.

@@ -46,7 +46,12 @@ pub async fn run_with(
     command.envs(kubeconfig.map(|path| ("KUBECONFIG", path)));
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
     command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().map_err(|error| format!("{program} cannot be started: {error}"))?;
+    // The start blocks if the program is on a share that does not answer.
+    let spawned = match tokio::time::timeout(within, tokio::task::spawn_blocking(move || command.spawn())).await {
+        Ok(spawned) => spawned.unwrap_or_else(|error| Err(error.into())),
+        Err(_) => Err(std::io::Error::other(format!("it could not be read within {} s", within.as_secs()))),
+    };
+    let mut child = spawned.map_err(|error| format!("{program} cannot be started: {error}"))?;
     let _group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
     let output = Arc::new(Mutex::new(Vec::new()));
     let mut readers = JoinSet::new();

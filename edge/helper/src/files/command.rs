@@ -1,6 +1,6 @@
 use std::io::{self, BufRead as _, Read};
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 const MAX_LINE: u64 = 64 * 1024;
 /// How long a pipe may be silent after its program has ended. A child of the program may keep it open for ever.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
+const END_AFTER_KILL: Duration = Duration::from_secs(5);
 
 /// What a program printed and how it ended.
 #[derive(Debug)]
@@ -89,8 +90,7 @@ fn collect_output(
         }
         let is_late = Instant::now() >= deadline;
         if is_late || is_due && !is_wanted() {
-            let _ = child.kill();
-            let _ = child.wait();
+            let _ = kill(&mut child);
             return Err(if is_late {
                 CommandError::Timeout { program, within }
             } else {
@@ -151,8 +151,17 @@ pub(crate) fn each_line_while(
             Ok(_) | Err(_) => break,
         }
     }
+    kill(&mut child)
+}
+
+/// Does not wait for ever: a process that hangs in the kernel, on a dead disk or share, does not end at a signal.
+fn kill(child: &mut Child) -> io::Result<()> {
     child.kill()?;
-    child.wait().map(drop)
+    let deadline = Instant::now() + END_AFTER_KILL;
+    while child.try_wait()?.is_none() && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(1));
+    }
+    Ok(())
 }
 
 /// Reads a pipe in a thread, so that a program with much output never waits.

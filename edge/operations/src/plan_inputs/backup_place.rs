@@ -3,6 +3,8 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use belay_system::share;
+
 use crate::error::Error;
 
 /// The directory from `--backup-to` as an absolute path, since the user may type `belay resume` in another directory.
@@ -24,7 +26,11 @@ pub fn backup_directory(to: Option<&Path>) -> Result<Option<String>, Error> {
 /// mounted: its mount point then looks like an empty directory.
 fn warn_if_on_same_disk(to: &Path) {
     let own = device(Path::new("/var/lib/belay"));
-    if own.is_some() && device(to) == own {
+    // A share that is slow is another file system. The step that copies waits for it, after the local backup.
+    if own.is_some()
+        && share::answers_at_once(to)
+        && share::access(to, |to| Ok(device(to))).is_ok_and(|found| found == own)
+    {
         log::warn!(
             "{} is on the same file system as Belay's own directory on this machine; is its disk mounted?",
             to.display()
@@ -32,16 +38,25 @@ fn warn_if_on_same_disk(to: &Path) {
     }
 }
 
-/// The same as a failure, for copies that nobody watches.
+/// The same as a failure, for copies that nobody watches. It also fails if the share does not answer.
 pub fn ensure_mounted(to: &Path) -> Result<(), Error> {
+    match share::access(to, |to| Ok(is_mounted(to))) {
+        Ok(true) => Ok(()),
+        Ok(false) => {
+            Err(Error::refused(format!("{} is not mounted: it would lie on this server's own disk", to.display()))
+                .with_hint("mount it, or correct `backupTo` in the policy"))
+        }
+        Err(error) => {
+            Err(Error::refused(error).with_hint("check the server of that share, or correct `backupTo` in the policy"))
+        }
+    }
+}
+
+fn is_mounted(to: &Path) -> bool {
     let table = std::fs::read_to_string("/etc/fstab").unwrap_or_default();
     let is_empty_mount_point = |path: &Path| path.parent().is_some_and(|above| device(above) == device(path));
     let is_away = mount_points(&table).any(|point| to.starts_with(&point) && is_empty_mount_point(Path::new(&point)));
-    if !is_away && ["/", "/run", "/var/lib/belay"].iter().all(|own| device(Path::new(own)) != device(to)) {
-        return Ok(());
-    }
-    Err(Error::refused(format!("{} is not mounted: it would lie on this server's own disk", to.display()))
-        .with_hint("mount it, or correct `backupTo` in the policy"))
+    !is_away && ["/", "/run", "/var/lib/belay"].iter().all(|own| device(Path::new(own)) != device(to))
 }
 
 /// The `.` makes a share mount itself that does so on demand.

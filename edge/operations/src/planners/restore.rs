@@ -48,6 +48,10 @@ pub async fn prepare(
     asked: &GoBack,
     mode: Mode,
 ) -> Result<Prepared, Error> {
+    let backup_to = backup_to.filter(|to| {
+        let warn = |error: &_| log::warn!("{error}, so the backup of the present state stays on the node");
+        belay_system::share::ensure_answers(to).inspect_err(warn).is_ok()
+    });
     let mut back = read_cluster(context.node(), asked, backup_directory(backup_to)?).await?;
     if let Some(node) = back.facts.asked_node().filter(|node| node.has_only_control_plane()) {
         return Err(Refusal::no_data(&back.facts, node).into());

@@ -8,6 +8,7 @@ use belay_facts::{BackupOrigin, BackupReason, Destination, K3sVersion, KnownBack
 use belay_plan::{Goal, NodePlan};
 use belay_runner::{RunDir, folder_of_copies, name_of_copy};
 use belay_steps::ProveBackup;
+use belay_system::share;
 
 use super::{Item, cached_files};
 use crate::context::Context;
@@ -108,14 +109,18 @@ fn spare_among_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
     for run in runs.iter().filter(|_| matches!(keep, Retention::Periods { .. })) {
         let is_pinned = [last_upgrade, restored].contains(&Some(&run.plan.id));
         for (place, path) in run.copies() {
-            let is_whole = path.is_file() || path.join("receipt.json").is_file();
             let partial = PathBuf::from(format!("{}.partial", path.display()));
+            let (copy, rest) = (path.clone(), partial.clone());
+            let found = share::access(place.map_or(&path, Path::new), move |_| {
+                let receipt = copy.join("receipt.json");
+                let lacks_receipt = copy.is_dir() && matches!(receipt.try_exists(), Ok(false));
+                Ok((copy.is_file() || receipt.is_file(), lacks_receipt, rest.exists()))
+            });
+            // What is on a share that does not answer stays.
+            let Ok((is_whole, lacks_receipt, has_partial)) = found else { continue };
             // Only a removal that was killed leaves a copy without its receipt.
-            let is_half_removed = run.plan.backup_reason().is_routine()
-                && path.is_dir()
-                && matches!(path.join("receipt.json").try_exists(), Ok(false));
-            let rests =
-                [(partial.exists(), &partial), (is_half_removed, &path)].into_iter().filter(|(is_left, _)| *is_left);
+            let is_half_removed = run.plan.backup_reason().is_routine() && lacks_receipt;
+            let rests = [(has_partial, &partial), (is_half_removed, &path)].into_iter().filter(|(is_left, _)| *is_left);
             spare.extend(rests.map(|(_, path)| Item::new("incomplete", path, Some(run.plan.id.clone()))));
             if let Some(backup) = run.backup(is_pinned).filter(|_| is_whole) {
                 let (backups, paths) = places.entry((place, run.plan.node())).or_default();
@@ -135,7 +140,8 @@ fn spare_among_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
 /// for its copies, so it stays while their share is away.
 fn old_records(runs: &[NodeRun], on_this_node: &BTreeSet<String>) -> Vec<Item> {
     let is_gone = |(place, path): (Option<&str>, PathBuf)| {
-        matches!(path.try_exists(), Ok(false)) && place.is_none_or(|to| ensure_mounted(to.as_ref()).is_ok())
+        place.is_none_or(|to| ensure_mounted(to.as_ref()).is_ok())
+            && matches!(share::access(&path, Path::try_exists), Ok(false))
     };
     let is_spent = |run: &NodeRun| {
         matches!(run.plan.backup_reason(), BackupReason::Regular | BackupReason::Reboot)

@@ -15,10 +15,9 @@ use crate::request::Copies;
 
 /// Finds a copy that `--backup-to` made: that of this run, or else the last good one.
 pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<StoredCopy, Error> {
-    // The name of a directory is that of its run, also if the user typed `.`.
-    let (dir, shown) = (std::fs::canonicalize(&from.path).unwrap_or_else(|_| from.path.clone()), from.path.display());
+    let shown = from.path.display();
     let keys = from.identity.as_deref().map(read_identities).transpose()?.unwrap_or_default();
-    let copies = StoredCopy::find_in(&dir, &keys).map_err(|error| {
+    let copies = StoredCopy::find_in(&from.path, &keys).map_err(|error| {
         Error::refused(format!("{shown} could not be read: {error}"))
             .with_hint("mount the disk or share, and name the same directory as with --backup-to")
     })?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use belay_journal::durable;
 use belay_policy::ChannelFile;
 use belay_releases::read_channel_file;
-use belay_system::program;
+use belay_system::{program, share};
 
 use crate::context::Context;
 use crate::defaults::read_defaults;
@@ -29,7 +29,10 @@ pub fn not_published(why: String) -> Error {
 
 /// Removes what the cluster has given up. This needs neither policy, time nor API.
 pub async fn withdraw(context: &Context) -> Result<(), Error> {
-    let Some(path) = published_path().filter(|path| Path::new(path).exists()) else { return Ok(()) };
+    let Some(path) = published_path() else { return Ok(()) };
+    if !share::access(Path::new(&path), Path::try_exists).map_err(|error| not_published(format!("{path}: {error}")))? {
+        return Ok(());
+    }
     let old = read_channel_file(&path).await.map_err(|error| not_published(error.to_string()))?;
     write_and_pass_on(context, &path, &old.without_withdrawn(&read_history(context)?)).await
 }
@@ -37,9 +40,10 @@ pub async fn withdraw(context: &Context) -> Result<(), Error> {
 /// It is safe to repeat.
 pub async fn write_and_pass_on(context: &Context, path: &str, file: &ChannelFile) -> Result<(), Error> {
     let text = file.to_text();
-    let has_text = |path: &Path| std::fs::read_to_string(path).is_ok_and(|old| old == text);
+    let has_text = |path: &Path| share::access(path, |path| std::fs::read_to_string(path)).is_ok_and(|old| old == text);
     let write = |path: &Path| {
-        durable::replace(path, text.as_bytes(), 0o644)
+        let text = text.clone();
+        share::access(path, move |path| durable::replace(path, text.as_bytes(), 0o644))
             .map_err(|error| not_published(format!("{}: {error}", path.display())))
     };
     let (path, passed_on) = (Path::new(path), context.state.path().join(PASSED_ON));

@@ -8,6 +8,8 @@ use belay_node::Restorable;
 use belay_policy::{BackupMemory, Memory, Outlook, State, UpgradePolicy};
 use belay_report::{count, date_and_time};
 use belay_runner::{Clock, RunDir, open_api, publish_worse};
+use belay_steps::ProveBackup;
+use belay_system::share;
 use jiff::SignedDuration;
 
 use super::request::keys_by_settings;
@@ -41,12 +43,12 @@ pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Op
     // A look at the share may wake its disk, so it comes last.
     let may_begin =
         state.is_due(now, true) && !clock.awaits_time_server() && !context.state.runs()?.iter().any(RunDir::is_held);
-    let share = policy
-        .backup_to
-        .as_deref()
-        .filter(|_| may_begin)
-        .map(|to| ensure_mounted(Path::new(to)).map(|()| to))
-        .transpose();
+    let check_share = |to| {
+        // A share that sleeps or is dead must not delay the local backup. The step that copies waits for it afterwards.
+        let is_slow = state.is_due(now, false) && !share::answers_at_once(Path::new(to));
+        if is_slow { Ok(to) } else { ensure_mounted(Path::new(to)).map(|()| to) }
+    };
+    let share = policy.backup_to.as_deref().filter(|_| may_begin).map(check_share).transpose();
     if may_begin && state.is_due(now, share.is_ok()) {
         // A backup that takes the machine down must not be repeated after every boot.
         state.attempt = Some(now);
@@ -55,6 +57,8 @@ pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Op
         let taken = back_up(context, share.as_ref().ok().copied().flatten()).await;
         if taken.is_ok() {
             (state.last, state.attempt) = (Some(now), None);
+        } else if has_verified_backup(context, now) {
+            state.last = Some(now);
         }
         state.failure = match taken.and(share) {
             Err(error) if error.exit() == Exit::Left => return Err(error),
@@ -73,6 +77,15 @@ fn resumed_backup(context: &Context, began: jiff::Timestamp) -> Option<belay_pla
     run.first_node_plan()
         .ok()
         .filter(|_| has_committed(&run) && run.replayed().is_ok_and(|(_, ended)| ended >= Some(began)))
+}
+
+/// Whether the attempt that `began` then has left a verified backup on the node, although its copy has failed.
+fn has_verified_backup(context: &Context, began: jiff::Timestamp) -> bool {
+    let run = context.state.runs().ok().and_then(|runs| runs.into_iter().rfind(RunDir::is_regular_backup));
+    run.and_then(|run| run.replayed().ok()).is_some_and(|(states, ended)| {
+        ended >= Some(began)
+            && states.iter().any(|(node, state)| matches!(state.proof::<ProveBackup>(node), Ok(Some(_))))
+    })
 }
 
 async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {

@@ -14,7 +14,7 @@ use belay_facts::Digest;
 use belay_journal::durable;
 use belay_plan::Step;
 use belay_steps::{BackupReceipt, CopyBackup, CopyProof, ProveBackup};
-use belay_system::digest_of;
+use belay_system::{digest_of, share};
 
 use crate::records::recorder::Recorder;
 use crate::records::run_dir::{folder_of_copies, name_of_copy};
@@ -117,14 +117,19 @@ impl Take for CopyBackup {
         let (folder, run) = (folder_of_copies(plan), plan.id.clone());
         // If the node is another machine, the step `prove-backup` has copied the backup to this one.
         let from = session.backup_copy.clone();
-        if !plan.encrypt_to.is_empty() {
-            let file = Path::new(&to).join(folder).join(name_of_copy(plan));
-            return Ok(encrypt_backup(session, &receipt, (&file, from.as_deref()), recorder).await?);
-        }
-        let copying = move || copy_and_verify(&receipt, from.as_deref(), Path::new(&to), &folder, &run);
-        Ok(tokio::task::spawn_blocking(copying)
-            .await
-            .map_err(|error| failed(format!("the copy was aborted: {error}")))??)
+        let copying = async {
+            if !plan.encrypt_to.is_empty() {
+                let file = Path::new(&to).join(folder).join(name_of_copy(plan));
+                return encrypt_backup(session, &receipt, (&file, from.as_deref()), recorder).await;
+            }
+            let to = to.clone();
+            let copying = move || copy_and_verify(&receipt, from.as_deref(), Path::new(&to), &folder, &run);
+            tokio::task::spawn_blocking(copying)
+                .await
+                .map_err(|error| failed(format!("the copy was aborted: {error}")))?
+        };
+        let silent = |error| copy_fault(FaultKind::Failed, format!("the backup could not be copied: {error}"));
+        Ok(share::guard(Path::new(&to), Box::pin(copying)).await.map_err(silent)??)
     }
 }
 

@@ -1,0 +1,113 @@
+//! Bounds every access to a path that may be on a network share.
+//!
+//! A call on a hard NFS mount whose server is off blocks until the server returns, and only the end of the process interrupts
+//! it. So the call runs in a thread that nobody joins. Errors of this module have the kind `TimedOut`.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Condvar, Mutex, PoisonError, mpsc};
+use std::time::{Duration, Instant};
+
+/// Enough for a NAS to spin up its disks.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Behind a large write, or in the removal of a backup, a slow share may take this many times as long.
+const BUSY_FACTOR: u32 = 5;
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Probes without an answer. They are shared, so that a dead share costs one timeout and one thread in a process.
+static PENDING: Mutex<BTreeMap<PathBuf, Arc<Probe>>> = Mutex::new(BTreeMap::new());
+
+struct Probe {
+    started: Instant,
+    has_answer: Mutex<bool>,
+    answered: Condvar,
+}
+
+fn answer_timeout() -> Duration {
+    let of_test = std::env::var("BELAY_SHARE_TIMEOUT_MS").ok().filter(|_| cfg!(feature = "short-deadlines"));
+    of_test.and_then(|it| it.parse().ok()).map_or(ANSWER_TIMEOUT, Duration::from_millis)
+}
+
+fn no_answer(path: &Path, within: Duration) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::TimedOut,
+        format!("{} does not answer (waited {} s)", path.display(), within.as_secs()),
+    )
+}
+
+fn start_probe(path: &Path) -> io::Result<(PathBuf, Arc<Probe>)> {
+    let mut pending = PENDING.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((known, probe)) = pending.iter().find(|(known, _)| path.starts_with(known)) {
+        return Ok((known.clone(), Arc::clone(probe)));
+    }
+    let probe = Arc::new(Probe { started: Instant::now(), has_answer: Mutex::new(false), answered: Condvar::new() });
+    let (own, probed) = (Arc::clone(&probe), path.to_owned());
+    std::thread::Builder::new().spawn(move || {
+        // `statfs` asks the server, while `stat` may come from a cache. An error is an answer too.
+        let _ = probed.ancestors().find(|path| rustix::fs::statfs(*path).is_ok());
+        PENDING.lock().unwrap_or_else(PoisonError::into_inner).remove(&probed);
+        *own.has_answer.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        own.answered.notify_all();
+    })?;
+    pending.insert(path.to_owned(), Arc::clone(&probe));
+    Ok((path.to_owned(), probe))
+}
+
+fn probe(path: &Path, within: Duration) -> io::Result<()> {
+    let (path, probe) = start_probe(path)?;
+    let has_answer = probe.has_answer.lock().unwrap_or_else(PoisonError::into_inner);
+    let left = within.saturating_sub(probe.started.elapsed());
+    let waited = probe.answered.wait_timeout_while(has_answer, left, |has_answer| !*has_answer);
+    if *waited.unwrap_or_else(PoisonError::into_inner).0 { Ok(()) } else { Err(no_answer(&path, within)) }
+}
+
+/// Whether the file system of `path` answers within two seconds. If not, it may still be waking up.
+#[must_use]
+pub fn answers_at_once(path: &Path) -> bool {
+    probe(path, answer_timeout() / 30).is_ok()
+}
+
+/// # Errors
+/// If the file system of `path` does not answer within a minute. The path need not exist.
+pub fn ensure_answers(path: &Path) -> io::Result<()> {
+    probe(path, answer_timeout())
+}
+
+/// Runs a short piece of `work` on `path`.
+///
+/// # Errors
+/// Those of `work`, and if the file system does not answer. The work may then still finish later.
+pub fn access<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    ensure_answers(path)?;
+    let ((sender, result), owned, within) = (mpsc::channel(), path.to_owned(), answer_timeout() * BUSY_FACTOR);
+    std::thread::Builder::new().spawn(move || sender.send(work(&owned)))?;
+    result.recv_timeout(within).map_err(|_| no_answer(path, within))?
+}
+
+/// Waits for a `transfer` of any length, for as long as the file system of `path` answers. The transfer must not block its task.
+///
+/// # Errors
+/// If the file system does not answer before the transfer, or stops to answer during it.
+pub async fn guard<T>(path: &Path, transfer: impl Future<Output = T>) -> io::Result<T> {
+    let ask = |within| {
+        let path = path.to_owned();
+        async move { tokio::task::spawn_blocking(move || probe(&path, within)).await? }
+    };
+    ask(answer_timeout()).await?;
+    let silence = async {
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            if let Err(error) = ask(answer_timeout() * BUSY_FACTOR).await {
+                return error;
+            }
+        }
+    };
+    tokio::select! {
+        done = transfer => Ok(done),
+        error = silence => Err(error),
+    }
+}
