@@ -17,7 +17,7 @@ use crate::runs::after_boot::continue_after_boot;
 use crate::runs::notify::{reachable_recipients, show_failures};
 use crate::runs::since::{judge_since, nodes_of};
 use crate::runs::tending::{Followed, followed_run, open_run, rest_if_done};
-use crate::unattended::{foresee_pass, make_pass};
+use crate::unattended::{Watchdog, foresee_pass, make_pass};
 use crate::weekly::make_due_drill;
 
 /// What `belay tend` did.
@@ -42,6 +42,7 @@ impl Tended {
 pub async fn tend(context: &Context, mode: Mode, show_pass: impl Fn(&Outlook)) -> Result<Tended, Error> {
     ensure_root(context.node())?;
     let (is_dry_run, is_on) = (mode == Mode::DryRun, context.state.auto().wants_passes());
+    let _watchdog = is_on.then(|| Watchdog::start(context.state.clone()));
     let continued = if is_dry_run { None } else { continue_after_boot(context).await? };
     // What it finds decides the pass. `look_after` meets an error of it again.
     let followed = match is_on && !is_dry_run && matches!(open_run(context), Ok(None)) {

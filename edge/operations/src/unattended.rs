@@ -10,6 +10,7 @@ mod reboot;
 mod request;
 mod rung;
 mod source;
+mod stall;
 
 pub use announce::remove_metrics;
 pub use backups::{forget_retention, retention_here};
@@ -17,3 +18,4 @@ pub use pass::foresee_pass;
 pub(crate) use pass::make_pass;
 pub use request::upgrade_by_settings;
 pub use source::Source;
+pub(crate) use stall::Watchdog;

@@ -5,6 +5,7 @@ use belay_plan::Plan;
 use belay_policy::{Outlook, PastRun, State};
 use belay_runner::Clock;
 
+use super::stall::stalled_since;
 use crate::context::Context;
 use crate::error::Error;
 use crate::exit::Exit;
@@ -59,7 +60,10 @@ pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
     let (id, dir) = (&run.id, context.state.run(&run.id));
     // The lock of the journal names this process even after it has ended the run.
     let is_at_work = dir.is_held() && dir.holding().by.is_some_and(|by| by.pid != std::process::id());
-    let (state, says, next) = if is_at_work {
+    let (state, says, next) = if let Some(since) = is_at_work.then(|| stalled_since(&dir)).flatten() {
+        let says = format!("run {id} has made no progress since {}", belay_report::date_and_time(since));
+        (State::NeedsHuman, says, format!("end the process that holds it, then: belay resume {id}"))
+    } else if is_at_work {
         (State::Running, format!("run {id} is at work"), format!("follow it: belay watch {id}"))
     } else if is_for_a_pass(context, run) || is_owed_rollback(context, id) {
         (

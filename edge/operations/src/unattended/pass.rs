@@ -17,6 +17,7 @@ use super::open_run::finish_open_run;
 use super::publish::publish;
 use super::reboot::{ensure_reboot_went_well, outlook_of_failed_reboot, prepare_reboot};
 use super::rung::{download_next_rung, outlook_of_refusal, prepare_next_rung, prepare_rehearsed_rung};
+use super::stall::report_stuck_pass;
 use crate::admission::approval::ensure_approved;
 use crate::context::Context;
 use crate::enrolment::{keep_enrolled, with_troubles_of_enrolment};
@@ -45,7 +46,8 @@ struct Pass<'a> {
 pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit), Error> {
     let auto = context.state.auto();
     let Some(_lock) = auto.lock_for_pass()? else {
-        return Ok((Outlook::new(State::Running, "another pass is at work".to_owned()), Exit::Done));
+        let running = (Outlook::new(State::Running, "another pass is at work".to_owned()), Exit::Done);
+        return Ok(report_stuck_pass(&context.state).await.map_or(running, |stuck| (stuck, Exit::NeedsHuman)));
     };
     let mut pass = Pass {
         context: &context.for_pass(),

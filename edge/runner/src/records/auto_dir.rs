@@ -2,6 +2,7 @@
 
 use std::fs::{File, TryLockError};
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use belay_journal::durable;
 use belay_policy::{Allowance, Approval, Memory, Switch};
@@ -76,11 +77,21 @@ impl AutoDir {
         durable::create_dir(&self.0, 0o700).map_err(file_error("could not make", &self.0))
     }
 
+    /// When a pass last started or stored something.
+    #[must_use]
+    pub fn last_change(&self) -> Option<jiff::Timestamp> {
+        self.0.metadata().ok()?.modified().ok()?.try_into().ok()
+    }
+
     /// `None` while another pass is at work. The lock is on the directory itself, so it needs no room on the disk.
     pub fn lock_for_pass(&self) -> Result<Option<File>, RunError> {
         let dir = File::open(&self.0).map_err(file_error("could not open", &self.0))?;
         match dir.try_lock() {
-            Ok(()) => Ok(Some(dir)),
+            Ok(()) => {
+                // A read-only disk keeps the earlier time, and the pass reports that disk itself.
+                let _ = dir.set_modified(SystemTime::now());
+                Ok(Some(dir))
+            }
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(source)) => Err(file_error("could not lock", &self.0)(source)),
         }
