@@ -82,7 +82,11 @@ pub(crate) fn make_and_start(
     mount_points::remember_missing(step.places, files.mounts.iter().chain(&files.named).map(|(_, at)| at.as_path()))?;
     launch::write(step, original, &files, &own)?;
     unit::write(step, &files, lifetime)?;
-    daemon_reload(step.places)?;
+    // systemd reads a new unit at its first use. A reload can take GPUs and other devices from running containers.
+    let loaded = Unit::show(step.places, CLONE_UNIT)?;
+    if loaded.load_state != "loaded" || loaded.needs_reload {
+        daemon_reload(step.places)?;
+    }
     crash_point(format_args!("made the clone"));
     let took = start(step)?;
     crash_point(format_args!("started the clone"));

@@ -8,7 +8,6 @@ use belay_wire::{Fault, FaultKind};
 use crate::clone::{SOURCE, kill, mount_points};
 use crate::datastore::etcd;
 use crate::facts::discovery::Installation;
-use crate::facts::unit::daemon_reload;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 use crate::files::tree::{partial_path, remove_tree};
@@ -50,7 +49,6 @@ impl HeldClone {
         if unit.exists() {
             kill(&self.machine)?;
             durable::remove(&unit).attempt(|| format!("{} could not be removed", unit.display()))?;
-            daemon_reload(&self.machine)?;
         }
         let was_backing_up = partial_path(&self.machine.of_clone_source().backup_dir(SOURCE)).exists();
         if was_backing_up && let Ok(Some(live)) = Installation::find(&self.machine) {

@@ -28,6 +28,18 @@ pub(crate) fn remove_units(places: &Places, unit: &str) -> Result<(), Fault> {
     daemon_reload(places)
 }
 
+/// Whether any of the units that a run installs is there.
+pub(crate) fn has_units(places: &Places, unit: &str) -> bool {
+    let paths = [
+        places.interlock(unit),
+        places.boot_unit(),
+        places.boot_unit_wanted(),
+        places.guard_timer(),
+        places.lease_unit(),
+    ];
+    paths.iter().any(|path| path.symlink_metadata().is_ok())
+}
+
 /// Whether this system takes no units, so that a run has none. Linux would refuse to remove even a file that is not there.
 pub(crate) fn has_no_units(places: &Places) -> bool {
     places.are_units_read_only() && !places.boot_unit().exists()

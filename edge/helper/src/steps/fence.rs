@@ -22,7 +22,6 @@ use crate::node::interlock::{
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
 use crate::node::step::{Step, has_own_data, needs_others, start_reserve};
-use crate::node::units::has_no_units;
 
 /// Bytes for the journal's records, the list of lost objects and the row that a put-back writes. This space is freed
 /// when the run turns back.
@@ -108,9 +107,10 @@ impl Effect for Fence {
     }
 }
 
-/// A backup exchanges nothing, so it also works on a system that takes no units.
+/// A backup exchanges nothing, and neither does the reboot of a single server. Units would need a reload of systemd, which can
+/// take GPUs and other devices from running containers.
 fn does_without_units(step: &Step<'_>) -> bool {
-    step.target().way_back == WayClass::Untouched && has_no_units(step.places)
+    step.target().way_back == WayClass::Untouched
 }
 
 /// Bytes that K3s needs to start with etcd. On a full disk no version starts without them, not even the old one. K3s

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use belay_facts::WayClass;
 use belay_journal::durable;
 use belay_steps::Release;
 use belay_wire::{Fault, ReleaseProof};
@@ -15,19 +16,21 @@ use crate::facts::unit::{Unit, queue};
 use crate::files::fault::{Attempt as _, human, refused};
 use crate::files::tree::{inode, partial_path, remove_tree};
 use crate::node::effect::{Effect, Found};
+use crate::node::lease::Lease;
 use crate::node::record::{Before, NodeEvent};
 use crate::node::run::NodeRun;
 use crate::node::runs::all_runs;
 use crate::node::step::{Step, start_reserve};
 use crate::node::timer;
-use crate::node::units::remove_units;
+use crate::node::units::{has_units, remove_units};
 
 impl Effect for Release {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<ReleaseProof>, Fault> {
         if step.run().ended.is_some() {
             return Ok(Found::Done(ReleaseProof { stays: remaining_paths(step) }));
         }
-        let fenced = step.places.interlock(&step.target().unit).exists();
+        let fenced =
+            step.target().way_back == WayClass::Untouched || step.places.interlock(&step.target().unit).exists();
         Ok(if fenced { Found::NotDone } else { Found::Partial("the interlock is gone, the run is open".into()) })
     }
 
@@ -112,7 +115,12 @@ impl Effect for Release {
             timer::disarm(step.places)?;
         } else {
             durable::remove(&step.marker()).attempt(|| format!("{} could not be removed", step.marker().display()))?;
-            remove_units(step.places, &step.target().unit)?;
+            // Earlier versions installed units for a backup too.
+            if step.target().way_back != WayClass::Untouched || has_units(step.places, &step.target().unit) {
+                remove_units(step.places, &step.target().unit)?;
+            } else {
+                Lease::remove(step.places)?;
+            }
         }
         let state = match (new_in_place, step.run().seen_at_turn.is_some() || step.run().swapped_back) {
             (true, _) if step.run().vouched => "committed",

@@ -253,3 +253,18 @@ fn a_backup_has_the_files_that_the_configuration_names() {
     assert!(has("etc/audit.yaml") && has("server/admission.yaml"), "{files:?}");
     assert!(!has("audit.log") && !has("logs/old"), "{files:?}");
 }
+
+/// A reload of systemd can take GPUs and other devices from running containers.
+#[test]
+fn a_backup_installs_no_unit_and_does_not_reload_systemd() {
+    let mut node = Node::new();
+    (node.target.new, node.target.way_back) = (node.target.old, belay_facts::WayClass::Untouched);
+    let units = super::node::listing(&node.path("etc/systemd"));
+    for op in [node.fence(), Op::Backup(Backup::default()), Op::ProveBackup(ProveBackup), Op::Vouch] {
+        node.act(op);
+        assert_eq!(super::node::listing(&node.path("etc/systemd")), units);
+    }
+    node.act(Op::Release(belay_steps::Release { keep_way_back: true }));
+    assert_eq!(node.folded().ended.as_deref(), Some("committed"));
+    assert!(!node.path("unit/reloads").exists());
+}

@@ -133,8 +133,13 @@ fn left_open(dir: &RunDir, error: RunError) -> Error {
 /// Has `belay tend` look at the cluster again after the run, and tell people if nobody works on the run any more.
 fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(), RunError> {
     const UNTIL_SILENT: Span = Span::seconds(15 * 60);
-    if reboots_this_machine(context, &dir.plan()?) {
+    let plan = dir.plan()?;
+    if reboots_this_machine(context, &plan) {
         return timer::switch_on_for_boot(context.state.path());
+    }
+    // A backup that is left open leaves K3s running, and the timer would cost two reloads of systemd.
+    if plan.goal() == Goal::Backup {
+        return Ok(());
     }
     let first = dir.follow_ups()?.and_then(|follow_ups| follow_ups.after.into_iter().min());
     first
