@@ -3,7 +3,7 @@
 //!
 //! Decides what of the present can still be read, and whether the earlier server can start here.
 
-use belay_facts::{DatastoreKind, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
+use belay_facts::{ClusterFacts, DatastoreKind, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span, Unread};
 use belay_steps::{Earlier, Restorable};
 
 use crate::restored_servers::REVISION_MARGIN;
@@ -103,8 +103,10 @@ pub fn earlier_node(found: &Restorable) -> Option<NodeMaterial> {
 pub fn with_earlier_cluster(mut facts: Facts, earlier: &Earlier, facts_then: Option<Facts>) -> Facts {
     // The earlier facts name an image for the test pod of a gate. Only the same machine still has it in its containerd.
     let same_machine = facts.asked_node().is_some_and(|node| node.unit.is_some());
-    let known = facts.cluster.take().or_else(|| facts_then.filter(|_| same_machine).and_then(|then| then.cluster));
-    let mut cluster = known.unwrap_or_default();
+    let mut cluster = match (facts.cluster.take(), facts_then.and_then(|then| then.cluster)) {
+        (Some(now), Some(then)) => fill_unread(now, then, &facts.unread),
+        (now, then) => now.or(then.filter(|_| same_machine)).unwrap_or_default(),
+    };
     if !earlier.cluster.is_empty() {
         cluster.id.clone_from(&earlier.cluster);
     }
@@ -116,6 +118,17 @@ pub fn with_earlier_cluster(mut facts: Facts, earlier: &Earlier, facts_then: Opt
     facts.cluster = Some(cluster);
     forget_etcd_cluster(&mut facts);
     facts
+}
+
+/// A failed read must neither refuse a restore nor remove a health check from its plan.
+fn fill_unread(mut now: ClusterFacts, then: ClusterFacts, unread: &[Unread]) -> ClusterFacts {
+    if unread.iter().any(|it| it.fact == "cluster.dns") {
+        now.dns = then.dns;
+    }
+    now.workloads = now.workloads.or(then.workloads);
+    now.charts = now.charts.or(then.charts);
+    now.chart_jobs = now.chart_jobs.or(then.chart_jobs);
+    now
 }
 
 /// The restored etcd may get another cluster id.
