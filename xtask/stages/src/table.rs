@@ -138,6 +138,11 @@ fn power_cuts(cuts: &str) -> String {
     format!(r#"xtask/scripts/power-cuts {cuts} "$BELAY_SEED""#)
 }
 
+/// `cases` is the number of failed reads in each scenario.
+fn failed_reads(cases: &str) -> String {
+    format!("BELAY_SWEEP=${{BELAY_SWEEP:-{cases}}} {}", cargo_test("--test reads -- --ignored --show-output"))
+}
+
 fn quick() -> Vec<Stage> {
     let in_dist = |command: &str, rest: &str| format!("go {command} -C lab/dist {IN_DIST} {rest}");
     // Without the features of tests, so that the code is compiled as it ships. Debian's Rust has no clippy.
@@ -173,6 +178,7 @@ fn quick() -> Vec<Stage> {
         .after(&["tools"]),
         Stage::new(Quick, "power-cuts", Cargo, Tests, &power_cuts("5")),
         Stage::new(Always, "network-share", Cargo, Tests, &cargo_test("--lib -- --ignored copy_backup::tests")),
+        Stage::new(Quick, "failed-reads", Cargo, Tests, &failed_reads("2")),
         Stage::new(Always, "go", Go, Tests, &go_units),
         Stage::new(Always, "vet", Go, Check, "go vet -C lab/bench ./..."),
         Stage::new(Quick, "kills", Go, Schedules, &kills("-single -limit 15")).after(&["programs", "stub"]),
@@ -220,6 +226,7 @@ fn long() -> Vec<Stage> {
         optimised("cluster-simulation", Tests, &clusters),
         of_rust("bugs-in-units", Tests, &unit_bugs).after(&["tests-with-bugs"]),
         optimised("model", Tests, &model),
+        of_rust("all-failed-reads", Tests, &failed_reads(&size("20", "all"))),
         of_rust("many-power-cuts", Tests, &power_cuts(&size("8", "60"))),
     ];
     [stages, on_the_stand_in()].concat()

@@ -1,0 +1,141 @@
+//! The state of the mock cluster, which its helpers and API servers share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use belay_facts::Digest;
+use belay_steps::{LocalVolumes, Restorable};
+use serde_json::Value;
+
+use crate::faults::Reads;
+
+pub const OLD: &str = "v1.36.2+k3s1";
+pub const NEW: &str = "v1.36.3+k3s1";
+pub const CLUSTER_ID: &str = "ab434ebf-2dac-4817-9897-044681445b2d";
+pub const ETCD_ID: &str = "a7f3c36c4b26e66f";
+
+/// What is wrong with the release `NEW`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    BreaksWorkload,
+    BreaksDns,
+    OpensPort,
+    ExposesService,
+    AllowsAnonymous,
+    StartsOtherEtcd,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Node {
+    pub name: String,
+    pub address: String,
+    /// The version of the installed binary.
+    pub version: String,
+    pub is_running: bool,
+    /// Its disk has restored data, so it is no member of the old etcd cluster.
+    pub is_restored: bool,
+    pub is_etcd_unhealthy: bool,
+    pub joined_later: bool,
+    pub starts: u32,
+    pub boots: u32,
+    pub open_run: Option<String>,
+    /// The proofs of the steps that it has taken, by run and step.
+    pub proofs: BTreeMap<(String, String), Value>,
+    pub copies: Vec<Restorable>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Cluster {
+    pub nodes: Vec<Node>,
+    pub has_etcd: bool,
+    pub defect: Option<Defect>,
+    /// Objects besides those that every mock cluster has, by resource, namespace and name.
+    pub objects: BTreeMap<(String, String, String), Value>,
+    /// Objects that a restore brings back.
+    pub restored_objects: BTreeMap<(String, String, String), Value>,
+    pub volumes: LocalVolumes,
+    pub reverted_files: Vec<String>,
+    pub reads: Reads,
+    /// The requests that changed something, such as `n1 stop`.
+    pub changes: Vec<String>,
+    /// States that must never occur, whatever fails.
+    pub violations: Vec<String>,
+}
+
+#[derive(Clone)]
+pub struct Shared(Arc<Mutex<Cluster>>);
+
+impl Shared {
+    pub fn new(cluster: Cluster) -> Self {
+        Self(Arc::new(Mutex::new(cluster)))
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, Cluster> {
+        self.0.lock().unwrap()
+    }
+}
+
+pub fn binary(version: &str) -> String {
+    format!("#!/bin/sh\necho k3s version {version}\n")
+}
+
+pub fn digest(version: &str) -> Digest {
+    Digest::of(binary(version).as_bytes())
+}
+
+impl Node {
+    /// Nothing answers at such an address, because the sandbox has no route to it.
+    pub fn is_lost(&self) -> bool {
+        !self.address.starts_with("127.")
+    }
+}
+
+impl Cluster {
+    /// One server has SQLite, and several have etcd. Belay runs on `n1`.
+    pub fn of_servers(count: usize) -> Self {
+        let node = |number| Node {
+            name: format!("n{number}"),
+            address: format!("127.0.0.1{number}"),
+            version: OLD.to_owned(),
+            is_running: true,
+            ..Node::default()
+        };
+        Self { nodes: (1..=count).map(node).collect(), has_etcd: count > 1, ..Self::default() }
+    }
+
+    pub fn node(&mut self, name: &str) -> &mut Node {
+        self.nodes.iter_mut().find(|node| node.name == name).unwrap()
+    }
+
+    pub fn lose(&mut self, name: &str) {
+        let node = self.node(name);
+        (node.address, node.is_running) = (node.address.replace("127.0.0.", "192.0.2."), false);
+    }
+
+    pub fn has_defect(&self, node: &Node, defect: Defect) -> bool {
+        self.defect == Some(defect) && node.version == NEW && node.is_running
+    }
+
+    pub fn any_has_defect(&self, defect: Defect) -> bool {
+        self.nodes.iter().any(|node| self.has_defect(node, defect))
+    }
+
+    /// The nodes that an API server lists.
+    pub fn members(&self, of: &Node) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(move |node| !(of.is_restored && node.joined_later))
+    }
+
+    pub fn old_cluster_has_quorum(&self) -> bool {
+        let votes = self.nodes.iter().filter(|it| it.is_running && !it.is_restored && !it.is_etcd_unhealthy).count();
+        votes > self.nodes.len() / 2
+    }
+
+    pub fn serves(&self, node: &Node) -> bool {
+        node.is_running && (node.is_restored || self.old_cluster_has_quorum())
+    }
+
+    /// Whether K3s was stopped, or the machine rebooted.
+    pub fn was_disrupted(&self) -> bool {
+        self.changes.iter().any(|change| change.ends_with(" stop") || change.ends_with(" reboot"))
+    }
+}

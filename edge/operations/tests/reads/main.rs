@@ -1,0 +1,26 @@
+//! Runs whole operations in process against a mock cluster, and makes their outside reads fail.
+//!
+//! Planners, runner, health checks and the API client are real. The helpers and the API servers are mocks, and time is
+//! virtual, so a deadline of minutes costs milliseconds. The tests need root, because each has its own network and mounts.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    clippy::large_enum_variant,
+    reason = "a test stops where it fails, prints its counts, and has few operations"
+)]
+
+mod api;
+mod cluster;
+mod dead_share;
+mod faults;
+mod helper;
+mod objects;
+mod operations;
+mod sandbox;
+mod scenarios;
+mod split_brain;
+mod sweep;
+mod volumes;

@@ -1,0 +1,258 @@
+//! Runs one operation against a mock cluster, in virtual time.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex};
+use std::time::Duration;
+
+use belay_facts::{K3sVersion, Span};
+use belay_operations::request::{Checks, GoBack, Nodes, Reboot, Upgrade};
+use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
+use belay_plan::Plan;
+use belay_runner::{Sink, StateDir};
+
+use crate::cluster::{Cluster, NEW, Shared, binary, digest};
+use crate::faults::{Fault, Reads};
+use crate::sandbox::MIRROR;
+
+pub const STATE: &str = "/var/lib/belay";
+pub const INVENTORY: &str = "/etc/inventory.yml";
+const SOAK: Span = Span::seconds(1);
+
+/// Everything that Belay has logged or shown as the verdict of a run.
+static OUTPUT: Mutex<String> = Mutex::new(String::new());
+
+struct Recording;
+
+impl Screen for Recording {
+    fn meter(&self, _: &K3sVersion) -> Meter {
+        Box::new(|_, _| {})
+    }
+    fn show_plan(&self, _: &Prepared) {}
+    fn announce(&self, _: &Prepared) {}
+    fn ask(&self, question: &str) -> Result<(), Error> {
+        Err(Error::refused(question))
+    }
+    fn count_down(&self, _: &Prepared) {}
+    fn sinks(&self, _: &Plan) -> Vec<Box<dyn Sink>> {
+        Vec::new()
+    }
+    fn show_end(&self, ended: &Ended) {
+        ended.report.iter().for_each(|report| log::info!("{}\n{}", report.verdict, report.next.join("\n")));
+    }
+}
+
+impl log::Log for Recording {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+    fn log(&self, record: &log::Record<'_>) {
+        OUTPUT.lock().unwrap().push_str(&format!("{}\n", record.args()));
+    }
+    fn flush(&self) {}
+}
+
+/// All operations of a test share it, because it parses the rules once.
+pub static CONTEXT: LazyLock<Context> = LazyLock::new(|| {
+    log::set_logger(&Recording).unwrap();
+    log::set_max_level(log::LevelFilter::Info);
+    let release = Path::new(MIRROR).join(NEW);
+    fs::create_dir_all(&release).unwrap();
+    fs::write(release.join("k3s"), binary(NEW)).unwrap();
+    fs::write(release.join("sha256sum-amd64.txt"), format!("{}  k3s\n", digest(NEW).hex())).unwrap();
+    Context::new(StateDir::new(STATE), None, &Recording)
+});
+
+#[derive(Clone, Debug)]
+pub enum Operation {
+    Request(Request, Mode),
+    /// A scheduled run of the policy with this `spec`.
+    Policy(String),
+}
+
+/// A cluster, with the state directory of the machine that runs Belay.
+#[derive(Clone)]
+pub struct World {
+    pub cluster: Cluster,
+    files: BTreeMap<PathBuf, Vec<u8>>,
+    /// The virtual time of the next operation starts after that of all earlier ones.
+    hours: u64,
+}
+
+/// How an operation ended.
+pub struct Ending {
+    pub world: World,
+    /// `None` if it was still waiting at the limit.
+    pub exit: Option<Exit>,
+    pub output: String,
+    pub error: Option<Error>,
+    /// The steps of the last plan, each with its health checks.
+    pub steps: Vec<String>,
+}
+
+impl World {
+    pub fn new(cluster: Cluster) -> Self {
+        Self { cluster, files: BTreeMap::new(), hours: 1 }
+    }
+
+    /// The same after a successful upgrade.
+    pub fn upgraded(cluster: Cluster) -> Self {
+        let ending = Self::new(cluster).run(&upgrade());
+        assert_eq!(ending.exit, Some(Exit::Done), "{}", ending.output);
+        ending.world
+    }
+
+    pub fn with(mut self, change: impl FnOnce(&mut Cluster)) -> Self {
+        change(&mut self.cluster);
+        self
+    }
+
+    pub fn first_run(&self) -> String {
+        self.cluster.nodes[0].copies[0].run.clone()
+    }
+
+    /// The same rollback or restore, with the time that confirms its loss.
+    pub fn confirm(&self, operation: &Operation) -> Operation {
+        let refused = self.run(operation);
+        let Some(Detail::LostWrites(loss)) = refused.error.and_then(|error| error.detail).map(|it| *it) else {
+            panic!("Belay asked for no confirmation: {}", refused.output);
+        };
+        let mut confirmed = operation.clone();
+        if let Operation::Request(Request::Rollback { back, .. } | Request::Restore { back, .. }, _) = &mut confirmed {
+            back.discard_writes_since = Some(loss.since);
+        }
+        confirmed
+    }
+
+    pub fn run(&self, operation: &Operation) -> Ending {
+        self.run_with(operation, None, Duration::from_secs(3000))
+    }
+
+    /// `limit` is the virtual time after which the operation is dropped, as if it were killed.
+    pub fn run_with(&self, operation: &Operation, fault: Option<Fault>, limit: Duration) -> Ending {
+        let _ = fs::remove_dir_all(STATE);
+        for (path, content) in &self.files {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+        let cluster = Shared::new(Cluster { reads: Reads::with(fault), changes: Vec::new(), ..self.cluster.clone() });
+        write_inventory(&mut cluster.lock());
+        let logins = cluster.clone();
+        belay_node::mock::replace_logins(Box::new(move |to| crate::helper::log_in(&logins, to)));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        let earlier = CONTEXT.state.runs().unwrap_or_default().len();
+        let ended = runtime.block_on(async {
+            tokio::time::advance(Duration::from_secs(self.hours * 3600)).await;
+            for node in &self.cluster.nodes {
+                tokio::spawn(crate::api::serve(cluster.clone(), node.name.clone()));
+            }
+            tokio::task::yield_now().await;
+            tokio::time::timeout(limit, Box::pin(carry_out(operation))).await.ok()
+        });
+        drop(runtime);
+        let mut output = std::mem::take(&mut *OUTPUT.lock().unwrap());
+        let exit = ended.as_ref().map(|ended| ended.as_ref().map_or_else(Error::exit, |exit| *exit));
+        let error = ended.and_then(Result::err);
+        output.extend(error.iter().map(|it| format!("error: {}\n{}", it.message, it.hints_with_evidence().join("\n"))));
+        let plan = CONTEXT.state.runs().unwrap_or_default().into_iter().skip(earlier).next_back().map(|run| run.plan());
+        let nodes = plan.and_then(Result::ok).map(|plan| plan.nodes).unwrap_or_default();
+        let steps = nodes.iter().flat_map(|node| node.steps()).map(|it| format!("{} {:?}", it.id, it.gates)).collect();
+        let cluster = cluster.lock().clone();
+        Ending {
+            world: Self { cluster, files: files_below(STATE.as_ref()), hours: self.hours + 1 },
+            exit,
+            output,
+            error,
+            steps,
+        }
+    }
+}
+
+/// The entry of a node is a part of its login. One that fails is a template, which Belay cannot evaluate.
+fn write_inventory(cluster: &mut Cluster) {
+    let mut text = "server:\n  hosts:\n".to_owned();
+    for node in cluster.nodes.iter().skip(1) {
+        let user = cluster.reads.begin(&node.name, "inventory entry").map_or("root", |_| "{{ admin }}");
+        text += &format!("    {}: {{ansible_host: {}, ansible_user: '{user}'}}\n", node.name, node.address);
+    }
+    fs::write(INVENTORY, text).unwrap();
+}
+
+async fn carry_out(operation: &Operation) -> Result<Exit, Error> {
+    match operation {
+        Operation::Request(request, mode) => Ok(match operate(&CONTEXT, request, *mode).await? {
+            Outcome::Ran(ended) => ended.exit,
+            Outcome::Planned(_) | Outcome::NothingToDo(_) => Exit::Done,
+        }),
+        Operation::Policy(spec) => {
+            fs::create_dir_all("/etc/belay").unwrap();
+            let head = "apiVersion: upgrade.belay/v1alpha1\nkind: UpgradePolicy\nmetadata: {name: default}";
+            fs::write("/etc/belay/policy.yaml", format!("{head}\nspec: {spec}\n")).unwrap();
+            CONTEXT.state.auto().make_directory()?;
+            CONTEXT.state.auto().keep_switch(&belay_policy::Switch { enabled: true, paused_until: None })?;
+            let show = |it: &belay_policy::Outlook| log::info!("{:?}: {}\n{}", it.state, it.says, it.next.join("\n"));
+            Ok(belay_operations::tend::tend(&CONTEXT, Mode::Yes, show).await?.exit)
+        }
+    }
+}
+
+fn files_below(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
+    let files = |path: PathBuf| {
+        if path.is_dir() { files_below(&path) } else { [(path.clone(), fs::read(path).unwrap())].into() }
+    };
+    paths.flat_map(files).collect()
+}
+
+pub fn upgrade() -> Operation {
+    let usual = belay_operations::unattended::upgrade_by_settings(&NEW.parse().unwrap(), &|it| std::env::var(it).ok());
+    Operation::Request(Request::Upgrade(Box::new(Upgrade { soak: SOAK, ..usual.unwrap() })), Mode::Yes)
+}
+
+pub fn reboot() -> Operation {
+    let reboot = Reboot {
+        all: true,
+        update: false,
+        soak: SOAK,
+        nodes: Nodes::default(),
+        drain: None,
+        checks: Checks::default(),
+        backup_to: None,
+        encrypt_to: Vec::new(),
+        accept: Vec::new(),
+    };
+    Operation::Request(Request::Reboot(Box::new(reboot)), Mode::Yes)
+}
+
+pub fn policy() -> Operation {
+    Operation::Policy(format!("{{version: {NEW}, soak: 1s, backups: {{every: 1d}}}}"))
+}
+
+fn go_back(nodes: Nodes) -> GoBack {
+    GoBack { discard_writes_since: None, soak: SOAK, nodes, encrypt_to: Vec::new() }
+}
+
+pub fn rollback(world: &World) -> Operation {
+    Operation::Request(Request::Rollback { run: Some(world.first_run()), back: go_back(Nodes::default()) }, Mode::Yes)
+}
+
+/// A restore of the first run's backup that leaves these nodes out.
+pub fn restore(world: &World, without: &[&str], inventory: Option<&str>) -> Operation {
+    let nodes = Nodes {
+        without: without.iter().map(|&name| name.to_owned()).collect(),
+        inventory: inventory.map(Into::into),
+        ..Nodes::default()
+    };
+    let request = Request::Restore { run: Some(world.first_run()), from: None, backup_to: None, back: go_back(nodes) };
+    Operation::Request(request, Mode::Yes)
+}
+
+/// Confirms the loss without asking, because the restore would be refused before that question.
+pub fn confirmed_restore(world: &World, without: &[&str], inventory: Option<&str>) -> Operation {
+    let mut operation = restore(world, without, inventory);
+    if let Operation::Request(Request::Restore { back, .. }, _) = &mut operation {
+        back.discard_writes_since = Some(world.cluster.nodes[0].copies[0].taken_at());
+    }
+    operation
+}

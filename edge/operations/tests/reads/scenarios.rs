@@ -1,0 +1,162 @@
+//! The operations and cluster states that the sweep covers.
+
+use belay_operations::Exit;
+use serde_json::json;
+
+use crate::cluster::{Cluster, Defect, NEW};
+use crate::objects::key_of;
+use crate::operations::{INVENTORY, Operation, World, confirmed_restore, policy, reboot, restore, rollback, upgrade};
+
+/// What an operation does if no read fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expected {
+    Commits,
+    /// It stops no K3s.
+    Refuses,
+    /// It stops no K3s, and waits for the cluster to change.
+    Waits,
+    RollsBack,
+}
+
+pub struct Scenario {
+    pub name: String,
+    pub world: World,
+    pub operation: Operation,
+    pub expected: Expected,
+}
+
+impl Expected {
+    pub fn fits(self, exit: Option<Exit>, cluster: &Cluster) -> bool {
+        match self {
+            Self::Commits => exit == Some(Exit::Done) && cluster.was_disrupted(),
+            Self::Refuses => exit.is_some() && !cluster.was_disrupted(),
+            Self::Waits => exit.is_none() && !cluster.was_disrupted(),
+            Self::RollsBack => exit == Some(Exit::WentBack) && cluster.nodes.iter().all(|node| node.version != NEW),
+        }
+    }
+}
+
+fn scenario(name: &str, world: &World, operation: Operation, expected: Expected) -> Scenario {
+    let name = format!("{name} on {} server(s)", world.cluster.nodes.len());
+    Scenario { name, world: world.clone(), operation, expected }
+}
+
+fn with_open_run(world: &World) -> World {
+    world.clone().with(|cluster| cluster.node("n1").open_run = Some("2026-01-01-0000".to_owned()))
+}
+
+/// Stopping another server would cost etcd its quorum.
+fn with_unhealthy_member(world: &World) -> World {
+    world.clone().with(|cluster| cluster.node("n3").is_etcd_unhealthy = true)
+}
+
+fn with_helm_at_work(world: &World) -> World {
+    let created = belay_runner::Clock::of_this_machine().wall() + jiff::SignedDuration::from_mins(63);
+    let labels = json!({ "owner": "helm", "name": "shop", "status": "pending-upgrade", "version": "2" });
+    let record =
+        json!({ "metadata": { "namespace": "shop", "name": "v2", "labels": labels, "creationTimestamp": created } });
+    let chart = json!({
+        "apiVersion": "helm.cattle.io/v1", "kind": "HelmChart", "metadata": { "namespace": "shop", "name": "shop" },
+        "spec": { "chart": "shop" },
+    });
+    let objects = [(key_of("secrets", &record), record), (key_of("helmcharts", &chart), chart)];
+    world.clone().with(|cluster| cluster.objects.extend(objects))
+}
+
+pub fn upgrades(servers: usize) -> Vec<Scenario> {
+    let world = World::new(Cluster::of_servers(servers));
+    let mut all = vec![
+        scenario("upgrade", &world, upgrade(), Expected::Commits),
+        scenario("upgrade beside an open run", &with_open_run(&world), upgrade(), Expected::Refuses),
+    ];
+    let defects: &[Defect] = if servers == 1 {
+        all.push(scenario("upgrade while Helm works", &with_helm_at_work(&world), upgrade(), Expected::Waits));
+        &[
+            Defect::BreaksDns,
+            Defect::OpensPort,
+            Defect::ExposesService,
+            Defect::AllowsAnonymous,
+            Defect::StartsOtherEtcd,
+        ]
+    } else {
+        all.push(scenario(
+            "upgrade without a spare vote",
+            &with_unhealthy_member(&world),
+            upgrade(),
+            Expected::Refuses,
+        ));
+        &[Defect::BreaksWorkload]
+    };
+    for &defect in defects {
+        let world = world.clone().with(|cluster| {
+            cluster.defect = Some(defect);
+            cluster.has_etcd |= defect == Defect::StartsOtherEtcd;
+        });
+        all.push(scenario(&format!("upgrade to a release that {defect:?}"), &world, upgrade(), Expected::RollsBack));
+    }
+    all
+}
+
+pub fn rollbacks(servers: usize) -> Vec<Scenario> {
+    let world = World::upgraded(Cluster::of_servers(servers));
+    // Several servers get only their binaries back, so nothing is lost.
+    let confirmed = if servers == 1 { world.confirm(&rollback(&world)) } else { rollback(&world) };
+    let refused = match servers {
+        1 => scenario("unconfirmed rollback", &world, rollback(&world), Expected::Refuses),
+        _ => scenario(
+            "rollback without a spare vote",
+            &with_unhealthy_member(&world),
+            confirmed.clone(),
+            Expected::Waits,
+        ),
+    };
+    vec![
+        scenario("rollback", &world, confirmed.clone(), Expected::Commits),
+        scenario("rollback beside an open run", &with_open_run(&world), confirmed, Expected::Refuses),
+        refused,
+    ]
+}
+
+pub fn restores(servers: usize) -> Vec<Scenario> {
+    let world = World::upgraded(Cluster::of_servers(servers));
+    let mut all = vec![
+        scenario("restore", &world, confirmed_restore(&world, &[], None), Expected::Commits),
+        scenario("unconfirmed restore", &world, restore(&world, &[], None), Expected::Refuses),
+    ];
+    if servers > 1 {
+        let alone = confirmed_restore(&world, &["n2", "n3"], Some(INVENTORY));
+        let stopped = world.clone().with(|cluster| cluster.node("n1").is_running = false);
+        let lost = stopped.clone().with(|cluster| ["n2", "n3"].into_iter().for_each(|name| cluster.lose(name)));
+        all.extend([
+            scenario("restore beside a live majority", &world, alone.clone(), Expected::Refuses),
+            scenario("restore of a stopped server beside a live majority", &stopped, alone.clone(), Expected::Refuses),
+            scenario("restore after the loss of the majority", &lost, alone, Expected::Commits),
+        ]);
+    }
+    all
+}
+
+/// The mock cannot reboot the machine that runs the test, so `n1` only gets another boot id.
+pub fn reboots(servers: usize) -> Vec<Scenario> {
+    let world = World::new(Cluster::of_servers(servers));
+    let refused = if servers == 1 { with_open_run(&world) } else { with_unhealthy_member(&world) };
+    vec![
+        scenario("reboot", &world, reboot(), Expected::Commits),
+        scenario("reboot that must be refused", &refused, reboot(), Expected::Refuses),
+    ]
+}
+
+pub fn policies(servers: usize) -> Vec<Scenario> {
+    let world = World::new(Cluster::of_servers(servers));
+    let refused = match servers {
+        // The last backup is of another cluster, so K3s has started on an empty datastore.
+        1 => world.run(&Operation::Policy("{backups: {every: 1d}}".to_owned())).world.with(|cluster| {
+            cluster.node("n1").copies[0].about.origin.cluster = "an earlier cluster".to_owned();
+        }),
+        _ => with_unhealthy_member(&world),
+    };
+    vec![
+        scenario("policy", &world, policy(), Expected::Commits),
+        scenario("policy that must not upgrade", &refused, policy(), Expected::Refuses),
+    ]
+}
