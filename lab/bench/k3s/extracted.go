@@ -70,3 +70,16 @@ func copyFolder(ctx context.Context, from, to string) error {
 	}
 	return nil
 }
+
+// ResetIptablesLinks undoes what a start has changed in bin/aux. Belay up to commit 83a19aaf takes that change for damage.
+func ResetIptablesLinks(ctx context.Context, nodes []*node.Node) error {
+	script := `for link in ` + DataDir + `/data/*/bin/aux/ip*tables; do
+		for end in '' -save -restore; do [ ! -L "$link" ] || ln -sfn iptables-detect.sh "$link$end"; done
+	done`
+	for _, n := range nodes {
+		if _, err := n.Must(ctx, "sh", "-ec", script); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -16,6 +16,10 @@ func (b *Bench) MeasureWaves(ctx context.Context) (row string, err error) {
 	if err := b.reset(ctx); err != nil {
 		return "", err
 	}
+	// A released commit is measured too.
+	if err := k3s.ResetIptablesLinks(ctx, b.nodes()); err != nil {
+		return "", err
+	}
 	stop := k3s.WatchAbsence(b.nodes())
 	r, err := b.Belay.Run(ctx, "upgrade", "--to", b.To, "--yes")
 	away := stop().Most

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"belay.dev/lab/bench/belay"
+	"belay.dev/lab/bench/k3s"
 	"belay.dev/lab/bench/lab"
 	"belay.dev/lab/bench/labtest"
 )
@@ -45,6 +46,9 @@ func (x *box) leftByTheRelease(folder string) string {
 	}
 	released := filepath.Join(filepath.Dir(program), "released", folder)
 	if err := x.n.InstallBelay(t.Context(), released+"/belay", released+"/belay-helper"); err != nil {
+		t.Fatal(err)
+	}
+	if err := k3s.ResetIptablesLinks(t.Context(), x.nodes()); err != nil {
 		t.Fatal(err)
 	}
 	before, _ := x.b.LastRun(t.Context()) // fails as long as there is none

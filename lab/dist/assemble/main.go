@@ -29,6 +29,9 @@ import (
 // links in bin/, as a running K3s has them, and the CNI plugins that a full
 // release has as links to one multicall binary.
 var links = strings.Join([]string{
+	"aux/ip6tables iptables-detect.sh", "aux/ip6tables-restore iptables-detect.sh", "aux/ip6tables-save iptables-detect.sh",
+	"aux/iptables iptables-detect.sh", "aux/iptables-restore iptables-detect.sh", "aux/iptables-save iptables-detect.sh",
+	"aux/iptables-legacy xtables-legacy-multi", "aux/iptables-nft xtables-nft-multi",
 	"bandwidth cni", "bridge cni", "containerd k3s", "crictl k3s", "ctr k3s", "firewall cni", "flannel cni", "host-local cni",
 	"k3s-agent k3s", "k3s-certificate k3s", "k3s-check-config k3s", "k3s-completion k3s", "k3s-etcd-snapshot k3s",
 	"k3s-secrets-encrypt k3s", "k3s-server k3s", "k3s-token k3s", "kubectl k3s", "loopback cni", "portmap cni",
@@ -36,6 +39,9 @@ var links = strings.Join([]string{
 
 // cni stands where K3s has its network plugins; the hollow kubelet calls none.
 const cni = "#!/bin/sh\necho 'the bench distribution has no CNI plugins' >&2\nexit 1\n"
+
+// iptables stands where k3s-root has its programs. bin/aux is last in PATH, so a node runs its own.
+const iptables = "#!/bin/sh\necho 'the bench distribution has no iptables' >&2\nexit 1\n"
 
 func main() {
 	wrapper := flag.String("wrapper", "", "outer executable")
@@ -57,6 +63,9 @@ func main() {
 
 func assemble(wrapper string, programs map[string]string, out string, r release.Release) error {
 	binaries := map[string][]byte{"cni": []byte(cni)}
+	for _, name := range []string{"iptables-detect.sh", "xtables-legacy-multi", "xtables-nft-multi"} {
+		binaries["aux/"+name] = []byte(iptables)
+	}
 	for name, path := range programs {
 		var err error
 		if binaries[name], err = os.ReadFile(path); err != nil {
@@ -115,9 +124,11 @@ func pack(binaries map[string][]byte, r release.Release) ([]byte, error) {
 	}
 	var sums strings.Builder
 	var files []entry
+	dirs := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(binaries)) {
 		fmt.Fprintf(&sums, "%s  %s\n", hexSum(binaries[name]), name)
-		if dir, _, below := strings.Cut(name, "/"); below {
+		if dir, _, below := strings.Cut(name, "/"); below && !dirs[dir] {
+			dirs[dir] = true
 			files = append(files, entry{"bin/" + dir + "/", 0o755, nil})
 		}
 		files = append(files, entry{"bin/" + name, 0o755, binaries[name]})

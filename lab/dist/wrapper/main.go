@@ -71,6 +71,12 @@ func become(archive *payload.Archive, file string, args, argv []string) error {
 		return fmt.Errorf("extracting data: %w", err)
 	}
 	bin := filepath.Join(dir, "bin")
+	if file == "k3s-server" || file == "k3s-agent" {
+		// K3s also starts if the script cannot write there.
+		if err := chooseIptables(filepath.Join(bin, "aux")); err != nil {
+			fmt.Fprintf(os.Stderr, "k3s: %v\n", err)
+		}
+	}
 	path := fmt.Sprintf("%s:%s:%s:%s", filepath.Join(dataDir, "data", "cni"), bin, os.Getenv("PATH"), filepath.Join(bin, "aux"))
 	if err := os.Setenv("PATH", path); err != nil {
 		return err
