@@ -52,6 +52,7 @@ func (g *game) judge(last systemd.Done) {
 	g.nodeJournal()
 	g.w.Do(systemd.Order{Do: "stop-k3s", Within: 10_000})
 	g.written()
+	g.audited()
 	g.r.Listing = g.listing()
 }
 
@@ -212,6 +213,26 @@ func (g *game) written() {
 		g.wrong("of the acknowledged writes are lost %v; nobody wrote %v", clip(missing), clip(extra))
 	}
 	g.named(given)
+}
+
+// audited: the live audit log has the record of every start, in order. Released commits rewind it.
+func (g *game) audited() {
+	if g.s.Goal.Released && !g.s.Anew {
+		return
+	}
+	records := g.w.Text("log/audited")
+	if records == "" {
+		g.wrong("K3s wrote no audit record")
+	}
+	rest := g.w.Text(k3s.AuditLog)
+	for record := range strings.Lines(records) {
+		_, after, found := strings.Cut(rest, record)
+		if !found {
+			g.wrong("the audit log lacks %q", record)
+			return
+		}
+		rest = after
+	}
 }
 
 // dropped is the release whose writes are given up; "" for none.

@@ -47,7 +47,7 @@ func (g *game) listing() []string {
 	return names
 }
 
-var varies = regexp.MustCompile(`/(state|k3s)\.db|/db/etcd/|journal$|/fence$|/lock$|\.json$|-shm$|-wal$|\.lock$`)
+var varies = regexp.MustCompile(`/(state|k3s)\.db|/db/etcd/|journal$|/fence$|/lock$|\.json$|-shm$|-wal$|\.lock$|/audit\.log$`)
 
 func content(path string, d fs.DirEntry, name string) string {
 	switch {

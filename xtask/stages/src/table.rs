@@ -93,6 +93,7 @@ fn builds() -> Vec<Stage> {
         of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
         of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
         of_rust("released-encrypting", "xtask/scripts/build-released eb1d5733 released/encrypting"),
+        of_rust("released-enrolling", "xtask/scripts/build-released 83a19aaf released/enrolling"),
         of_rust("simulator", &format!("{OPTIMISED_TEST} --test clusters --test engine --no-run")),
         of_rust("rust-tests", &cargo_test("--lib --bins --tests --no-run")),
         of_rust("tests-with-bugs", &format!("{TEST_WITH_BUGS} --no-run")),
@@ -256,9 +257,11 @@ fn on_the_stand_in() -> Vec<Stage> {
         begun("begun-by-6c6a90c", "released").after(&["released-programs"]),
         begun("begun-by-6013cfd3", "released/for-clusters").after(&["released-for-clusters"]),
         begun("begun-by-eb1d5733", "released/encrypting").after(&["released-encrypting"]),
+        begun("begun-by-83a19aaf", "released/enrolling").after(&["released-enrolling"]),
         killed("backups-of-6c6a90c", "-backups-of released").after(&["released-programs"]),
         killed("backups-of-6013cfd3", "-backups-of released/for-clusters").after(&["released-for-clusters"]),
         killed("backups-of-eb1d5733", "-backups-of released/encrypting").after(&["released-encrypting"]),
+        killed("backups-of-83a19aaf", "-backups-of released/enrolling").after(&["released-enrolling"]),
         Stage { weight: 18, ..machine }.after(stub).after(&["qemu-and-kernels"]),
     ]
 }

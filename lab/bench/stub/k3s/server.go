@@ -25,6 +25,9 @@ const (
 // Broken is a file that says what on this machine keeps every release from starting.
 const Broken = "/crash/broken"
 
+// AuditLog is where the hardening guide of K3s puts it.
+const AuditLog = dataDir + "/server/logs/audit.log"
+
 // Main is `k3s server`.
 func Main() error {
 	// It lives for seconds, on a machine with many beside it.
@@ -47,6 +50,7 @@ func Main() error {
 	signal.Notify(term, syscall.SIGTERM)
 	server := filepath.Join(dataDir, "server")
 	note("life", r.Tag)
+	audit(r.Tag)
 	config, err := os.ReadFile("/etc/rancher/k3s/config.yaml")
 	if err != nil {
 		return err
@@ -187,10 +191,22 @@ func ready() {
 
 // note writes down for the judge what happened to the cluster.
 func note(what, tag string) {
-	f, err := os.OpenFile("/log/lives", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return
+	_ = appendTo("/log/lives", fmt.Sprintf("%d\t%s\t%s\n", time.Now().UnixNano(), what, tag))
+}
+
+// audit adds a record to the audit log, and then tells the judge that it must stay there. A full disk loses it, as in K3s.
+func audit(tag string) {
+	record := fmt.Sprintf("%d %s\n", time.Now().UnixNano(), tag)
+	if os.MkdirAll(filepath.Dir(AuditLog), 0o700) == nil && appendTo(AuditLog, record) == nil {
+		_ = appendTo("/log/audited", record)
 	}
-	defer f.Close()
-	fmt.Fprintf(f, "%d\t%s\t%s\n", time.Now().UnixNano(), what, tag)
+}
+
+func appendTo(path, text string) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
 }
