@@ -19,10 +19,15 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     deadline: "as `keep`",
     lasts: |sizes| (StepKind::Keep.declaration().lasts)(sizes),
     request: |given| Some(Op::PutBack(PutBack { seen: given.seen })),
-    shows: &[Shown::objects("lost", "{} set aside"), Shown::number("revision", "revisions continue above {}"), HISTORY_ERROR],
+    shows: &[
+        Shown::objects("lost", "{} set aside"),
+        Shown::number("revision", "revisions continue above {}"),
+        HISTORY_ERROR,
+    ],
 };
 
-pub(crate) const HISTORY_ERROR: Shown = Shown::text("history-error", "{}; save them from `server.belay-*` before the next upgrade");
+pub(crate) const HISTORY_ERROR: Shown =
+    Shown::text("history-error", "{}; save them from `server.belay-*` before the next upgrade");
 
 /// Asks for an exchange of `server/` and the binary with the stopped copy and the old binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,7 +16,11 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.binary + sizes.datastore.saturating_mul(4)),
     request: |given| Some(Op::Restore(Restore { seen: given.seen })),
-    shows: &[Shown::objects("lost", "{} given up"), Shown::number("revision", "revisions continue above {}"), crate::put_back::HISTORY_ERROR],
+    shows: &[
+        Shown::objects("lost", "{} given up"),
+        Shown::number("revision", "revisions continue above {}"),
+        crate::put_back::HISTORY_ERROR,
+    ],
 };
 
 /// Asks for an exchange of `server/` and the binary with the rebuilt directory and the slot.

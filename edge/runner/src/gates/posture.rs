@@ -41,7 +41,9 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
 
 /// The Services that are exposed more widely than before, and not accepted. This reads little, so the soak asks in every round.
 pub(super) async fn wider_services(session: &mut Session, expected: &Expectation) -> Result<Vec<Change>, ClusterError> {
-    let Some(before) = expected.posture.as_ref().filter(|before| before.services.is_some()) else { return Ok(Vec::new()) };
+    let Some(before) = expected.posture.as_ref().filter(|before| before.services.is_some()) else {
+        return Ok(Vec::new());
+    };
     let api = session.cluster.api().await?;
     let now = retry(|| api.add_on_services()).await?;
     Ok(compare_services(before, Some(&now), &expected.accepted).going_back().cloned().collect())
