@@ -39,6 +39,8 @@ const OPTIONAL: &[&str] = &[
     "helper credentials",
     // The prompt says that the losses are unknown, and the user has confirmed that.
     "helper difference",
+    // A restore takes it from the facts of its backup. Any other plan would lack a health check, which is found separately.
+    "GET /api/v1/namespaces/kube-system/services/kube-dns",
     // Only rules read these. Their findings are "unknown", which blocks an upgrade if the rule could block it.
     "helper userland",
     "GET /metrics",
