@@ -10,7 +10,7 @@ use belay_facts::{K3sVersion, Span};
 use belay_operations::request::{Checks, GoBack, Nodes, Reboot, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
 use belay_plan::Plan;
-use belay_runner::{Sink, StateDir};
+use belay_runner::{RunDir, Sink, StateDir};
 
 use crate::cluster::{Cluster, NEW, Shared, binary, digest};
 use crate::faults::{Fault, Reads};
@@ -87,7 +87,7 @@ pub struct Ending {
     pub exit: Option<Exit>,
     pub output: String,
     pub error: Option<Error>,
-    /// The steps of the last plan, each with its health checks.
+    /// The steps of all its plans, each with its health checks.
     pub steps: Vec<String>,
 }
 
@@ -141,7 +141,7 @@ impl World {
         let logins = cluster.clone();
         belay_node::mock::replace_logins(Box::new(move |to| crate::helper::log_in(&logins, to)));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
-        let earlier = CONTEXT.state.runs().unwrap_or_default().len();
+        let earlier: Vec<String> = CONTEXT.state.runs().unwrap().iter().map(RunDir::id).collect();
         let ended = runtime.block_on(async {
             tokio::time::advance(Duration::from_secs(self.hours * 3600)).await;
             for node in &self.cluster.nodes {
@@ -155,8 +155,8 @@ impl World {
         let exit = ended.as_ref().map(|ended| ended.as_ref().map_or_else(Error::exit, |exit| *exit));
         let error = ended.and_then(Result::err);
         output.extend(error.iter().map(|it| format!("error: {}\n{}", it.message, it.hints_with_evidence().join("\n"))));
-        let plan = CONTEXT.state.runs().unwrap_or_default().into_iter().skip(earlier).next_back().map(|run| run.plan());
-        let nodes = plan.and_then(Result::ok).map(|plan| plan.nodes).unwrap_or_default();
+        let runs = CONTEXT.state.runs().unwrap().into_iter().filter(|run| !earlier.contains(&run.id()));
+        let nodes: Vec<_> = runs.flat_map(|run| run.plan().unwrap().nodes).collect();
         let steps = nodes.iter().flat_map(|node| node.steps()).map(|it| format!("{} {:?}", it.id, it.gates)).collect();
         let cluster = cluster.lock().clone();
         Ending {
