@@ -31,6 +31,7 @@ const OPTIONAL: &[&str] = &[
     "helper watch-*",
     "GET /api/v1/namespaces",
     "GET /api/v1/namespaces/kube-system/pods/belay-*",
+    "POST /api/v1/namespaces/default/events",
     // Signs of progress extend a deadline. Without them a health check fails earlier.
     "helper startup-work",
     // Without renewal the guard rolls back earlier.
