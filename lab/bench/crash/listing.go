@@ -34,6 +34,9 @@ func (g *game) listing() []string {
 			for _, id := range ids {
 				name = strings.ReplaceAll(name, id, map[bool]string{true: "FIRST", false: "RUN"}[id == g.first])
 			}
+			if g.s.Goal.Released && snapshotInCopy.MatchString(name) {
+				return nil
+			}
 			if what := content(path, d, name); what != "" {
 				for _, id := range ids {
 					what = strings.ReplaceAll(what, id, "RUN")
@@ -46,6 +49,9 @@ func (g *game) listing() []string {
 	sort.Strings(names)
 	return names
 }
+
+// snapshotInCopy is there only if a released commit has made the rollback copy.
+var snapshotInCopy = regexp.MustCompile(`/server\.belay-[^/]+/db/snapshots/.`)
 
 var varies = regexp.MustCompile(`/(state|k3s)\.db|/db/etcd/|journal$|/fence$|/lock$|\.json$|-shm$|-wal$|\.lock$|/audit\.log$`)
 
