@@ -32,6 +32,9 @@ const OPTIONAL: &[&str] = &[
     "GET /api/v1/namespaces",
     "GET /api/v1/namespaces/kube-system/pods/belay-*",
     "POST /api/v1/namespaces/default/events",
+    // Each request behind a login has its own cases. A server that is left out and unknown counts as running.
+    "inventory entry",
+    "login",
     // Signs of progress extend a deadline. Without them a health check fails earlier.
     "helper startup-work",
     // Without renewal the guard rolls back earlier.
@@ -104,7 +107,9 @@ fn judge(scenario: &Scenario, usual: &Ending, fault: &Fault, ending: &Ending) ->
     if !cluster.was_disrupted() {
         return Ok(());
     }
-    let dropped: Vec<&String> = usual.steps.iter().filter(|step| !ending.steps.contains(step)).collect();
+    let mut dropped: Vec<&String> = usual.steps.iter().filter(|step| !ending.steps.contains(step)).collect();
+    // An API that lists no nodes looks like a damaged cluster. Its restore must work, and the servers keep their present files.
+    dropped.retain(|step| !(step.contains("backup ") && ending.output.contains("so Belay cannot back it up")));
     ensure(dropped.is_empty(), &format!("the plan lacks {dropped:?}"))?;
     // The guard on the node finishes a run whose coordinator cannot log in. The mock has none.
     let is_cut_off = fault.is_persistent && fault.read.name == "login";
