@@ -1,7 +1,7 @@
 //! Makes a policy of the Plans of the system-upgrade-controller (SUC).
 
 use belay_checks::Wanted;
-use belay_facts::Span;
+use belay_facts::{K3sVersion, Span};
 use serde_json::Value;
 
 use crate::values::read_time;
@@ -52,6 +52,8 @@ pub struct SucPlan {
     /// Those of them whose label switches this Plan off.
     pub held_back: Vec<String>,
     pub selects_a_server: bool,
+    /// `Flux` or `Argo CD`, if one of them applies this Plan.
+    pub applied_by: Option<&'static str>,
 }
 
 /// A policy, and where it does something else than the Plans did.
@@ -86,6 +88,25 @@ impl SucPlan {
     /// For SUC, the tag of the image wins over `version`, and that wins over `channel`.
     fn wanted(&self) -> Option<Wanted> {
         Wanted::read(self.image().1.or_else(|| self.text("/spec/version")).or_else(|| Some(self.channel()?.1))?).ok()
+    }
+
+    /// The release that this Plan names, unless it follows a channel.
+    pub(crate) fn pinned_release(&self) -> Option<K3sVersion> {
+        match self.wanted()? {
+            Wanted::Release(tag) | Wanted::Patch(tag) => Some(tag),
+            Wanted::Channel(_) => None,
+        }
+    }
+
+    /// Why the controller starts no Job for this Plan (`SelectConcurrentNodes` in its `pkg/upgrade/plan/plan.go`).
+    fn why_idle(&self) -> Option<&'static str> {
+        if self.body.pointer("/spec/concurrency").and_then(Value::as_i64).unwrap_or(0) < 1 {
+            Some("it has no concurrency above 0")
+        } else if self.has("/spec/window") && self.texts("/spec/window/days").is_empty() {
+            Some("its window has no days")
+        } else {
+            self.nodes.is_empty().then_some("its nodeSelector matches no node")
+        }
     }
 
     /// A variable in place of the release, which Flux or a shell should have filled in.
@@ -187,7 +208,13 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     }
     let mut spec = PolicySpec { window: plans.iter().find_map(|plan| plan.window()), ..PolicySpec::default() };
     spec.drain = plans.iter().filter_map(|plan| plan.drain_time()).max().map(|time| time.to_string());
-    let mut notes = Vec::new();
+    let mut notes = crate::git_workflow::import_notes(&plans);
+    notes.extend(all.iter().filter(|plan| plan.upgrades_k3s()).filter_map(|plan| {
+        Some(format!(
+            "{plan} upgrades nothing as written, because {}. Check that you want what the policy does.",
+            plan.why_idle()?
+        ))
+    }));
     match wanted {
         Wanted::Release(tag) | Wanted::Patch(tag) => spec.version = Some(tag.tag()),
         Wanted::Channel(name) => {

@@ -151,10 +151,10 @@ impl Memory {
     #[must_use]
     pub fn news(&self) -> Option<&Outlook> {
         let now = &self.last_pass.as_ref()?.outlook;
-        let is_told = self
-            .told
-            .as_ref()
-            .is_some_and(|told| (told.state, &told.release, &told.run) == (now.state, &now.release, &now.run));
+        let is_told = self.told.as_ref().is_some_and(|told| {
+            (told.state, &told.release, &told.run, &told.newer_plan)
+                == (now.state, &now.release, &now.run, &now.newer_plan)
+        });
         (!is_told && !matches!(now.state, State::Due | State::Running) && !self.is_in_short_outage()).then_some(now)
     }
 }

@@ -44,12 +44,14 @@ pub struct Outlook {
     pub next_start: Option<Timestamp>,
     /// What to type.
     pub next: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newer_plan: Option<crate::NewerPlan>,
 }
 
 impl Outlook {
     #[must_use]
     pub const fn new(state: State, says: String) -> Self {
-        Self { state, says, release: None, run: None, next_start: None, next: Vec::new() }
+        Self { state, says, release: None, run: None, next_start: None, next: Vec::new(), newer_plan: None }
     }
 
     #[must_use]

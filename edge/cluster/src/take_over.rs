@@ -67,6 +67,38 @@ fn describe(mut plan: DynamicObject, nodes: &[Node]) -> SucPlan {
             .iter()
             .any(|node| node.labels().contains_key("node-role.kubernetes.io/control-plane")),
         nodes: selected.into_iter().map(Node::name_any).collect(),
+        applied_by: gitops_tool(&plan),
         body: plan.data,
+    }
+}
+
+/// Argo CD 2 tracks objects by a label that Helm charts use too, so there only its field manager tells.
+fn gitops_tool(object: &DynamicObject) -> Option<&'static str> {
+    let managers = object.managed_fields().iter().filter_map(|entry| entry.manager.as_ref());
+    object.labels().keys().chain(object.annotations().keys()).chain(managers).find_map(|name| match name {
+        _ if name.contains(".toolkit.fluxcd.io/") => Some("Flux"),
+        _ if name.starts_with("argocd") => Some("Argo CD"),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flux_and_argo_cd_are_known_by_their_marks() {
+        for (metadata, tool) in [
+            (json!({ "labels": { "helm.toolkit.fluxcd.io/name": "upgrades" } }), Some("Flux")),
+            (json!({ "annotations": { "argocd.argoproj.io/tracking-id": "a" } }), Some("Argo CD")),
+            (json!({ "managedFields": [{ "manager": "argocd-controller" }] }), Some("Argo CD")),
+            (
+                json!({ "labels": { "app.kubernetes.io/instance": "a" }, "managedFields": [{ "manager": "helm" }] }),
+                None,
+            ),
+        ] {
+            let plan = serde_json::from_value(json!({ "metadata": metadata })).unwrap();
+            assert_eq!(describe(plan, &[]).applied_by, tool, "{metadata}");
+        }
     }
 }

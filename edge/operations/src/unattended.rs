@@ -3,6 +3,7 @@
 mod announce;
 mod backups;
 mod look;
+mod newer_plan;
 mod open_run;
 mod pass;
 mod publish;

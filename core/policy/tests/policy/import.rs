@@ -1,9 +1,11 @@
-use belay_policy::{Imported, SucPlan, import_plans};
+use belay_policy::{Imported, Memory, NewerPlan, Outlook, State, SucPlan, import_plans};
 use serde_json::{Value, json};
 
 fn plan(node: &str, image: &str, mut spec: Value) -> SucPlan {
     spec["upgrade"] = json!({ "image": image });
+    spec.as_object_mut().unwrap().entry("concurrency").or_insert(json!(1));
     SucPlan {
+        applied_by: None,
         namespace: "up".into(),
         name: node.into(),
         body: json!({ "spec": spec }),
@@ -114,4 +116,53 @@ fn a_field_at_any_depth_is_named_also_if_it_is_false_or_unknown() {
     {
         assert!(notes.contains(field), "{field}: {notes}");
     }
+}
+
+#[test]
+fn a_version_that_git_pins_is_to_stay_in_git() {
+    let notes = |applied_by, spec| {
+        import(&[SucPlan { applied_by, ..plan("server", "k3s-upgrade", spec) }]).unwrap().notes.join("\n")
+    };
+    let pinned = notes(Some("Argo CD"), json!({ "version": "v1.36.3+k3s1" }));
+    for words in ["Argo CD applies Plan up/server", "would stay at v1.36.3+k3s1", "belay auto crd"] {
+        assert!(pinned.contains(words), "{words}: {pinned}");
+    }
+    assert!(!notes(None, json!({ "version": "v1.36.3+k3s1" })).contains("Git"));
+    assert!(!notes(Some("Flux"), json!({ "channel": "https://example.com/stable" })).contains("Git"));
+}
+
+#[test]
+fn a_plan_that_upgrades_nothing_is_named() {
+    let with = |key: &str, value| plan("agent", "k3s-upgrade", json!({ "version": "v1.36.3+k3s1", key: value }));
+    let server = plan("server", "k3s-upgrade", json!({ "version": "v1.36.3+k3s1" }));
+    for (agent, why) in [
+        (with("concurrency", json!(null)), "no concurrency"),
+        (with("window", json!({ "startTime": "01:00", "endTime": "03:00" })), "no days"),
+        (SucPlan { nodes: Vec::new(), ..with("cordon", json!(false)) }, "matches no node"),
+    ] {
+        let notes = import(&[server.clone(), agent]).unwrap().notes;
+        let idle: Vec<_> = notes.iter().filter(|note| note.contains("upgrades nothing")).collect();
+        assert!(idle.len() == 1 && idle[0].starts_with("Plan up/agent") && idle[0].contains(why), "{notes:?}");
+    }
+}
+
+#[test]
+fn each_newer_release_of_a_disabled_plan_is_news_once() {
+    let disabled = |image| SucPlan { held_back: vec!["server".into()], ..plan("server", image, json!({})) };
+    let find = |plan| NewerPlan::find(&[plan], &"v1.36.3+k3s1".parse().unwrap());
+    assert_eq!(find(disabled("k3s-upgrade:v1.36.3-k3s1")), None);
+    assert_eq!(find(disabled("other:v1.36.4-k3s1")), None);
+    assert_eq!(find(plan("server", "k3s-upgrade:v1.36.4-k3s1", json!({}))), None);
+    let up_to_date = Outlook::new(State::UpToDate, "up to date".into());
+    let mut memory = Memory::default();
+    memory.told = Some(up_to_date.clone());
+    let news = ["k3s-upgrade:v1.36.4-k3s1", "k3s-upgrade:v1.36.4-k3s1", "k3s-upgrade:v1.36.5-k3s1"].map(|image| {
+        let outlook = find(disabled(image)).unwrap().add_to(up_to_date.clone());
+        memory.note_pass(outlook.clone(), jiff::Timestamp::UNIX_EPOCH);
+        let is_news = memory.news().is_some();
+        memory.told = Some(outlook);
+        is_news
+    });
+    assert_eq!(news, [true, false, true]);
+    assert!(memory.told.unwrap().says.contains("Plan up/server wants v1.36.5+k3s1"));
 }

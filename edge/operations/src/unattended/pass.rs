@@ -13,6 +13,7 @@ use belay_runner::{AutoDir, Clock, StateDir};
 use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
 use super::backups::{back_up_if_due, clean_up_if_due, tell_of_backups};
 use super::look::{Observation, look, outlook_of_error};
+use super::newer_plan::with_newer_plan;
 use super::open_run::finish_open_run;
 use super::publish::publish;
 use super::reboot::{ensure_reboot_went_well, outlook_of_failed_reboot, prepare_reboot};
@@ -89,6 +90,7 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit)
     let context = &context.for_pass();
     let mut memory = context.state.auto().memory();
     let seen = Box::pin(look(context, &mut memory)).await;
+    let situation = seen.situation.clone();
     let outlook = match &seen.decision {
         Decision::Work(work) if with_plan => match prepare_next_rung(context, work).await {
             ControlFlow::Break(outlook) => outlook,
@@ -109,7 +111,7 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit)
             seen.outlook(&memory)
         }
     };
-    let outlook = with_troubles_of_enrolment(context, outlook);
+    let outlook = with_newer_plan(with_troubles_of_enrolment(context, outlook), situation.as_ref(), &memory).await;
     let exit = exit_of(&outlook);
     (with_fault_of_notify_file(with_trouble_of_backups(outlook, &memory)), exit)
 }
@@ -124,7 +126,7 @@ impl Pass<'_> {
         if let Some(policy) = policy {
             Box::pin(clean_up_if_due(self.context, &policy, &mut self.memory)).await;
         }
-        Ok(outlook)
+        Ok(with_newer_plan(outlook, self.situation.as_ref(), &self.memory).await)
     }
 
     async fn upgrade_or_reboot(&mut self) -> Result<Outlook, Error> {
@@ -302,7 +304,9 @@ impl Pass<'_> {
     fn note_what_its_run_told(&mut self, outlook: &Outlook) {
         if self.exit.is_some() {
             let follows_from_end = matches!(outlook.state, State::UpToDate | State::WentBack | State::NeedsHuman);
-            let is_told = follows_from_end && self.context.state.find(None).is_ok_and(|run| is_end_told(&run));
+            let is_told = follows_from_end
+                && outlook.newer_plan.is_none()
+                && self.context.state.find(None).is_ok_and(|run| is_end_told(&run));
             self.memory.told = is_told.then(|| outlook.clone());
         }
     }

@@ -18,8 +18,11 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
     let (mut plans, nodes) = api.suc_plans().await.map_err(Error::refused)?;
     let Imported { spec, mut notes } =
         import_plans(&plans, &nodes).map_err(|why| Error::refused(why).with_hint(BY_HAND))?;
-    UpgradePolicy::of_spec(&spec, jiff::tz::db())
-        .map_err(|wrong| Error::refused(format!("the Plans amount to no valid policy: {wrong}")).with_hint(BY_HAND))?;
+    UpgradePolicy::of_spec(&spec, jiff::tz::db()).map_err(|wrong| {
+        let why = format!("the Plans amount to no valid policy: {wrong}");
+        let idle = notes.iter().filter(|note| note.contains("upgrades nothing")).cloned().collect::<Vec<_>>();
+        Error::refused(why).with_hints(idle).with_hint(BY_HAND)
+    })?;
     plans.retain(SucPlan::upgrades_k3s);
     if args.take_over {
         ensure_none_at_work(&plans)?;
