@@ -143,6 +143,8 @@ pub struct GoBack {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rehearsed {
     pub to: String,
+    /// If `to` needs several upgrades, try the first one. A policy has chosen that one already.
+    pub climbs: bool,
     pub soak: Span,
     pub stays: bool,
     pub checks: Checks,

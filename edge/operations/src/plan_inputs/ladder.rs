@@ -1,6 +1,6 @@
 //! Finds the upgrades that lead to a release which one upgrade cannot reach, such as one over two minor versions.
 
-use belay_checks::{ReleaseGraph, Standing};
+use belay_checks::{Knowledge, ReleaseGraph, Standing};
 use belay_facts::{Facts, K3sVersion};
 use belay_plan::ensure_room_for_backups;
 
@@ -14,21 +14,26 @@ use crate::request::Upgrade;
 /// The release of the first upgrade on the way to `to`, and those of the later ones. A direct upgrade has no later ones.
 pub async fn rungs(
     context: &Context,
-    request: &Upgrade,
+    (channels, accept): (&str, &[String]),
     facts: &Facts,
     to: K3sVersion,
 ) -> Result<(K3sVersion, Vec<K3sVersion>), Error> {
     let Some(standing) = Standing::from_facts(facts) else { return Ok((to, Vec::new())) };
     let knowledge = &mut context.known()?.knowledge.clone();
     learn_from_cache(context, facts, &to, knowledge);
-    learn_rungs(&standing, &to, &request.source.channels, knowledge).await;
-    let route = ReleaseGraph::new(&knowledge.releases, &standing).route(&to).map(|route| route.rungs);
-    let rungs: Vec<K3sVersion> = route.into_iter().flatten().map(|rung| rung.tag).collect();
+    let rungs = route(&standing, &to, channels, knowledge).await;
     let [first, later @ ..] = rungs.as_slice() else { return Ok((to, Vec::new())) };
     // The user may have accepted the risk of a direct upgrade.
-    let policy = accepted_risks(&request.accept, knowledge)?;
+    let policy = accepted_risks(accept, knowledge)?;
     let is_direct = later.is_empty() || !belay_checks::blocks(&judge(facts, Some(to.clone()), &policy, knowledge)?);
     Ok(if is_direct { (to, Vec::new()) } else { (first.clone(), later.to_vec()) })
+}
+
+/// The releases of all upgrades from `standing` to `to`. Empty if there is no safe route.
+pub async fn route(standing: &Standing, to: &K3sVersion, channels: &str, knowledge: &mut Knowledge) -> Vec<K3sVersion> {
+    learn_rungs(standing, to, channels, knowledge).await;
+    let route = ReleaseGraph::new(&knowledge.releases, standing).route(to).map(|route| route.rungs);
+    route.into_iter().flatten().map(|rung| rung.tag).collect()
 }
 
 /// Refuses what does not go with several upgrades in a row.

@@ -1,6 +1,7 @@
 //! Plans a rehearsal or a drill, on a clone of the live server or of a backup.
 
-use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, Facts, NodeRole, Span, why_no_room};
+use belay_checks::Standing;
+use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, Facts, K3sVersion, NodeRole, Span, why_no_room};
 use belay_plan::{NodeMaterial, Plan, Refusal, RehearsalRequest, earlier_node, rehearsal_plan, with_earlier_cluster};
 use belay_runner::StoredCopy;
 
@@ -10,20 +11,21 @@ use crate::logins::link::open_link;
 use crate::plan_inputs::add_ons::add_dropped_values;
 use crate::plan_inputs::download::{artifact, download_trusted};
 use crate::plan_inputs::judge::running_version;
+use crate::plan_inputs::ladder::{route, rungs};
 use crate::plan_inputs::own_checks::read_wanted_checks;
 use crate::plan_inputs::target::target_release;
 use crate::prepared::Prepared;
 use crate::readers::facts::gather_facts;
 use crate::readers::stored_copy::find_copy;
-use crate::request::{Copies, Rehearsed};
+use crate::request::{Copies, Rehearsed, Source};
 
 /// The facts of the machine, and the path of the backup with the K3s in it.
 type CloneSource = (Facts, Option<(String, NodeMaterial)>);
 
 pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Option<&Copies>) -> Result<Prepared, Error> {
     let (mut wanted, mut own_checks) = (None, Default::default());
-    if let Some(Rehearsed { to, checks, source, .. }) = release {
-        wanted = Some((target_release(to, &source.channels, &context.known()?.knowledge).await?, source));
+    if let Some(Rehearsed { to, climbs, checks, source, .. }) = release {
+        wanted = Some((target_release(to, &source.channels, &context.known()?.knowledge).await?, *climbs, source));
         own_checks = read_wanted_checks(checks)?;
         source.mirror.ensure_trustworthy(
             !source.sha256.is_empty() || source.vouchers.release_key.is_some(),
@@ -36,7 +38,10 @@ pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Optio
         None => read_server(context).await?,
     };
     let mut target = None;
-    if let Some((to, source)) = wanted {
+    if let Some((to, climbs, source)) = wanted {
+        let in_copy = copy.as_ref().map(|(_, node)| node);
+        ensure_is_new(&facts, in_copy, &to)?;
+        let to = if climbs { first_upgrade(context, &facts, in_copy, to, source).await? } else { to };
         let arch = facts.asked_node().map_or("", |node| node.arch.as_str());
         let binary = download_trusted(context, &to, arch, source).await?;
         add_dropped_values(&mut facts, Some(&binary)).await;
@@ -47,6 +52,42 @@ pub async fn prepare(context: &Context, release: Option<&Rehearsed>, from: Optio
         RehearsalRequest { target, copy, ssh: context.node().cloned(), soak, stays, own_checks, date: today() };
     let (plan, facts) = rehearsal_plan(&facts, request)?;
     Ok(Prepared { copy: stored, ..Prepared::new(Plan::of_one(plan), facts) })
+}
+
+fn ensure_is_new(facts: &Facts, in_copy: Option<&NodeMaterial>, to: &K3sVersion) -> Result<(), Error> {
+    let installed = || facts.asked_node()?.binary.as_ref()?.version.as_ref();
+    if in_copy.map(|node| &node.version).or_else(installed) != Some(to) {
+        return Ok(());
+    }
+    let error = Error::from(Refusal::NothingToDo { node: "the server".to_owned(), tag: to.clone() });
+    Err(Error { message: format!("{}. To try only the rollback, run: belay drill", error.message), ..error })
+}
+
+/// The release that `belay upgrade` would install on this server first.
+async fn first_upgrade(
+    context: &Context,
+    facts: &Facts,
+    in_copy: Option<&NodeMaterial>,
+    to: K3sVersion,
+    source: &Source,
+) -> Result<K3sVersion, Error> {
+    let mut upgrades = if let Some(node) = in_copy {
+        let standing = Standing { tag: node.version.clone(), datastore: Some(node.datastore), etcd: None };
+        route(&standing, &to, &source.channels, &mut context.known()?.knowledge.clone()).await
+    } else {
+        let (first, later) = rungs(context, (&source.channels, &[]), facts, to.clone()).await?;
+        [vec![first], later].concat()
+    };
+    // Other nodes may be behind this server.
+    upgrades.retain(|tag| ensure_is_new(facts, in_copy, tag).is_ok());
+    let [first, _, ..] = upgrades.as_slice() else { return Ok(to) };
+    let needs = format!("{to} needs {} upgrades", upgrades.len());
+    if !source.sha256.is_empty() {
+        return Err(Error::usage(format!("{needs}, and --sha256 is for one release"))
+            .with_hint(format!("rehearse the first one, with its checksum: belay rehearse {first}")));
+    }
+    log::warn!("{needs}. This rehearsal tries only the first one, to {first}");
+    Ok(first.clone())
 }
 
 async fn read_server(context: &Context) -> Result<CloneSource, Error> {

@@ -43,7 +43,11 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let own_checks = read_wanted_checks(&asked.checks)?;
     let gathered = gather_facts_with(context.node(), asked.objects, true).await?.ensure_up()?;
     let mut facts = gathered.facts;
-    let (to, later) = if asked.climbs { rungs(context, asked, &facts, to).await? } else { (to, Vec::new()) };
+    let (to, later) = if asked.climbs {
+        rungs(context, (&asked.source.channels, &asked.accept), &facts, to).await?
+    } else {
+        (to, Vec::new())
+    };
     ensure_can_climb(asked, &facts, &to, &later)?;
     add_rehearsals(&context.state, &mut facts)?;
     let ssh = add_other_nodes(&options, &mut facts, context.node()).await?;

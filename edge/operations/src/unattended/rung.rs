@@ -89,7 +89,7 @@ async fn rehearse_once(context: &Context, work: &Work, to: &K3sVersion, memory: 
 
 async fn rehearse(context: &Context, work: &Work, to: &K3sVersion) -> Result<(), Error> {
     let Upgrade { to, checks, source, .. } = upgrade_of_policy(&work.situation.policy, to)?;
-    let release = Rehearsed { to, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
+    let release = Rehearsed { to, climbs: false, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
     let prepared =
         prepare(context, &Request::Rehearse { release: Some(Box::new(release)), from: None }, Mode::Yes).await?;
     match carry_out(context, prepared).await?.report.and_then(|report| report.rehearsal) {
@@ -128,6 +128,7 @@ pub async fn download_next_rung(context: &Context, work: &Work) -> Result<K3sVer
 async fn next_rung(context: &Context, work: &Work) -> Result<(K3sVersion, Upgrade, Facts), Error> {
     let request = upgrade_of_policy(&work.situation.policy, &work.situation.release)?;
     let facts = gather_facts(None).await?.ensure_up()?.facts;
-    let (rung, _) = rungs(context, &request, &facts, work.situation.release.clone()).await?;
+    let (rung, _) =
+        rungs(context, (&request.source.channels, &request.accept), &facts, work.situation.release.clone()).await?;
     Ok((rung.clone(), Upgrade { to: rung.tag(), ..request }, facts))
 }

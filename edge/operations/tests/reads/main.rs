@@ -19,6 +19,7 @@ mod faults;
 mod helper;
 mod objects;
 mod operations;
+mod rehearsal;
 mod sandbox;
 mod scenarios;
 mod split_brain;

@@ -183,7 +183,11 @@ async fn carry_out(operation: &Operation) -> Result<Exit, Error> {
     match operation {
         Operation::Request(request, mode) => Ok(match operate(&CONTEXT, request, *mode).await? {
             Outcome::Ran(ended) => ended.exit,
-            Outcome::Planned(_) | Outcome::NothingToDo(_) => Exit::Done,
+            Outcome::Planned(_) => Exit::Done,
+            Outcome::NothingToDo(why) => {
+                log::info!("{why}");
+                Exit::Done
+            }
         }),
         Operation::Policy(spec) => {
             fs::create_dir_all("/etc/belay").unwrap();
