@@ -6,6 +6,7 @@
 
 mod error;
 mod idle;
+mod marker;
 mod relay;
 mod settings;
 mod upload;
@@ -24,6 +25,7 @@ use tokio::sync::OnceCell;
 pub use error::SshError;
 use error::{printable, with_causes};
 pub use idle::end_idle_logins;
+use marker::{after_marker, marked, skip_to_marker};
 use relay::RelayedPorts;
 pub use settings::{SshSettings, ssh_settings};
 
@@ -64,9 +66,16 @@ struct Output {
     code: i32,
     stdout: String,
     stderr: String,
+    /// If not, `stdout` is that of a forced command or of a shell that admits nobody.
+    has_run: bool,
 }
 
 impl Output {
+    fn new(code: i32, stdout: &str, stderr: &str) -> Self {
+        let own = after_marker(stdout);
+        Self { code, stdout: own.unwrap_or(stdout).to_owned(), stderr: stderr.to_owned(), has_run: own.is_some() }
+    }
+
     /// Older versions of sudo-rs sign their messages with that name.
     fn is_refusal_of_sudo(&self) -> bool {
         let is_of_sudo = |line: &str| line.starts_with("sudo: ") || line.starts_with("sudo-rs: ");
@@ -116,8 +125,14 @@ impl Ssh {
         if output.stdout.trim() == PLANNER_GREETING {
             return Ok(Self { only_plans: true, ..ssh });
         }
+        if !output.has_run {
+            return Err(SshError::NoShell {
+                to: to.clone(),
+                says: printable(&format!("{} {}", output.stdout, output.stderr)),
+            });
+        }
         let mut words = output.stdout.split_whitespace();
-        let (Some(uid), Some(machine)) = (words.next(), words.next()) else {
+        let (0, Some(uid), Some(machine)) = (output.code, words.next(), words.next()) else {
             return Err(ssh.no_answer(format!(
                 "`id -u; uname -m` printed `{}` {}",
                 printable(&output.stdout),
@@ -143,16 +158,22 @@ impl Ssh {
     }
 
     pub(crate) async fn start_helper(&self) -> Result<Child<Arc<Session>>, SshError> {
-        self.run_helper("serve", Stdio::piped(), Stdio::piped()).await
+        let mut child = self.run_helper("serve", Stdio::piped(), Stdio::piped()).await?;
+        if let Some(output) = child.stdout().as_mut().filter(|_| !self.only_plans) {
+            let skipped = tokio::time::timeout(ASK, skip_to_marker(output)).await;
+            let skipped = skipped.map_err(|_| self.no_answer(format!("no answer within {} s", ASK.as_secs())))?;
+            skipped.map_err(|error| self.no_answer(error.to_string()))?;
+        }
+        Ok(child)
     }
 
     async fn run_helper(&self, task: &str, stdin: Stdio, stdout: Stdio) -> Result<Child<Arc<Session>>, SshError> {
-        let program = if self.sudo { "sudo" } else { &self.helper };
-        let mut command = Session::to_command(Arc::clone(&self.session), program);
+        let mut command = Session::to_command(Arc::clone(&self.session), "sh");
+        command.args(["-c", &marked(r#"exec "$@""#), "belay"]);
         if self.sudo {
-            command.args(["-n", "--", &self.helper]);
+            command.args(["sudo", "-n", "--"]);
         }
-        command.arg(task).stdin(stdin).stdout(stdout).stderr(Stdio::null());
+        command.args([&self.helper, task]).stdin(stdin).stdout(stdout).stderr(Stdio::null());
         command.spawn().await.map_err(|error| self.no_answer(with_causes(&error)))
     }
 
@@ -224,7 +245,7 @@ impl Ssh {
         if self.sudo {
             command.args(["-n", "--", "sh"]);
         }
-        command.args(["-c", script, "belay"]).args(arguments);
+        command.args(["-c", &marked(script), "belay"]).args(arguments);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() });
         let ran = async {
@@ -236,15 +257,15 @@ impl Ssh {
             }
             let ended = child.wait_with_output().await;
             match ended {
-                Ok(output) => Ok(Output {
-                    code: output.status.code().unwrap_or(-1),
-                    stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-                    stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-                }),
+                Ok(output) => Ok(Output::new(
+                    output.status.code().unwrap_or(-1),
+                    &String::from_utf8_lossy(&output.stdout),
+                    &String::from_utf8_lossy(&output.stderr),
+                )),
                 // This is how the crate `openssh` reports exit code 127.
                 Err(openssh::Error::Remote(error)) if error.kind() == std::io::ErrorKind::NotFound => {
                     let program = if self.sudo { "sudo" } else { "sh" };
-                    Ok(Output { code: 127, stdout: String::new(), stderr: format!("{program} is not installed") })
+                    Ok(Output::new(127, "", &format!("{program} is not installed")))
                 }
                 Err(error) => Err(self.no_answer(with_causes(&error))),
             }
@@ -281,8 +302,7 @@ mod tests {
 
     #[test]
     fn every_sudo_that_wants_a_password_is_recognised() {
-        let refuses =
-            |stderr: &str| Output { code: 1, stdout: String::new(), stderr: stderr.into() }.is_refusal_of_sudo();
+        let refuses = |stderr: &str| Output::new(1, "", stderr).is_refusal_of_sudo();
         assert!(refuses("sudo: a password is required") && refuses("sudo-rs: interactive authentication is required"));
         assert!(!refuses("mkdir: Read-only file system"));
     }

@@ -1,6 +1,7 @@
 use std::io;
 
 use belay_facts::Destination;
+use belay_wire::PLANNER_GREETING;
 
 /// Why a node could not be reached over SSH, or the helper could not be installed on it.
 #[derive(Debug, thiserror::Error)]
@@ -13,6 +14,8 @@ pub enum SshError {
     HostKeyUnknown { to: Destination, says: String },
     #[error("{to} refused the login: {says}")]
     Denied { to: Destination, says: String },
+    #[error("{to} accepts the login, but does not run Belay's commands. It says: {says}")]
+    NoShell { to: Destination, says: String },
     #[error("{to} could not be reached over SSH: {says}")]
     Unreachable { to: Destination, says: String },
     #[error("{to} could not be reached, because `ssh` is not installed on this machine")]
@@ -76,6 +79,14 @@ impl SshError {
             Self::Unreachable { to, .. } | Self::Silent { to, .. } | Self::Forward { to, .. } => {
                 format!("try it by hand: {} true", login_command(to))
             }
+            Self::NoShell { says, .. } if says.contains(PLANNER_GREETING) => {
+                "with a key that may only plan, the shell must print nothing at the login: check its .bashrc".into()
+            }
+            Self::NoShell { to, says } => format!(
+                "log in as {}@{}, with --node for the server and --host for another node. Or run on the server: belay auto enrol",
+                advised_user(says).unwrap_or("USER"),
+                to.host()
+            ),
             Self::NoSsh { .. } => {
                 "install OpenSSH's client (`apt install openssh-client`), or run belay on the node".into()
             }
@@ -93,6 +104,12 @@ impl SshError {
             Self::HostKeyRevoked { .. } | Self::Upload { .. } | Self::Script { .. } => return None,
         })
     }
+}
+
+/// The user that cloud-init's forced command for root names (`disable_root_opts` in its documentation).
+fn advised_user(says: &str) -> Option<&str> {
+    let user = says.split_once("as the user \"")?.1.split_once('"')?.0;
+    user.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it)).then_some(user)
 }
 
 /// The `ssh` command that does the same login by hand.
@@ -145,6 +162,14 @@ mod tests {
     fn error_for(log: &str) -> SshError {
         let error = openssh::Error::Connect(io::Error::new(io::ErrorKind::ConnectionAborted, log));
         SshError::connecting(&"anna@n1:2222".parse().unwrap(), &error)
+    }
+
+    #[test]
+    fn the_hint_names_the_user_of_a_cloud_image() {
+        let hint = |says: &str| SshError::NoShell { to: "root@n1".parse().unwrap(), says: says.into() }.hint().unwrap();
+        assert!(hint(r#"Please login as the user "ec2-user" rather than the user "root"."#).contains("ec2-user@n1"));
+        assert!(hint(r#"as the user "a; reboot""#).contains("USER@n1"));
+        assert!(hint("This account is currently not available.").contains("USER@n1"));
     }
 
     /// With messages of OpenSSH 9.2.

@@ -10,6 +10,7 @@ use std::thread;
 use belay_wire::Relay;
 use openssh::{Child, Session, Stdio};
 
+use super::marker::skip_to_marker_blocking;
 use super::{ASK, Ssh};
 
 pub(super) struct RelayedPorts {
@@ -31,6 +32,7 @@ impl Ssh {
         let (output, trial) = in_a_thread(move || {
             let mut port = [0; 2];
             output.set_read_timeout(Some(ASK))?;
+            skip_to_marker_blocking(&mut output)?;
             output.read_exact(&mut port)?;
             output.set_read_timeout(None)?;
             Ok((output, u16::from_be_bytes(port)))
