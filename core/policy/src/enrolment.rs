@@ -131,7 +131,7 @@ impl Enrolment {
             quoted(key)
         );
         for (name, node) in &self.nodes {
-            let Some(address) = node.address else { continue };
+            let Some(address) = node.sshd.as_ref().and_then(|sshd| sshd.address).or(node.address) else { continue };
             text.push_str(&format!("\nHost {name}\n  HostName {address}\n"));
             if let Some(sshd) = &node.sshd {
                 text.push_str(&format!(

@@ -2,6 +2,7 @@ package hooks
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -79,6 +80,34 @@ func TestAuthorizedKeysSurviveKills(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestWhereSSHListens: the script reports the addresses of an enabled socket unit that listens, and else those of sshd.
+func TestWhereSSHListens(t *testing.T) {
+	listener := must(net.Listen("tcp4", "127.0.0.1:0"))
+	defer listener.Close()
+	port := fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
+	for _, c := range []struct{ own, socket, want string }{
+		{"127.0.0.1:22 192.0.2.7:23", "", "listen 192.0.2.7:23\n"},
+		{"127.0.0.1:22", "", "forbids ListenAddress 127.0.0.1:22\n"},
+		{"0.0.0.0:22", port, "listen [::]:" + port + "\n"},
+		{"0.0.0.0:22", "192.0.2.7:" + port, "listen 192.0.2.7:" + port + "\n"},
+		{"0.0.0.0:22", "1", "listen 0.0.0.0:22\n"},
+	} {
+		dir := t.TempDir()
+		write(dir+"/bin/sshd", "#!/bin/sh\necho authorizedkeysfile "+dir+"/keys/%u\nprintf 'listenaddress %s\\n' "+c.own+"\n")
+		check(os.Chmod(dir+"/bin/sshd", 0o755))
+		write(dir+"/systemd/system/ssh.socket", "[Socket]\nListenStream=198.51.100.7:"+port)
+		if c.socket != "" {
+			write(dir+"/systemd/system/ssh.socket.d/port.conf", "[Socket]\nListenStream=\nListenStream = "+c.socket)
+			write(dir+"/systemd/system/sockets.target.wants/ssh.socket", "")
+		}
+		inside := `mount --bind "$0/systemd" /etc/systemd; PATH=$0/bin:$PATH exec sh "$@"`
+		said, _ := exec.Command("unshare", "--mount", "sh", "-ec", inside, dir, editsKeys, "add", strings.Repeat("k", 68), "192.0.2.1", "line").CombinedOutput()
+		if strings.TrimSuffix(string(said), "done\n") != c.want {
+			t.Errorf("%+v: %s", c, said)
+		}
 	}
 }
 

@@ -1,3 +1,5 @@
+use std::net::{IpAddr, SocketAddr};
+
 use serde::{Deserialize, Serialize};
 
 use super::Trouble;
@@ -7,6 +9,9 @@ use super::Trouble;
 #[serde(rename_all = "kebab-case")]
 pub struct SshServer {
     pub port: u16,
+    /// Set if it listens only on other addresses than that of the Node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
     /// Each has a type and the key.
     pub host_keys: Vec<String>,
     /// Settings such as `AllowUsers anna`, which may explain a refused login.
@@ -20,7 +25,7 @@ impl SshServer {
     ///
     /// # Errors
     /// If the pod has not added the line.
-    pub fn read(message: &str) -> Result<Self, Trouble> {
+    pub fn read(message: &str, of_node: Option<IpAddr>) -> Result<Self, Trouble> {
         let values =
             |name: &'static str| message.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix(' '));
         if let Some(setting) = values("forbids").next() {
@@ -28,9 +33,13 @@ impl SshServer {
         }
         Self::ensure_done(message)?;
         let host_keys: Vec<String> = values("hostkey").filter_map(host_key).collect();
-        match values("port").find_map(|port| port.parse().ok()) {
-            Some(port) if port > 0 && !host_keys.is_empty() => Ok(Self {
-                port,
+        let listening: Vec<SocketAddr> = values("listen").filter_map(|address| address.parse().ok()).collect();
+        let is_on_node = |at: &SocketAddr| at.ip().is_unspecified() || Some(at.ip()) == of_node;
+        let is_other_family = |at: &SocketAddr| of_node.is_some_and(|ip| ip.is_ipv4() != at.is_ipv4());
+        match listening.iter().min_by_key(|at| (!is_on_node(at), is_other_family(at))) {
+            Some(at) if at.port() > 0 && !host_keys.is_empty() => Ok(Self {
+                port: at.port(),
+                address: (!is_on_node(at)).then(|| at.ip()),
                 host_keys,
                 limits: values("limit").map(printable).collect(),
                 had_key: message.lines().any(|line| line == "had-key"),

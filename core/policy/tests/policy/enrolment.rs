@@ -3,7 +3,7 @@ use belay_policy::{Enrolment, Outlook, SshServer, State, Trouble};
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 
-const MESSAGE: &str = "port 2222\nhostkey ssh-ed25519 AAAA+/= root@a1\nlimit AllowUsers anna\ndone\n";
+const MESSAGE: &str = "listen 0.0.0.0:2222\nhostkey ssh-ed25519 AAAA+/= root@a1\nlimit AllowUsers anna\ndone\n";
 
 fn node(uid: &str, address: &str) -> [KubeNode; 1] {
     [KubeNode { name: "a1".into(), uid: uid.into(), address: Some(address.into()), ..KubeNode::default() }]
@@ -17,7 +17,7 @@ fn enrolled(trouble: Option<Trouble>) -> Enrolment {
     let mut enrolment = Enrolment { is_on: true, ..Enrolment::default() };
     enrolment.follow(&node("1", "192.0.2.7"));
     let a1 = enrolment.nodes.get_mut("a1").unwrap();
-    (a1.sshd, a1.is_proven, a1.trouble) = (SshServer::read(MESSAGE).ok(), true, trouble);
+    (a1.sshd, a1.is_proven, a1.trouble) = (read(MESSAGE).ok(), true, trouble);
     (a1.checked_at, a1.checked_line) = (Some(hour(0)), "line".into());
     enrolment
 }
@@ -64,12 +64,32 @@ fn only_a_lasting_trouble_of_a_node_that_counts_blocks() {
     assert_eq!(state(&changed, State::UpToDate), State::UpToDate);
 }
 
+fn read(message: &str) -> Result<SshServer, Trouble> {
+    SshServer::read(message, "192.0.2.7".parse().ok())
+}
+
+#[test]
+fn the_login_goes_where_sshd_listens() {
+    for (listening, expected) in [
+        ("198.51.100.7:22 192.0.2.7:2200", "HostName 192.0.2.7\n  Port 2200"),
+        ("[::]:23 0.0.0.0:22", "HostName 192.0.2.7\n  Port 22\n"),
+        ("[2001:db8::7]:23 198.51.100.7:22", "HostName 198.51.100.7\n  Port 22\n"),
+    ] {
+        let lines = listening.split(' ').fold(String::new(), |all, address| all + "listen " + address + "\n");
+        let mut enrolment = enrolled(None);
+        let server = read(&format!("{lines}hostkey ssh-ed25519 BBBB\ndone")).unwrap();
+        enrolment.nodes.get_mut("a1").unwrap().note_line("line", server);
+        let config = enrolment.ssh_config("key", "known_hosts");
+        assert!(config.contains(expected), "{listening}: {config}");
+    }
+}
+
 #[test]
 fn a_message_without_its_end_is_a_failure() {
     let full = MESSAGE.replace("done", "cp: No space left on device");
-    assert_eq!(SshServer::read(&full), Err(Trouble::PodFailed("cp: No space left on device".into())));
-    assert_eq!(SshServer::read("forbids PermitRootLogin no\n"), Err(Trouble::Forbidden("PermitRootLogin no".into())));
-    let denied = Trouble::Denied(SshServer::read(MESSAGE).unwrap().limits);
+    assert_eq!(read(&full), Err(Trouble::PodFailed("cp: No space left on device".into())));
+    assert_eq!(read("forbids PermitRootLogin no\n"), Err(Trouble::Forbidden("PermitRootLogin no".into())));
+    let denied = Trouble::Denied(read(MESSAGE).unwrap().limits);
     assert_eq!(denied.to_string(), "its sshd refuses the key, and has `AllowUsers anna`");
 }
 
@@ -81,7 +101,7 @@ fn no_pod_replaces_a_proven_host_key() {
     assert!(!a1.wants_pod());
     a1.note_login(Err(Trouble::Denied(Vec::new())), true);
     assert!(a1.wants_pod());
-    a1.note_line("line", SshServer::read("port 22\nhostkey ssh-ed25519 BBBB\ndone").unwrap());
+    a1.note_line("line", read("listen [::]:22\nhostkey ssh-ed25519 BBBB\ndone").unwrap());
     assert_eq!(a1.sshd.as_ref().unwrap().port, 22);
     assert_eq!(enrolment.known_hosts(), "a1 ssh-ed25519 AAAA+/=\n");
 }
@@ -89,8 +109,8 @@ fn no_pod_replaces_a_proven_host_key() {
 proptest! {
     #[test]
     fn a_host_key_is_two_plain_words(key in "[a-c *@\r\n\t,]{0,20}") {
-        let read = SshServer::read(&format!("hostkey {key}\n{MESSAGE}")).unwrap();
-        for key in read.host_keys {
+        let server = read(&format!("hostkey {key}\n{MESSAGE}")).unwrap();
+        for key in server.host_keys {
             prop_assert!(key.split(' ').count() == 2 && !key.contains(['*', '@', '\r', '\n', '\t', ',']));
         }
     }

@@ -26,12 +26,51 @@ forbids() {
 	exit 1
 }
 
+unit_dirs='/etc/systemd/system /run/systemd/system /run/systemd/generator /usr/lib/systemd/system /lib/systemd/system'
+
+# Prints a unit and its drop-ins. systemctl does not reach systemd from the pod's own process namespace.
+unit_text() { # UNIT
+	drop_ins=$(for dir in $unit_dirs; do (cd "$dir" 2>/dev/null && printf '%s\n' "$1.d"/*.conf) || true; done | sort -u)
+	printf '%s\n' "$1" "$drop_ins" | while read -r name; do
+		for dir in $unit_dirs; do
+			if [ -f "$dir/$name" ]; then cat "$dir/$name" && echo && break; fi
+		done
+	done
+}
+
+# With a socket unit, as on Ubuntu, sshd's own Port and ListenAddress may have no effect.
+socket_addresses() {
+	found=
+	for unit in ssh.socket sshd.socket; do
+		link=/etc/systemd/system/sockets.target.wants/$unit
+		[ -L $link ] || [ -e $link ] || continue
+		for value in $(unit_text $unit | sed -n 's/^ *ListenStream *= */=/p'); do
+			case $value in =) found= ;; =*[!0-9]*) found="$found ${value#=}" ;; =*) found="$found [::]:${value#=}" ;; esac
+		done
+	done
+	printf '%s\n' "$found" | tr ' ' '\n' | while read -r address; do
+		hex=$(printf %04X "${address##*:}" 2>/dev/null) || continue
+		if grep -qs ":$hex [0:]* 0A " /proc/net/tcp /proc/net/tcp6; then printf '%s\n' "$address"; fi
+	done
+}
+
+report_addresses() {
+	addresses=$(socket_addresses)
+	[ -n "$addresses" ] || addresses=$(setting ListenAddress)
+	outside=$(printf '%s\n' "$addresses" | sed -n '/^127\./d; /^\[::1\]/d; s/ .*//; s/^./listen &/p')
+	if [ -n "$addresses" ] && [ -z "$outside" ]; then
+		printf 'forbids ListenAddress %s\n' "$addresses"
+		exit 1
+	fi
+	printf '%s\n' "$outside"
+}
+
 report_sshd() {
 	case $(setting PermitRootLogin) in no | forced-commands-only) forbids PermitRootLogin ;; esac
 	[ "$(setting PubkeyAuthentication)" != no ] || forbids PubkeyAuthentication
 	[ "$(setting AuthorizedKeysFile)" != none ] || forbids AuthorizedKeysFile
 	case " $(setting AuthenticationMethods) " in '  ' | ' any ' | *' publickey '*) ;; *) forbids AuthenticationMethods ;; esac
-	setting ListenAddress | sed 's/.*:/port /'
+	report_addresses
 	setting HostKey | while read -r private; do
 		if public=$(ssh-keygen -y -P '' -f "$private" 2>/dev/null); then printf 'hostkey %s\n' "$public"; fi
 	done

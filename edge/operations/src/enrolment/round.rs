@@ -90,7 +90,7 @@ impl<'a> Round<'a> {
         let mut added = Vec::new();
         for (name, message) in self.site.run_pods(nodes, &self.site.adding(&self.public_key)).await {
             let node = self.node(&name);
-            match message.and_then(|message| SshServer::read(&message)) {
+            match message.and_then(|message| SshServer::read(&message, node.address)) {
                 Ok(sshd) => {
                     node.note_line(&line, sshd);
                     added.push(name);
