@@ -1,7 +1,7 @@
 //! Reads from an Ansible inventory how to log in to the nodes.
 //!
-//! `files` finds what belongs to an inventory, `ini` and `yaml` read it into `groups`, and these give each host its
-//! variables with Ansible's precedence. `login` makes a destination of them. What only Ansible can read, `ansible` asks it.
+//! `ansible` asks Ansible, if that is installed. Otherwise `files` finds what belongs to an inventory, and `ini` and `yaml` read it.
+//! `groups` gives each host its variables with Ansible's precedence, and `login` makes a destination of them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,16 +9,19 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::{Destination, KubeNode};
 
+use self::config::Config;
 use self::groups::Groups;
 pub use self::login::{Host, key_file};
 use crate::error::Error;
 
 mod ansible;
+mod config;
 mod files;
 mod groups;
 mod ini;
 mod login;
 mod pattern;
+mod template;
 mod variables;
 mod yaml;
 
@@ -45,28 +48,39 @@ pub struct Inventory {
 impl Inventory {
     /// Reads a file or a folder, with the `group_vars` and `host_vars` that belong to it.
     pub fn read(path: &Path) -> Result<Self, Error> {
-        let (mut groups, only_for_ansible) = files::read(path)?;
-        let mut unread = Vec::new();
-        if let Some(first) = only_for_ansible.first() {
-            match ansible::ask(path) {
-                Ok(whole) => groups = whole,
-                Err(why) if groups.is_empty() => {
-                    return Err(Error::refused(format!("{first}, and {why}")).with_hint(ansible::CURE).with_hint(FORM));
-                }
-                Err(why) => {
-                    unread.push(format!(
-                        "Belay uses no login that only Ansible can read: {}; and {why}",
-                        only_for_ansible.join("; ")
-                    ));
-                }
-            }
-        }
-        let inventory = Self::new(path, &groups).map_err(|why| Error::refused(why).with_file(path).with_hint(FORM))?;
-        Ok(Self { unread, ..inventory })
+        let here = std::env::current_dir().unwrap_or_else(|_| "/".into());
+        let config = Config::find(path, &here, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
+        Self::from_sources(path, &here, ansible::ask(path), config)
     }
 
-    fn new(file: &Path, groups: &Groups) -> Result<Self, String> {
-        let hosts = groups.hosts()?;
+    fn from_sources(
+        path: &Path,
+        here: &Path,
+        of_ansible: Result<Groups, String>,
+        config: Config,
+    ) -> Result<Self, Error> {
+        let (has_ansible, mut unread) = (of_ansible.is_ok(), config.skipped);
+        let groups = of_ansible.or_else(|why| {
+            let (groups, only_for_ansible) = files::read(path, here)?;
+            if let Some(first) = only_for_ansible.first() {
+                if groups.is_empty() {
+                    return Err(Error::refused(format!("{first}, and {why}")).with_hint(ansible::CURE).with_hint(FORM));
+                }
+                let skipped = only_for_ansible.join("; ");
+                unread.push(format!("Belay uses no login that only Ansible can read: {skipped}; and {why}"));
+            }
+            Ok(groups)
+        })?;
+        let refuse = |why| Error::refused(why).with_file(path).with_hint(FORM);
+        let mut hosts = groups.hosts().map_err(refuse)?;
+        if has_ansible {
+            ansible::fill_in_templates(path, &mut hosts);
+        }
+        hosts.iter_mut().for_each(|host| host.take_defaults(&config.defaults));
+        Ok(Self { unread, ..Self::new(path, &groups, hosts).map_err(refuse)? })
+    }
+
+    fn new(file: &Path, groups: &Groups, hosts: Vec<Host>) -> Result<Self, String> {
         if hosts.is_empty() {
             return Err("the inventory has no hosts".to_owned());
         }

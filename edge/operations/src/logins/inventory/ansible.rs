@@ -1,11 +1,16 @@
-//! Asks `ansible-inventory` for an inventory with vaults or plugins.
+//! Asks Ansible itself, which also knows vaults, plugins and templates.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use belay_written::{Tree, read_tree_like_ansible};
 
 use super::groups::Groups;
+use super::login::{Host, is_encrypted};
+use super::template::is_template;
 use super::yaml::read_variables;
 
 pub const CURE: &str = "install ansible-core, and name the password of a vault in ANSIBLE_VAULT_PASSWORD_FILE";
@@ -14,22 +19,64 @@ const SECONDS: &str = "120";
 /// The exit code of `timeout` if it does not find its program.
 const NOT_FOUND: i32 = 127;
 
+/// Marks Belay's values in the output, whose form depends on Ansible's configuration.
+const MARK: &str = "belay-login:";
+
+/// Ansible would ask for passwords on the terminal, and wait there until the time is up.
+fn bounded() -> Command {
+    let mut command = Command::new("timeout");
+    let questions = ["ANSIBLE_ASK_PASS", "ANSIBLE_BECOME_ASK_PASS", "ANSIBLE_ASK_VAULT_PASS"];
+    command.arg(SECONDS).envs(questions.map(|name| (name, "false"))).stdin(Stdio::null());
+    command
+}
+
 /// The hosts with the variables that Ansible gives them. The error is a clause that says why it did not tell.
 pub fn ask(inventory: &Path) -> Result<Groups, String> {
-    let mut command = Command::new("timeout");
-    command.args([SECONDS, "ansible-inventory", "--list", "--inventory"]);
+    let mut command = bounded();
+    command.args(["ansible-inventory", "--list", "--inventory"]);
     // Else it only warns, and lists no hosts.
     command.env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true");
     let path = std::path::absolute(inventory).map_err(|error| error.to_string())?;
-    let output = command.arg(&path).stdin(Stdio::null()).output();
+    let output = command.arg(&path).output();
     match output {
         Ok(output) if output.status.success() => read_list(&String::from_utf8_lossy(&output.stdout)),
         // Its message may quote a line with a password.
         Ok(output) if output.status.code() != Some(NOT_FOUND) => {
-            Err(format!("`ansible-inventory --list -i {}` fails too", path.display()))
+            Err(format!("`ansible-inventory --list -i {}` fails", path.display()))
         }
         _ => Err("ansible-inventory is not installed".to_owned()),
     }
+}
+
+/// `ansible-inventory` prints templates as they are. The module `debug` fills them in, and logs in nowhere. A template stays if
+/// that fails, and the login to its host then names it.
+pub fn fill_in_templates(inventory: &Path, hosts: &mut [Host]) {
+    let is_open = |value: &str| is_template(value) || is_encrypted(value);
+    let open = hosts.iter().flat_map(|host| &host.variables).filter(|(_, value)| is_open(value));
+    let names: BTreeSet<&String> = open.map(|(name, _)| name).collect();
+    let Some(path) = std::path::absolute(inventory).ok().filter(|_| !names.is_empty()) else { return };
+    let values =
+        names.iter().map(|name| format!("'{name}': {name} | default('') | string")).collect::<Vec<_>>().join(", ");
+    let message = format!(r#"msg="{MARK}{{{{ [inventory_hostname, {{{values}}}] | to_json | b64encode }}}}""#);
+    let mut command = bounded();
+    command.args(["ansible", "all", "--module-name", "ansible.builtin.debug", "--args", &message, "--inventory"]);
+    let Ok(output) = command.arg(path).output() else { return };
+    let mut filled = read_marked(&String::from_utf8_lossy(&output.stdout));
+    for host in hosts {
+        for (name, value) in filled.remove(&host.name).into_iter().flatten().filter(|(_, value)| !value.is_empty()) {
+            if let Some(template) = host.variables.get_mut(&name).filter(|it| is_open(it)) {
+                *template = value;
+            }
+        }
+    }
+}
+
+fn read_marked(output: &str) -> BTreeMap<String, BTreeMap<String, String>> {
+    let read = |rest: &str| {
+        let encoded = rest.split(|it: char| !it.is_ascii_alphanumeric() && !"+/=".contains(it)).next()?;
+        serde_json::from_slice::<(String, _)>(&STANDARD.decode(encoded).ok()?).ok()
+    };
+    output.split(MARK).skip(1).filter_map(read).collect()
 }
 
 fn read_list(json: &str) -> Result<Groups, String> {
@@ -37,6 +84,9 @@ fn read_list(json: &str) -> Result<Groups, String> {
         .map_err(|error| format!("the answer of ansible-inventory cannot be read: {error}"))?;
     let mut groups = Groups::default();
     for (name, group) in list.entries() {
+        for child in group.get("children").map(Tree::items).unwrap_or_default().iter().filter_map(Tree::text) {
+            groups.add_child(name, child);
+        }
         for host in group.get("hosts").map(Tree::items).unwrap_or_default().iter().filter_map(Tree::text) {
             groups.add_host(name, host, &Default::default())?;
         }

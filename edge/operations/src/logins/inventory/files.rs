@@ -32,6 +32,8 @@ const NO_INVENTORY: [&str; 15] = [
 ];
 /// The endings of a file of variables. The first one that exists counts.
 const ENDINGS: [&str; 4] = ["", ".yml", ".yaml", ".json"];
+/// Part of the name of a file that the plugin `community.sops` reads.
+const SOPS: &str = ".sops.";
 /// Links can make a folder contain itself.
 const MAX_DEPTH: usize = 8;
 
@@ -42,7 +44,7 @@ struct Reader {
 }
 
 /// Returns the groups, and a clause about each file that only Ansible can read.
-pub fn read(path: &Path) -> Result<(Groups, Vec<String>), Error> {
+pub fn read(path: &Path, here: &Path) -> Result<(Groups, Vec<String>), Error> {
     let mut reader = Reader::default();
     for file in files_below(path, 0, &|name| !NO_INVENTORY.iter().any(|end| name.ends_with(end))) {
         reader.read_inventory(&file)?;
@@ -50,6 +52,12 @@ pub fn read(path: &Path) -> Result<(Groups, Vec<String>), Error> {
     let folder = if path.is_dir() { path } else { path.parent().unwrap_or(path) };
     reader.read_variables(&folder.join("group_vars"), true)?;
     reader.read_variables(&folder.join("host_vars"), false)?;
+    for of_playbooks in ["group_vars", "host_vars"].map(|name| here.join(name)) {
+        let of_inventory = of_playbooks.file_name().and_then(|name| folder.join(name).canonicalize().ok());
+        if of_playbooks.canonicalize().is_ok_and(|it| Some(it) != of_inventory) {
+            reader.only_for_ansible.push(format!("{} is not beside the inventory", of_playbooks.display()));
+        }
+    }
     Ok((reader.groups, reader.only_for_ansible))
 }
 
@@ -75,6 +83,8 @@ impl Reader {
         let entries: BTreeSet<String> = names_in(folder).into_iter().collect();
         let owners: BTreeSet<&str> =
             entries.iter().flat_map(|entry| ENDINGS.iter().filter_map(|ending| entry.strip_suffix(ending))).collect();
+        let of_sops = entries.iter().filter(|entry| entry.contains(SOPS));
+        self.only_for_ansible.extend(of_sops.map(|entry| format!("{} is encrypted", folder.join(entry).display())));
         for owner in owners {
             let entry = ENDINGS.iter().map(|ending| format!("{owner}{ending}")).find(|entry| entries.contains(entry));
             let Some(entry) = entry.filter(|_| self.groups.settings_of(is_group, owner).is_some()) else { continue };
@@ -103,7 +113,7 @@ impl Reader {
     /// The text of a file; `None` if it is encrypted.
     fn plain_text(&mut self, file: &Path) -> Result<Option<String>, Error> {
         let text = read_given(file, "the inventory", FORM)?;
-        if text.starts_with(VAULT) {
+        if text.starts_with(VAULT) || file.file_name().is_some_and(|name| name.to_string_lossy().contains(SOPS)) {
             self.only_for_ansible.push(format!("{} is encrypted", file.display()));
             return Ok(None);
         }

@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::login::Host;
 use super::pattern::{expanded, is_too_long, without_port};
-use super::variables::{self, PRIORITY, Variables};
+use super::template::{login_variables, names_in};
+use super::variables::{self, PRIORITY, Variables, login_names};
 
 /// The most hosts of an inventory. A host counts once for each group that lists it.
 const MAX_HOSTS: usize = 100_000;
+/// The most variables that hosts inherit, so that the cost stays linear. Templates with further ones need Ansible.
+const MAX_INHERITED: usize = 64;
 
 /// What a group or a host sets.
 #[derive(Debug, Default)]
@@ -41,7 +44,7 @@ pub struct Groups {
 /// depth, its priority and its name.
 type Rank<'a> = (bool, usize, i64, &'a str);
 /// The value of each variable that counts for the hosts of a group.
-type Inherited<'a> = BTreeMap<&'static str, (Rank<'a>, &'a String)>;
+type Inherited<'a> = BTreeMap<&'a str, (Rank<'a>, &'a String)>;
 
 impl Groups {
     pub fn is_empty(&self) -> bool {
@@ -100,7 +103,7 @@ impl Groups {
 
     /// All hosts with the variables that count for them.
     pub fn hosts(&self) -> Result<Vec<Host>, String> {
-        let inherited = self.inherited()?;
+        let inherited = self.inherited(&self.names_for_logins())?;
         let host = |(name, member): (&String, &Member)| {
             let named = member.groups.iter().map(String::as_str).filter(|group| !matches!(*group, "all" | "ungrouped"));
             let mut groups: Vec<&str> = named.collect();
@@ -112,16 +115,32 @@ impl Groups {
                 take_greater(&mut of_groups, group.clone());
             }
             let mut variables: Variables =
-                of_groups.into_iter().map(|(name, (_, value))| (name, value.clone())).collect();
+                of_groups.into_iter().map(|(name, (_, value))| (name.to_owned(), value.clone())).collect();
             variables.extend(member.settings.in_inventory.clone());
             variables.extend(member.settings.in_files.clone());
-            Host { name: name.clone(), variables }
+            Host { name: name.clone(), variables: login_variables(name, &variables) }
         };
         Ok(self.hosts.iter().map(host).collect())
     }
 
+    /// The variables of a login, and those that their templates name.
+    fn names_for_logins(&self) -> BTreeSet<&str> {
+        let settings = self.groups.values().map(|it| &it.settings).chain(self.hosts.values().map(|it| &it.settings));
+        let mut named: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (name, value) in settings.flat_map(|it| it.in_inventory.iter().chain(&it.in_files)) {
+            named.entry(name).or_default().extend(names_in(value));
+        }
+        let mut names: BTreeSet<&str> = login_names().collect();
+        let mut open: Vec<&str> = names.iter().copied().collect();
+        while let Some(name) = open.pop() {
+            let found = named.remove(name).into_iter().flatten();
+            open.extend(found.filter(|other| names.len() < MAX_INHERITED && names.insert(other)));
+        }
+        names
+    }
+
     /// Visits each group once, after all its parents.
-    fn inherited(&self) -> Result<BTreeMap<&str, Inherited<'_>>, String> {
+    fn inherited(&self, names: &BTreeSet<&str>) -> Result<BTreeMap<&str, Inherited<'_>>, String> {
         let mut parents: BTreeMap<&str, usize> = self.groups.keys().map(|name| (name.as_str(), 0)).collect();
         for child in self.groups.values().flat_map(|group| &group.children) {
             *parents.entry(child).or_default() += 1;
@@ -135,7 +154,8 @@ impl Groups {
             let mut own = inherited.remove(name).unwrap_or_default();
             for (is_in_file, variables) in [(false, in_inventory), (true, in_files)] {
                 let rank = (is_in_file, depth, priority, name);
-                take_greater(&mut own, variables.iter().map(|(variable, value)| (*variable, (rank, value))).collect());
+                let needed = variables.iter().filter(|(variable, _)| names.contains(variable.as_str()));
+                take_greater(&mut own, needed.map(|(variable, value)| (variable.as_str(), (rank, value))).collect());
             }
             for child in group.children.iter().map(String::as_str) {
                 take_greater(inherited.entry(child).or_default(), own.clone());

@@ -3,6 +3,7 @@
 use belay_facts::Destination;
 
 use super::Inventory;
+use super::template::is_template;
 use super::variables::{CONNECTION, HOST, KEY, OPTIONS, PASSWORDS, PORT, USER, Variables, get};
 use crate::error::Error;
 
@@ -16,6 +17,18 @@ pub struct Host {
 }
 
 impl Host {
+    /// A user or a port in the host's own name wins over the configuration too.
+    pub(super) fn take_defaults(&mut self, defaults: &Variables) {
+        let named = get(&self.variables, HOST).unwrap_or(&self.name).parse::<Destination>().ok();
+        let (has_user, has_port) = named.map_or((false, false), |it| (it.user().is_some(), it.port().is_some()));
+        for (name, value) in defaults {
+            let is_named = has_user && USER.contains(&name.as_str()) || has_port && PORT.contains(&name.as_str());
+            if !is_named && get(&self.variables, &[name]).is_none() {
+                self.variables.insert(name.clone(), value.clone());
+            }
+        }
+    }
+
     /// The address or name at which Ansible reaches the host, without its port.
     pub(super) fn address(&self) -> Option<String> {
         let address = get(&self.variables, HOST).unwrap_or(&self.name);
@@ -29,7 +42,7 @@ impl Host {
                 .with_hint(format!("name its address yourself: {option}[USER@]HOST"))
         };
         let read = |names: &[&str]| match (get(&self.variables, names), names.first().unwrap_or(&"")) {
-            (Some(value), name) if value.starts_with(VAULT) => {
+            (Some(value), name) if is_encrypted(value) => {
                 Err(fail(format!("its login is unread: {name} is encrypted")))
             }
             (Some(value), _) if is_template(value) => {
@@ -76,7 +89,7 @@ impl Host {
     fn read_options(&self) -> (Option<String>, Vec<String>) {
         let (mut jump, mut others) = (None, Vec::new());
         for (name, text) in OPTIONS.iter().filter_map(|name| Some((name, get(&self.variables, &[name])?))) {
-            let Some(words) = shlex::split(text).filter(|_| !is_template(text) && !text.starts_with(VAULT)) else {
+            let Some(words) = shlex::split(text).filter(|_| !is_template(text) && !is_encrypted(text)) else {
                 others.push(format!("{name}, which only Ansible can read"));
                 continue;
             };
@@ -95,8 +108,9 @@ impl Host {
     }
 }
 
-fn is_template(value: &str) -> bool {
-    value.contains("{{") || value.contains("{%")
+/// By Ansible's vault, or by SOPS.
+pub(super) fn is_encrypted(value: &str) -> bool {
+    value.starts_with(VAULT) || value.starts_with("ENC[")
 }
 
 /// The options in these words with their values: `-J` for a flag, and `ProxyJump` for what follows `-o`.

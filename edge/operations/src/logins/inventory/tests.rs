@@ -3,16 +3,25 @@ use proptest::prelude::*;
 use super::*;
 
 mod like_ansible;
+mod repositories;
 
-/// Reads the inventory `hosts` among these files.
-fn of_files(files: &[(&str, &str)]) -> Result<Inventory, Error> {
+fn write_files(files: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for (name, text) in files {
         let path = dir.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
-    Inventory::read(&dir.path().join("hosts"))
+    dir
+}
+
+fn without_ansible(path: &Path, here: &Path, config: Config) -> Result<Inventory, Error> {
+    Inventory::from_sources(path, here, Err("ansible-inventory is not installed".to_owned()), config)
+}
+
+/// Reads the inventory `hosts` among these files.
+fn of_files(files: &[(&str, &str)]) -> Result<Inventory, Error> {
+    without_ansible(&write_files(files).path().join("hosts"), Path::new("/"), Config::default())
 }
 
 fn inventory(text: &str) -> Inventory {

@@ -1,4 +1,4 @@
-//! The variables of Ansible that say how to log in. Belay passes over all others.
+//! The variables of Ansible that say how to log in. Others count only if a template in these names them.
 
 /// Each setting with its names. Of two names the later one counts, wherever each is set, as in Ansible's plugin `ssh`.
 pub const HOST: &[&str] = &["ansible_host", "ansible_ssh_host"];
@@ -18,16 +18,18 @@ pub const PASSWORDS: &[&str] = &[
 ];
 pub const PRIORITY: &str = "ansible_group_priority";
 
-/// Values by the names above. An empty value takes back what a group has set.
-pub type Variables = std::collections::BTreeMap<&'static str, String>;
+/// An empty value takes back what a group has set.
+pub type Variables = std::collections::BTreeMap<String, String>;
 
-/// Takes a variable, if it is one of these. It does not keep a password, only that there is one.
+pub fn login_names() -> impl Iterator<Item = &'static str> {
+    [HOST, USER, PORT, KEY, CONNECTION, OPTIONS, PASSWORDS, &[PRIORITY]].into_iter().flatten().copied()
+}
+
+/// It does not keep a password, only that there is one.
 pub fn set(variables: &mut Variables, name: &str, value: &str) {
-    let all = [HOST, USER, PORT, KEY, CONNECTION, OPTIONS, PASSWORDS, &[PRIORITY]];
-    if let Some(name) = all.into_iter().flatten().find(|known| known.eq_ignore_ascii_case(name)) {
-        let is_secret = PASSWORDS.contains(name) && !value.is_empty();
-        variables.insert(name, if is_secret { "set" } else { value.trim() }.to_owned());
-    }
+    let name = login_names().find(|known| known.eq_ignore_ascii_case(name)).unwrap_or(name);
+    let is_secret = PASSWORDS.contains(&name) && !value.is_empty();
+    variables.insert(name.to_owned(), if is_secret { "set" } else { value.trim() }.to_owned());
 }
 
 /// The value of a setting, under the last of its names that has one.

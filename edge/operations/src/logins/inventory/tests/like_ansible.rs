@@ -84,6 +84,18 @@ fn variables(groups: &Groups) -> BTreeMap<String, variables::Variables> {
     groups.hosts().unwrap().into_iter().map(without_priority).collect()
 }
 
+#[test]
+#[ignore = "needs ansible-inventory; run: ./dev test inventories"]
+fn ansible_fills_in_what_belay_cannot() {
+    let hosts = "server: {children: {pis: {hosts: {n2: }}}}\nall:\n  hosts:\n    n1: {users: [Anna]}\n    n2: {users: [Bob], ansible_port: '{{ 2000 + 22 }}'}\n    n3:\n  \
+        vars: {ansible_user: '{{ users[0] | lower }}'}\n";
+    let inventory = Inventory::read(&write_files(&[("hosts.yml", hosts)]).path().join("hosts.yml")).unwrap();
+    let login = |host: &Host| host.destination(&inventory, "").map(|to| to.to_string()).ok();
+    let found: Vec<_> = inventory.hosts.iter().map(login).collect();
+    assert_eq!(found, [Some("anna@n1".into()), Some("bob@n2:2022".into()), None]);
+    assert_eq!(inventory.first_server.as_deref(), Some("n2"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -92,6 +104,6 @@ proptest! {
     fn logins_are_those_of_ansible(generated in generated()) {
         let dir = tempfile::tempdir().unwrap();
         let file = generated.write(dir.path());
-        prop_assert_eq!(variables(&files::read(&file).unwrap().0), variables(&ansible::ask(&file).unwrap()));
+        prop_assert_eq!(variables(&files::read(&file, dir.path()).unwrap().0), variables(&ansible::ask(&file).unwrap()));
     }
 }
