@@ -9,6 +9,7 @@ mod dist;
 mod docs;
 mod facts;
 mod floors;
+mod gates;
 mod layers;
 mod options;
 mod releases;
@@ -25,6 +26,7 @@ usage: cargo xtask <task>
   dist     build, prove and pack a release: tarball, deb, rpm, bill of materials, sums [--out DIR]
 
   advisories  write the built-in list of advisories from OSV files: --osv DIR --date DATE
+  gates       write the table of removed and locked feature gates, from the lists of Kubernetes: --from DIR
   releases    add new patches of K3s to the table, from GitHub's list: --from FILE --stable TAG
   bundle      make and sign a knowledge bundle: --serial N --date DATE --key FILE --out FILE [--osv DIR] [--add FILE]
 ";
@@ -38,6 +40,7 @@ fn main() -> ExitCode {
         "checks" => checks::run(),
         "docs" => docs::run(),
         "advisories" => advisories::run(&arguments.collect::<Vec<_>>()),
+        "gates" => gates::run(&arguments.collect::<Vec<_>>()),
         "releases" => releases::run(&arguments.collect::<Vec<_>>()),
         "bundle" => bundle::run(&arguments.collect::<Vec<_>>()),
         "dist" => dist::run(&arguments.collect::<Vec<_>>()),

@@ -55,5 +55,5 @@ pub use rules::rule::{Operation, Rule, Scope};
 pub use schedule::{Candidate, Decision, Freeze, Obstacle, PASS_PERIOD, Schedule, Window};
 pub use tables::changed::ChangedFlags;
 pub use tables::flags::K3sFlags;
-pub use tables::removed::{EndingApi, Gone, GoneIn, Removed};
+pub use tables::removed::{EndingApi, Gone, GoneIn, LockedGate, Removed};
 pub use tables::replacements::{Replacement, Replacements};

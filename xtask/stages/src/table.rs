@@ -205,6 +205,8 @@ fn long() -> Vec<Stage> {
         size("20", "200"),
         cargo_test("--lib -- --ignored like_ansible")
     );
+    let feature_gates =
+        format!("BELAY_GATES={} {}", size("10", "all"), cargo_test("--bins -- --ignored --show-output feature_gates"));
     let unit_bugs = format!("xtask/scripts/in-memory {TEST_WITH_BUGS} -- mutants:: a_short_lease");
     let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check advisories
         else echo '--- SKIP: the database of advisories cannot be reached'; fi";
@@ -217,6 +219,7 @@ fn long() -> Vec<Stage> {
             .after(&["fuzz-programs"]),
         Stage::new(All, "workflows", Go, Check, "actionlint").after(&["actionlint"]),
         Stage::new(All, "ansible-lints", Go, Check, "xtask/scripts/ansible-lints").after(&["ansible"]),
+        of_rust("feature-gates", Tests, &feature_gates).after(&["releases", "releases-of-two-minors"]),
         of_rust("inventories", Tests, &inventories).after(&["ansible"]),
         simulate(
             "long-simulation",

@@ -32,7 +32,7 @@ use crate::releases::release::Releases;
 ///     `end_of_life`, `latest`, `hazards`, `bad`, `newer` (than the tables). Where they lack the tag, a component is what
 ///     the nodes or the binary tell, and else a lower bound;
 ///   - what other tables say: `server_flags`, `advisories`, `removed` (flags, gates and APIs that this Kubernetes minor no
-///     longer has) and `deprecated` (APIs that it warns about).
+///     longer has, and gates that it has `locked`) and `deprecated` (APIs that it warns about).
 /// - `edge.minors`, `edge.downgrade`, `edge.same`, `edge.opens` (advisories), `edge.dropped` (values of charts).
 ///   Without a target there is only `edge.from`.
 /// - `now`: when the facts were taken, as RFC 3339 in UTC. Such texts, and dates, sort by time.

@@ -48,6 +48,11 @@ pub(crate) fn name_and_value(argument: &str) -> (&str, &str) {
     (name.trim_end_matches(['-', '+']), value)
 }
 
+/// Kubernetes reads the value of a feature gate with Go's `strconv.ParseBool`.
+pub(crate) fn is_on(value: &str) -> bool {
+    matches!(value.trim(), "1" | "t" | "T" | "true" | "True" | "TRUE")
+}
+
 /// The upgrade of one node from one version to another.
 pub(crate) struct Diff<'a> {
     pub(crate) node: &'a NodeFacts,
@@ -95,7 +100,7 @@ impl Diff<'_> {
                 lines.extend(value.split(',').filter(|gate| !gate.trim().is_empty()).map(|gate| {
                     let (gate, on) = gate.split_once('=').unwrap_or((gate, "true"));
                     let gate = gate.trim();
-                    line(format!("{}: feature-gates: {gate}", entry.key), on.to_owned(), self.fate_of_gate(gate))
+                    line(format!("{}: feature-gates: {gate}", entry.key), on.to_owned(), self.fate_of_gate(gate, on))
                 }));
             } else {
                 let fate = self.fate_of_argument(component, name);
@@ -171,11 +176,16 @@ impl Diff<'_> {
         }
     }
 
-    pub(crate) fn fate_of_gate(&self, name: &str) -> (Fate, String) {
+    pub(crate) fn fate_of_gate(&self, name: &str, value: &str) -> (Fate, String) {
+        let locked = self.knowledge.removed.locked_value(name, self.to.minor);
         match self.knowledge.removed.minor_without_gate(name) {
             Some(until) if self.to.minor >= until => {
                 let minor = self.to.minor_name();
                 (Fate::Fatal, format!("{minor} does not know this gate: the component exits, and K3s exits with it"))
+            }
+            _ if locked.is_some_and(|locked| locked != is_on(value)) => {
+                let (minor, only) = (self.to.minor_name(), !is_on(value));
+                (Fate::Fatal, format!("{minor} locks this gate to {only}: the component exits, and K3s exits with it"))
             }
             _ => (Fate::Unchanged, String::new()),
         }

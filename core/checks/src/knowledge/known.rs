@@ -79,7 +79,10 @@ impl Knowledge {
         let releases = Releases::parse(releases)?;
         let flags = K3sFlags::parse("server-flags.toml", flags)?;
         let agent_flags = K3sFlags::parse("agent-flags.toml", include_str!("../../knowledge/agent-flags.toml"))?;
-        let removed = Removed::parse(include_str!("../../knowledge/removed.toml"))?;
+        let removed = Removed::parse(
+            include_str!("../../knowledge/removed.toml"),
+            include_str!("../../knowledge/feature-gates.toml"),
+        )?;
         let advisories = Advisories::embedded()?;
         let changed = ChangedFlags::parse(include_str!("../../knowledge/changed-flags.toml"))?;
         let replacements = Replacements::parse(include_str!("../../knowledge/replacements.toml"))?;

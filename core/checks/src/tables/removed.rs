@@ -30,7 +30,7 @@ struct RemovedFile {
 
 impl From<RemovedFile> for Removed {
     fn from(file: RemovedFile) -> Self {
-        let lists = RemovedLists { flag: file.flag, gate: file.gate, api: file.api };
+        let lists = RemovedLists { flag: file.flag, gate: file.gate, locked: Vec::new(), api: file.api };
         Self { as_of: file.as_of, sources: file.sources, lists }
     }
 }
@@ -41,17 +41,19 @@ impl From<RemovedFile> for Removed {
 pub(crate) struct RemovedLists {
     flag: Vec<Flags>,
     gate: Vec<Names>,
+    locked: Vec<Locks>,
     api: Vec<Apis>,
 }
 
 impl RemovedLists {
-    /// Returns an id for each entry, such as `flag:kubelet/log-dir`, `gate:KMSv2` or
+    /// Returns an id for each entry, such as `flag:kubelet/log-dir`, `gate:KMSv2`, `locked:NodeSwap` or
     /// `api:policy/v1beta1 PodDisruptionBudget`.
     pub(crate) fn ids(&self) -> impl Iterator<Item = String> {
         let flags = self.flag.iter().flat_map(|entry| entry.names.iter().map(|name| flag_id(&entry.component, name)));
         let gates = self.gate.iter().flat_map(|entry| entry.names.iter().map(|name| format!("gate:{name}")));
         let apis = self.api.iter().flat_map(|entry| entry.names.iter().map(|name| format!("api:{name}")));
-        flags.chain(gates).chain(apis)
+        let locked = self.locked.iter().flat_map(|entry| entry.names.iter().map(|name| format!("locked:{name}")));
+        flags.chain(gates).chain(locked).chain(apis)
     }
 
     pub(crate) fn remove_ids(&mut self, ids: &BTreeSet<String>) {
@@ -61,6 +63,9 @@ impl RemovedLists {
         for entry in &mut self.gate {
             entry.names.retain(|name| !ids.contains(&format!("gate:{name}")));
         }
+        for entry in &mut self.locked {
+            entry.names.retain(|name| !ids.contains(&format!("locked:{name}")));
+        }
         for entry in &mut self.api {
             entry.names.retain(|name| !ids.contains(&format!("api:{name}")));
         }
@@ -69,6 +74,7 @@ impl RemovedLists {
     pub(crate) fn append(&mut self, more: Self) {
         self.flag.extend(more.flag);
         self.gate.extend(more.gate);
+        self.locked.extend(more.locked);
         self.api.extend(more.api);
     }
 }
@@ -91,6 +97,22 @@ struct Flags {
 struct Names {
     names: Vec<String>,
     gone: u32,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Locks {
+    names: Vec<String>,
+    since: u32,
+    value: bool,
+}
+
+/// A feature gate that takes only one value from `minor` on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct LockedGate {
+    pub name: String,
+    pub minor: u32,
+    pub value: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -130,18 +152,29 @@ pub struct EndingApi {
 pub struct GoneIn {
     pub flags: Vec<Gone>,
     pub gates: Vec<Gone>,
+    /// Without those that are gone.
+    pub locked: Vec<LockedGate>,
     /// `policy/v1beta1 PodDisruptionBudget`.
     pub apis: Vec<Gone>,
 }
 
 impl Removed {
-    /// Reads `knowledge/removed.toml`.
+    /// Reads `knowledge/removed.toml`, and the generated `knowledge/feature-gates.toml`.
     ///
     /// # Errors
-    /// If the text is not TOML of this shape.
-    pub fn parse(text: &str) -> Result<Self, KnowledgeError> {
-        let file = "removed.toml".to_owned();
-        toml::from_str(text).map_err(|source| KnowledgeError::Toml { file, source: Box::new(source) })
+    /// If a text is not TOML of this shape.
+    pub fn parse(text: &str, feature_gates: &str) -> Result<Self, KnowledgeError> {
+        let wrong = |file: &str, source| KnowledgeError::Toml { file: file.to_owned(), source: Box::new(source) };
+        let mut removed: Self = toml::from_str(text).map_err(|error| wrong("removed.toml", error))?;
+        removed.lists.append(toml::from_str(feature_gates).map_err(|error| wrong("feature-gates.toml", error))?);
+        Ok(removed)
+    }
+
+    /// Returns the only value that `minor` takes for the feature gate, if it is locked.
+    #[must_use]
+    pub fn locked_value(&self, name: &str, minor: u32) -> Option<bool> {
+        let is_locked = |entry: &&Locks| entry.since <= minor && entry.names.iter().any(|known| known == name);
+        self.lists.locked.iter().find(is_locked).map(|entry| entry.value)
     }
 
     /// Returns the first minor in which `component` no longer has the flag, if one is known.
@@ -188,7 +221,13 @@ impl Removed {
         };
         let apis = self.lists.api.iter().filter(|entry| entry.gone <= minor);
         let apis = apis.flat_map(|entry| gone("", &entry.names, entry.gone)).collect();
-        GoneIn { flags, gates: named(&self.lists.gate), apis }
+        let gates: Vec<Gone> = named(&self.lists.gate);
+        let is_gone: BTreeSet<&String> = gates.iter().map(|gate| &gate.name).collect();
+        let locks = self.lists.locked.iter().filter(|entry| entry.since <= minor).flat_map(|entry| {
+            let names = entry.names.iter().filter(|name| !is_gone.contains(name));
+            names.map(|name| LockedGate { name: name.clone(), minor: entry.since, value: entry.value })
+        });
+        GoneIn { flags, locked: locks.collect(), gates, apis }
     }
 }
 

@@ -99,9 +99,20 @@ fn the_diff_and_the_rules_read_the_same_removals() {
         assert_eq!(fatal(flag.minor, key, &flag.name), (Fate::Fatal, Fate::Unchanged), "{flag:?}");
     }
     for gate in gone.gates {
-        let argument = format!("feature-gates={}=true", gate.name);
+        let value = knowledge().removed.locked_value(&gate.name, gate.minor - 1).unwrap_or(true);
+        let argument = format!("feature-gates={}={value}", gate.name);
         assert_eq!(fatal(gate.minor, "kubelet-arg", &argument), (Fate::Fatal, Fate::Unchanged), "{gate:?}");
     }
+}
+
+#[test]
+fn a_locked_gate_takes_only_its_value_and_later_minors_are_known() {
+    let key = |gate: &str| entry("kubelet-arg", &[&format!("feature-gates={gate}")], FILE, 1);
+    assert_eq!(fate("v1.33.13+k3s2", "v1.34.12+k3s1", key("NodeSwap=False")), Fate::Fatal);
+    assert_eq!(fate("v1.33.13+k3s2", "v1.34.12+k3s1", key("NodeSwap=1")), Fate::Unchanged);
+    assert_eq!(fate("v1.32.13+k3s1", "v1.33.13+k3s2", key("NodeSwap=false")), Fate::Unchanged);
+    assert_eq!(knowledge().removed.minor_without_gate("DynamicResourceAllocation"), Some(38));
+    assert_eq!(knowledge().removed.minor_without_gate("RuntimeClassInImageCriApi"), None);
 }
 
 #[test]

@@ -104,7 +104,9 @@ fn findings_about_an_unreadable_file_name_it_and_ignore_old_versions() {
     assert!(without_cause.is_empty(), "{without_cause:?}");
     let about_the_past: Vec<&str> = unknown()
         .map(|finding| finding.rule.as_str())
-        .filter(|rule| rule.contains("-gone") && *rule != "belay-node-ip-gone" || rule.contains("psp"))
+        .filter(|rule| {
+            rule.contains("-gone") && !["belay-node-ip-gone", "belay-gates-gone"].contains(rule) || rule.contains("psp")
+        })
         .collect();
     assert!(about_the_past.is_empty(), "{about_the_past:?}");
 }

@@ -4,7 +4,7 @@ use belay_facts::ConfigKey;
 
 use super::{ConfigEdit, FixBuilder, Reason, needs_fix};
 use crate::config::arguments::component_of;
-use crate::config::diff::{is_in_file, name_and_value};
+use crate::config::diff::{is_in_file, is_on, name_and_value};
 use crate::tables::replacements::Replacement;
 
 /// The values of one entry, divided into those to keep and those to remove.
@@ -70,14 +70,14 @@ impl FixBuilder<'_> {
         for gate in value.split(',').filter(|gate| !gate.trim().is_empty()) {
             let (name, on) = gate.split_once('=').unwrap_or((gate, "true"));
             let (name, on) = (name.trim(), on.trim());
-            let (fate, why) = self.diff.fate_of_gate(name);
+            let (fate, why) = self.diff.fate_of_gate(name, on);
             if !needs_fix(fate) {
                 keep.push(gate);
                 continue;
             }
             let rule = self.rule_of_gate(name);
             let reason = |why: String| Reason { what: format!("{}: feature-gates: {name}", entry.key), why, rule };
-            if on.eq_ignore_ascii_case("true") {
+            if is_on(on) {
                 let why = "Kubernetes now always has this feature, or has dropped it, so the gate is not needed";
                 sifted.reasons.push(reason(why.to_owned()));
             } else {
@@ -165,7 +165,9 @@ impl FixBuilder<'_> {
     }
 
     fn rule_of_gate(&self, name: &str) -> Option<String> {
-        let minor = self.diff.knowledge.removed.minor_without_gate(name)?;
-        self.first_rule(&[format!("belay-gates-gone-1-{minor}")])
+        match self.diff.knowledge.removed.minor_without_gate(name).filter(|minor| *minor <= self.diff.to.minor) {
+            Some(minor) => self.first_rule(&[format!("belay-gates-gone-1-{minor}"), "belay-gates-gone".to_owned()]),
+            None => self.first_rule(&["belay-gates-locked".to_owned()]),
+        }
     }
 }
