@@ -40,10 +40,11 @@ impl Known {
                 Err(error) => notes.push(unused_note(&error)),
             }
         }
-        let ages = knowledge.ages(today).into_iter();
-        notes.extend(
-            ages.map(|age| format!("{age}; to install a newer bundle: belay knowledge update --bundle FILE|URL")),
-        );
+        let ages: Vec<String> = knowledge.ages(today).iter().map(ToString::to_string).collect();
+        if !ages.is_empty() {
+            let next = "to install a newer bundle: belay knowledge update --bundle FILE|URL";
+            notes.push(format!("{}, so Belay lacks problems found since then; {next}", ages.join(", and ")));
+        }
         Self { knowledge, notes }
     }
 }

@@ -21,6 +21,11 @@ fn today() -> Date {
     bundle_date() + 4.days()
 }
 
+/// The tables may be older than the newest rule.
+fn notes_on_bundles(known: &Known) -> Vec<&str> {
+    known.notes.iter().map(String::as_str).filter(|note| !note.starts_with("the list of ")).collect()
+}
+
 /// A store with keys of its own for the project and for a user, and a directory for bundles.
 struct Scene {
     dir: tempfile::TempDir,
@@ -98,7 +103,7 @@ async fn the_project_may_replace_rules_and_another_key_may_add_some() {
     assert_eq!(by_project.signer, Signer::Project);
     scene.install(&bundle_text(1, "ours", "block"), &scene.user).await.unwrap();
     let known = scene.known();
-    assert_eq!(known.notes, Vec::<String>::new());
+    assert_eq!(notes_on_bundles(&known), [""; 0]);
     assert_eq!(known.knowledge.rule("belay-disk-space").unwrap().severity, Severity::Info);
     assert_eq!(known.knowledge.rule("ours").unwrap().severity, Severity::Block);
     let signers: Vec<Signer> = known.knowledge.bundles.into_iter().map(|mark| mark.signer).collect();
@@ -193,7 +198,7 @@ async fn a_changed_installed_bundle_is_reported_and_not_used() {
         std::fs::write(scene.installed_file("other.json"), broken).unwrap();
         let known = scene.known();
         assert!(known.knowledge.rule("ours").is_none() && known.knowledge.rule("belay-new").is_some());
-        assert!(matches!(known.notes.as_slice(), [note] if note.contains("is not used")), "{:?}", known.notes);
+        assert!(matches!(notes_on_bundles(&known)[..], [note] if note.contains("is not used")), "{:?}", known.notes);
     }
     // Installing it again repairs it.
     scene.install(&bundle_text(1, "ours", "block"), &scene.user).await.unwrap();

@@ -13,6 +13,9 @@ pub struct KnowledgeReport {
     pub bundles: Vec<BundleReport>,
     /// The knowledge of the build and all bundles together.
     pub known: Counts,
+    /// When the newest release that Belay knows was published.
+    pub releases_as_of: Date,
+    pub releases_days: i32,
     pub advisories_as_of: Date,
     pub advisories_days: i32,
     /// How many records in the user's OSV files are about a component of K3s.

@@ -32,6 +32,8 @@ pub fn knowledge_text(report: &KnowledgeReport, style: Style) -> String {
     if report.bundles.is_empty() {
         out.push_str(&style.paragraph(Mark::Plain, "no bundle is in use"));
     }
+    let releases = format!("releases  until {} ({})", report.releases_as_of, ago(report.releases_days));
+    out.push_str(&style.paragraph(Mark::Known, &releases));
     let own = match report.own_advisories {
         0 => "to add OSV files of your own, put them into /etc/belay/advisories.d".to_owned(),
         records => format!("records in your OSV files that are about K3s: {records}"),

@@ -1,9 +1,9 @@
 use jiff::civil::Date;
 use serde::Serialize;
 
-/// A warning about old knowledge, which lacks the problems that were found since.
+/// A warning about old knowledge, which lacks what was published since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, derive_more::Display)]
-#[display("{of} is from {date} ({days} days ago) and lacks problems found since then")]
+#[display("{of} is from {date} ({days} days ago)")]
 pub struct Age {
     pub of: Aged,
     pub date: Date,
@@ -14,10 +14,14 @@ pub struct Age {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Aged {
-    #[display("this build's knowledge")]
+    #[display("this build's newest rule")]
     Build,
     #[display("the knowledge bundle")]
     Bundle,
+    #[display("the list of releases")]
+    Releases,
+    #[display("the list of advisories")]
+    Advisories,
 }
 
 impl Age {

@@ -138,6 +138,12 @@ impl Release {
 }
 
 impl Releases {
+    /// When the newest release in the table was published.
+    #[must_use]
+    pub fn newest_on(&self) -> Date {
+        self.minor.iter().map(|minor| minor.latest_on).max().unwrap_or(self.as_of)
+    }
+
     /// Reads `knowledge/releases.toml`.
     ///
     /// # Errors

@@ -181,12 +181,29 @@ fn a_hazard_without_a_known_release_is_left_out_and_named() {
 }
 
 #[test]
+fn a_new_rule_hides_no_old_table_and_every_minor_has_an_end_of_life() {
+    let releases = &knowledge().releases;
+    for (of, date) in [(Aged::Releases, releases.newest_on()), (Aged::Advisories, knowledge().advisories.as_of)] {
+        let is_old = |days| knowledge().ages(date + jiff::Span::new().days(days)).iter().any(|age| age.of == of);
+        assert_eq!((is_old(90), is_old(91)), (false, true), "{of}");
+    }
+    for tag in releases.latest() {
+        assert!(releases.look_up(tag).end_of_life.is_some(), "{tag}");
+    }
+}
+
+#[test]
 fn knowledge_older_than_ninety_days_gets_a_warning() {
     let on = |known: &Knowledge, day: jiff::civil::Date| -> Vec<(Aged, i32)> {
-        known.ages(day).into_iter().map(|age| (age.of, age.days)).collect()
+        known
+            .ages(day)
+            .into_iter()
+            .filter(|age| matches!(age.of, Aged::Build | Aged::Bundle))
+            .map(|age| (age.of, age.days))
+            .collect()
     };
     let after = |day: jiff::civil::Date, days: i64| day.checked_add(jiff::Span::new().days(days)).unwrap();
-    let build = knowledge().build_as_of;
+    let build = knowledge().rules.iter().map(|rule| rule.as_of).max().unwrap();
     assert_eq!(on(knowledge(), after(build, 90)), []);
     assert_eq!(on(knowledge(), after(build, 91)), [(Aged::Build, 91)]);
     assert_eq!(on(knowledge(), "2020-01-01".parse().unwrap()), [], "a clock in the past causes no warning");

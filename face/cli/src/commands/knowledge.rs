@@ -50,6 +50,8 @@ fn show(context: &Context) -> Result<Exit, Error> {
         build: Counts::of_knowledge(&build),
         bundles: installed.iter().flatten().filter(|one| is_used(one)).map(|one| bundle_report(one, today)).collect(),
         known: Counts::of_knowledge(&knowledge),
+        releases_as_of: knowledge.releases.newest_on(),
+        releases_days: Age::in_days(knowledge.releases.newest_on(), today),
         advisories_as_of: knowledge.advisories.as_of,
         advisories_days: Age::in_days(knowledge.advisories.as_of, today),
         own_advisories: knowledge.advisories.own_records,

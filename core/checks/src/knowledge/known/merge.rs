@@ -83,13 +83,15 @@ impl Knowledge {
         rules.chain(hazards).chain(self.removed.lists.ids()).collect()
     }
 
-    /// Lists the knowledge that is too old on `today`. A bundle of the project makes the build's own date irrelevant, but a
-    /// bundle of another key does not.
+    /// Lists the knowledge that is too old on `today`. Rules, releases and advisories each have their own date, so that a new
+    /// rule hides no old table. A bundle of the project makes the build's rules count as new, but one of another key does not.
     #[must_use]
     pub fn ages(&self, today: Date) -> Vec<Age> {
         let project = self.bundles.iter().any(|bundle| bundle.signer == Signer::Project);
-        let build = (!project).then(|| Age::warning(Aged::Build, self.build_as_of, today)).flatten();
-        let bundles = self.bundles.iter().filter_map(|bundle| Age::warning(Aged::Bundle, bundle.date, today));
-        build.into_iter().chain(bundles).collect()
+        let own_rules = &self.floor.as_deref().unwrap_or(self).rules;
+        let rules = own_rules.iter().map(|rule| (Aged::Build, rule.as_of)).max_by_key(|it| it.1).filter(|_| !project);
+        let bundles = self.bundles.iter().map(|bundle| (Aged::Bundle, bundle.date));
+        let tables = [(Aged::Releases, self.releases.newest_on()), (Aged::Advisories, self.advisories.as_of)];
+        rules.into_iter().chain(bundles).chain(tables).filter_map(|(of, date)| Age::warning(of, date, today)).collect()
     }
 }
