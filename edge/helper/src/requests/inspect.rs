@@ -257,6 +257,10 @@ fn disks(
     disks
 }
 
+/// Certificates in `server/tls` that K3s neither uses nor renews, but may leave there (commits 2e4e7cf2c and 4b2ab8b51 of K3s).
+/// The files with these names in `agent/` are in use.
+const ABANDONED: [&str; 3] = ["client-kube-proxy.crt", "client-k3s-controller.crt", "client-cloud-controller.crt"];
+
 /// The public certificates of the server and of the agent, never a key. A node that was a server before still has that
 /// server's, which an agent does not use.
 fn certificates(data_dir: &Path, role: NodeRole, notes: &mut Vec<String>) -> Vec<PemFile> {
@@ -270,6 +274,7 @@ fn certificates(data_dir: &Path, role: NodeRole, notes: &mut Vec<String>) -> Vec
     let entries = dirs.iter().flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten());
     let mut files: Vec<PathBuf> =
         entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|ext| ext == "crt")).collect();
+    files.retain(|path| !ABANDONED.iter().any(|name| *path == data_dir.join("server/tls").join(name)));
     files.sort_unstable();
     let mut pems = Vec::new();
     for path in files {
@@ -305,6 +310,18 @@ mod tests {
     fn a_key_beside_a_certificate_stays_on_the_node() {
         let pem = "-----BEGIN EC PRIVATE KEY-----\ncanary\n-----END EC PRIVATE KEY-----\n-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----\nnote\n";
         assert_eq!(public_part(pem), "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----\n");
+    }
+
+    #[test]
+    fn certificates_that_k3s_has_abandoned_do_not_count() {
+        let dir = tempfile::tempdir().unwrap();
+        let used = ["agent/client-kube-proxy.crt", "server/tls/client-admin.crt"].map(|name| dir.path().join(name));
+        for path in used.iter().chain(&ABANDONED.map(|name| dir.path().join("server/tls").join(name))) {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        }
+        let found = certificates(dir.path(), NodeRole::Server, &mut Vec::new());
+        assert_eq!(found.iter().map(|pem| PathBuf::from(&pem.path)).collect::<Vec<_>>(), used);
     }
 
     #[test]
