@@ -50,6 +50,7 @@ impl ChartReading {
         self.jobs.retain(|job| !self.of_k3s.contains(&job.name));
         for chart in self.charts.iter_mut().filter(|chart| chart.is_on_servers) {
             chart.unapplied = None;
+            chart.failed_revisions.clear();
             chart.bad_record.take_if(|status| status == INTERRUPTED);
         }
     }

@@ -14,7 +14,9 @@ pub struct ChartState {
     /// The status in Helm's newest record, if the job has finished and the status is not `deployed`. A job can end well
     /// after Helm has failed.
     pub bad_record: Option<String>,
-    /// Helm's error in that record.
+    /// The numbers of the last revisions that Helm has failed to apply since the last deployed one, whichever job wrote them.
+    pub failed_revisions: Vec<u64>,
+    /// Helm's error in the bad record, or else in the last failed revision.
     pub error: String,
     /// How Helm's newest record differs from what the HelmChart names, as a clause. Only read while no job is at work.
     pub unapplied: Option<String>,

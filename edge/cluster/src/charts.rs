@@ -13,6 +13,15 @@ use crate::chart_jobs::{INSTALL_PREFIX, has_condition};
 use crate::helm_records::{DEPLOYED, Revision};
 use crate::{Api, ClusterError, Read};
 
+/// Each costs one more read of a record.
+const RECENT_FAILURES: usize = 3;
+
+/// Helm writes `Upgrade "NAME" failed: …`. A job also marks an interrupted revision as failed, in other words (`entry` in
+/// k3s-io/klipper-helm), and that says nothing about the release.
+fn is_error_of_helm(description: &str) -> bool {
+    description.contains("\" failed")
+}
+
 impl Api {
     /// All charts for the facts, sorted by name.
     pub async fn charts(&self) -> Result<Vec<Chart>, ClusterError> {
@@ -44,6 +53,13 @@ impl Api {
             let target = Some(spec(chart, "targetNamespace")).filter(|target| !target.is_empty()).unwrap_or(&namespace);
             let newest = Revision::newest(&revisions, target, &chart.name_any());
             let mut state = state(chart, job, newest);
+            let failed = newest.map(|newest| newest.failed_in_a_row(&revisions)).unwrap_or_default();
+            for revision in failed.iter().skip(failed.len().saturating_sub(RECENT_FAILURES)) {
+                if let Some(record) = self.helm_record(revision).await?.filter(|it| is_error_of_helm(&it.description)) {
+                    state.failed_revisions.push(revision.number);
+                    state.error = record.description;
+                }
+            }
             match newest.filter(|_| job.is_none() || state.ended_job.is_some()) {
                 Some(newest) if state.bad_record.is_some() => {
                     state.error = self.helm_record(newest).await?.map(|it| it.description).unwrap_or_default();
@@ -145,6 +161,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_interrupted_revision_is_no_failure() {
+        assert!(is_error_of_helm(r#"Upgrade "traefik" failed: cannot patch "traefik" with kind Service"#));
+        assert!(!is_error_of_helm("status forced to failed") && !is_error_of_helm("Preparing upgrade"));
+    }
 
     fn chart(spec: Value) -> DynamicObject {
         serde_json::from_value(json!({ "metadata": { "name": "front", "namespace": "kube-system" }, "spec": spec }))

@@ -28,6 +28,15 @@ impl Revision {
     pub(crate) fn newest<'a>(all: &'a [Self], namespace: &str, release: &str) -> Option<&'a Self> {
         all.iter().filter(|it| it.namespace == namespace && it.release == release).max_by_key(|it| it.number)
     }
+
+    /// The failed revisions of this one's release since it was last deployed, oldest first.
+    pub(crate) fn failed_in_a_row<'a>(&self, all: &'a [Self]) -> Vec<&'a Self> {
+        let own = || all.iter().filter(|it| it.namespace == self.namespace && it.release == self.release);
+        let deployed = own().filter(|it| it.status == DEPLOYED).map(|it| it.number).max();
+        let mut failed: Vec<&Self> = own().filter(|it| it.status == "failed" && Some(it.number) > deployed).collect();
+        failed.sort_by_key(|it| it.number);
+        failed
+    }
 }
 
 impl Api {
@@ -48,5 +57,29 @@ impl Api {
     pub(crate) async fn secret(&self, namespace: &str, name: &str) -> Result<Option<Secret>, ClusterError> {
         let secrets = kube::Api::<Secret>::namespaced(self.client.clone(), namespace);
         self.ask_for(&format!("reading the Secret {namespace}/{name}"), secrets.get(name)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_failures_since_the_last_deployment_count() {
+        let all = [
+            ("a", 1, "failed"),
+            ("a", 2, DEPLOYED),
+            ("a", 4, "failed"),
+            ("a", 3, "failed"),
+            ("a", 5, "pending-upgrade"),
+            ("b", 6, "failed"),
+        ]
+        .map(|(release, number, status)| Revision {
+            release: release.into(),
+            number,
+            status: status.into(),
+            ..Revision::default()
+        });
+        assert_eq!(all[0].failed_in_a_row(&all).iter().map(|it| it.number).collect::<Vec<_>>(), [3, 4]);
     }
 }

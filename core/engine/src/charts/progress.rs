@@ -42,6 +42,8 @@ pub struct ChartGate {
     charts_asked: Option<Duration>,
     /// How often each job of a chart had failed when that gate first judged it.
     failures: BTreeMap<String, u32>,
+    /// For each chart, the last failed revision that does not count.
+    excused_revisions: BTreeMap<String, u64>,
     /// The jobs that have had to wait for the definitions of another chart.
     held_back: BTreeSet<String>,
     /// Since when Helm's record of each chart is bad.
@@ -89,17 +91,34 @@ impl ChartGate {
         let (mut found, mut lacks_definitions) = (Vec::new(), false);
         for name in names {
             let is_held_back = lacks_definitions && !reading.has_definitions(name);
-            let progress =
-                match (reading.jobs.iter().find(|it| it.name == name), reading.charts.iter().find(|it| it.job == name))
-                {
-                    (Some(job), _) => self.judge_job(job, reading, is_held_back, now),
-                    (None, chart) => chart.and_then(|chart| self.judge_record(chart, is_held_back, now)),
-                };
+            let chart = reading.charts.iter().find(|it| it.job == name);
+            let retries = chart.and_then(|chart| self.judge_revisions(chart, is_held_back));
+            let progress = match reading.jobs.iter().find(|it| it.name == name) {
+                Some(job) => self.judge_job(job, reading, is_held_back, now),
+                None => chart.and_then(|chart| self.judge_record(chart, is_held_back, now)),
+            };
+            // A failing job has a log, which says more.
+            let progress = if matches!(progress, Some(Progress::Fails(_))) { progress } else { retries.or(progress) };
             lacks_definitions |=
                 reading.has_definitions(name) && matches!(progress, Some(Progress::Works(_) | Progress::Skipped(_)));
             found.extend(progress.map(|progress| (name, progress)));
         }
         found
+    }
+
+    /// With `failurePolicy: retry` a failed job ends with 0, and the controller replaces it at once (`entry` in
+    /// k3s-io/klipper-helm). Only Helm's revisions show the failures then.
+    fn judge_revisions(&mut self, chart: &ChartState, is_held_back: bool) -> Option<Progress<'static>> {
+        let last = chart.failed_revisions.last().copied().unwrap_or(0);
+        let excused = self.excused_revisions.entry(chart.job.clone()).or_insert(last);
+        // A reinstallation counts from 1 again.
+        if is_held_back || last < *excused {
+            *excused = last;
+        }
+        let failures = chart.failed_revisions.iter().filter(|number| **number > *excused).count();
+        let says =
+            format!("Helm has failed {failures} times to apply the chart {}: {}", chart.name, shorten(&chart.error));
+        (failures >= FAILURES as usize).then_some(Progress::Wrong(says))
     }
 
     fn judge_job<'a>(

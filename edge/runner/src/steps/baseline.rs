@@ -97,7 +97,8 @@ async fn list_unsettled(session: &mut Session) -> Result<Unsettled, ClusterError
     let (rollouts, charts, activity) = tokio::try_join!(api.rollouts(), api.chart_states(), api.pod_activity())?;
     // An earlier upgrade may have left one of K3s' own charts behind, and this one must bring it.
     let is_behind = |chart: &belay_vitals::ChartState| chart.unapplied.is_some() && !chart.is_on_servers;
-    let charts = charts.into_iter().filter(|chart| chart.has_old_job || chart.bad_record.is_some() || is_behind(chart));
+    let fails = |chart: &belay_vitals::ChartState| chart.bad_record.is_some() || !chart.failed_revisions.is_empty();
+    let charts = charts.into_iter().filter(|chart| chart.has_old_job || fails(chart) || is_behind(chart));
     Ok(Unsettled {
         rollouts: rollouts.into_iter().map(|rollout| rollout.workload).collect(),
         charts: charts.map(|chart| chart.name).collect(),

@@ -50,6 +50,18 @@ fn a_job_that_fails_twice_fails_and_after_the_longest_pause_once_is_enough() {
 }
 
 #[test]
+fn failed_revisions_count_although_each_job_is_new() {
+    let retried =
+        |failed: &[u64]| ChartState { job: "a".into(), failed_revisions: failed.to_vec(), ..ChartState::default() };
+    let mut gate = Gate::after(&[]);
+    let seen = [&[2, 3][..], &[2, 3, 4], &[2, 3, 4, 5]].map(|failed| gate.sees(&[job("a", 0)], &[retried(failed)]));
+    assert_eq!(seen, ["a Works", "a Works", "a Wrong"]);
+    assert_eq!(gate.sees(&[], &[retried(&[])]), "");
+    let waiting = gate.sees(&[job("a", 0), job("traefik-crd", 0)], &[retried(&[7, 8])]);
+    assert_eq!(waiting, "traefik-crd Works, a Works");
+}
+
+#[test]
 fn the_failures_of_a_job_that_k3s_made_anew_are_counted_from_0() {
     let mut gate = Gate::after(&[]);
     assert_eq!(
