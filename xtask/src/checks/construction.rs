@@ -160,7 +160,7 @@ mod tests {
         // name of an agent's server, and the installed K3s brings images. `timeout` runs `ansible-inventory` on the coordinator.
         // `ssh-keygen` signs an approval there, and verifies it on a node. For a planner, a server runs its own `belay`.
         // `systemd-run` starts the hooks that root has put on a node. `self.program` and `etcdctl` are the clients of external databases.
-        // `curl` asks the embedded etcd.
+        // `curl` asks the embedded etcd. `restorecon` sets SELinux labels on a new machine.
         let known = [
             "\"ssh\"",
             "\"ssh-keygen\"",
@@ -173,6 +173,7 @@ mod tests {
             "&places.systemctl",
             "&places.timedatectl",
             "&resolved",
+            "&restorecon",
             "&self.program",
             "&stored",
             "belay",

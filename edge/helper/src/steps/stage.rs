@@ -24,6 +24,7 @@ use crate::node::run::NodeRun;
 use crate::node::step::Step;
 
 mod extract;
+mod labels;
 mod repair;
 
 use extract::{Extracted, extract, run_staged};
@@ -109,6 +110,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
         return Err(failed(format!("the artifact has {size} bytes and {digest}, expected {}", artifact.digest)));
     }
     crash_point(format_args!("wrote the slot"));
+    labels::label_slot(step, &slot);
     make_executable(step, &slot)?;
     crash_point(format_args!("made the slot executable"));
     let scratch = scratch(step);
@@ -125,6 +127,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     })?;
     step.channel.progress("extracting the new version ahead of time", 0, 0);
     let Extracted { data_hash, inner, extracted_before, repaired } = extract(step, &slot, &scratch)?;
+    labels::label_data(step);
     let approver = Accepted::read(step.places, &step.mutation.run).map(|accepted| accepted.approver);
     Ok(StageProof {
         slot: slot.to_string_lossy().into_owned(),

@@ -178,6 +178,11 @@ fn a_copy_from_a_share_makes_an_empty_machine_the_server_that_it_was() {
         }
     }
     node.set_unit("active=inactive\nsub=dead\nresult=success\ninvocation=\nrestarts=0\n");
+    let restorecon = format!("#!/bin/sh\necho \"$*\" >>{}\n", node.path("relabelled").display());
+    fs::write(node.path("bin/restorecon"), restorecon).unwrap();
+    fs::set_permissions(node.path("bin/restorecon"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    fs::create_dir_all(node.path("sys/fs/selinux")).unwrap();
+    fs::write(node.path("sys/fs/selinux/enforce"), "1").unwrap();
     let one = bring(&node, share.path());
     assert_eq!((one.version.tag().as_str(), one.run.as_str()), (OLD, RUN));
     let of = *one.of.clone().unwrap();
@@ -191,6 +196,7 @@ fn a_copy_from_a_share_makes_an_empty_machine_the_server_that_it_was() {
     assert_eq!((version(&node), node.live()), (OLD, then));
     assert_eq!(node.current(), node.path("k3s/data").join(hash_of(OLD)));
     let read = |path: &str| fs::read_to_string(node.path(path)).unwrap();
+    assert_eq!(read("relabelled"), format!("{0}\n-R {0}/data\n", node.path("k3s").display()));
     assert_eq!(read("etc/rancher/k3s/config.yaml"), "write-kubeconfig-mode: 0644\n");
     assert_eq!(read("etc/rancher/node/password"), "node-password\n", "else its cluster refuses the node");
     assert!(read("etc/systemd/system/k3s.service").contains("bin/k3s server"));

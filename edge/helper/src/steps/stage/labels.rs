@@ -1,0 +1,36 @@
+//! Gives K3s its SELinux labels on a new machine, where no installed binary has one to copy.
+//!
+//! Errors are ignored: a machine without K3s' policy has no such labels, and a restore must work there too. `belay check` names a
+//! binary with a wrong label.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use rustix::fs::{XattrFlags, setxattr};
+
+use crate::files::command::run;
+use crate::node::step::Step;
+
+/// What K3s' install script sets with `chcon`. `restorecon` would not know the slot by its name.
+const OF_BINARY: &[u8] = b"system_u:object_r:container_runtime_exec_t:s0\0";
+const RESTORECON: Duration = Duration::from_secs(30);
+
+fn lacks_labels(step: &Step<'_>) -> bool {
+    !step.binary().exists() && step.places.sys.join("fs/selinux/enforce").exists()
+}
+
+pub(super) fn label_slot(step: &Step<'_>, slot: &Path) {
+    if lacks_labels(step) {
+        let _ = setxattr(slot, "security.selinux", OF_BINARY, XattrFlags::empty());
+    }
+}
+
+/// The restored `server/` inherits the label of the data directory. Volumes and images below that keep theirs.
+pub(super) fn label_data(step: &Step<'_>) {
+    let program = step.places.programs.iter().map(|dir| dir.join("restorecon")).find(|path| path.is_file());
+    if let Some(restorecon) = program.filter(|_| lacks_labels(step)) {
+        let _ = run(Command::new(&restorecon).arg(step.data_dir()), RESTORECON);
+        let _ = run(Command::new(&restorecon).arg("-R").arg(step.program_dir().join("data")), RESTORECON);
+    }
+}
