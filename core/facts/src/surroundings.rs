@@ -77,6 +77,9 @@ pub struct Surroundings {
     /// Whether `agent/etc/containerd/config.toml` was written after containerd last started. K3s writes it before that,
     /// so somebody else did.
     pub containerd_config_edited: Option<bool>,
+    /// Whether that file names NVIDIA's container runtime. K3s adds it if the machine has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub nvidia_runtime: bool,
     /// Whether `/dev/kmsg` exists. The kubelet does not start without it, and some containers lack it.
     pub kernel_log: Option<bool>,
     /// How K3s is run if no system service runs it.

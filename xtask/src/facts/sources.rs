@@ -123,6 +123,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
         "node.around.containerd_config_edited",
         "time of `DATA/agent/etc/containerd/config.toml` against those of `crictl.yaml` and of the socket of containerd",
     ),
+    ("node.around.nvidia_runtime", "`DATA/agent/etc/containerd/config.toml`"),
     ("node.around.next_boot", "`sysctl.d`, `/proc/cmdline`, `/etc/fstab`, mount units and `/proc/self/mountinfo`"),
     ("node.around.kernel_log", "`/dev/kmsg`"),
     ("node.around.foreign_k3s", "control group of a running K3s that is in no service of the system"),

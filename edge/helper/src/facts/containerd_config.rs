@@ -29,6 +29,10 @@ pub(crate) fn is_edited(places: &Places, data_dir: &Path) -> Option<bool> {
     Some(config.duration_since(started).is_ok_and(|later| later > MARGIN))
 }
 
+pub(crate) fn has_nvidia_runtime(data_dir: &Path) -> bool {
+    fs::read_to_string(data_dir.join(CONFIG)).is_ok_and(|text| text.contains("nvidia-container-runtime"))
+}
+
 /// The image of every pod's sandbox: `sandbox` in the third schema of the file, `sandbox_image` in the second.
 pub(crate) fn sandbox_image(data_dir: &Path) -> Option<String> {
     fs::read_to_string(data_dir.join(CONFIG)).ok()?.lines().rev().find_map(|line| {

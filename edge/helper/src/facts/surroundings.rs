@@ -88,6 +88,7 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
         container: text(&places.run.join("systemd/container")).unwrap_or_default().trim().to_owned(),
         package_holds: package_holds(places),
         containerd_drop_ins: containerd_drop_ins(&agent.join("etc/containerd")),
+        nvidia_runtime: containerd_config::has_nvidia_runtime(data_dir),
         containerd_config_edited: containerd_config::is_edited(places, data_dir),
         foreign_k3s: if found.is_none() { foreign_k3s(&processes(places).unwrap_or_default()) } else { None },
         // The inspection adds it, because it depends on where the datastore lies.
