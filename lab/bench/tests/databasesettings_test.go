@@ -14,11 +14,16 @@ func TestDatabaseSettings(t *testing.T) {
 	onEachDatabase(t, lab.Options{}, func(x *box) {
 		if x.datastore == k3s.Postgres {
 			x.checksBehindAPooler()
+			x.query("ALTER ROLE k3s SET default_transaction_read_only = on;")
+			x.shell("systemctl restart pgbouncer")
+			x.expectOfDatabase("read-only")
 			return
 		}
 		x.expectOfDatabase()
 		x.query("SET GLOBAL auto_increment_increment = 2, innodb_snapshot_isolation = ON;")
 		x.expectOfDatabase("galera", "snapshot-isolation")
+		x.query("SET GLOBAL auto_increment_increment = 1, innodb_snapshot_isolation = OFF, read_only = ON;")
+		x.expectOfDatabase("read-only")
 	})
 }
 

@@ -39,10 +39,14 @@ impl Mysql {
         let unsupported = |line: &String| {
             let (name, value) = line.split_once('\t')?;
             let value = self.0.get(name).map_or(value, String::as_str);
-            let is_bad = if name == "auto_increment_increment" {
-                value != "1"
-            } else {
-                value == "1" || value.eq_ignore_ascii_case("on")
+            let is_bad = match name {
+                "auto_increment_increment" => value != "1",
+                // MariaDB 12 has several modes of `read_only`.
+                _ => {
+                    value != "0"
+                        && !value.trim_matches('\'').eq_ignore_ascii_case("off")
+                        && !value.eq_ignore_ascii_case("false")
+                }
             };
             is_bad.then(|| format!("{name}={value}"))
         };
@@ -143,8 +147,8 @@ impl Dialect for Mysql {
     }
 
     fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault> {
-        let query =
-            "SHOW VARIABLES WHERE Variable_name IN ('auto_increment_increment',  'innodb_snapshot_isolation');\n";
+        let query = "SHOW VARIABLES WHERE Variable_name IN \
+            ('auto_increment_increment', 'innodb_snapshot_isolation', 'read_only', 'innodb_read_only');\n";
         told.unsupported = self.unsupported(&sql.ask("be read", query, LOOK_TIME)?);
         Ok(())
     }
@@ -234,6 +238,7 @@ mod tests {
         };
         let bad = ["auto_increment_increment=3", "innodb_snapshot_isolation=ON"];
         assert_eq!(found("", &bad), bad);
+        assert_eq!(found("", &["read_only=NO_LOCK", "innodb_read_only=OFF"]), ["read_only=NO_LOCK"]);
         assert_eq!(found("?innodb_snapshot_isolation=OFF", &bad), bad[..1]);
         assert!(found("", &["auto_increment_increment=1", "innodb_snapshot_isolation=OFF"]).is_empty());
     }

@@ -157,6 +157,9 @@ impl Dialect for Postgres {
 
     /// Without a pooler, each connection begins a session. Another port or address would also fit a plain proxy.
     fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault> {
+        let read_only =
+            "SELECT name || '=' || setting FROM pg_settings WHERE name = 'transaction_read_only' AND setting = 'on';\n";
+        told.unsupported = sql.ask("be read", read_only, LOOK_TIME)?;
         let time = |column: &str| {
             let query = format!(
                 "SELECT (extract(epoch FROM {column}) * 1000000)::bigint FROM pg_stat_activity WHERE pid = pg_backend_pid();\n"
