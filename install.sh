@@ -96,9 +96,20 @@ fetch_and_verify() {
 	grep -qxF "$(digest "$work/$package")  $package" "$sums" || die "$package differs from its checksum" "$distrust"
 }
 
-install_deb() { dpkg --install "$work/$package" >/dev/null; }
+# On a new machine, automatic updates often hold dpkg's lock. apt-get could wait too, but refuses if another package is broken.
+install_deb() {
+	attempts=0
+	until said=$(LC_ALL=C dpkg --install "$work/$package" 2>&1); do
+		case $said in *'locked by another process'*) ;; *) die "$said" "fix that, or set INSTALL_BELAY_METHOD=tar" ;; esac
+		[ $attempts -gt 0 ] || echo "Another program is installing packages. Waiting for it, up to 15 minutes."
+		[ $((attempts += 1)) -le 450 ] || die "dpkg is still locked" "run this again when apt and unattended-upgrades have ended"
+		sleep 2
+		ensure_no_open_run
+	done
+}
 
-install_rpm() { rpm --upgrade --replacepkgs --oldpackage "$work/$package"; }
+# RPM 6 demands a signature in the package. The signed checksums have verified it already.
+install_rpm() { rpm --upgrade --nosignature --replacepkgs --oldpackage "$work/$package"; }
 
 # Belay's timer names the program by its path, so that stays the same. A rename replaces each file, and the program last.
 install_tar() {

@@ -69,6 +69,12 @@ func (x *box) installsFrom(mirror string) {
 	expectWords(t, x.types(install("good", busybox), install("good", busybox), "belay status"), "is in /usr/local/bin", labtest.From)
 	x.types("rm -r /opt/belay /usr/local/bin/belay")
 
+	locked := "#!/bin/sh\nmkdir /root/locked/once || exec /usr/bin/dpkg \"$@\"\necho 'dpkg: error: dpkg frontend lock was locked by another process' >&2; exit 2\n"
+	if err := x.n.PutString(t.Context(), "/root/locked/dpkg", 0o755, locked); err != nil {
+		t.Fatal(err)
+	}
+	expectWords(t, x.types(install("good", "PATH=/root/locked:$PATH sh")), "Waiting for it", "is in /usr/bin")
+
 	x.upgradesBy(install("good", debian))
 	// Without its last record, the run is open again.
 	x.types("cp -a "+belay.State+"/runs .", "sed -i '$d' "+belay.State+"/runs/*/journal")
