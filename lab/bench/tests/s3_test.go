@@ -19,7 +19,15 @@ func (x *box) servesS3(store gofakes3.Backend) (stop func()) {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	server := &http.Server{Handler: gofakes3.New(store).Server()}
+	s3 := gofakes3.New(store).Server()
+	// Like a key for one bucket, which may create none.
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if exists, _ := store.BucketExists("backups"); exists && r.Method == http.MethodPut && strings.Trim(r.URL.Path, "/") == "backups" {
+			http.Error(w, "AccessDenied", http.StatusForbidden)
+			return
+		}
+		s3.ServeHTTP(w, r)
+	})}
 	go func() { _ = server.Serve(l) }()
 	return func() { _ = server.Close() }
 }
@@ -39,7 +47,7 @@ func TestBackupsInS3(t *testing.T) {
 	u.put("/root/.config/rclone/rclone.conf", "[offsite]\ntype = s3\nprovider = Other\nendpoint = http://127.0.0.1:9000\naccess_key_id = a\nsecret_access_key = b\n")
 	own := strings.NewReplacer("age1…", onHost(t, dir, "age-keygen -o key; age-keygen -y key"), "=14", "=2", "\n", "\r\n")
 	u.put("/etc/belay/s3.conf", own.Replace(blockOf(t, page, "`/etc/belay/s3.conf`")+"RCLONE_RETRIES=1\nRCLONE_LOW_LEVEL_RETRIES=1\n"))
-	u.types("rclone mkdir offsite:backups", "echo old | rclone rcat offsite:backups/shop/lost-cluster/0.tar.age")
+	u.types("rclone mkdir offsite:backups", "echo old | rclone --s3-no-check-bucket rcat offsite:backups/shop/lost-cluster/0.tar.age")
 	u.getsJq()
 	u.copies("/usr/bin/age", "/usr/bin/age")
 	// The timer must not come between the calls of the test.
