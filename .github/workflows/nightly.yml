@@ -11,11 +11,11 @@ jobs:
       fail-fast: false
       matrix: {from: [patch, minor], to: [stable, latest]}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - name: Make room on the disk
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
       - run: sudo BELAY_CACHE=/var/cache/belay ./dev nightly this-machine ${{ matrix.from }} ${{ matrix.to }}
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with: {name: "${{ matrix.from }}-to-${{ matrix.to }}", path: /var/cache/belay/nightly/*/*.html}
