@@ -50,7 +50,8 @@ pub struct Test {
 }
 
 /// The builds that only some tests need.
-const ALSO_NEEDED: [(&str, &[&str]); 11] = [
+const ALSO_NEEDED: [(&str, &[&str]); 12] = [
+    ("lab", &["TestDemoFallsBack"]),
     ("root-with-databases", &["TestDatabaseInTrouble", "TestServersOnADatabase", "TestServersRestoreADatabase"]),
     ("released-encrypting", &["TestBegunByAReleaseInACluster"]),
     ("root-of-debian-13", &["TestInstalledPackage", "TestRehearsal"]),

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"syscall"
 
@@ -18,7 +19,7 @@ const usage = `usage: ./dev demo [--real] [--keep]
 Belay upgrades a test server while a visitor asks its DNS. Then it meets a bad
 release, and goes back by itself. The two reports stay in the present directory.
 
-  --real    two real releases, downloaded from K3s (needs the internet)
+  --real    two real releases, downloaded from K3s (needs the internet), and no others if they fail
   --keep    leave the server for a look: ./dev lab sh demo/n1
 `
 
@@ -37,6 +38,7 @@ func main() {
 	real := f.Bool("real", false, "")
 	keep := f.Bool("keep", false, "")
 	fetch := f.Bool("fetch", false, "") // ./dev downloads while it builds
+	try := f.String("try", "", "")      // ./dev prefers the official releases in this directory
 	if err := f.Parse(os.Args[1:]); errors.Is(err, flag.ErrHelp) {
 		return
 	} else if err != nil || f.NArg() > 0 {
@@ -46,9 +48,12 @@ func main() {
 		os.Exit(2)
 	}
 	var err error
-	if *fetch {
+	switch {
+	case *fetch:
 		_, err = download(ctx)
-	} else {
+	case *try != "":
+		err = demoWithFallback(ctx, *try, *keep)
+	default:
 		err = demo(ctx, *real, *keep)
 	}
 	if err != nil {
@@ -58,6 +63,30 @@ func main() {
 }
 
 const labName = "demo"
+
+// demoWithFallback continues with the lab's own releases if the official ones do not work. No test runs those in the lab.
+func demoWithFallback(ctx context.Context, official string, keep bool) error {
+	if err := os.Setenv("BELAY_LAB_RELEASES", official); err != nil {
+		return err
+	}
+	err := demo(ctx, true, keep)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	say(fmt.Sprintf("the official K3s does not work in this test server: %v", err))
+	say("continuing with the lab's own releases. Their first build takes some minutes")
+	if err := os.Unsetenv("BELAY_LAB_RELEASES"); err != nil {
+		return err
+	}
+	if stages := os.Getenv("STAGES"); stages != "" {
+		build := exec.CommandContext(ctx, stages, "build", "releases")
+		build.Stdout, build.Stderr = os.Stderr, os.Stderr
+		if err := build.Run(); err != nil {
+			return fmt.Errorf("build the lab's releases: %w", err)
+		}
+	}
+	return demo(ctx, false, keep)
+}
 
 func demo(ctx context.Context, real, keep bool) error {
 	cast := bench()

@@ -37,8 +37,7 @@ func download(ctx context.Context) (cast, error) {
 	for _, tag := range []string{c.from, c.to} {
 		if err := fetchRelease(ctx, dir, tag); err != nil {
 			return c, fmt.Errorf("%w\n--real needs K3s' releases from the internet. Without it: put them into a directory, "+
-				"a folder per tag with k3s, %s and %s, and type BELAY_LAB_RELEASES=DIR ./dev demo --real; "+
-				"or ./dev demo, which builds its own", err, release.Sums, images)
+				"a folder per tag with k3s, %s and %s, and type BELAY_LAB_RELEASES=DIR ./dev demo --real", err, release.Sums, images)
 		}
 	}
 	return c, nil

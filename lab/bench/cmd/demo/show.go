@@ -108,7 +108,7 @@ func setUp(ctx context.Context, l *lab.Lab, c cast) (s scene, err error) {
 		return s, err
 	}
 	if err := k3s.Up(ctx, s.n, c.releases, c.from, k3s.Options{AddOns: k3s.AddOns{DNS: s.hasDNS}}); err != nil {
-		return s, err
+		return s, fmt.Errorf("K3s %s did not come up: %w", c.from, err)
 	}
 	if err := s.n.PutString(ctx, "/root/workload.yaml", 0o600, workload); err != nil {
 		return s, err
