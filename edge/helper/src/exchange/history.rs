@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use belay_journal::{crash_point, durable};
 use belay_wire::{Apart, Fault};
 
-use crate::facts::history::History;
+use crate::facts::history::{History, is_state_of_k3s};
 use crate::files::fault::Attempt as _;
 use crate::files::tree::{copy_attributes, files_below, inode};
 use crate::node::step::Step;
@@ -45,8 +45,12 @@ fn link(live: &Path, copy: &Path, name: &Path) -> io::Result<()> {
     dirs.reverse();
     for dir in dirs.into_iter().skip(1) {
         if copy.join(dir).is_symlink() {
-            return Err(io::Error::other(format!("{} was a link before", live.join(dir).display())));
-        } else if !copy.join(dir).exists() {
+            if is_state_of_k3s(dir) {
+                return Err(io::Error::other(format!("{} was a link before", live.join(dir).display())));
+            }
+            durable::remove(&copy.join(dir))?;
+        }
+        if !copy.join(dir).exists() {
             durable::create_dir(&copy.join(dir), 0o700)?;
             copy_attributes(&live.join(dir), &copy.join(dir))?;
         }
@@ -54,6 +58,9 @@ fn link(live: &Path, copy: &Path, name: &Path) -> io::Result<()> {
     // The API server never syncs its audit log.
     if !from.is_symlink() {
         File::open(&from)?.sync_all()?;
+    }
+    if from.is_symlink() && to.is_dir() && !to.is_symlink() {
+        durable::remove_tree(&to)?;
     }
     if inode(&to).is_none() {
         fs::hard_link(&from, &to)?;

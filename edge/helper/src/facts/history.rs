@@ -17,6 +17,8 @@ pub(crate) struct History {
     logs: Vec<PathBuf>,
     /// `etcd-snapshot-dir`, which may also contain other files.
     snapshots: Vec<PathBuf>,
+    /// Symbolic links on the path to any of them. A backup has a directory in their place.
+    links: Vec<PathBuf>,
 }
 
 impl History {
@@ -28,9 +30,18 @@ impl History {
     pub(crate) fn of(config: &Config, server: &Path) -> Self {
         let arguments = config.effective("kube-apiserver-arg").into_iter();
         let audit = arguments.filter_map(|it| it.trim_start_matches('-').strip_prefix("audit-log-path="));
-        let logs = audit.chain(config.last("log")).flat_map(|path| names_below(server, path));
-        let snapshots = config.last("etcd-snapshot-dir").into_iter().flat_map(|path| names_below(server, path));
-        Self { logs: logs.filter(|log| !server.join(log).is_dir()).collect(), snapshots: snapshots.collect() }
+        let (logs, snapshots): (Vec<&str>, _) =
+            (audit.chain(config.last("log")).collect(), config.last("etcd-snapshot-dir"));
+        let all = logs.iter().copied().chain(snapshots).chain(DIRECTORIES);
+        Self {
+            links: all.filter_map(|path| first_link(server, path)).collect(),
+            logs: logs
+                .iter()
+                .flat_map(|path| names_below(server, path))
+                .filter(|log| !server.join(log).is_dir())
+                .collect(),
+            snapshots: snapshots.into_iter().flat_map(|path| names_below(server, path)).collect(),
+        }
     }
 
     /// The directories themselves are no history, so that a copy has them with their owners and modes.
@@ -45,9 +56,21 @@ impl History {
                 && log.file_name().is_some_and(|log| is_log_or_archive(&file, &log.to_string_lossy()))
         };
         DIRECTORIES.iter().any(|whole| dir.starts_with(whole))
+            || self.links.iter().any(|link| name.starts_with(link))
             || self.logs.iter().any(is_log)
             || is_snapshot(&file) && self.snapshots.iter().any(has_snapshots)
     }
+}
+
+/// Whether this directory must match the datastore, whatever else it contains.
+pub(crate) fn is_state_of_k3s(name: &Path) -> bool {
+    ["db", "tls", "cred"].iter().any(|own| name == Path::new(own))
+}
+
+fn first_link(server: &Path, path: &str) -> Option<PathBuf> {
+    let path = server.join(path);
+    let names = path.strip_prefix(server).ok()?.ancestors().filter(|name| name.file_name().is_some());
+    names.filter(|name| server.join(name).is_symlink()).last().filter(|name| !is_state_of_k3s(name)).map(Path::to_owned)
 }
 
 /// The names that `path` has below `server`: its own, and that of its target if it is a link. K3s runs in `server`, so a
@@ -87,7 +110,7 @@ mod tests {
 
     #[test]
     fn only_logs_their_archives_and_snapshots_are_history() {
-        let history = History { logs: vec!["audit.log".into()], snapshots: vec!["db".into()] };
+        let history = History { logs: vec!["audit.log".into()], snapshots: vec!["db".into()], links: Vec::new() };
         let of_history = [
             "audit.log",
             "audit-2026-12-31T02-00-00.000.log.gz",

@@ -112,6 +112,27 @@ fn a_restore_and_its_undo_leave_the_history_in_place() {
 }
 
 #[test]
+fn a_link_to_the_history_stays_a_link_and_a_directory_stays_a_directory() {
+    let (log, linked) = ("audit/audit.log", ["audit", "db/snapshots"]);
+    for (what, is_link_now) in [(CopyKind::Backup, true), (CopyKind::Kept, true), (CopyKind::Kept, false)] {
+        let mut node = committed(log);
+        let elsewhere = tempfile::tempdir_in(node.root.path()).unwrap();
+        for (name, target) in linked.iter().zip(["a", "b"].map(|it| elsewhere.path().join(it))) {
+            let server = if is_link_now { "k3s/server".to_owned() } else { format!("k3s/server.belay-{RUN}") };
+            let place = node.path(&server).join(name);
+            fs::rename(&place, &target).unwrap();
+            std::os::unix::fs::symlink(target, place).unwrap();
+        }
+        let earlier = earlier_state(&node, what);
+        begin_restore_run(&mut node, &earlier);
+        prepare_restore(&node, &earlier);
+        node.act(Op::Restore(Restore { seen: 40 }));
+        assert_continuous(&node, log, "after\n");
+        assert_eq!(linked.map(|name| node.path("k3s/server").join(name).is_symlink()), [is_link_now; 2]);
+    }
+}
+
+#[test]
 fn a_boot_after_any_line_of_the_exchange_loses_no_record() {
     for lines in [0, 3, 4] {
         let node = upgraded(LOGS[0]);
