@@ -17,7 +17,7 @@ use crate::scenarios::{self, Expected, Scenario};
 /// A health check repeats its reads until it passes. Only the first ones differ.
 const REPEATS: usize = 2;
 
-/// An operation may succeed although these never answer. `*` stands for the rest of a name.
+/// An operation may succeed although these never answer. `*` stands for any text.
 const OPTIONAL: &[&str] = &[
     // They only add figures or explanations to the report.
     "helper audit",
@@ -39,6 +39,8 @@ const OPTIONAL: &[&str] = &[
     "helper startup-work",
     // Without renewal the guard rolls back earlier.
     "helper renew",
+    // The helper reads the same settings from the kubelet's files.
+    "GET /api/v1/nodes/*/proxy/configz",
     // The credentials in use stay valid.
     "helper credentials",
     // The prompt says that the losses are unknown, and the user has confirmed that.
@@ -59,7 +61,8 @@ const OPTIONAL: &[&str] = &[
 ];
 
 fn is_optional(read: &Read) -> bool {
-    OPTIONAL.iter().any(|name| name.strip_suffix('*').map_or(read.name == *name, |start| read.name.starts_with(start)))
+    let fits = |(start, end)| read.name.starts_with(start) && read.name.ends_with(end);
+    OPTIONAL.iter().any(|name| name.split_once('*').map_or(read.name == *name, fits))
 }
 
 fn run(scenario: &Scenario, fault: Option<Fault>) -> Ending {
