@@ -84,6 +84,13 @@ impl GoingBack {
         committed.iter().any(|plan| plan.way_back.class.keeps_copy() && now != Some(&plan.from))
     }
 
+    /// Takes what could not be read from the facts of the run that is rolled back.
+    pub fn fill_unread_from(&mut self, then: Option<Facts>) {
+        if let (Some(now), Some(then)) = (&mut self.facts.cluster, then.and_then(|then| then.cluster)) {
+            *now = crate::present::fill_unread(std::mem::take(now), then, &self.facts.unread);
+        }
+    }
+
     /// Plans a rollback that leaves all data as they are.
     ///
     /// # Errors

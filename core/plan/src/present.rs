@@ -120,8 +120,8 @@ pub fn with_earlier_cluster(mut facts: Facts, earlier: &Earlier, facts_then: Opt
     facts
 }
 
-/// A failed read must neither refuse a restore nor remove a health check from its plan.
-fn fill_unread(mut now: ClusterFacts, then: ClusterFacts, unread: &[Unread]) -> ClusterFacts {
+/// A failed read must neither refuse a rollback nor remove a health check from its plan.
+pub(crate) fn fill_unread(mut now: ClusterFacts, then: ClusterFacts, unread: &[Unread]) -> ClusterFacts {
     if unread.iter().any(|it| it.fact == "cluster.dns") {
         now.dns = then.dns;
     }

@@ -101,6 +101,7 @@ async fn prepare_committed(
     let (run, states) = (dir.plan()?, dir.states()?);
     let server = context.server_of(&run);
     let mut back = read_cluster(server.as_ref(), asked, None).await?;
+    back.fill_unread_from(dir.facts("facts.json"));
     let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
     let committed: Vec<&NodePlan> = run.nodes.iter().filter(is_committed).collect();
     if !run.is_single_server() {
