@@ -1,7 +1,7 @@
 //! Makes each outside read of an operation fail in turn, once and persistently. The outcome may only become more cautious.
 //!
 //! `BELAY_SWEEP` is the number of cases for each scenario, or `all`. `BELAY_SEED` chooses them, and how each read fails.
-//! `BELAY_SWEEP_ONLY` keeps the cases whose description contains its text.
+//! `BELAY_SWEEP_ONLY` keeps the cases whose description contains its text. `&` and `|` combine texts.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
@@ -62,7 +62,10 @@ const OPTIONAL: &[&str] = &[
 
 fn is_optional(read: &Read) -> bool {
     let fits = |(start, end)| read.name.starts_with(start) && read.name.ends_with(end);
-    OPTIONAL.iter().any(|name| name.split_once('*').map_or(read.name == *name, fits))
+    // A silent peer is no reason to roll back the server that has just started. It prevents the next stop.
+    let is_after_start = [".start", ".gate"].iter().any(|step| read.after.ends_with(step));
+    let is_of_peer = read.name == "helper etcd" && is_after_start && !read.after.starts_with(&read.node);
+    is_of_peer || OPTIONAL.iter().any(|name| name.split_once('*').map_or(read.name == *name, fits))
 }
 
 fn run(scenario: &Scenario, fault: Option<Fault>) -> Ending {
@@ -86,7 +89,8 @@ fn cases(scenario: &Scenario, reads: &[Read]) -> Vec<Fault> {
     let mut cases: Vec<Fault> =
         reads.filter(|(read, lasts)| read.nth < if *lasts { 1 } else { REPEATS }).map(fault).collect();
     let only = setting("BELAY_SWEEP_ONLY").unwrap_or_default();
-    cases.retain(|fault| only.split('|').any(|text| describe(scenario, fault).contains(text)));
+    cases
+        .retain(|fault| only.split('|').any(|all| all.split('&').all(|text| describe(scenario, fault).contains(text))));
     cases.sort_by_key(|fault| chance(&fault.read, fault.is_persistent) / 3);
     cases.truncate(setting("BELAY_SWEEP").map_or(2, |count| count.parse().unwrap_or(usize::MAX)));
     cases
