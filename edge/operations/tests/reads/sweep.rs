@@ -60,12 +60,20 @@ const OPTIONAL: &[&str] = &[
     "GET /apis/storage.k8s.io/v1/storageclasses",
 ];
 
-fn is_optional(read: &Read) -> bool {
+fn is_optional(scenario: &Scenario, Fault { read, failure, .. }: &Fault) -> bool {
     let fits = |(start, end)| read.name.starts_with(start) && read.name.ends_with(end);
     // A silent peer is no reason to roll back the server that has just started. It prevents the next stop.
     let is_after_start = [".start", ".gate"].iter().any(|step| read.after.ends_with(step));
     let is_of_peer = read.name == "helper etcd" && is_after_start && !read.after.starts_with(&read.node);
-    is_of_peer || OPTIONAL.iter().any(|name| name.split_once('*').map_or(read.name == *name, fits))
+    // Only the status counts, and only of a kubelet that answered before the stop.
+    let is_probe = read.name.ends_with("/proxy/healthz") && (!is_after_start || matches!(failure, Failure::Garbage));
+    // The last server checks the charts again, through its own API.
+    let is_checked_later =
+        scenario.name.starts_with("rollback") && read.node != "n1" && read.name.contains("helmcharts");
+    is_of_peer
+        || is_probe
+        || is_checked_later
+        || OPTIONAL.iter().any(|name| name.split_once('*').map_or(read.name == *name, fits))
 }
 
 fn run(scenario: &Scenario, fault: Option<Fault>) -> Ending {
@@ -129,7 +137,7 @@ fn judge(scenario: &Scenario, usual: &Ending, fault: &Fault, ending: &Ending) ->
     let has_failed_before_commit = cluster.reads.has_failed && !is_after_last_decision(usual, &fault.read);
     let passed_unread = fault.is_persistent && has_failed_before_commit && exit == Some(Exit::Done);
     ensure(
-        !passed_unread || is_optional(&fault.read) || ending.output.contains("Left open"),
+        !passed_unread || is_optional(scenario, fault) || ending.output.contains("Left open"),
         "it succeeds without that read",
     )
 }
