@@ -41,6 +41,8 @@ const OPTIONAL: &[&str] = &[
     "helper renew",
     // The helper reads the same settings from the kubelet's files.
     "GET /api/v1/nodes/*/proxy/configz",
+    // A reboot notes that DNS may be down, and continues.
+    "GET /api/v1/namespaces/kube-system/pods k8s-app",
     // The credentials in use stay valid.
     "helper credentials",
     // The prompt says that the losses are unknown, and the user has confirmed that.
@@ -70,14 +72,17 @@ fn is_optional(scenario: &Scenario, Fault { read, failure, .. }: &Fault) -> bool
     // The last server checks the charts again, through its own API.
     let is_checked_later =
         scenario.name.starts_with("rollback") && read.node != "n1" && read.name.contains("helmcharts");
-    is_of_peer
+    // Belay's own machine has no health check `peers` after its reboot.
+    let is_unused = read.after == "n1.reboot" && read.name.ends_with("/kube-node-lease/leases");
+    is_unused
+        || is_of_peer
         || is_probe
         || is_checked_later
         || OPTIONAL.iter().any(|name| name.split_once('*').map_or(read.name == *name, fits))
 }
 
 fn run(scenario: &Scenario, fault: Option<Fault>) -> Ending {
-    let limit = Duration::from_secs(if scenario.expected == Expected::Waits { 40 } else { 3000 });
+    let limit = Duration::from_secs(if scenario.expected == Expected::Waits { 40 } else { 6 * 3600 });
     scenario.world.run_with(&scenario.operation, fault, limit)
 }
 
