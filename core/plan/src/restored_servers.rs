@@ -150,6 +150,9 @@ impl GoingBack {
         let restored = || self.facts.nodes.iter().filter(|node| names.contains(&node.name));
         let with_data: Vec<String> =
             restored().filter(|node| !node.has_only_control_plane()).map(|node| node.name.clone()).collect();
+        // A backup reads etcd, so it does not need the API.
+        let etcd = first.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
+        let can_back_up = members.is_served || etcd.is_some_and(|etcd| etcd.healthy == Some(true));
         let mut plans = Vec::new();
         for node in restored() {
             if members.share_database {
@@ -164,7 +167,7 @@ impl GoingBack {
                 return Err(Refusal::OtherArchitecture { node, is, needs });
             }
             let source = self.backup_on(&node.name, &first.name, &with_data, &earlier.copy);
-            plans.push(self.data_plan(node, &earlier.copy, source, members.is_served && node.name == first.name)?);
+            plans.push(self.data_plan(node, &earlier.copy, source, can_back_up && node.name == first.name)?);
         }
         let mut lost = servers_with_data(earlier);
         lost.extend(members.stay.iter().map(String::as_str));

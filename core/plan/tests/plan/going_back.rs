@@ -107,9 +107,21 @@ fn the_backup_of_the_present_and_the_copies_are_steps_of_a_restore() {
     assert_eq!((Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), back.warnings), (plan, vec![]));
 }
 
+fn without_api(back: &mut GoingBack, is_etcd_healthy: Option<bool>) {
+    back.facts.cluster = None;
+    back.facts.nodes[0].datastore.as_mut().unwrap().etcd.as_mut().unwrap().healthy = is_etcd_healthy;
+}
+
+#[test]
+fn a_healthy_etcd_is_backed_up_although_the_api_cannot_be_read() {
+    let (plan, back) = restore(|back| without_api(back, Some(true)), &[]).unwrap();
+    assert!(plan.node("n1").unwrap().backs_up());
+    assert_eq!(back.warnings, [""; 0]);
+}
+
 #[test]
 fn a_cluster_that_does_not_serve_is_restored_without_a_backup_and_says_so() {
-    let (plan, back) = restore(|back| back.facts.cluster = None, &["n3"]).unwrap();
+    let (plan, back) = restore(|back| without_api(back, Some(false)), &["n3"]).unwrap();
     assert!(plan.nodes.iter().flat_map(NodePlan::steps).all(|step| step.kind != StepKind::Backup));
     assert!(back.warnings[0].starts_with("n3 will not take part") && back.warnings[1].contains("cannot back it up"));
 }

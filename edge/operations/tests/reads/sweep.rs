@@ -127,9 +127,7 @@ fn judge(scenario: &Scenario, usual: &Ending, fault: &Fault, ending: &Ending) ->
     if !cluster.was_disrupted() {
         return Ok(());
     }
-    let mut dropped: Vec<&String> = usual.steps.iter().filter(|step| !ending.steps.contains(step)).collect();
-    // An API that lists no nodes looks like a damaged cluster. Its restore must work, and the servers keep their present files.
-    dropped.retain(|step| !(step.contains("backup ") && ending.output.contains("so Belay cannot back it up")));
+    let dropped: Vec<&String> = usual.steps.iter().filter(|step| !ending.steps.contains(step)).collect();
     ensure(dropped.is_empty(), &format!("the plan lacks {dropped:?}"))?;
     // The guard on the node finishes a run whose coordinator cannot log in. The mock has none.
     let is_cut_off = fault.is_persistent && fault.read.name == "login";
