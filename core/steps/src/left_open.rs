@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftOpen {
     pub what: OpenKind,
-    /// The workload, chart, node or control.
+    /// The workload, chart, node, control or directory.
     pub name: String,
     /// What Belay saw, as a clause.
     pub says: String,
@@ -25,6 +25,8 @@ pub enum OpenKind {
     Workload,
     Node,
     Control,
+    /// A directory with audit logs or etcd snapshots that a rollback or restore could not keep in place.
+    History,
 }
 
 impl LeftOpen {
@@ -51,7 +53,7 @@ impl LeftOpen {
             |cluster: &ClusterFacts| Some(cluster.chart_jobs.as_ref()?.iter().any(|job| job.name == self.name));
         match self.what {
             OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
-            OpenKind::Control => false,
+            OpenKind::Control | OpenKind::History => false,
             OpenKind::Workload => self.is_workload_healthy(now),
             _ if self.name == Self::ROLLOUTS => now
                 .workloads

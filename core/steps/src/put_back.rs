@@ -27,7 +27,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 };
 
 pub(crate) const HISTORY_ERROR: Shown =
-    Shown::text("history-error", "{}; save them from `server.belay-*` before the next upgrade");
+    Shown::text("history-error", "{}");
 
 /// Asks for an exchange of `server/` and the binary with the stopped copy and the old binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -69,6 +69,10 @@ fn still_open(context: &Context, facts: &Facts) -> Option<Vec<LeftOpen>> {
     let run = context.state.runs().ok()?.into_iter().rfind(has_touched_k3s)?;
     let (mut report, then) = (read_report(&run).ok()?, run.facts("facts-after.json").and_then(|facts| facts.cluster));
     report.left_open.retain(|open| !open.is_over(then.as_ref(), now, &report.to));
+    if matches!(report.nodes.as_slice(), [only] if only.ssh.is_none()) {
+        let is_gone = |directory: &str| matches!(std::fs::exists(directory), Ok(false));
+        report.left_open.retain(|open| open.what != belay_engine::OpenKind::History || !is_gone(&open.name));
+    }
     Some(report.left_open)
 }
 

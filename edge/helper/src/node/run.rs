@@ -363,6 +363,12 @@ impl NodeRun {
         self.put_back_plan.is_some() && self.put_back.is_none()
     }
 
+    /// Whether `server.belay-RUN` has audit logs or etcd snapshots that exist nowhere else. Only the user removes it then.
+    #[must_use]
+    pub fn has_only_copy_of_history(&self) -> bool {
+        self.put_back_plan.iter().chain(&self.restore_plan).any(|plan| plan.history_error.is_some())
+    }
+
     /// Why nothing may be done for this run, as a clause that follows its name.
     #[must_use]
     pub fn why_untouchable(&self) -> Option<String> {

@@ -86,7 +86,7 @@ pub(crate) fn leftovers(places: &Places, asked: Option<Retention>) -> Result<Vec
         let keep = server.with_file_name(format!("server.belay-{}", run.id));
         // After a put-back the copy is live, and the directory beside it has the data of the abandoned version. The
         // live directory is never a leftover.
-        if inode(&keep) != inode(&server) {
+        if inode(&keep) != inode(&server) && !run.has_only_copy_of_history() {
             let abandoned = run.put_back.is_some();
             add(keep.clone(), if abandoned { LeftoverKind::Abandoned } else { LeftoverKind::Kept });
         }

@@ -183,7 +183,9 @@ fn drop_older_ways_back(step: &Step<'_>) -> Result<(), Fault> {
     for old in all_runs(step.places).iter().filter(|run| run.id != step.mutation.run && run.ended.is_some()) {
         let slot = step.binary().with_file_name(format!(".k3s.belay-{}", old.id));
         durable::remove(&slot).attempt(|| format!("{} could not be removed", slot.display()))?;
-        remove_copy(&step.server().with_file_name(format!("server.belay-{}", old.id)), &step.server())?;
+        if !old.has_only_copy_of_history() {
+            remove_copy(&step.server().with_file_name(format!("server.belay-{}", old.id)), &step.server())?;
+        }
         datastore_copy(step, &old.id, "").map_or(Ok(()), |copy| remove_tree(&copy))?;
     }
     Ok(())

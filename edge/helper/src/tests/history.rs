@@ -15,6 +15,7 @@ use crate::alone::recover::recover;
 use crate::files::tree::inode;
 use crate::requests::difference::difference;
 use crate::requests::inspect::inspect;
+use crate::requests::prune::leftovers;
 
 /// The path of K3s' hardening guide, a log beside K3s' own files, and a relative one.
 const LOGS: [&str; 3] = ["logs/audit.log", "audit.log", "../server/var/api/requests"];
@@ -211,4 +212,25 @@ fn the_files_of_the_user_that_a_rollback_reverts_are_listed_before() {
         paths(&["audit.yaml", "manifests/mine.yaml"]),
         "what a backup lacks stays as it is"
     );
+}
+
+#[test]
+fn a_directory_with_the_only_copy_of_a_log_is_never_removed() {
+    let mut node = upgraded(LOGS[0]);
+    let abandoned = node.path(&format!("k3s/server.belay-{RUN}"));
+    // A file in the place of the directory makes the link fail.
+    fs::remove_dir_all(abandoned.join("logs")).ok();
+    fs::write(abandoned.join("logs"), "").unwrap();
+    stop_for_rollback(&node);
+    assert!(node.prove(PutBack { seen: 7 }).history_error.is_some());
+    node.act(Op::Start(Start));
+    node.act(Op::Release(Release { keep_way_back: false }));
+    let removable = leftovers(&node.places, None).unwrap();
+    assert!(removable.iter().all(|it| it.path != abandoned.to_string_lossy()), "{removable:?}");
+
+    node.run = "2026-11-24-0001".into();
+    node.forward(8);
+    node.act(Op::Vouch);
+    node.act(Op::Release(Release { keep_way_back: true }));
+    assert_eq!(fs::read_to_string(abandoned.join(LOGS[0])).unwrap(), "after\n");
 }

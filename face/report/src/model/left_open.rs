@@ -3,6 +3,7 @@
 use belay_engine::{EndState, LeftOpen, OpenKind, Record};
 use belay_facts::{AddOn, Facts};
 use belay_plan::Goal;
+use belay_steps::{PutBack, Restore};
 use belay_vitals::full_name;
 use serde::Serialize;
 
@@ -35,6 +36,7 @@ impl NodeReport {
     pub(super) fn conclude(&mut self) {
         self.left_open = if self.end.is_some() { left_by_gates(std::slice::from_ref(self)) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
+        self.left_open.extend(displaced_history(self));
         (self.verdict, self.next) = with_left_open(verdict::verdict(self), verdict::next(self), &self.left_open);
     }
 }
@@ -44,6 +46,7 @@ impl Report {
     pub(super) fn conclude(&mut self) {
         self.left_open = if self.end.is_some() { left_by_gates(&self.nodes) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
+        self.left_open.extend(self.nodes.iter().filter_map(displaced_history));
         if self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot {
             let next = match self.goal {
                 Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
@@ -63,7 +66,7 @@ impl Report {
 
     /// Whether no gate has let anything pass.
     pub(crate) fn passed_every_gate(&self) -> bool {
-        self.left_open.iter().all(|it| it.what == OpenKind::Node)
+        self.left_open.iter().all(|it| matches!(it.what, OpenKind::Node | OpenKind::History))
     }
 }
 
@@ -95,6 +98,17 @@ pub(super) fn put_first(next: &mut Vec<String>, mut first: Vec<String>) {
         let rest = next.iter().map(|it| it.trim_start_matches("nothing.").trim_start().to_owned());
         *next = first.into_iter().chain(rest.filter(|it| !it.is_empty())).collect();
     }
+}
+
+fn displaced_history(own: &NodeReport) -> Option<LeftOpen> {
+    let mut exchanges = own.steps.iter().filter_map(|step| step.proof_of::<PutBack>().or(step.proof_of::<Restore>()));
+    let (error, directory) = exchanges.find_map(|proof| Some((proof.history_error?, proof.abandoned)))?;
+    Some(LeftOpen {
+        what: OpenKind::History,
+        says: format!("on {}, {error}", own.node),
+        next: format!("save the audit logs and etcd snapshots from {directory} on {}, then remove it", own.node),
+        name: directory,
+    })
 }
 
 fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {

@@ -245,3 +245,20 @@ fn an_unreadable_list_of_lost_objects_is_marked_as_incomplete() {
     assert!(shown.contains("is incomplete"), "{shown}");
     assert!(belay_report::html(&report).contains("this list is incomplete"));
 }
+
+#[test]
+fn logs_that_a_rollback_could_not_keep_in_place_are_left_open() {
+    let mut story = story::kubelet_no();
+    assert_eq!(story.report().left_open, []);
+    for record in &mut story.records {
+        if let Event::Outcome { step, proof, .. } = &mut record.event
+            && step == "n1.back.put-back"
+        {
+            proof["history-error"] = "No space left on device".into();
+        }
+    }
+    let report = story.report();
+    let directory = &report.lost().unwrap().abandoned;
+    assert_eq!(Vec::from_iter(report.left_open.iter().map(|it| &it.name)), [directory]);
+    assert!(report.verdict.contains("No space left on device") && report.next[0].contains(directory), "{report:?}");
+}
