@@ -41,8 +41,8 @@ pub(crate) fn with_standing_alarms(state: &Path, topic: Topic, message: &Message
     if alarms.is_empty() || matches!(message.level, Level::Began | Level::Bad) {
         return message.clone();
     }
-    let text = alarms.values().fold(message.text.clone(), |text, alarm| format!("{text}\nStill wrong: {alarm}"));
-    Message { text, next: vec!["to end the alarm: belay notify".to_owned()], level: Level::Bad, ..message.clone() }
+    let text = alarms.values().fold(message.text.clone(), |text, alarm| format!("{text}\nUnresolved: {alarm}"));
+    Message { text, next: vec!["to clear the alert: belay notify".to_owned()], level: Level::Bad, ..message.clone() }
 }
 
 #[cfg(test)]
@@ -62,7 +62,7 @@ mod tests {
         assert_eq!(heard(Topic::Policy, Level::Bad, "blocked").0, Level::Bad);
         assert_eq!(
             heard(Topic::Backup, Level::Routine, "saved"),
-            (Level::Bad, "saved\nStill wrong: blocked".to_owned())
+            (Level::Bad, "saved\nUnresolved: blocked".to_owned())
         );
         assert_eq!(heard(Topic::Policy, Level::Routine, "waits").0, Level::Routine);
         heard(Topic::Backup, Level::Bad, "no room");

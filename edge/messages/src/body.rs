@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn each_service_gets_its_own_form() {
         let ntfy = body(Kind::Ntfy, "https://ntfy.sh/t", Level::Bad).unwrap();
-        assert_eq!(ntfy.headers[..2], [("Title", "Belay: restored".to_owned()), ("Priority", "high".to_owned())]);
+        assert_eq!(ntfy.headers[..2], [("Title", "Belay: rolled back".to_owned()), ("Priority", "high".to_owned())]);
         assert!(ntfy.body.ends_with("more.\nNext: belay report 2026-12-22-3fa9"), "{}", ntfy.body);
         let slack: serde_json::Value =
             serde_json::from_str(&body(Kind::Slack, "https://hooks.example/x", Level::Bad).unwrap().body).unwrap();

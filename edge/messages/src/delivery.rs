@@ -46,7 +46,7 @@ async fn deliver_each(recipients: &[Recipient], message: &Message, ping: &Messag
         sending.spawn(async move {
             let sent = match tokio::time::timeout(WITHIN, send(&recipient, &message)).await {
                 Ok(sent) => sent?,
-                Err(_) => Err(format!("no answer within {} s", WITHIN.as_secs())),
+                Err(_) => Err(format!("no response within {} s", WITHIN.as_secs())),
             };
             Some((index, Delivery { to: recipient.to_string(), error: sent.err() }))
         });
@@ -81,7 +81,7 @@ async fn send(recipient: &Recipient, message: &Message) -> Option<Result<(), Str
                     ping_was_taken(answer).await
                 }
                 Ok(answer) if answer.status().is_success() => Ok(()),
-                Ok(answer) => Err(format!("it answered {}", answer.status())),
+                Ok(answer) => Err(format!("the server returned {}", answer.status())),
                 // The address is a secret.
                 Err(error) => Err(error_with_causes(&error.without_url())),
             })
@@ -93,8 +93,8 @@ async fn send(recipient: &Recipient, message: &Message) -> Option<Result<(), Str
 async fn ping_was_taken(mut answer: reqwest::Response) -> Result<(), String> {
     let said = answer.chunk().await.ok().flatten().unwrap_or_default();
     match String::from_utf8_lossy(&said).trim() {
-        "OK (not found)" => Err("it knows no check at this address; copy the address again".to_owned()),
-        "OK (rate limited)" => Err("it has dropped the ping, because too many came".to_owned()),
+        "OK (not found)" => Err("Healthchecks has no check at this URL; copy the ping URL again".to_owned()),
+        "OK (rate limited)" => Err("Healthchecks dropped the ping because of its rate limit".to_owned()),
         _ => Ok(()),
     }
 }
@@ -207,14 +207,17 @@ mod tests {
         let deliveries = deliver(&read_recipients(&text).unwrap(), &message).await;
         let failed: Vec<&Delivery> = deliveries.iter().filter(|delivery| delivery.error.is_some()).collect();
         assert_eq!((deliveries.len(), failed.len()), (9, 3), "{deliveries:?}");
-        assert!(failed[2].error.as_ref().unwrap().contains("knows no check"), "{failed:?}");
+        assert!(failed[2].error.as_ref().unwrap().contains("has no check"), "{failed:?}");
         assert!(failed[0].error.as_ref().unwrap().contains("500"), "{failed:?}");
         assert!(!format!("{failed:?}").contains("secret"), "{failed:?}");
-        assert_eq!(std::fs::read_to_string(&file).unwrap(), "Belay: restored\nIt went back.\nNext: belay report r1\n");
+        assert_eq!(
+            std::fs::read_to_string(&file).unwrap(),
+            "Belay: rolled back\nIt went back.\nNext: belay report r1\n"
+        );
         let requests = requests.lock().unwrap().clone();
         for (path, part) in [
-            ("/topic", "title: Belay: restored"),
-            ("/services/secret", "\"text\":\"Belay: restored\\nIt went back."),
+            ("/topic", "title: Belay: rolled back"),
+            ("/services/secret", "\"text\":\"Belay: rolled back\\nIt went back."),
             ("/uuid/fail", "It went back."),
             ("/hook", "\"event\":\"ended\""),
         ] {

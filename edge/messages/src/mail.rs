@@ -58,7 +58,10 @@ fn letter(url: &Url, message: &Message) -> Result<lettre::Message, String> {
         found.join(",")
     };
     let mailbox = |address: &str| {
-        address.trim().parse::<Mailbox>().map_err(|error| format!("`{}` is no mail address: {error}", address.trim()))
+        address
+            .trim()
+            .parse::<Mailbox>()
+            .map_err(|error| format!("`{}` is not a valid email address: {error}", address.trim()))
     };
     // Most servers only take mail from the address of their user.
     let user = decoded(url.username());
@@ -122,7 +125,7 @@ mod tests {
         let mail = lines("smtps://me%40home:x%26y@mail.home?to=a@home,b@home");
         assert!(mail.contains("From: me@home\r\n") && mail.contains("To: a@home, b@home\r\n"), "{mail}");
         assert!(mail.contains("Message-ID: <belay.") && mail.contains("@home>\r\n"), "{mail}");
-        assert!(mail.contains("Subject: Belay: committed\r\n"), "{mail}");
+        assert!(mail.contains("Subject: Belay: run succeeded\r\n"), "{mail}");
         assert!(lines("smtp://mail.home?to=a@home").contains("From: belay@mail.home\r\n"));
         assert!(lines("smtp://mail.home?to=a@home&from=k3s@home").contains("From: k3s@home\r\n"));
         assert_eq!(decoded("a+b%26%C3%BC"), "a+b&ü");

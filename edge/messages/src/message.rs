@@ -32,11 +32,24 @@ impl Message {
     /// A short title.
     pub(crate) fn title(&self) -> String {
         let what = match (self.event, self.state.as_str()) {
+            ("ended", "committed") => "run succeeded",
+            ("ended", "restored") => "rolled back",
+            ("ended", "unchanged") => "run stopped, K3s unchanged",
+            ("ended", "halted") => "run halted, mixed versions",
+            ("ended", "abandoned") => "run abandoned",
+            ("ended" | "policy", "needs-human") => "needs manual intervention",
+            ("policy", "up-to-date") => "up to date",
+            ("policy", "needs-approval") => "needs approval",
+            ("policy", "went-back") => "upgrade rolled back",
+            ("policy", "invalid") => "invalid policy",
+            ("policy", "no-answer") => "cannot reconcile",
             ("ended" | "policy", state) => state,
-            ("left", _) => "needs you",
-            ("alone", _) => "the node acted alone",
-            ("worse", _) => "worse since the upgrade",
-            ("drilled", "did-not-hold") => "the weekly drill did not hold",
+            ("left", _) => "run interrupted",
+            ("alone", _) => "the rollback watchdog took over",
+            ("worse", _) => "regressions since the upgrade",
+            ("drilled", "did-not-hold") => "weekly drill failed",
+            ("backup", "failing") => "backups are failing",
+            ("backup", "working") => "backups recovered",
             (event, _) => event,
         };
         format!("Belay: {what}")

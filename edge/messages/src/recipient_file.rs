@@ -33,8 +33,9 @@ struct Entry {
 pub fn read_recipients(text: &str) -> Result<Vec<Recipient>, LineError> {
     let entries = read_yaml::<NotifyFile>(text, &["notify"])?.notify.unwrap_or_default();
     if let Some(first_too_many) = entries.get(MAX_RECIPIENTS) {
-        let why =
-            format!("a file has at most {MAX_RECIPIENTS} recipients; tell more people through a list or a channel");
+        let why = format!(
+            "at most {MAX_RECIPIENTS} recipients are allowed; use a mailing list or a chat channel to notify more"
+        );
         return Err(LineError { line: first_too_many.referenced.line(), why });
     }
     let read = |entry: Spanned<Entry>| {
@@ -69,7 +70,8 @@ impl Entry {
         .filter_map(|(kind, address)| Some((kind, address?)));
         let (Some((kind, address)), None) = (given.next(), given.next()) else {
             return Err(
-                "each entry has one of `ntfy`, `slack`, `mail`, `healthchecks`, `webhook` and `command`".to_owned()
+                "each entry needs exactly one of `ntfy`, `slack`, `mail`, `healthchecks`, `webhook` and `command`"
+                    .to_owned(),
             );
         };
         Ok(Recipient { kind, address: Secret::new(address?) })
@@ -78,16 +80,17 @@ impl Entry {
 
 fn command_line(command: WrittenCommand) -> Result<String, String> {
     let words = command.into_words()?;
-    shlex::try_join(words.iter().map(String::as_str)).map_err(|_| "the command has a zero byte; remove it".to_owned())
+    shlex::try_join(words.iter().map(String::as_str))
+        .map_err(|_| "the command contains a NUL byte; remove it".to_owned())
 }
 
 /// An address as services show it. Some leave `https://` out.
 fn web_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let whole = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    let mut url = Url::parse(&whole).map_err(|_| "this is no web address; copy it again from the service")?;
+    let mut url = Url::parse(&whole).map_err(|_| "this is not a valid URL; copy it again from the service")?;
     if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() {
-        return Err("this is no address that begins with https:// or http://".to_owned());
+        return Err("the URL must start with https:// or http://".to_owned());
     }
     // Discord reads Slack's form only at this path.
     let is_discord = url.host_str().is_some_and(|host| host == "discord.com" || host == "discordapp.com");
@@ -107,14 +110,14 @@ fn mail_address(text: &str) -> Result<String, String> {
     }
     // A `+` in a query would be read as a space, and belongs to the mail address here.
     let url = Url::parse(&text.trim().replace('+', "%2B"));
-    let url = url.map_err(|_| format!("this is no address of a mail server; {FORM}"))?;
+    let url = url.map_err(|_| format!("this is not a valid SMTP URL; {FORM}"))?;
     let has_recipient = url.query_pairs().any(|(name, to)| name == "to" && to.contains('@'));
     if !matches!(url.scheme(), "smtp" | "smtps") || url.host_str().is_none() || !has_recipient {
-        return Err(format!("this is no address of a mail server with a recipient; {FORM}"));
+        return Err(format!("this is not an SMTP URL with a recipient; {FORM}"));
     }
     match url.query_pairs().find(|(name, _)| !matches!(name.as_ref(), "to" | "from")) {
         Some((unknown, _)) => {
-            Err(format!("a mail address has only `to` and `from` after the `?`, and not `{unknown}`"))
+            Err(format!("unknown parameter `{unknown}` in the SMTP URL; only `to` and `from` are allowed"))
         }
         None => Ok(url.to_string()),
     }
@@ -183,7 +186,7 @@ mod tests {
             assert!(error.line == line && error.why.contains(why), "{from} → {to}: {error}");
             assert!(!error.why.contains("secret") && !error.why.contains("services/T0"), "{error}");
         }
-        assert!(read_recipients("notify:\n  - {}\n").unwrap_err().why.contains("each entry has one of"));
+        assert!(read_recipients("notify:\n  - {}\n").unwrap_err().why.contains("each entry needs exactly one of"));
         assert_eq!(read_recipients("notify: []").unwrap().len(), 0);
     }
 

@@ -61,15 +61,17 @@ pub async fn tend(context: &Context, mode: Mode, show_pass: impl Fn(&Outlook)) -
     }
     let tended = match (is_dry_run, is_on) {
         (true, true) => Tended::saying("Nothing was changed (--dry-run)."),
-        (true, false) => Tended::saying("Nothing was changed (--dry-run). The policy is off until: belay auto enable"),
+        (true, false) => {
+            Tended::saying("Nothing was changed (--dry-run). The policy is off. To enable it: belay auto enable")
+        }
         // The pass has told people of the run that is in the way.
         (false, _) if policy.as_ref().is_some_and(|it| it.state == State::NeedsHuman) => {
-            Tended::saying("everything else waits")
+            Tended::saying("all other tasks are on hold")
         }
         (false, _) => match look_after(context).await {
             Ok(tended) => followed.filter(|_| tended.exit == Exit::Done).unwrap_or(tended),
             Err(error) => {
-                tell_once(context, &reachable_recipients().0, "Belay cannot look after this cluster", &error).await;
+                tell_once(context, &reachable_recipients().0, "Scheduled tasks failed on this cluster", &error).await;
                 return Err(error);
             }
         },
@@ -85,7 +87,7 @@ async fn lift_cordons(context: &Context) -> Result<(), Error> {
     }
     let own: Vec<String> = runs.iter().map(RunDir::id).collect();
     for node in lift_leftover_cordons(context.node(), |run| own.iter().any(|own| own == run)).await {
-        log::info!("lifted the cordon of {node}, which an earlier run had left");
+        log::info!("uncordoned {node}, which an earlier run had left cordoned");
     }
     Ok(())
 }
@@ -94,13 +96,13 @@ async fn look_after(context: &Context) -> Result<Tended, Error> {
     // This server may have had its turn in a run whose pods another server still needs.
     if !context.state.runs()?.iter().any(RunDir::is_held) {
         for pod in remove_leftover_pods("this server", context.node()).await {
-            log::info!("removed {pod}, which an earlier run had left");
+            log::info!("removed {pod}, which an earlier run had left behind");
         }
     }
     let (recipients, fault) = reachable_recipients();
     if let Some(fault) = fault {
-        log::warn!("Belay cannot tell everybody: {}", fault.message);
-        tell_once(context, &recipients, "Belay cannot tell everybody", &fault).await;
+        log::warn!("Some recipients cannot be notified: {}", fault.message);
+        tell_once(context, &recipients, "Some recipients cannot be notified", &fault).await;
     }
     let open = open_run(context)?;
     let left = match LeftRun::on_this_node().await {
@@ -111,7 +113,7 @@ async fn look_after(context: &Context) -> Result<Tended, Error> {
         return tell_of_left_run(context, &recipients, left).await;
     }
     if let Some(run) = open {
-        return Ok(Tended::saying(format!("run {} has not ended, so Belay looks again later", run.id())));
+        return Ok(Tended::saying(format!("run {} has not finished; Belay checks again later", run.id())));
     }
     if let Some(tended) = make_due_follow_up(context, &recipients).await? {
         return Ok(tended);
@@ -121,7 +123,7 @@ async fn look_after(context: &Context) -> Result<Tended, Error> {
         let idle = if context.state.auto().wants_passes() {
             "nothing else is due"
         } else if context.state.weekly_drills()?.is_empty() {
-            "there is nothing to look after"
+            "there is nothing to do"
         } else {
             "no weekly drill is due yet"
         };
@@ -143,10 +145,10 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     publish_worse(&run.id(), &nodes, u64::try_from(done.worse.len()).ok()).await;
     let when = format!("{} after run {} ({})", planned_duration(after), run.id(), date_and_time(ended));
     let text = match done.worse.as_slice() {
-        [] => format!("{when}, nothing is worse than before it"),
-        worse => format!("{when}, {} worse: {}", count(worse.len(), "thing is", "things are"), worse.join("; ")),
+        [] => format!("No regressions {when}"),
+        worse => format!("{} {when}: {}", count(worse.len(), "regression", "regressions"), worse.join("; ")),
     };
-    let text = done.noticed.iter().fold(text, |text, noticed| format!("{text}. Noticed: {noticed}"));
+    let text = done.noticed.iter().fold(text, |text, noticed| format!("{text}. Note: {noticed}"));
     deliver_about(context.state.path(), Topic::FollowUp, recipients, &message_about(&run.id(), &done, &text)).await;
     rest_if_done(context);
     Ok(Some(Tended { follow_up: Some(done), ..Tended::saying(text) }))
@@ -175,7 +177,7 @@ async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -
 
 fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
     let is_worse = !done.worse.is_empty();
-    let next = [format!("belay check --since {run}"), format!("to go back: belay rollback {run}")];
+    let next = [format!("belay check --since {run}"), format!("to roll back: belay rollback {run}")];
     Message {
         event: if is_worse { "worse" } else { "as-before" },
         run: run.to_owned(),
@@ -225,7 +227,7 @@ async fn find_worse(context: &Context, run: &RunDir) -> (Vec<String>, Vec<String
     // The timer may lack the SSH keys with which a user has upgraded the other nodes, so this only informs.
     let has_nodes = gathered.facts.since.as_ref().is_some_and(|since| since.k3s_restarts.is_some());
     let unread_nodes =
-        (!has_nodes).then(|| "Belay could not read the restarts and errors of K3s on every node".to_owned());
+        (!has_nodes).then(|| "Belay could not read the K3s restarts and errors on every node".to_owned());
     let in_words = |informs| {
         findings.iter().filter(move |it| (it.severity == Severity::Info) == informs).filter_map(worse_in_words)
     };

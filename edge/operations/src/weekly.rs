@@ -20,10 +20,11 @@ pub async fn begin(context: &Context) -> Result<Outcome, Error> {
     let prepared = prepare(context, &DRILL, Mode::Yes).await?;
     note_drill(context, Some(false))?;
     if timer::switch_on(context.state.path(), timer::PERIOD)? {
-        log::info!("belay.timer repeats this drill every week. To end that: belay drill --no-weekly\n");
+        log::info!("belay.timer repeats this drill every week. To stop that: belay drill --no-weekly\n");
     } else {
         log::warn!(
-            "without root and systemd on this machine, Belay cannot set its timer\n  next: have cron call `belay tend` every day\n"
+            "without root and systemd on this machine, Belay cannot set its timer\n  next: have cron run `belay tend` \
+             every day\n"
         );
     }
     Ok(Outcome::Ran(Box::new(drill(context, prepared).await?)))
@@ -38,7 +39,7 @@ pub fn end(context: &Context) -> Result<(), Error> {
 
 /// Notes that the node is drilled now, and whether that drill has held. `None`: it is not drilled any more.
 fn note_drill(context: &Context, held: Option<bool>) -> Result<(), Error> {
-    let lost = |error: &_| log::warn!("{error}. Begin the weekly drills of other servers again");
+    let lost = |error: &_| log::warn!("{error}. Set up the weekly drills of other servers again");
     let mut drills = context.state.weekly_drills().inspect_err(lost).unwrap_or_default();
     drills.retain(|drill| drill.node.as_ref() != context.node());
     drills.extend(held.map(|held| WeeklyDrill {
@@ -73,13 +74,14 @@ pub(crate) async fn make_due_drill(context: &Context) -> Result<Option<Message>,
         Ok(ended) => {
             (ended.exit == Exit::Done, ended.report.map(|report| (report.run, report.verdict)).unwrap_or_default())
         }
-        Err(error) => (false, (String::new(), format!("The way back could not be drilled: {}.", error.message))),
+        Err(error) => (false, (String::new(), format!("The rollback drill could not be run: {}.", error.message))),
     };
+    let verdict = if held { "passed" } else { "failed" };
     Ok(Some(Message {
         event: "drilled",
         run,
         state: if held { "held" } else { "did-not-hold" }.to_owned(),
-        text: format!("Weekly drill of {server}: {says}"),
+        text: format!("Weekly drill {verdict} on {server}: {says}"),
         next: if held { Vec::new() } else { vec![again] },
         level: if held { Level::Routine } else { Level::Bad },
     }))

@@ -40,7 +40,8 @@ pub fn usual_file() -> PathBuf {
 pub fn recipients() -> Result<Vec<Recipient>, Error> {
     let Some(file) = notify_file() else { return Ok(Vec::new()) };
     let hint = "docs/manual/messages.md has an example";
-    let text = read_given(&file, "whom to tell", hint).map_err(|error| Error { kind: Kind::Usage, ..error })?;
+    let text =
+        read_given(&file, "the notification settings", hint).map_err(|error| Error { kind: Kind::Usage, ..error })?;
     ensure_private(&file)?;
     read_recipients(&text).map_err(|error| Error::usage(format!("{}: {error}", file.display())).with_hint(hint))
 }
@@ -50,7 +51,7 @@ pub fn reachable_recipients() -> (Vec<Recipient>, Option<Error>) {
     match recipients() {
         Ok(recipients) => (recipients, None),
         Err(error) => {
-            let text = notify_file().and_then(|file| read_given(&file, "whom to tell", "").ok());
+            let text = notify_file().and_then(|file| read_given(&file, "the notification settings", "").ok());
             (salvage_recipients(&text.unwrap_or_default()), Some(error))
         }
     }
@@ -67,7 +68,7 @@ pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
         event: "began",
         run: run.to_owned(),
         state: String::new(),
-        text: format!("run {run} begins"),
+        text: format!("run {run} started"),
         next: Vec::new(),
         level: Level::Began,
     };
@@ -110,13 +111,13 @@ pub async fn tell_of_error(state: &StateDir, recipients: &[Recipient], run: &str
 
 fn complaints(deliveries: &[Delivery]) -> Vec<String> {
     let failed = deliveries.iter().filter_map(|delivery| Some((&delivery.to, delivery.error.as_ref()?)));
-    failed.map(|(to, why)| format!("{to} did not get the message about this run: {why}")).collect()
+    failed.map(|(to, why)| format!("{to} was not notified about this run: {why}")).collect()
 }
 
 pub fn show_failures(deliveries: &[Delivery]) {
     for Delivery { to, error } in deliveries {
         if let Some(error) = error {
-            log::info!("{to} did not get the message: {error}");
+            log::info!("{to} was not notified: {error}");
         }
     }
 }

@@ -26,18 +26,35 @@ pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
     let (mut recipients, _) = reachable_recipients();
     let is_news = memory.news().is_some();
     recipients.retain(|recipient| is_news || Recipient::watches_for_silence(recipient));
-    let release = outlook.release.as_ref().map(|release| format!(" for {release}")).unwrap_or_default();
+    let release = outlook.release.as_ref().map(|release| format!(", target {release}")).unwrap_or_default();
+    let host = belay_journal::this_process().host;
     let message = Message {
         event: "policy",
         run: outlook.run.clone().unwrap_or_default(),
         state: state_name(outlook),
-        text: format!("Policy of {}{release}: {}", belay_journal::this_process().host, outlook.says),
+        text: format!("{} (policy on {host}{release}): {}", verdict(outlook.state), outlook.says),
         next: outlook.next.clone(),
         level: if outlook.state.is_stalled() { Level::Bad } else { Level::Good },
     };
     let deliveries = deliver_about(state.path(), Topic::Policy, &recipients, &message).await;
     show_failures(&deliveries);
     is_news && deliveries.iter().any(|delivery| delivery.error.is_none())
+}
+
+/// The first words of a notification.
+const fn verdict(state: State) -> &'static str {
+    match state {
+        State::UpToDate => "Up to date",
+        State::Waiting => "Waiting",
+        State::NeedsApproval => "Approval needed",
+        State::Due => "Upgrade due",
+        State::Running => "In progress",
+        State::WentBack => "Rolled back",
+        State::Blocked => "Blocked",
+        State::NeedsHuman => "Manual intervention needed",
+        State::Invalid => "Invalid configuration",
+        State::NoAnswer => "Cannot reconcile",
+    }
 }
 
 fn state_name(outlook: &Outlook) -> String {
@@ -47,7 +64,7 @@ fn state_name(outlook: &Outlook) -> String {
 /// Adds to the outlook that `notify.yaml` is wrong. That holds up no upgrade, but nobody must take the silence for peace.
 pub fn with_fault_of_notify_file(mut outlook: Outlook) -> Outlook {
     if let (_, Some(fault)) = reachable_recipients() {
-        outlook.next.push(format!("not everybody hears of upgrades until you correct {}", fault.message));
+        outlook.next.push(format!("some recipients are not notified until you fix {}", fault.message));
     }
     outlook
 }
@@ -76,9 +93,10 @@ pub fn remove_metrics() {
 fn metrics_text(outlook: &Outlook, at: jiff::Timestamp) -> String {
     let release = outlook.release.as_ref().map(ToString::to_string).unwrap_or_default();
     format!(
-        "# HELP belay_policy Whether the policy is stalled, with its state.\n# TYPE belay_policy gauge\n\
+        "# HELP belay_policy Whether the upgrade policy is stalled (1) or not (0), labelled with its state.\n\
+         # TYPE belay_policy gauge\n\
          belay_policy{{state=\"{}\",release=\"{release}\"}} {}\n\
-         # HELP belay_policy_last_pass_timestamp_seconds When the last pass of the policy was.\n\
+         # HELP belay_policy_last_pass_timestamp_seconds Unix time of the last policy reconciliation.\n\
          # TYPE belay_policy_last_pass_timestamp_seconds gauge\nbelay_policy_last_pass_timestamp_seconds {}\n",
         state_name(outlook),
         u8::from(outlook.state.is_stalled()),
@@ -100,10 +118,12 @@ fn cluster_metrics(outlook: &Outlook, running: Option<&K3sVersion>, history: &Hi
     let gauges = [
         Some(gauge(
             "belay_cluster",
-            "The release of the oldest node, the state of the policy, and the last run.",
+            "Cluster information: the oldest K3s version on any node, the policy state, and the last run.",
             labels,
         )),
-        number.map(|it| gauge("belay_cluster_release", "That release as 1000 * minor + patch.", it)),
+        number.map(|it| {
+            gauge("belay_cluster_release", "The oldest K3s version on any node, as 1000 * minor + patch.", it)
+        }),
     ];
     gauges.into_iter().flatten().collect()
 }
@@ -112,17 +132,17 @@ fn backup_metrics(last_good: Option<jiff::Timestamp>, regular: Option<&BackupMem
     let gauges = [
         (
             "belay_cluster_last_backup_timestamp_seconds",
-            "When the last good backup was taken.",
+            "Unix time of the last good backup.",
             last_good.map(jiff::Timestamp::as_second),
         ),
         (
             "belay_backup_failed",
-            "Whether the last regular backup has failed.",
+            "Whether the last scheduled backup failed (1) or not (0).",
             regular.map(|it| it.failure.is_some().into()),
         ),
         (
             "belay_backup_overdue_timestamp_seconds",
-            "From when on the next regular backup is overdue.",
+            "Unix time after which the next scheduled backup is overdue.",
             regular.map(|it| it.overdue_at().as_second()),
         ),
     ];

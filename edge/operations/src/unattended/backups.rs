@@ -114,7 +114,7 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
             report.nodes.into_iter().find_map(|node| node.turn).map_or(report.verdict, |turn| turn.why)
         )
     });
-    Err(Error::refused(why.unwrap_or_else(|| "its run has left no report".to_owned())))
+    Err(Error::refused(why.unwrap_or_else(|| "the backup run produced no report".to_owned())))
 }
 
 /// Tells people once that regular backups fail or are overdue, and once that they work again.
@@ -124,15 +124,15 @@ pub async fn tell_of_backups(context: &Context, memory: &mut Memory) {
     let is_news = memory.backups.as_ref().is_some_and(|it| it.is_told != trouble.is_some())
         && context.state.auto().keep_memory(memory).is_ok();
     let Some(state) = memory.backups.as_mut().filter(|_| is_news) else { return };
+    let host = belay_journal::this_process().host;
     let message = Message {
         event: "backup",
         run: String::new(),
         state: if trouble.is_some() { "failing" } else { "working" }.to_owned(),
-        text: format!(
-            "Backups of {}: {}",
-            belay_journal::this_process().host,
-            trouble.as_deref().unwrap_or("the regular backup works again")
-        ),
+        text: match &trouble {
+            Some(trouble) => format!("Backups are failing on {host}: {trouble}"),
+            None => format!("Backups recovered on {host}: the scheduled backup works again"),
+        },
         next: trouble.iter().map(|_| "belay status".to_owned()).collect(),
         level: if trouble.is_some() { Level::Bad } else { Level::Good },
     };
@@ -160,7 +160,7 @@ pub async fn clean_up_if_due(context: &Context, policy: &UpgradePolicy, memory: 
     match clean_up(context, policy.retention()).await {
         Ok(0) => {}
         Ok(removed) => {
-            log::info!("removed {} that old runs had left, as `belay prune` does", count(removed, "item", "items"))
+            log::info!("removed {} left over from old runs, as `belay prune` does", count(removed, "item", "items"))
         }
         Err(error) => log::warn!("Belay could not clean up: {}", error.message),
     }
@@ -211,11 +211,12 @@ pub async fn read_backup_state() -> BackupState {
 pub fn outlook_of_another_cluster(earlier: &KnownBackup) -> Outlook {
     let (run, at) = (&earlier.run, date_and_time(earlier.taken_at));
     let says = format!(
-        "K3s runs another cluster than before, so its data may be lost. The last backup of the earlier one is {run}, of {at}"
+        "K3s is running a different cluster than before, so data may have been lost. The last backup of the previous \
+         cluster is {run}, taken {at}"
     );
     let next = vec![
-        format!("bring it back: belay restore {run}"),
-        "if you have installed K3s anew on purpose: belay backup --new-cluster".to_owned(),
+        format!("restore it: belay restore {run}"),
+        "if you reinstalled K3s on purpose: belay backup --new-cluster".to_owned(),
     ];
     Outlook { run: Some(run.clone()), next, ..Outlook::new(State::Blocked, says) }
 }

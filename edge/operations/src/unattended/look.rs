@@ -67,20 +67,20 @@ async fn find(
     let has_approvers = std::path::Path::new(belay_node::APPROVERS).exists();
     policy.approval |= has_approvers;
     if has_approvers && policy.rehearse {
-        let why =
-            "the policy cannot rehearse on a server with approvers, because a rehearsal needs an approval of its own";
-        return Err(Error::usage(why)
-            .with_hint("remove `rehearse`, and type before you approve: belay rehearse RELEASE --approval FILE"));
+        let why = "the policy cannot rehearse on a server with approvers, because a rehearsal needs its own approval";
+        return Err(Error::usage(why).with_hint(
+            "remove `rehearse`, and rehearse manually before you approve: belay rehearse RELEASE --approval FILE",
+        ));
     }
     // With a wrong file, the release would come from another place than the user has chosen.
     read_defaults()?;
     if Clock::of_this_machine().awaits_time_server() {
-        return Err(Error::refused("this machine has just booted, and no time server has set its clock yet"));
+        return Err(Error::refused("this machine has just booted, and its clock is not synchronised yet"));
     }
     let (running, auto) = (running_releases(&policy.without).await?, context.state.auto());
     earlier.map_err(|error| {
         Error::refused(format!(
-            "Belay could not verify that K3s still runs the cluster of its backups: {}",
+            "Belay could not verify that the running cluster is the one that was backed up: {}",
             error.message
         ))
     })?;
@@ -95,7 +95,7 @@ async fn find(
         Some((channel, oldest)) => channel.release_for(oldest).unwrap_or(oldest).clone(),
         None => match &policy.wanted {
             Some(wanted) => wanted_release(context, wanted).await?,
-            None => running.first().cloned().ok_or_else(|| Error::refused("no node reports a version of K3s"))?,
+            None => running.first().cloned().ok_or_else(|| Error::refused("no node reports a K3s version"))?,
         },
     };
     let situation = Situation {
@@ -122,9 +122,9 @@ fn is_spent(context: &Context, approval: &Approval) -> bool {
 
 /// A file that is missing or damaged is told at once, like a wrong policy. A server that does not answer has some hours.
 async fn followed_file() -> Result<ChannelFile, Error> {
-    let hint = "check BELAY_CHANNEL_FILE in /etc/default/belay, and what brings the file there";
+    let hint = "check BELAY_CHANNEL_FILE in /etc/default/belay, and the job that delivers the file";
     let place = std::env::var("BELAY_CHANNEL_FILE")
-        .map_err(|_| Error::usage("`channel: file` needs the place of that file").with_hint(hint))?;
+        .map_err(|_| Error::usage("`channel: file` needs the location of the channel file").with_hint(hint))?;
     read_channel_file(&place).await.map_err(|error| match error {
         ChannelFileError::Unanswered(_) => Error::refused(error).with_hint(hint),
         ChannelFileError::Wrong(_) => Error::usage(error).with_hint(hint),
@@ -133,12 +133,12 @@ async fn followed_file() -> Result<ChannelFile, Error> {
 
 pub async fn running_releases(without: &[String]) -> Result<Vec<K3sVersion>, Error> {
     let unanswered = |why: &dyn std::fmt::Display| {
-        Error::refused(format!("the cluster does not say which release it runs: {why}"))
-            .with_hint("on a server, type: belay check")
+        Error::refused(format!("could not determine the K3s version of the cluster: {why}"))
+            .with_hint("on a server, run: belay check")
     };
     let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(&error))?;
     let running = api.running_releases(without).await.map_err(|error| unanswered(&error))?;
-    if running.is_empty() { Err(unanswered(&"no node reports a version of K3s")) } else { Ok(running) }
+    if running.is_empty() { Err(unanswered(&"no node reports a K3s version")) } else { Ok(running) }
 }
 
 /// Unlike `--to`, this never falls back on Belay's own table: the channel may have withdrawn that release.

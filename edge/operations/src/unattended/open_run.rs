@@ -62,18 +62,22 @@ pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
     let is_at_work = dir.is_held() && dir.holding().by.is_some_and(|by| by.pid != std::process::id());
     let (state, says, next) = if let Some(since) = is_at_work.then(|| stalled_since(&dir)).flatten() {
         let says = format!("run {id} has made no progress since {}", belay_report::date_and_time(since));
-        (State::NeedsHuman, says, format!("end the process that holds it, then: belay resume {id}"))
+        (State::NeedsHuman, says, format!("stop its Belay process, then run: belay resume {id}"))
     } else if is_at_work {
-        (State::Running, format!("run {id} is at work"), format!("follow it: belay watch {id}"))
+        (State::Running, format!("run {id} is in progress"), format!("follow it: belay watch {id}"))
     } else if is_for_a_pass(context, run) || is_owed_rollback(context, id) {
         (
             State::Running,
-            format!("run {id} was interrupted, and the next pass ends it"),
-            format!("to end it now: belay resume {id}"),
+            format!("run {id} was interrupted, and the next reconciliation finishes it"),
+            format!("to finish it now: belay resume {id}"),
         )
     } else {
         let verdict = read_report(&dir).map_or_else(|error| error.message, |report| report.verdict);
-        (State::NeedsHuman, format!("run {id} needs a human: {verdict}"), format!("read what to do: belay report {id}"))
+        (
+            State::NeedsHuman,
+            format!("run {id} needs manual intervention: {verdict}"),
+            format!("see what to do: belay report {id}"),
+        )
     };
     Outlook { run: Some(id.clone()), next: vec![next], ..Outlook::new(state, says).about(&run.to) }
 }

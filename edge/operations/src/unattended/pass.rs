@@ -47,7 +47,7 @@ struct Pass<'a> {
 pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit), Error> {
     let auto = context.state.auto();
     let Some(_lock) = auto.lock_for_pass()? else {
-        let running = (Outlook::new(State::Running, "another pass is at work".to_owned()), Exit::Done);
+        let running = (Outlook::new(State::Running, "another reconciliation is in progress".to_owned()), Exit::Done);
         return Ok(report_stuck_pass(&context.state).await.map_or(running, |stuck| (stuck, Exit::NeedsHuman)));
     };
     let mut pass = Pass {
@@ -138,7 +138,7 @@ impl Pass<'_> {
                 Ok(true) => self.memory.told = None,
                 Ok(false) => {}
                 // The plan names each node that Belay cannot reach for this reason.
-                Err(error) => log::warn!("this pass could not look after the enrolment: {}", error.message),
+                Err(error) => log::warn!("the node enrolment could not be reconciled: {}", error.message),
             }
         }
         if let Decision::Later(_, work) = &seen.decision
@@ -230,7 +230,7 @@ impl Pass<'_> {
         }
         // This is no state of the policy. If it still fails in the window, the policy is blocked, and says why.
         let got = download_next_rung(self.context, work).await.inspect_err(|error| {
-            log::warn!("the download before the window has failed: {}", error.message);
+            log::warn!("the download ahead of the maintenance window failed: {}", error.message);
         });
         let (release, running) = (work.situation.release.clone(), work.situation.running.clone());
         self.memory.download = Some(EarlyDownload { at: now(), release, running, got: got.ok() });
@@ -277,8 +277,11 @@ impl Pass<'_> {
             screen.count_down(&prepared);
         }
         screen.announce(&prepared);
-        let does =
-            if plan.goal() == Goal::Reboot { "reboots nodes".to_owned() } else { format!("upgrades to {}", plan.to) };
+        let does = if plan.goal() == Goal::Reboot {
+            "is rebooting nodes".to_owned()
+        } else {
+            format!("is upgrading to {}", plan.to)
+        };
         let running = Outlook::new(State::Running, format!("run {} {does}", plan.id));
         let running = Outlook { run: Some(plan.id.clone()), ..running.about(&situation.release) };
         self.announce(&running, &self.context.state.auto()).await?;

@@ -22,7 +22,7 @@ pub async fn publish(context: &Context) -> Result<(), Error> {
     if read_defaults().is_err() || after.is_none() && (policy.is_some() || path.is_none()) {
         return Ok(());
     }
-    let path = path.ok_or_else(|| not_published("`publishAfter` needs the whole path of that file".to_owned()))?;
+    let path = path.ok_or_else(|| not_published("`publishAfter` needs the absolute path of that file".to_owned()))?;
     let running = match policy.filter(|_| !clock.awaits_time_server()) {
         Some(policy) => running_releases(&policy.without).await.ok(),
         None => None,

@@ -31,14 +31,14 @@ pub async fn prepare_reboot(context: &Context, situation: &Situation) -> Result<
 pub fn ensure_reboot_went_well(context: &Context, id: &str) -> Result<(), Error> {
     match read_history(context)?.0.into_iter().find(|run| run.id == id).and_then(|run| run.failure) {
         Some(why) => {
-            Err(Error::refused(format!("run {id} failed ({why})")).with_hint(format!("read more: belay report {id}")))
+            Err(Error::refused(format!("run {id} failed ({why})")).with_hint(format!("see details: belay report {id}")))
         }
         None => Ok(()),
     }
 }
 
 pub fn outlook_of_failed_reboot(error: Error) -> Outlook {
-    let says = format!("the reboot of the nodes waits for the next attempt: {}", error.message);
+    let says = format!("the node reboot did not complete and will be retried: {}", error.message);
     let state = if error.only_lacks_facts() { State::NoAnswer } else { State::Blocked };
     Outlook { next: error.hints_with_evidence(), ..Outlook::new(state, says) }
 }

@@ -29,7 +29,7 @@ pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<Ou
         }
         let prepared = prepare(context, &Request::Upgrade(Box::new(request)), Mode::Yes).await?;
         if let Some(Err(why)) = work.situation.channel.as_ref().map(|channel| channel.ensure_names(&prepared.plan)) {
-            return Err(Error::refused(why).with_hint("docs/manual/stages.md says what to do"));
+            return Err(Error::refused(why).with_hint("docs/manual/stages.md explains what to do"));
         }
         match prepared.plan.nodes.iter().find(|node| node.from > node.to) {
             Some(node) => {
@@ -56,7 +56,7 @@ pub async fn prepare_rehearsed_rung(
         let error = Error { message: format!("the rehearsal has no result: {}", error.message), ..error };
         return ControlFlow::Break(outlook_of_refusal(
             work,
-            error.with_hint(format!("mend that, and type: belay rehearse {}", prepared.plan.to)),
+            error.with_hint(format!("fix that, then run: belay rehearse {}", prepared.plan.to)),
         ));
     }
     match prepare_next_rung(context, work).await? {
@@ -106,8 +106,8 @@ pub fn outlook_of_refusal(work: &Work, error: Error) -> Outlook {
         return work.waits_for_facts(error.hints_with_evidence());
     }
     let in_policy = match error.detail.as_deref() {
-        Some(Detail::Blocked { can_accept: true, .. }) => Some("in the policy, that is: accept: ['RULE=REASON@DATE']"),
-        Some(Detail::UnknownNode) => Some("--without stands for the key `without` of the policy"),
+        Some(Detail::Blocked { can_accept: true, .. }) => Some("in the policy, write: accept: ['RULE=REASON@DATE']"),
+        Some(Detail::UnknownNode) => Some("--without corresponds to the `without` key of the policy"),
         _ => None,
     };
     let error = error.with_hints(in_policy);

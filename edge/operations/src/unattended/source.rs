@@ -44,8 +44,10 @@ impl Source {
 
     async fn read_object() -> Result<Self, Error> {
         let unanswered = |why: String| {
-            Error::refused(format!("Belay finds no policy in {USUAL_FILE}, and cannot look in the cluster ({why})"))
-                .with_hint(MANUAL)
+            Error::refused(format!(
+                "there is no policy in {USUAL_FILE}, and the cluster could not be queried for one ({why})"
+            ))
+            .with_hint(MANUAL)
         };
         let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(error.to_string()))?;
         match api.policy_object().await {

@@ -52,7 +52,7 @@ pub fn stalled_since(run: &RunDir) -> Option<Timestamp> {
 /// For a scheduled run that finds the lock taken. Notifies people once if the holder is stuck.
 pub async fn report_stuck_pass(state: &StateDir) -> Option<Outlook> {
     let progress = Progress::of_pass(state).filter(|it| it.is_stalled())?;
-    Some(notify(state, progress, "end it, so that the next one can start: pkill -KILL -f 'belay.* tend'").await)
+    Some(notify(state, progress, "kill it, so that the next one can start: pkill -KILL -f 'belay.* tend'").await)
 }
 
 async fn notify(state: &StateDir, progress: Progress, next: &str) -> Outlook {
@@ -61,7 +61,7 @@ async fn notify(state: &StateDir, progress: Progress, next: &str) -> Outlook {
         event: "policy",
         run: String::new(),
         state: "needs-human".to_owned(),
-        text: format!("Policy of {}: {says}", belay_journal::this_process().host),
+        text: format!("Manual intervention needed (policy on {}): {says}", belay_journal::this_process().host),
         next: vec![next.to_owned()],
         level: Level::Bad,
     };
@@ -89,7 +89,7 @@ impl Watchdog {
             let wait = || ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
             let Some(progress) = watch(|| Progress::of_pass(&state), wait) else { return };
             let next =
-                "Belay has ended it, and the next one continues. To see where it hung: journalctl -u belay.service";
+                "Belay has stopped it, and the next one continues. To see where it hung: journalctl -u belay.service";
             if let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 log::warn!("{}", runtime.block_on(notify(&state, progress, next)).says);
             }
