@@ -62,7 +62,7 @@ pub async fn abandon(
     show(&foreseen);
     match mode {
         Mode::Plan | Mode::DryRun => return Ok(foreseen),
-        Mode::Ask => context.screen.ask(&format!("End run {run} for good?"))?,
+        Mode::Ask => context.screen.ask(&format!("Abandon run {run} permanently?"))?,
         Mode::Yes => {}
     }
     let on_node = match foreseen.node {
@@ -76,14 +76,14 @@ pub async fn abandon(
             Ok(()) => {}
             // The run has ended on the node, and only the node matters here.
             Err(RunError::Ended { .. }) if on_node.is_some() => {}
-            Err(error) if on_node.is_some() => log::warn!(
-                "the run has ended on the node, but Belay could not write that into its own journal: {error}"
-            ),
+            Err(error) if on_node.is_some() => {
+                log::warn!("the run was abandoned on the node, but the local journal could not be updated: {error}")
+            }
             Err(error) => return Err(error.into()),
         }
     }
     for node in belay_runner::lift_leftover_cordons(node.as_ref(), |other| other == run).await {
-        log::info!("lifted the cordon of {node}");
+        log::info!("uncordoned {node}");
     }
     Ok(Abandoned { run, node: on_node, other_nodes, abandoned: true })
 }
@@ -111,8 +111,8 @@ async fn abandon_on_others(
             Err(error) => {
                 let to = to.as_ref().map_or_else(String::new, |to| format!(" --node {to}"));
                 log::warn!(
-                    "the run may still be open on {node}: {error}\n  next: end it there when {node} answers: belay \
-                     abandon {run}{to}"
+                    "the run may still be open on {node}: {error}\n  next: abandon it there when {node} is reachable: \
+                     belay abandon {run}{to}"
                 );
             }
         }
@@ -139,7 +139,7 @@ fn choose_run(named: Option<&str>, held: Option<&Holding>, here: Option<&RunDir>
                 Error::refused(format!("there is no run {named} on this machine, and none is unfinished on the node"));
             return Err(match held {
                 Some(held) => {
-                    error.with_hint(format!("to end the unfinished run on the node: belay abandon {}", held.run))
+                    error.with_hint(format!("to abandon the unfinished run on the node: belay abandon {}", held.run))
                 }
                 None => error.with_hint("list all runs: belay report --list"),
             });

@@ -62,7 +62,7 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
         if !matches!(request, Request::Rollback { .. } | Request::Restore { .. }) {
             return Err(error);
         }
-        log::warn!("not everybody will be notified: {}", error.message);
+        log::warn!("some recipients will not be notified: {}", error.message);
     }
     // A user who thinks of abandoning a run wants to see first whether a restore would work.
     if mode == Mode::DryRun && matches!(request, Request::Rollback { .. } | Request::Restore { .. }) {
@@ -77,7 +77,7 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
             "your SSH key for {} may only check, plan and show the status",
             link.node()
         ))
-        .with_hint("write a plan for somebody who may apply it: belay plan RELEASE -o plan.yaml"));
+        .with_hint("write a plan for an administrator to apply: belay plan RELEASE -o plan.yaml"));
     }
     ensure_no_open_run_on_node(context, &mut link).await.map(|()| Admission::Complete)
 }
@@ -96,10 +96,12 @@ pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<
         && let Some(node) = facts.nodes.iter().find(|node| node.helper.units_read_only && is_planned(&node.name))
     {
         return Err(Error::refused(format!(
-            "/etc/systemd/system is read-only on {}, so Belay cannot install the units that guard a run",
+            "/etc/systemd/system is read-only on {}, so Belay cannot install the systemd units that protect a run",
             node.name
         ))
-        .with_hint("let the system's own tools change K3s there. Before that, type: belay check && belay backup"));
+        .with_hint(
+            "change K3s there with the operating system's own tools. Before that, run: belay check && belay backup",
+        ));
     }
     if matches!(first.goal, Goal::Upgrade | Goal::Reboot) {
         ensure_health_checks_are_known(facts)?;
@@ -109,8 +111,8 @@ pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<
     }
     ensure_no_open_run_here(context, first)?;
     if context.state.run(&plan.id).plan_path().exists() {
-        return Err(Error::refused(format!("run {} exists already, and a plan can be applied only once", plan.id))
-            .with_hint("make a new plan: belay plan --to TAG -o plan.yaml"));
+        return Err(Error::refused(format!("run {} already exists, and a plan can be applied only once", plan.id))
+            .with_hint("create a new plan: belay plan --to TAG -o plan.yaml"));
     }
     Ok(())
 }
@@ -120,6 +122,6 @@ fn ensure_health_checks_are_known(facts: &Facts) -> Result<(), Error> {
     const NEEDED: [&str; 5] =
         ["cluster.dns", "cluster.workloads", "cluster.charts", "cluster.chart_jobs", "cluster.pods"];
     let Some(unread) = facts.unread.iter().find(|it| NEEDED.contains(&it.fact.as_str())) else { return Ok(()) };
-    Err(Error::refused(format!("Belay cannot plan its health checks, because a read has failed: {}", unread.why))
-        .with_hint("run the same command again when the API answers. To list what Belay cannot read: belay check"))
+    Err(Error::refused(format!("cannot plan the health checks, because the cluster could not be read: {}", unread.why))
+        .with_hint("run the same command again when the API is available. To list what Belay cannot read: belay check"))
 }

@@ -80,9 +80,12 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
     let plan = (file.exists() || asked.key.is_some()).then(|| read_plan(&file)).transpose()?;
     let for_policy = plan.as_ref().zip(waiting.as_ref()).is_some_and(|(plan, waiting)| plan.digest == waiting.digest);
     let plan = plan.filter(|_| for_policy || asked.key.is_some()).ok_or_else(|| match &waiting {
-        None => Error::refused("no plan waits for an approval").with_hint("belay auto status").with_hint(SIGN),
-        Some(waiting) => Error::refused(format!("{} is not the plan that waits, which is {}", asked.plan, waiting.id))
-            .with_hint(format!("read that one: belay plan show {}", auto.plan_path(&waiting.id).display())),
+        None => Error::refused("no plan is waiting for approval").with_hint("belay auto status").with_hint(SIGN),
+        Some(waiting) => Error::refused(format!(
+            "{} is not the plan that is waiting for approval; that plan is {}",
+            asked.plan, waiting.id
+        ))
+        .with_hint(format!("review the waiting plan: belay plan show {}", auto.plan_path(&waiting.id).display())),
     })?;
     let (now, beside) = (Clock::of_this_machine().wall(), approval_beside(&file));
     let mut terms = terms_of(&plan, now, asked.until)?;
@@ -94,7 +97,8 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
         // An approver on another machine has signed it.
         None if beside.exists() => Some(read_approval(&beside)?),
         None if Path::new(APPROVERS).exists() => {
-            let hint = format!("sign it with a key from there: belay approve {} --key KEY", asked.plan);
+            let hint =
+                format!("sign it with a key that is listed in that file: belay approve {} --key KEY", asked.plan);
             return Err(
                 Error::refused(format!("this node has {APPROVERS}, so an approval needs a signature")).with_hint(hint)
             );
@@ -124,7 +128,7 @@ fn terms_of(plan: &Plan, now: Timestamp, until: Option<Timestamp>) -> Result<App
         plan.nodes.first().map(|node| node.cluster.clone()).ok_or_else(|| Error::refused("the plan has no node"))?;
     let until = until.unwrap_or_else(|| Timestamp::from_second(now.as_second() + USUAL_TIME.as_secs()).unwrap_or(now));
     if until <= now {
-        return Err(Error::usage(format!("--until {until} has passed already")));
+        return Err(Error::usage(format!("--until {until} is in the past")));
     }
     let binaries: BTreeSet<Digest> = plan.nodes.iter().flat_map(|node| &node.artifacts).map(|it| it.sha256).collect();
     Ok(ApprovalTerms {
@@ -146,7 +150,9 @@ async fn tell_what_vouches(plan: &Plan, witness: &Witness) -> Result<(), Error> 
         let (name, binary) = (witness.name(), format!("the binary for {}, {}", artifact.arch, artifact.sha256));
         match answer? {
             Witnessed::Confirms => log::info!("{name} confirms {binary}."),
-            Witnessed::Silent => log::warn!("{name} did not answer, so only the plan vouches for {binary}"),
+            Witnessed::Silent => {
+                log::warn!("{name} did not respond, so there is no independent confirmation of {binary}")
+            }
         }
     }
     Ok(())
@@ -177,7 +183,8 @@ fn sign(terms: &ApprovalTerms, key: &Path, to: &Path) -> Result<String, Error> {
     })?;
     if !output.status.success() {
         return Err(Error::refused(format!("ssh-keygen could not sign with {}", key.display())).with_hint(
-            "name your private key, or the public one if your agent has the private one: --key ~/.ssh/id_ed25519",
+            "specify your private key, or its public key if the private key is in your SSH agent: --key \
+             ~/.ssh/id_ed25519",
         ));
     }
     let signed = text + &String::from_utf8_lossy(&output.stdout);

@@ -98,7 +98,10 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
             return Err(unknown_release(to, knowledge));
         }
         if knowledge.releases.is_later_minor(to.minor) {
-            notes.push(format!("what Kubernetes {} removes: it is newer than Belay's tables", to.minor_name()));
+            notes.push(format!(
+                "the APIs that Kubernetes {} removes: this version is newer than Belay's release data",
+                to.minor_name()
+            ));
         }
     }
     if !folders.is_empty() {
@@ -118,11 +121,11 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         let (reached, problems) = match reach_each(&options, &facts, context.node()).await {
             Ok(found) => found,
             Err(error) => {
-                notes.push(format!("the other nodes were not judged: {}", error.message));
+                notes.push(format!("the other nodes were not checked: {}", error.message));
                 Default::default()
             }
         };
-        notes.extend(problems.iter().map(Problem::describe_unjudged));
+        notes.extend(Problem::describe_unjudged(&problems));
         unjudged.extend(problems.into_iter().map(|problem| problem.node));
         reached
     } else {
@@ -169,12 +172,12 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
 pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]) -> Result<Checked, Error> {
     let run =
         if run.is_some() { Some(context.state.find(run)?) } else { last_committed(context)? }.ok_or_else(|| {
-            Error::refused("no run has committed here, so there is nothing to compare with")
+            Error::refused("no run has been committed on this machine, so there is nothing to compare with")
                 .with_hint("list the runs of this machine: belay report --list")
         })?;
     ensure_root(context.node_for(run.first_node_plan().ok().as_ref()).as_ref())?;
     if !has_committed(&run) {
-        let why = format!("run {} did not commit, so there is no time after it to compare", run.id());
+        let why = format!("run {} was not committed, so there is nothing to compare", run.id());
         return Err(Error::refused(why).with_hint(format!("see how it ended: belay report {}", run.id())));
     }
     let policy = accepted_risks(accept, &context.known()?.knowledge)?;
@@ -196,7 +199,7 @@ impl std::fmt::Display for Reached {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.at == node_name(None) {
             true => write!(f, "{} is this machine", self.node),
-            false => write!(f, "{} answers at {}", self.node, self.at),
+            false => write!(f, "{} is reachable at {}", self.node, self.at),
         }
     }
 }
@@ -221,7 +224,7 @@ fn write_json<T: Serialize>(file: &Path, what: &str, model: &T) -> Result<(), Er
     let text = serde_json::to_string_pretty(model).map_err(Error::internal)?;
     std::fs::write(file, text + "\n")
         .map_err(|error| Error::refused(format!("could not write {what} to {}: {error}", file.display())))
-        .map_err(|error| error.with_hint("name a file that you may write, in an existing directory"))
+        .map_err(|error| error.with_hint("specify a writable file in an existing directory"))
 }
 
 /// The error for a folder without manifests. If Belay said that all is well, it would hide a wrong path.
@@ -235,12 +238,12 @@ fn empty_folder(folder: &ManifestFolder) -> Error {
         ),
     };
     Error::refused(format!("there is no manifest in {dir}: {why}"))
-        .with_hint("name the folder with the manifests, or one file: --manifests DIR")
+        .with_hint("specify the directory with the manifests, or one file: --manifests DIR")
 }
 
 /// Empty facts, for a check of folders on a machine without K3s.
 fn facts_without_node() -> Gathered {
-    let note = "a cluster: this machine has no K3s, so only the folders were judged".to_owned();
+    let note = "a cluster: this machine has no K3s, so only the manifests were checked".to_owned();
     gathered_from(Facts::empty(Clock::of_this_machine().wall()), vec![note])
 }
 

@@ -21,11 +21,11 @@ pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Resu
     let options = NodeOptions::with_enrolment(context, nodes)?;
     if dir.exists() && !dir.is_dir() {
         return Err(Error::usage(format!("{} is not a directory", dir.display()))
-            .with_hint("name a directory, which need not exist yet: belay config export DIR"));
+            .with_hint("specify a new or existing directory: belay config export DIR"));
     }
     if context.node().is_none() && !is_root() {
-        return Err(Error::refused("only root can read the configuration of K3s on this node")
-            .with_hint("type the same command with sudo in front, or reach a server over SSH: --node root@SERVER"));
+        return Err(Error::refused("only root can read the K3s configuration on this node")
+            .with_hint("run the same command with sudo, or connect to a server over SSH: --node root@SERVER"));
     }
     let facts = gather_facts(context.node()).await?.ensure_up()?.facts;
     let reached = reach_all(&options, &facts, context.node()).await?;
@@ -37,7 +37,8 @@ pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Resu
             Ok(text) => drop(texts.insert(node.name.clone(), Some(text))),
             Err(error) => {
                 // A planner's key starts the helper that is installed, which may not know this request yet.
-                let usual = || format!("install this version of Belay there, or leave it out: --without {}", node.name);
+                let usual =
+                    || format!("install this version of Belay there, or exclude the node: --without {}", node.name);
                 let next = Some(error.hint().unwrap_or_else(usual));
                 problems.push(Problem {
                     node: node.name.clone(),

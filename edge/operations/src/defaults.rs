@@ -7,7 +7,7 @@ use crate::given_file::{ensure_only_owner_writes, read_given};
 use crate::root::is_root;
 
 const FILE: &str = "/etc/default/belay";
-const FORM: &str = "write one NAME=VALUE in each line, with quotes around a value that has spaces";
+const FORM: &str = "write one NAME=VALUE per line, with quotes around a value that has spaces";
 
 /// Sets the variables of the file that are not set yet. No other thread may run meanwhile.
 pub fn load_defaults() -> Result<(), Error> {
@@ -37,7 +37,7 @@ fn read_file() -> Result<String, Error> {
     if !is_root() || !file.exists() {
         return Ok(String::new());
     }
-    ensure_only_owner_writes(file, "where Belay gets the programs that run as root")?;
+    ensure_only_owner_writes(file, "where Belay downloads binaries that run as root")?;
     let text = read_given(file, "the settings", FORM).map_err(|error| Error { kind: Kind::Usage, ..error })?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
@@ -45,11 +45,11 @@ fn read_file() -> Result<String, Error> {
 fn first_wrong_line(text: &str) -> Option<(usize, &'static str)> {
     let fault = |line: &str| match dotenvy::from_read_iter(line.as_bytes()).next()? {
         Err(_) => Some("it is not NAME=VALUE"),
-        Ok((_, value)) if value.contains('\0') => Some("it has a zero byte"),
+        Ok((_, value)) if value.contains('\0') => Some("it contains a NUL byte"),
         Ok((name, value))
             if name.to_uppercase().starts_with("BELAY_") && (name != name.to_uppercase() || value.is_empty()) =>
         {
-            Some("a setting of Belay needs a name in capitals, and a value")
+            Some("a Belay setting needs an uppercase name and a value")
         }
         Ok(_) => None,
     };

@@ -59,7 +59,7 @@ pub async fn enrol(
     let new_host_keys: Vec<String> = new_host_keys.iter().map(|node| node.to_lowercase()).collect();
     if let Some(unknown) = new_host_keys.iter().find(|node| !site.names().contains(node)) {
         return Err(Error::usage(format!("--new-host-key {unknown}: the cluster has no such other node"))
-            .with_hint(format!("name one of these: {}", site.names().join(", "))));
+            .with_hint(format!("specify one of these nodes: {}", site.names().join(", "))));
     }
     let public_key = key.public_key()?.unwrap_or_else(|| NO_KEY_YET.to_owned());
     log::info!("{}", describe(&key, &site, &public_key));
@@ -85,7 +85,7 @@ pub async fn enrol(
     round.enrol(&lacking).await?;
     let result = |node: &String| {
         let if_well =
-            if lacking.contains(node) { "Belay has logged in with its key" } else { "your own login reaches it" };
+            if lacking.contains(node) { "Belay logged in with its key" } else { "reachable with your own SSH login" };
         NodeResult::new(node, round.node(node).trouble.as_ref(), if_well)
     };
     Ok(site.names().iter().map(result).collect())
@@ -94,13 +94,14 @@ pub async fn enrol(
 fn describe(key: &OwnKey, site: &Site, public_key: &str) -> String {
     let nodes = if site.others.is_empty() { "none yet".to_owned() } else { site.names().join(", ") };
     format!(
-        "Belay lets {} log in to the other nodes as root.\n  \
-         nodes  {nodes}; a pass of the policy enrols those that join later\n  \
+        "Belay gives {} root SSH access to the other nodes.\n  \
+         nodes  {nodes}; the policy enrols nodes that join later\n  \
          key    {}, which never leaves this server\n  \
          pod    privileged, in kube-system, from {}\n  \
          line   {}\n\
          The pod adds that line to root's authorized_keys on each node that lacks it, and returns the host key.\n\
-         If a Plan of the system-upgrade-controller is disabled on this server, passes disable it on those nodes too.",
+         If a Plan of the system-upgrade-controller is disabled on this server, the policy disables it on those \
+         nodes too.",
         site.server,
         key.path("key"),
         site.image,
@@ -113,11 +114,11 @@ async fn foresee(site: &Site, enrolment: &Enrolment, public_key: &str) -> Vec<No
     for node in &site.others {
         let name = &node.name;
         let (trouble, if_well) = match enrolment.nodes.get(name).filter(|known| known.is_proven) {
-            Some(known) => (known.trouble.clone(), "was enrolled before; Belay would try the login"),
+            Some(known) => (known.trouble.clone(), "already enrolled; Belay would test the login"),
             None if !node.ready => (Some(Trouble::NotReady), ""),
             None => (
                 site.api.try_enrolment_pod(&site.pod(name, site.adding(public_key))).await.err(),
-                "the cluster admits its pod",
+                "the cluster admits the enrolment pod",
             ),
         };
         results.push(NodeResult::new(name, trouble.as_ref(), if_well));
@@ -210,6 +211,7 @@ fn lock(context: &Context) -> Result<File, Error> {
     auto.make_directory()?;
     let is_free = !context.state.runs()?.iter().any(RunDir::is_held);
     auto.lock_for_pass()?.filter(|_| is_free).ok_or_else(|| {
-        Error::refused("a run or a pass of the policy is at work").with_hint("type the same command when it has ended")
+        Error::refused("a run or a policy reconciliation is in progress")
+            .with_hint("run the same command again when it has finished")
     })
 }

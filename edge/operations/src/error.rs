@@ -109,7 +109,7 @@ impl Error {
         let blocking =
             findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(*it)) && !it.evidence.is_empty());
         let seen = blocking
-            .map(|it| format!("look at {}: {}", it.node.as_deref().unwrap_or("the cluster"), it.evidence.join("; ")));
+            .map(|it| format!("check {}: {}", it.node.as_deref().unwrap_or("the cluster"), it.evidence.join("; ")));
         self.hints.iter().cloned().chain(seen).collect()
     }
 
@@ -202,13 +202,14 @@ impl From<PlanError> for Error {
         let hint = match &error {
             PlanError::Yaml(_) | PlanError::Format(_) => "write one with: belay plan --to TAG -o plan.yaml",
             PlanError::LaterVersion(_) => {
-                "use the version that made the plan, or make a new plan here: belay plan --to TAG -o plan.yaml"
+                "use the Belay version that created the plan, or create a new plan here: belay plan --to TAG -o \
+                 plan.yaml"
             }
             PlanError::Edited { .. } | PlanError::Lint(_) | PlanError::ClusterLint(_) => {
-                "do not edit a plan; make a new one with the options that you want: belay plan --to TAG -o plan.yaml"
+                "do not edit a plan; create a new one with the options that you want: belay plan --to TAG -o plan.yaml"
             }
-            PlanError::Stale(_) => "make a new plan: belay plan --to TAG -o plan.yaml",
-            PlanError::Blocked(_) => "list the risks that block the upgrade: belay check --to TAG",
+            PlanError::Stale(_) => "create a new plan: belay plan --to TAG -o plan.yaml",
+            PlanError::Blocked(_) => "list the blockers: belay check --to TAG",
             PlanError::Facts => "list what Belay could not read: belay check",
         };
         Self::refused(&error).with_hint(hint)

@@ -82,7 +82,7 @@ pub(crate) fn prepare(
     Box::pin(async move {
         for _ in 1..PLANNING_ATTEMPTS {
             match Box::pin(plan_and_admit(context, request, mode)).await {
-                Err(error) if error.is_unread() => log::debug!("plans again: {}", error.message),
+                Err(error) if error.is_unread() => log::debug!("retrying the plan: {}", error.message),
                 planned => return planned,
             }
             tokio::time::sleep(PLANNING_PAUSE).await;
@@ -127,7 +127,7 @@ async fn plan_and_admit(context: &Context, request: &Request, mode: Mode) -> Res
         _ => prepared.plan,
     };
     let prepared = Prepared { plan, approval, ..prepared };
-    log::debug!("has plan {}", prepared.plan.id);
+    log::debug!("created plan {}", prepared.plan.id);
     if let Request::Upgrade(asked) = request {
         upgrade::write_plan(asked, &prepared.plan)?;
     }
@@ -230,13 +230,13 @@ async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Option<Exit
     // After a kill, somebody may have finished the upgrade by hand, or from another machine.
     let has_release = |node: &KubeNode| node.kubelet == upgrade.to.tag() && node.has_api();
     if matches!(&prepared.begin, Begin::New(now) if now.cluster.iter().flat_map(|it| &it.nodes).any(has_release)) {
-        log::info!("\nAn API server has {} by now, so the servers with only etcd keep it.\n", upgrade.to);
+        log::info!("\nAn API server now runs {}, so the etcd-only servers stay on that version.\n", upgrade.to);
         return Ok(Some(Exit::Done));
     }
     if is_rollback_paused(context) {
         return Ok(None);
     }
-    log::info!("\nNo API server has {}, so the servers with only etcd go back too.\n", upgrade.to);
+    log::info!("\nNo API server runs {}, so the etcd-only servers are rolled back too.\n", upgrade.to);
     Ok(Some(carry_out(context, prepared).await?.exit))
 }
 
@@ -254,17 +254,19 @@ fn stops_k3s(context: &Context, prepared: &Prepared) -> bool {
 fn question(prepared: &Prepared) -> String {
     let outage = match prepared.plan.nodes.iter().map(|node| node.expect.api_gap).max().unwrap_or_default() {
         Span::ZERO => "API stays up".to_owned(),
-        gap => format!("API will be away for about {gap}"),
+        gap => format!("API will be unavailable for about {gap}"),
     };
     match prepared.later.last() {
-        None if prepared.plan.goal() == Goal::Reboot => format!("Belay cannot undo this. Go on? The {outage}."),
+        None if prepared.plan.goal() == Goal::Reboot => {
+            format!("A reboot cannot be rolled back. Continue? The {outage}.")
+        }
         None => format!("Upgrade to {}? The {outage}.", prepared.plan.to),
-        Some(to) => format!("Upgrade to {to} in {} steps? In each, the {outage}.", prepared.later.len() + 1),
+        Some(to) => format!("Upgrade to {to} in {} hops? In each hop, the {outage}.", prepared.later.len() + 1),
     }
 }
 
 fn stopped_at(reached: &K3sVersion, error: Error) -> Error {
-    Error { message: format!("K3s runs {reached} now, and the next upgrade cannot begin: {}", error.message), ..error }
+    Error { message: format!("K3s runs {reached} now, but the next hop cannot start: {}", error.message), ..error }
 }
 
 #[cfg(test)]
@@ -283,16 +285,16 @@ mod tests {
         ladder.plan.nodes[0].expect.api_gap = Span::seconds(8);
         assert_eq!(
             question(&ladder),
-            "Upgrade to v1.37.1+k3s1 in 2 steps? In each, the API will be away for about 8s."
+            "Upgrade to v1.37.1+k3s1 in 2 hops? In each hop, the API will be unavailable for about 8s."
         );
         ladder.plan.nodes[0].expect.api_gap = Span::ZERO;
-        assert_eq!(question(&ladder), "Upgrade to v1.37.1+k3s1 in 2 steps? In each, the API stays up.");
+        assert_eq!(question(&ladder), "Upgrade to v1.37.1+k3s1 in 2 hops? In each hop, the API stays up.");
     }
 
     #[test]
     fn an_upgrade_that_cannot_begin_names_the_version_that_was_reached() {
         let error = stopped_at(&"v1.35.9+k3s1".parse().unwrap(), Error::refused("a finding").with_hint("fix it"));
-        assert_eq!(error.message, "K3s runs v1.35.9+k3s1 now, and the next upgrade cannot begin: a finding");
+        assert_eq!(error.message, "K3s runs v1.35.9+k3s1 now, but the next hop cannot start: a finding");
         assert_eq!((error.hints.as_slice(), error.exit()), (["fix it".to_owned()].as_slice(), Exit::No));
     }
 

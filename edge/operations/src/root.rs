@@ -11,7 +11,7 @@ pub fn ensure_root(node: Option<&Destination>) -> Result<(), Error> {
         Ok(())
     } else {
         Err(Error::refused("only root can change K3s on this node")
-            .with_hint("type the same command with sudo in front, or reach the node over SSH: --node root@HOST"))
+            .with_hint("run the same command with sudo, or connect to the node over SSH: --node root@HOST"))
     }
 }
 
@@ -25,9 +25,9 @@ pub fn is_root() -> bool {
 pub fn ensure_root_on_server(node: Option<&Destination>) -> Result<(), Error> {
     match node {
         Some(node) => Err(Error::usage("a policy runs on a server itself, not over --node")
-            .with_hint(format!("install Belay on {node}, and type the command there"))),
+            .with_hint(format!("install Belay on {node}, and run the command there"))),
         None if is_root() => Ok(()),
         None => Err(Error::refused("only root can read and change the policy of this server")
-            .with_hint("type the same command with sudo in front")),
+            .with_hint("run the same command with sudo")),
     }
 }

@@ -119,7 +119,7 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
         Err(error) => (
             Vec::new(),
             format!(
-                "{says} Belay cannot read what this run still owes: {}.",
+                "{says} Belay cannot read the pending tasks of this run: {}.",
                 [vec![error.message], error.hints].concat().join("; ")
             ),
         ),
@@ -140,9 +140,9 @@ fn policy_line(context: &Context) -> Option<PolicyLine> {
     let auto = context.state.auto();
     let (says, needs_user) = match auto.memory().last_pass.map(|pass| pass.outlook) {
         _ if !auto.wants_passes() => return None,
-        _ if !timer::is_on() => ("on, but belay.timer does not run".to_owned(), true),
+        _ if !timer::is_on() => ("on, but belay.timer is not active".to_owned(), true),
         Some(outlook) => (outlook.says, outlook.state.is_stalled() || outlook.state == State::NeedsApproval),
-        None => ("on, and has made no pass yet".to_owned(), false),
+        None => ("on, but not reconciled yet".to_owned(), false),
     };
     Some(PolicyLine { says, needs_user })
 }

@@ -22,10 +22,10 @@ pub fn approval_beside(plan: &Path) -> PathBuf {
 }
 
 pub fn read_approval(file: &Path) -> Result<String, Error> {
-    const WRITE: &str = "have one written: belay approve PLAN --key KEY";
+    const WRITE: &str = "ask an approver to run: belay approve PLAN --key KEY";
     let text = read_given(file, "the approval", WRITE)?;
     SignedApproval::read(&text)
-        .map_err(|why| Error::refused(format!("{} is no approval: {why}", file.display())).with_hint(WRITE))?;
+        .map_err(|why| Error::refused(format!("{} is not a valid approval: {why}", file.display())).with_hint(WRITE))?;
     Ok(text)
 }
 
@@ -46,9 +46,9 @@ pub fn approval_of(request: &Request) -> Result<Option<String>, Error> {
 pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool) -> Result<(), Error> {
     if let Some(last) = prepared.later.last().filter(|_| prepared.needing_approval().next().is_some()) {
         return Err(Error::refused(format!(
-            "the way to {last} has several upgrades, and each needs an approval of its own"
+            "the upgrade path to {last} has several hops, and each needs its own approval"
         ))
-        .with_hint(format!("begin with the first: belay plan {} -o PLAN", prepared.plan.to)));
+        .with_hint(format!("start with the first hop: belay plan {} -o PLAN", prepared.plan.to)));
     }
     let hosts = hosts(context, &prepared.plan);
     let (mut answers, turns) = (Vec::new(), Arc::new(Semaphore::new(LOGINS_AT_ONCE)));
@@ -61,7 +61,9 @@ pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool)
             let _turn = turns.acquire().await;
             let mut link = open_link(to.as_ref()).await?;
             if link.only_plans() && !keep {
-                log::info!("{name} takes only an approved binary, and your key may not ask it about that.");
+                log::info!(
+                    "{name} accepts only approved binaries. Your SSH key is not permitted to check the approval."
+                );
                 return Ok(Ok(()));
             }
             Ok::<_, LinkError>(link.approve(asked).await.map(drop))
@@ -72,8 +74,11 @@ pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool)
         answer.await.map_err(Error::internal)??.map_err(|error| {
             let error = Error::from(error);
             let how = (node.goal != Goal::Restore && prepared.approval.is_none()).then_some(match context.is_in_pass {
-                true => "a policy writes its plan for that if it has `approval: true`",
-                false => "`belay plan -o PLAN` writes the plan. `belay apply PLAN` finds its approval; other commands take --approval FILE",
+                true => "to have the policy write a plan for approval, set `approval: true`",
+                false => {
+                    "write the plan to approve with `belay plan -o PLAN`. `belay apply PLAN` finds its approval \
+                    automatically; other commands take --approval FILE"
+                }
             });
             Error { message: format!("{} refuses the run: {}", node.node(), error.message), ..error }.with_hints(how)
         })?;

@@ -17,7 +17,7 @@ die() {
 # Without -G, this fails while a socket unit has not started sshd yet, and only OpenSSH 9.3 and later have it.
 login="user=root,host=$from,addr=$from"
 settings=$(sshd -G -T -C "$login" 2>/dev/null) || settings=$(sshd -T -C "$login" 2>&1) ||
-	die "OpenSSH's sshd does not tell its settings: $(printf '%s\n' "$settings" | head -n 1)"
+	die "OpenSSH's sshd did not report its configuration: $(printf '%s\n' "$settings" | head -n 1)"
 
 setting() { printf '%s\n' "$settings" | sed -n "s/^$1 //Ip"; }
 
@@ -102,7 +102,7 @@ rewrite() { # FILE LINE
 		[ ! -e "$file" ] || sed "\\#$key#d" "$file"
 	} >"$new"
 	sync "$new"
-	[ "$(cksum "$file" 2>&1)" = "$before" ] || die "another program has just changed $file"
+	[ "$(cksum "$file" 2>&1)" = "$before" ] || die "another process has just changed $file"
 	if [ -n "$mark" ] && [ ! -s "$new" ]; then rm -f "$new" "$file"; else mv -f "$new" "$file"; fi
 	[ -z "$mark" ] || restorecon "${file%/*}" "$file" 2>/dev/null || true
 	sync "${file%/*}"

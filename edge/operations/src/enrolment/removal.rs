@@ -14,21 +14,24 @@ use crate::runs::tending::open_run;
 pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeResult>, Error> {
     let key = OwnKey::of(&context.state);
     let Some(public_key) = key.public_key()? else {
-        return Err(Error::refused("Belay has no key on this server").with_kind(Kind::NothingToDo));
+        return Err(Error::refused("Belay has no SSH key on this server").with_kind(Kind::NothingToDo));
     };
     let _lock = (mode != Mode::DryRun).then(|| lock(context)).transpose()?;
     if let Some(run) = open_run(context)? {
         return Err(Error::refused(format!("run {} is open, and may need the key", run.id()))
-            .with_hint("end it first: belay resume"));
+            .with_hint("finish it first: belay resume"));
     }
     let mut enrolment = key.enrolment()?;
     enrolment.nodes.retain(|_, node| node.is_proven || node.line.is_some());
     let nodes: Vec<String> = enrolment.nodes.keys().cloned().collect();
     let on = if nodes.is_empty() { "no node".to_owned() } else { nodes.join(", ") };
-    log::info!("Belay removes its line from root's authorized_keys on {on}, and then {}.", key.path("key"));
+    log::info!("Belay removes its line from root's authorized_keys on {on}, and then deletes {}.", key.path("key"));
     match mode {
         Mode::Plan | Mode::DryRun => {
-            return Ok(nodes.iter().map(|node| NodeResult::new(node, None, "would lose the line")).collect());
+            return Ok(nodes
+                .iter()
+                .map(|node| NodeResult::new(node, None, "Belay's key would be removed from authorized_keys"))
+                .collect());
         }
         Mode::Ask => context.screen.ask("Remove them?")?,
         Mode::Yes => {}
@@ -59,10 +62,10 @@ pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeR
 
     let comment = public_key.rsplit(' ').next().unwrap_or_default();
     let results = removed.into_iter().map(|(node, result)| match result {
-        Ok(()) => NodeResult::new(&node, None, "the line is gone"),
+        Ok(()) => NodeResult::new(&node, None, "Belay's key was removed from authorized_keys"),
         Err(why) => NodeResult {
             ok: false,
-            says: format!("it may still have the line: {why}"),
+            says: format!("Belay's key may still be in authorized_keys: {why}"),
             next: Some(format!("delete the line with `{comment}` from root's authorized_keys on {node}")),
             node,
         },

@@ -109,7 +109,7 @@ impl<'a> Round<'a> {
         for (name, message) in self.site.run_pods(nodes, &Edit::removing(&self.public_key)).await {
             match message.and_then(|message| SshServer::ensure_done(&message)) {
                 Ok(()) => self.node(&name).line = None,
-                Err(why) => log::warn!("Belay's line stays on {name}: {why}"),
+                Err(why) => log::warn!("Belay's key could not be removed from authorized_keys on {name}: {why}"),
             }
         }
         self.key.keep(&self.enrolment)
@@ -127,7 +127,9 @@ impl<'a> Round<'a> {
                 .await
             {
                 Ok(()) => self.node(&name).line = Some(line.clone()),
-                Err(why) => log::warn!("the line on {name} keeps the earlier addresses of this server: {why}"),
+                Err(why) => {
+                    log::warn!("Belay's line in authorized_keys on {name} still has this server's old addresses: {why}")
+                }
             }
         }
         self.key.keep(&self.enrolment)

@@ -58,7 +58,7 @@ impl Site {
     /// `server` is the name that this server had before. Asking for it costs all facts of the node, which is too much for each pass.
     pub async fn read_again(server: &str, without: &[String]) -> Result<Self, Error> {
         let (mut link, api) = open_api("this node", None).await.map_err(|error| {
-            Error::refused(format!("an enrolment needs the API of this server: {error}"))
+            Error::refused(format!("enrolment needs the Kubernetes API on this server: {error}"))
                 .with_hint("see why: belay check")
         })?;
         let mut others = api.kube_nodes().await?;
@@ -111,7 +111,7 @@ impl Site {
     pub async fn run_pods(&self, nodes: &[String], edit: &Edit) -> BTreeMap<String, Result<String, Trouble>> {
         if !nodes.is_empty() {
             let does = if edit.line.is_some() { "adds" } else { "removes" };
-            log::info!("a pod {does} Belay's line on {}", belay_report::names(nodes));
+            log::info!("a pod {does} Belay's authorized_keys line on {}", belay_report::names(nodes));
         }
         let run = |node: &String| {
             let (api, pod) = (self.api.clone(), self.pod(node, edit.clone()));

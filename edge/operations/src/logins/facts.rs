@@ -61,7 +61,7 @@ pub async fn add_other_nodes(
     }
     for problem in of_left_out {
         log::info!(
-            "{} cannot say whether another server may be stopped, so it counts as one that is down: {}",
+            "{} cannot confirm that another server can be stopped safely, so it counts as down: {}",
             problem.node,
             problem.why
         );

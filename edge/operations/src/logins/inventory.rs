@@ -25,7 +25,7 @@ mod template;
 mod variables;
 mod yaml;
 
-const FORM: &str = "name an inventory like that of k3s-ansible, or the nodes one by one: --host NODE=[USER@]HOST";
+const FORM: &str = "specify an inventory in the format of k3s-ansible, or specify each node: --host NODE=[USER@]HOST";
 /// The usual names of the group of servers.
 const SERVER_GROUPS: [&str; 8] =
     ["server", "servers", "master", "masters", "control_plane", "k3s_server", "k3s_servers", "k3s_master"];
@@ -67,7 +67,7 @@ impl Inventory {
                     return Err(Error::refused(format!("{first}, and {why}")).with_hint(ansible::CURE).with_hint(FORM));
                 }
                 let skipped = only_for_ansible.join("; ");
-                unread.push(format!("Belay uses no login that only Ansible can read: {skipped}; and {why}"));
+                unread.push(format!("Belay ignores login settings that only Ansible can read: {skipped}; and {why}"));
             }
             Ok(groups)
         })?;
@@ -119,7 +119,7 @@ impl Inventory {
         let Some(typed) = typed else {
             let host = self.first_server.as_deref().and_then(|name| self.host_at(name)).ok_or_else(|| {
                 Error::refused(format!("this machine has no K3s, and {self} has no group `server` or `master`"))
-                    .with_hint("name a server: --node [USER@]HOST")
+                    .with_hint("specify a server: --node [USER@]HOST")
             })?;
             return host.destination(self, "--node ");
         };

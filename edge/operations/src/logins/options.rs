@@ -43,8 +43,8 @@ impl NodeOptions {
         for (node, to) in &nodes.hosts {
             let node = node.to_lowercase();
             if let Some(first) = hosts.insert(node.clone(), to.clone()).filter(|first| first != to) {
-                return Err(Error::usage(format!("--host names two addresses for {node}: {first} and {to}"))
-                    .with_hint(format!("name one of them: --host {node}={first}")));
+                return Err(Error::usage(format!("--host specifies two addresses for {node}: {first} and {to}"))
+                    .with_hint(format!("specify only one: --host {node}={first}")));
             }
         }
         let inventory = nodes.inventory.as_deref().map(Inventory::read).transpose()?;
@@ -131,7 +131,7 @@ impl NodeOptions {
             if !nodes.iter().any(|node| node.name.to_lowercase() == *name) {
                 let there: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
                 return Err(Error::usage(format!("{option} {name}: the cluster has no such node"))
-                    .with_hint(format!("name one of its nodes: {}", there.join(", ")))
+                    .with_hint(format!("specify one of its nodes: {}", there.join(", ")))
                     .with_detail(Detail::UnknownNode));
             }
         }

@@ -67,7 +67,8 @@ impl OwnKey {
             let (comment, file) = (format!("belay@{server}"), self.path("new/key"));
             let words = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", &comment, "-f", &file].map(str::to_owned);
             belay_system::program::run(&words, "", Duration::from_secs(60)).await.map_err(|why| {
-                Error::refused(format!("could not make a key: {why}")).with_hint("it needs: apt install openssh-client")
+                Error::refused(format!("could not generate an SSH key: {why}"))
+                    .with_hint("install the OpenSSH client: apt install openssh-client")
             })?;
             // ssh-keygen syncs nothing. The secret half comes last, and shows that both are whole.
             for half in ["key.pub", "key"] {
@@ -75,7 +76,7 @@ impl OwnKey {
             }
             durable::remove_tree(&new).map_err(self.failed("new"))?;
         }
-        self.public_key()?.ok_or_else(|| Error::internal("the new key is gone"))
+        self.public_key()?.ok_or_else(|| Error::internal("the new SSH key is missing"))
     }
 
     /// The secret goes first.

@@ -11,7 +11,7 @@ use super::route::Route;
 use crate::error::Error;
 use crate::root::is_root;
 
-const OFFER: &str = "or let Belay hand out a key of its own, as root on a server: belay auto enrol";
+const OFFER: &str = "or let Belay install its own SSH key; as root on a server, run: belay auto enrol";
 
 /// A reason why a node cannot take part.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,25 +36,22 @@ impl Problem {
         let is_enrolled = route.to.as_ref().is_some_and(is_by_own_key);
         let next = match error.away() {
             Some(Away::Refuses) => {
-                Some(format!("start the SSH server of {node}, or name its port: --host {node}=[USER@]HOST:PORT"))
+                Some(format!("start sshd on {node}, or specify its port: --host {node}=[USER@]HOST:PORT"))
             }
             // The node has reported in the last minute, so it is probably only this address that leads nowhere.
             Some(Away::Silent) if route.ready => {
                 let without = match route.role {
-                    NodeRole::Agent => format!(" If it was switched off just now, leave it out with --without {node}"),
+                    NodeRole::Agent => format!(" If it is down: --without {node}"),
                     _ => String::new(),
                 };
-                Some(format!(
-                    "name an address of {node} that this machine reaches: --host {node}=[USER@]HOST.{without}"
-                ))
+                Some(format!("specify a reachable address: --host {node}=[USER@]HOST.{without}"))
             }
             Some(Away::Silent) if route.role == NodeRole::Agent => Some(format!(
-                "start {node}, or leave it out with --without {node}: then it stays at {}, and an agent may be at most \
-                 three minor versions older than its server",
+                "start {node}, or keep it at {} with --without {node} (version skew limit: 3 minors)",
                 route.version
             )),
             Some(Away::Silent) => Some(format!("start {node}")),
-            None if is_of_keys && is_enrolled => Some("see the cause, and mend it: belay auto enrol".to_owned()),
+            None if is_of_keys && is_enrolled => Some("diagnose and fix it: belay auto enrol".to_owned()),
             None => error.hint(),
         };
         let is_unreachable = error.away() == Some(Away::Silent);
@@ -64,14 +61,11 @@ impl Problem {
     /// The problem if another machine answers than the node that Belay looks for.
     pub fn of_identity(route: &Route, found: &Inspected, ca: Option<Digest>) -> Option<Self> {
         let (node, at) = (&route.node, node_name(route.to.as_ref()));
-        let other_address = || Some(format!("name the address of {node}: --host {node}=[USER@]HOST"));
+        let other_address = || Some(format!("specify the address of {node}: --host {node}=[USER@]HOST"));
         let problem =
             |why: String, next| Some(Self { node: node.clone(), why, next, lacks_key: false, is_unreachable: false });
         if found.node.role == NodeRole::None {
-            return problem(
-                format!("{at} is a machine without K3s, which calls itself {}", found.node.name),
-                other_address(),
-            );
+            return problem(format!("{at} is a machine without K3s, named {}", found.node.name), other_address());
         }
         if !found.node.name.eq_ignore_ascii_case(node) {
             return problem(format!("{at} is the node {}", found.node.name), other_address());
@@ -82,25 +76,29 @@ impl Problem {
         }
         let ca_there = found.server_ca.as_ref().map(|ca| Digest::of(ca.as_bytes()));
         if ca.is_some() && ca_there.is_none() {
-            let why =
-                format!("{at} does not tell to which cluster it belongs: K3s has no copy of the cluster's CA there");
-            return problem(why, Some(format!("restart K3s on {node}, which fetches it")));
+            let why = format!("cannot verify that {at} belongs to this cluster: it has no copy of the cluster CA");
+            return problem(why, Some(format!("restart K3s on {node}, which downloads the CA certificate")));
         }
         if ca.is_some() && ca != ca_there {
             let next = format!(
-                "name the address of {node}: --host {node}=[USER@]HOST; or restart K3s there, if you have changed the \
-                 cluster's CA since it started"
+                "specify the address of {node}: --host {node}=[USER@]HOST; or restart K3s there, if you have changed \
+                 the cluster's CA since it started"
             );
-            return problem(format!("{at} belongs to another cluster, which has another CA"), Some(next));
+            return problem(format!("{at} belongs to another cluster: its CA is different"), Some(next));
         }
         None
     }
 
-    /// The note of a check that goes on without this node.
-    pub fn describe_unjudged(&self) -> String {
-        let next = self.next.as_ref().map_or_else(String::new, |next| format!(". Next: {next}"));
-        let offer = if self.lacks_key { format!("; {OFFER}") } else { String::new() };
-        format!("{} was not judged: {}{next}{offer}", self.node, self.why.trim_end_matches('.'))
+    /// The notes of a check that continues without these nodes. Each note is printed on one line, so a cause and its
+    /// hint are separate notes.
+    pub fn describe_unjudged(problems: &[Self]) -> Vec<String> {
+        let mut notes = Vec::new();
+        for Self { node, why, next, .. } in problems {
+            notes.push(format!("{node}: {}", why.trim_end_matches('.')));
+            notes.extend(next.iter().map(|next| format!("{node}: next: {next}")));
+        }
+        notes.extend(problems.iter().any(|problem| problem.lacks_key).then(|| OFFER.to_owned()));
+        notes
     }
 }
 
@@ -115,7 +113,7 @@ pub const fn role_name(role: NodeRole) -> &'static str {
 /// One error for all problems. What mends several nodes at once is named once.
 pub fn refusal(mut problems: Vec<Problem>, nodes: usize) -> Error {
     problems.sort_by(|a, b| a.node.cmp(&b.node));
-    let mut message = format!("{} of {nodes} nodes cannot take part:", problems.len());
+    let mut message = format!("{} of {nodes} nodes are unreachable or failed verification:", problems.len());
     let mut hints: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for problem in &problems {
         message.push_str(&format!("\n  {}: {}", problem.node, problem.why));
@@ -131,8 +129,9 @@ pub fn refusal(mut problems: Vec<Problem>, nodes: usize) -> Error {
     let error = error.with_hints(problems.iter().any(|problem| problem.lacks_key).then_some(OFFER));
     // After `sudo belay`, a key that the user has is not one that Belay can use.
     if is_root() && std::env::var_os("SUDO_USER").is_some() {
-        return error
-            .with_hint("Belay runs as root here and uses root's SSH keys, so type these commands after: sudo -i");
+        return error.with_hint(
+            "Belay runs as root here and uses root's SSH keys, so run these commands in a root shell: sudo -i",
+        );
     }
     error
 }

@@ -45,7 +45,7 @@ pub async fn reach_each(
 ) -> Result<(Vec<ReachedNode>, Vec<Problem>), Error> {
     let (Some(cluster), Some(known)) = (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.asked_node())
     else {
-        return Err(Error::refused("Belay could not read which nodes the cluster has")
+        return Err(Error::refused("could not list the nodes of the cluster")
             .with_hint("see why: belay check, on a server of the cluster or with --node"));
     };
     let routes = routes(options, cluster, Known { name: &known.name, to: server }).await?;
@@ -112,7 +112,7 @@ mod tests {
         let Err(error) = reach_all(&NodeOptions::read(&args).unwrap(), &facts, Some(&server)).await else {
             panic!("no node can answer")
         };
-        assert!(error.message.starts_with("3 of 3 nodes cannot take part:"), "{error:?}");
+        assert!(error.message.starts_with("3 of 3 nodes are unreachable or failed verification:"), "{error:?}");
         for node in ["\n  n1: ", "\n  agent-1: ", "\n  agent-3: "] {
             assert!(error.message.contains(node), "{error:?}");
         }

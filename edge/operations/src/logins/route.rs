@@ -95,8 +95,8 @@ pub async fn destination(
         return Ok(Some(to.clone()));
     }
     let no_address = || {
-        Error::refused(format!("the cluster does not say at which address {} is", node.name))
-            .with_hint(format!("name it: --host {}=[USER@]HOST", node.name))
+        Error::refused(format!("the cluster reports no address for {}", node.name))
+            .with_hint(format!("specify it: --host {}=[USER@]HOST", node.name))
     };
     let address = node.address.as_deref().ok_or_else(no_address)?;
     let to = Asked::about(&node.name, address, config).await.destination(&node.name, address, user);
@@ -156,7 +156,7 @@ fn ensure_different(routes: &[Route]) -> Result<(), Error> {
         if let Some(other) = seen.insert(place(route), route) {
             let at = route.to.as_ref().map_or_else(|| "this machine".to_owned(), ToString::to_string);
             return Err(Error::refused(format!("{} and {} cannot both be {at}", other.node, route.node))
-                .with_hint(format!("name the address of the other one: --host {}=[USER@]HOST", route.node)));
+                .with_hint(format!("specify the correct address: --host {}=[USER@]HOST", route.node)));
         }
     }
     Ok(())

@@ -24,13 +24,13 @@ pub fn parse_acceptance(text: &str, by: &str, knowledge: &Knowledge) -> Result<A
         Error::usage(format!("{text}: {why}"))
             .with_hint("write it as --accept 'belay-rule-name=why it is fine@2026-12-31'")
     };
-    let (rule, (reason, until)) = parts.ok_or_else(|| wrong("it needs a rule, a reason and a last day"))?;
-    let until = until.trim().parse().map_err(|_| wrong("the last day is not a date such as 2026-12-31"))?;
+    let (rule, (reason, until)) = parts.ok_or_else(|| wrong("it needs a rule, a reason and an expiry date"))?;
+    let until = until.trim().parse().map_err(|_| wrong("the expiry date is not a date such as 2026-12-31"))?;
     if rule.trim().is_empty() || reason.trim().is_empty() {
-        return Err(wrong("it needs a rule, a reason and a last day"));
+        return Err(wrong("it needs a rule, a reason and an expiry date"));
     }
     if until < today() {
-        return Err(wrong("its last day is in the past"));
+        return Err(wrong("the expiry date is in the past"));
     }
     let acceptance =
         Acceptance { rule: rule.trim().to_owned(), reason: reason.trim().to_owned(), by: by.to_owned(), until };
@@ -42,14 +42,14 @@ pub fn parse_acceptance(text: &str, by: &str, knowledge: &Knowledge) -> Result<A
     }
     let Some(known) = knowledge.rule(&acceptance.rule) else {
         if acceptance.rule.starts_with(ACCEPT_PREFIX) {
-            let names = format!("it has these: {}", acceptable_names().join(", "));
-            return Err(Error::usage(format!("{text}: the gate posture has no such name")).with_hint(names));
+            let names = format!("use one of these: {}", acceptable_names().join(", "));
+            return Err(Error::usage(format!("{text}: the posture health check has no such name")).with_hint(names));
         }
         return Err(wrong("there is no such rule; `belay explain` lists them"));
     };
     if !known.acceptable {
         // Belay could ignore it, but then it would look accepted until the plan is refused.
-        let why = format!("{text}: {} cannot be accepted: it is a limit of Belay, not a risk", known.id);
+        let why = format!("{text}: {} cannot be accepted: it is a limitation of Belay, not a risk", known.id);
         return Err(Error::usage(why).with_hint(format!("read what to do instead: belay explain {}", known.id)));
     }
     Ok(acceptance)
@@ -64,6 +64,11 @@ mod tests {
         let knowledge = Knowledge::embedded().unwrap();
         let parse = |name: &str| parse_acceptance(&format!("{name}=why@2999-01-01"), "root", &knowledge);
         assert_eq!(parse("belay-posture-port-10255").unwrap().rule, "belay-posture-port-10255");
-        assert!(parse("belay-posture-anonymous").unwrap_err().message.ends_with("the gate posture has no such name"));
+        assert!(
+            parse("belay-posture-anonymous")
+                .unwrap_err()
+                .message
+                .ends_with("the posture health check has no such name")
+        );
     }
 }

@@ -22,8 +22,8 @@ pub fn add_ons_of_nodes(facts: &Facts, releases: &[Release]) -> BTreeMap<String,
 pub fn warn_of_unknown_images(releases: &[Release]) {
     if let Some(release) = releases.iter().find(|release| release.images.is_none() && release.archive.is_none()) {
         log::warn!(
-            "there is no k3s-images.txt beside {}. So nodes pull new images only after the stop, and add-ons are \
-             away meanwhile. To avoid that, put this file of the release there, or its air-gap archive.",
+            "there is no k3s-images.txt next to {}, so nodes pull new images only after K3s restarts, and add-ons are \
+             unavailable until then. To avoid this, put the release's k3s-images.txt or air-gap archive there.",
             release.source
         );
     }
@@ -41,9 +41,10 @@ pub async fn add_dropped_values(facts: &mut Facts, release: Option<&Release>) ->
         values.dropped = charts.get(&values.chart).and_then(|next| dropped_by_chart(values, next));
         if values.dropped.is_none() && (values.chart == "traefik" || charts.contains_key(&values.chart)) {
             let unread =
-                if values.in_effect.is_none() { "that runs".to_owned() } else { format!("in {}", release.tag) };
+                if values.in_effect.is_none() { "that is installed".to_owned() } else { format!("in {}", release.tag) };
             log::warn!(
-                "Belay could not compare your values with the chart {} {unread}, so it knows only the renamed values of its tables.",
+                "Belay could not compare your values with the chart {} {unread}, so it checks only for known renamed \
+                 values.",
                 values.chart
             );
         }

@@ -42,10 +42,11 @@ fn warn_if_on_same_disk(to: &Path) {
 pub fn ensure_mounted(to: &Path) -> Result<(), Error> {
     match share::access(to, |to| Ok(is_mounted(to))) {
         Ok(true) => Ok(()),
-        Ok(false) => {
-            Err(Error::refused(format!("{} is not mounted: it would lie on this server's own disk", to.display()))
-                .with_hint("mount it, or correct `backupTo` in the policy"))
-        }
+        Ok(false) => Err(Error::refused(format!(
+            "{} is not mounted: backups would be stored on this server's own disk",
+            to.display()
+        ))
+        .with_hint("mount it, or correct `backupTo` in the policy")),
         Err(error) => {
             Err(Error::refused(error).with_hint("check the server of that share, or correct `backupTo` in the policy"))
         }

@@ -16,7 +16,8 @@ pub async fn find_canaries(context: &Context, wanted: &[String], facts: &Facts) 
     for one in wanted.iter().map(|one| one.trim()) {
         let mut found = if one.contains('=') {
             nodes_with_labels(context.node(), one).await?.ok_or_else(|| {
-                Error::refused("your key may not read the labels of nodes").with_hint("name the canary: --canary NODE")
+                Error::refused("your SSH key is not permitted to read node labels")
+                    .with_hint("specify the canary by name: --canary NODE")
             })?
         } else {
             one.split(',').map(|name| name.trim().to_lowercase()).collect()
@@ -25,11 +26,11 @@ pub async fn find_canaries(context: &Context, wanted: &[String], facts: &Facts) 
         found.retain(|name| agents.contains(name));
         if found.is_empty() || !one.contains('=') && found.len() < asked {
             let there = if agents.is_empty() {
-                "there is none".to_owned()
+                "it has no agents".to_owned()
             } else {
-                format!("there are {}", belay_report::names(&agents))
+                format!("its agents are {}", belay_report::names(&agents))
             };
-            return Err(Error::refused(format!("the canary `{one}` is no agent of this upgrade; {there}"))
+            return Err(Error::refused(format!("the canary `{one}` is not an agent in this upgrade; {there}"))
                 .with_hint("list the nodes: k3s kubectl get nodes --show-labels"));
         }
         canaries.extend(found);

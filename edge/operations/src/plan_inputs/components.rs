@@ -51,7 +51,7 @@ pub async fn learn_from_binaries(
     if (!knowledge.releases.exists(&target.tag) || lacks(knowledge, &target.tag))
         && let Some(components) = target.components().await
     {
-        log::info!("The binary of {} has {components}.\n", target.tag);
+        log::info!("The {} binary contains {components}.\n", target.tag);
         knowledge.learn(&target.tag, components);
     }
     learn_cached_contents(context, facts, None, knowledge);
@@ -86,7 +86,7 @@ async fn read_running_binary(
     match download_binary(context, tag, arch, &request.source.mirror, &[binary.digest]).await {
         Ok(release) => release.components().await,
         Err(error) => {
-            log::info!("Belay could not get the binary of {tag} to look into it: {}", error.message);
+            log::info!("Belay could not download the {tag} binary to inspect it: {}", error.message);
             None
         }
     }

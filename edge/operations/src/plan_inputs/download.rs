@@ -18,8 +18,8 @@ pub async fn download_release(
     let release = download_trusted(context, tag, arch, source).await?;
     if source.mirror.ensure_trustworthy(source.vouchers.release_key.is_some(), source.allow_plain_http).is_err() {
         log::info!(
-            "Belay takes no archive of images over plain http, because --sha256 pins only the binary. To take one all the \
-             same: --allow-plain-http"
+            "Belay does not download an image archive over plain HTTP, because --sha256 pins only the binary. To allow \
+             it: --allow-plain-http"
         );
         return Ok(release);
     }

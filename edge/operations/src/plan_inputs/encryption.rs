@@ -10,8 +10,8 @@ use crate::error::Error;
 use crate::given_file::{ensure_only_owner_writes, read_given};
 use crate::request::Request;
 
-const FORM: &str =
-    "make a key with `age-keygen -o key.txt`, keep that file elsewhere, and name its public key: --encrypt-to age1…";
+const FORM: &str = "generate a key with `age-keygen -o key.txt`, keep that file elsewhere, and specify its public key: \
+    --encrypt-to age1…";
 
 /// A run that takes another one back encrypts its copies as that one did, unless the user names other keys.
 pub fn keys_of_request(context: &Context, request: &Request) -> Result<Vec<String>, Error> {
@@ -54,8 +54,8 @@ pub fn ensure_encrypted_to(plan: &Plan, keys: &[String]) -> Result<(), Error> {
     if keys.is_empty() || plan.nodes.iter().all(|node| !node.backs_up() || node.encrypt_to == keys) {
         return Ok(());
     }
-    Err(Error::refused("the plan does not encrypt the backup to the keys that you have named")
-        .with_hint(format!("have it made with them: belay plan {} --encrypt-to KEY|FILE", plan.to)))
+    Err(Error::refused("the plan does not encrypt the backup to the keys that you specified")
+        .with_hint(format!("create a new plan with those keys: belay plan {} --encrypt-to KEY|FILE", plan.to)))
 }
 
 /// `is_remote` says whether this machine reaches a node over SSH. It then keeps a copy of that node's backup in `own`.
@@ -65,7 +65,8 @@ pub fn warn_of_clear_copies(plan: &Plan, own: &Path, is_remote: impl Fn(&str) ->
     let places: Vec<String> = in_clear().find_map(|node| node.backup_to.clone()).into_iter().chain(here).collect();
     if !places.is_empty() {
         log::warn!(
-            "the backup is copied in clear to {}. It holds all Secrets, the token and the keys of the CAs; to encrypt it: --encrypt-to",
+            "the backup is copied unencrypted to {}. It contains all Secrets, the token and the CA keys; to encrypt \
+             it: --encrypt-to",
             places.join(" and ")
         );
     }

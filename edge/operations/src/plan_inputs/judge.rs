@@ -20,14 +20,12 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, Error> {
             }
             let is_binary = |unread: &&Unread| unread.fact == "node.binary";
             if let Some(binary) = facts.unread.iter().find(is_binary) {
-                let why = format!("could not find out which version of K3s runs here: {}", binary.why);
-                return Error::refused(why).with_hint("type the same command as root, with sudo in front");
+                let why = format!("could not determine the K3s version on this node: {}", binary.why);
+                return Error::refused(why).with_hint("run the same command with sudo");
             }
-            Error::refused(
-                "no K3s was found on this machine: no service of systemd runs it",
-            )
-            .with_hint(
-                "run belay on the K3s server, or name it: --node root@SERVER. To judge saved facts: belay check --facts FILE",
+            Error::refused("no K3s was found on this machine: no systemd service runs it").with_hint(
+                "run belay on the K3s server, or specify the server: --node root@SERVER. To check saved facts: belay \
+                 check --facts FILE",
             )
         },
     )
@@ -39,13 +37,13 @@ fn unsupported_service(node: &NodeFacts) -> Option<Error> {
     let has_k3s = kind.is_some() || node.around.as_ref().is_some_and(|around| around.node_password == Some(true));
     let (why, next) = match kind {
         Some(ForeignK3s::Other) | None if has_k3s && !node.init.is_empty() && node.init != "systemd" => (
-            format!("process 1 of this node is {}, and Belay stops and starts K3s through systemd", node.init),
-            "upgrade it by hand: stop K3s, copy `server/` in its data directory to another place, and run K3s' install script \
-             again with the arguments of the first installation",
+            format!("PID 1 on this node is {}, but Belay needs systemd to stop and start K3s", node.init),
+            "upgrade it manually: stop K3s, copy `server/` in its data directory to another place, and run K3s' \
+             install script again with the arguments of the first installation",
         ),
         Some(ForeignK3s::User) => (
-            "K3s runs here for a user, without root, and Belay only upgrades services of the system".to_owned(),
-            "upgrade it by hand as that user: type `systemctl --user stop k3s-rootless`, copy ~/.rancher/k3s/server to \
+            "K3s runs rootless here, and Belay upgrades only system services".to_owned(),
+            "upgrade it manually as that user: run `systemctl --user stop k3s-rootless`, copy ~/.rancher/k3s/server to \
              another place, replace the binary, and start K3s again",
         ),
         Some(ForeignK3s::Container) => (
@@ -55,7 +53,7 @@ fn unsupported_service(node: &NodeFacts) -> Option<Error> {
         ),
         Some(ForeignK3s::Other) => (
             "K3s runs here, but not as a systemd service".to_owned(),
-            "set up the service by running K3s' install script with the same arguments, then type: belay check",
+            "set up the service by running K3s' install script with the same arguments, then run: belay check",
         ),
         None => return None,
     };
@@ -67,7 +65,7 @@ fn unsupported_service(node: &NodeFacts) -> Option<Error> {
 pub fn root_hint(facts: &Facts) -> Option<String> {
     let lacks_root = facts.asked_node().is_some_and(|node| node.helper.uid != 0) && !facts.unread.is_empty();
     let unread = count(facts.unread.len(), "fact", "facts");
-    lacks_root.then(|| format!("type the same command as root, with sudo in front: {unread} could not be read"))
+    lacks_root.then(|| format!("run the same command with sudo: {unread} could not be read"))
 }
 
 /// Applies all rules to the facts and the target.
@@ -82,7 +80,7 @@ pub fn judge(
         Some(to) if facts.has_only_manifests() => to.clone(),
         None if facts.has_only_manifests() => {
             let why = "this machine has no K3s, so Belay needs a target to check the manifests for";
-            return Err(Error::usage(why).with_hint("name it: belay check --manifests DIR --to TAG"));
+            return Err(Error::usage(why).with_hint("specify the target: belay check --manifests DIR --to TAG"));
         }
         _ => running_version(facts)?,
     };
@@ -105,11 +103,12 @@ fn hint_for_blocked(blocking: &[Finding], knowledge: &Knowledge) -> (&'static st
     }
     let acceptable = blocking.iter().filter(|it| knowledge.rule(&it.rule).is_some_and(|rule| rule.acceptable)).count();
     let hint = match acceptable {
-        0 => "fix the findings; none of them can be accepted, and `belay explain RULE` says why",
+        0 => "fix the blockers; none of them can be accepted, and `belay explain RULE` explains why",
         n if n < blocking.len() => {
-            "fix the findings; `belay explain RULE` says which of them can be accepted by name: --accept 'RULE=REASON@DATE'"
+            "fix the blockers; `belay explain RULE` shows which of them can be accepted by name: --accept \
+             'RULE=REASON@DATE'"
         }
-        _ => "fix the findings, or accept a risk by name: --accept 'RULE=REASON@DATE'",
+        _ => "fix the blockers, or accept a risk by name: --accept 'RULE=REASON@DATE'",
     };
     (hint, acceptable > 0)
 }
@@ -133,9 +132,11 @@ pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Op
     let standing = Standing::from_facts(facts)?;
     let graph = ReleaseGraph::new(&knowledge.releases, &standing);
     let (route, intro) = match graph.route(to) {
-        Ok(route) if route.rungs.len() > 1 => (route, "the safe way to"),
+        Ok(route) if route.rungs.len() > 1 => (route, "the safe upgrade path to"),
         Ok(_) => return None,
-        Err(no) => (no.nearest.filter(|route| !route.rungs.is_empty())?, "the nearest release with a safe way is"),
+        Err(no) => {
+            (no.nearest.filter(|route| !route.rungs.is_empty())?, "the nearest release with a safe upgrade path is")
+        }
     };
     let rungs: Vec<String> = route.rungs.iter().map(|rung| rung.tag.to_string()).collect();
     let first = rungs.first()?;
@@ -145,10 +146,10 @@ pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Op
         _ => " --datastore external",
     });
     let mut hints =
-        vec![format!("{intro} {}: first belay upgrade --to {first} (all upgrades: {})", route.to, rungs.join(", "))];
+        vec![format!("{intro} {}: first belay upgrade --to {first} (all hops: {})", route.to, rungs.join(", "))];
     if may_exist(&standing.tag, knowledge) {
         let kind = kind.unwrap_or_default();
-        hints.push(format!("read why: belay versions --from {} --to {}{kind}", standing.tag, route.to));
+        hints.push(format!("see why: belay versions --from {} --to {}{kind}", standing.tag, route.to));
     }
     Some(hints)
 }
@@ -189,7 +190,7 @@ mod tests {
         facts.unread.push(Unread::new("cluster.nodes", "the right `list nodes -A` is missing", None));
         assert_eq!(root_hint(&facts), None, "root would not help");
         facts.nodes[0].helper.uid = 1000;
-        assert!(root_hint(&facts).unwrap().contains("with sudo in front: 1 fact "));
+        assert!(root_hint(&facts).unwrap().contains("with sudo: 1 fact "));
     }
 
     #[test]

@@ -45,13 +45,14 @@ pub fn ensure_can_climb(
 ) -> Result<(), Error> {
     let (Some(to), Some(node), count) = (later.last(), facts.asked_node(), later.len() + 1) else { return Ok(()) };
     if request.plan_file.is_some() {
-        return Err(Error::usage(format!("{to} needs {count} upgrades, and a plan file has one"))
-            .with_hint(format!("write the plan of the first one: belay plan --to {first} -o plan.yaml")));
+        return Err(Error::usage(format!("{to} needs {count} upgrades, but a plan file covers only one"))
+            .with_hint(format!("write the plan for the first hop: belay plan --to {first} -o plan.yaml")));
     }
     if !request.source.sha256.is_empty() {
         return Err(Error::usage(format!("{to} needs {count} upgrades, and --sha256 is for one release"))
-            .with_hint(format!("go one step, with the checksum of that release: belay upgrade --to {first}")));
+            .with_hint(format!("upgrade one hop, with the checksum of that release: belay upgrade --to {first}")));
     }
-    let cure = format!("free space there, for example with belay prune, or go one step: belay upgrade --to {first}");
+    let cure =
+        format!("free up space there, for example with belay prune, or upgrade one hop: belay upgrade --to {first}");
     ensure_room_for_backups(node, count).map_err(|room| Error::refused(room).with_hint(cure))
 }

@@ -34,7 +34,7 @@ pub fn read_wanted_checks(wanted: &Checks) -> Result<OwnChecks, Error> {
         let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();
         let there =
             if names.is_empty() { "there are none".to_owned() } else { format!("there are: {}", names.join(", ")) };
-        return Err(Error::usage(format!("no check is called `{unknown}`; {there}")));
+        return Err(Error::usage(format!("no application check is named `{unknown}`; {there}")));
     }
     let (skipped, asked) = checks.into_iter().partition::<Vec<_>, _>(|check| wanted.skip.contains(&check.name));
     Ok((asked, skipped.into_iter().map(|check| check.name).collect()))
@@ -44,8 +44,8 @@ pub fn read_wanted_checks(wanted: &Checks) -> Result<OwnChecks, Error> {
 pub fn read_check_file(file: &Path) -> Result<Vec<OwnCheck>, Error> {
     let text = read_given(
         file,
-        "the checks",
-        "`belay help check` says what such a file is for; docs/manual/applications.md has an example",
+        "the application checks",
+        "`belay help check` describes this file; docs/manual/applications.md has an example",
     )
     .map_err(|error| Error { kind: crate::error::Kind::Usage, ..error })?;
     let place = |error: LineError| Error::usage(format!("{}: {error}", file.display()));
@@ -68,7 +68,8 @@ fn resolve(ask: Question, folder: &Path) -> Result<Question, String> {
     match ask {
         Question::Command(mut words) => {
             let Some(program) = words.first_mut() else { return Ok(Question::Command(words)) };
-            let found = find_program(program, folder).ok_or_else(|| format!("there is no program `{program}`"))?;
+            let found = find_program(program, folder)
+                .ok_or_else(|| format!("the command `{program}` was not found or is not executable"))?;
             *program = found.display().to_string();
             Ok(Question::Command(words))
         }
@@ -102,20 +103,22 @@ pub async fn ensure_checks_say_yes(context: &Context, checks: &[OwnCheck]) -> Re
     let needs_api = |check: &OwnCheck| matches!(check.ask, Question::Job(_) | Question::Object { .. });
     let mut checks = checks.to_vec();
     if checks.iter().any(needs_api) && open_link(context.node()).await?.only_plans() {
-        log::info!("Your key may not use the API, so the run is the first to ask your checks of objects and jobs.");
+        log::info!(
+            "Your SSH key has no API access, so application checks of objects and jobs are skipped until the run."
+        );
         checks.retain(|check| !needs_api(check));
     }
     if checks.is_empty() {
         return Ok(());
     }
-    log::info!("Asking your own checks: {}\n", belay_report::count(checks.len(), "check", "checks"));
+    log::info!("Running {}\n", belay_report::count(checks.len(), "application check", "application checks"));
     let answers = ask_own_checks(context.node(), &checks).await?;
     let failing: Vec<(&OwnCheck, &String)> =
         checks.iter().zip(&answers).filter_map(|(check, answer)| Some((check, answer.as_ref().err()?))).collect();
     let Some((first, _)) = failing.first() else { return Ok(()) };
     let list: Vec<String> = failing.iter().map(|(check, why)| format!("{}: {why}", check.name)).collect();
-    Err(Error::refused(format!("your own checks fail already, before the run: {}", list.join("; ")))
-        .with_hint(format!("mend the application, or leave the check out: --skip-check '{}'", first.name)))
+    Err(Error::refused(format!("application checks already fail before the run: {}", list.join("; ")))
+        .with_hint(format!("fix the application, or skip the check: --skip-check '{}'", first.name)))
 }
 
 #[cfg(test)]
@@ -137,7 +140,11 @@ mod tests {
         let smoke = dir.path().join("smoke");
         std::fs::write(&smoke, "").unwrap();
         let error = read_check_file(&file).unwrap_err();
-        assert!(error.message.ends_with("checks.yaml: line 3: there is no program `./smoke`"), "{}", error.message);
+        assert!(
+            error.message.ends_with("checks.yaml: line 3: the command `./smoke` was not found or is not executable"),
+            "{}",
+            error.message
+        );
         assert_eq!(error.exit().code(), 2);
         std::fs::set_permissions(&smoke, std::fs::Permissions::from_mode(0o755)).unwrap();
         let missing = read_check_file(&file).unwrap_err();
@@ -174,6 +181,9 @@ mod tests {
         let (asked, skipped) = read_wanted_checks(&args("a")).unwrap();
         assert_eq!((asked.len(), asked[0].name.as_str(), skipped), (1, "b", vec!["a".to_owned()]));
         let error = read_wanted_checks(&args("c")).unwrap_err();
-        assert_eq!((error.exit().code(), error.message.as_str()), (2, "no check is called `c`; there are: a, b"));
+        assert_eq!(
+            (error.exit().code(), error.message.as_str()),
+            (2, "no application check is named `c`; there are: a, b")
+        );
     }
 }

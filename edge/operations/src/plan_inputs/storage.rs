@@ -44,7 +44,7 @@ pub fn warn_of_unplanned_storage(plan: &Plan, facts: &Facts) {
     let is_planned =
         |kind: &StorageKind| plan.nodes.iter().all(|node| node.host.storage.iter().any(|it| it.name == kind.name));
     for kind in StorageKind::all().iter().filter(is_there).filter(|kind| !is_planned(kind)) {
-        log::warn!("this plan does not wait for {} between its nodes; a new plan would", kind.what);
+        log::warn!("this plan does not wait for {} between nodes; a new plan would", kind.what);
     }
 }
 

@@ -22,7 +22,7 @@ pub async fn target_release(to: &str, channels: &str, knowledge: &Knowledge) -> 
             Ok(tag)
         }
         (Err(why), Some(tag)) => {
-            log::warn!("Belay takes {tag} from its table of {}, because {why}.", releases.as_of);
+            log::warn!("Belay uses {tag} from its release data of {}, because {why}.", releases.as_of);
             Ok(tag.clone())
         }
         (Err(why), None) => Err(why.into()),
@@ -40,7 +40,8 @@ pub fn stale_channel(
     let newest = knowledge.releases.latest().find(|newest| newest.minor == tag.minor && newest.patch > tag.patch)?;
     let since = knowledge.releases.look_up(newest).latest_on.filter(|since| (today - *since).get_days() >= DAYS)?;
     Some(format!(
-        "channel {channel} names {tag}, although {newest} is out since {since}; is the channel server up to date?"
+        "channel {channel} points to {tag}, although {newest} has been available since {since}; is the channel server \
+         up to date?"
     ))
 }
 
@@ -70,7 +71,9 @@ mod tests {
             |tag: &str, day: &str| stale_channel("stable", &tag.parse().unwrap(), &knowledge, day.parse().unwrap());
         // v1.31.14 came out on 2025-11-20.
         assert_eq!(stale("v1.31.13+k3s1", "2025-12-19"), None);
-        assert!(stale("v1.31.13+k3s1", "2025-12-20").unwrap().contains("v1.31.14+k3s1 is out since 2025-11-20"));
+        assert!(
+            stale("v1.31.13+k3s1", "2025-12-20").unwrap().contains("v1.31.14+k3s1 has been available since 2025-11-20")
+        );
         assert_eq!(stale("v1.31.14+k3s1", "2027-01-01"), None);
     }
 

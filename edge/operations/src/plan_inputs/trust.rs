@@ -17,16 +17,16 @@ pub fn read_trust(vouchers: &Vouchers, pins: &[Digest]) -> Result<Trust, Error> 
 }
 
 fn read_release_key(named: &str) -> Result<String, Error> {
-    const FORM: &str = "name the public key of minisign, or its file: --release-key minisign.pub";
+    const FORM: &str = "specify the minisign public key, or its file: --release-key minisign.pub";
     let key_in = |text: &str| {
         text.lines().find_map(|line| line.trim().parse::<TrustedKey>().ok()).map(|key| key.as_text().to_owned())
     };
     if let Some(key) = key_in(named) {
         return Ok(key);
     }
-    ensure_only_owner_writes(named.as_ref(), "which programs run as root")?;
+    ensure_only_owner_writes(named.as_ref(), "which binaries run as root")?;
     let text = read_given(named.as_ref(), "the release key", FORM)?;
-    key_in(&text).ok_or_else(|| Error::usage(format!("{named} has no public key of minisign")).with_hint(FORM))
+    key_in(&text).ok_or_else(|| Error::usage(format!("{named} contains no minisign public key")).with_hint(FORM))
 }
 
 /// Asks the witness about each binary of a plan. A plan only says what its maker has seen, and anybody can make one.
@@ -50,5 +50,5 @@ pub async fn ask_witness_again<'a>(plan: &'a Plan, witness: &Origin) -> Vec<(&'a
 
 fn contradicted(error: belay_releases::ReleaseError) -> Error {
     Error::refused(error)
-        .with_hint("ask who has made the plan. If you know that it has your own build of K3s: --witness none")
+        .with_hint("check with the author of the plan. If you know that it uses your own K3s build: --witness none")
 }

@@ -34,7 +34,7 @@ pub async fn prepare(
     let node = context.server_of(&plan);
     if plan.nodes.iter().any(|node| node.goal.is_on_clone()) {
         return Err(Error::refused("this plan is for a clone, and cannot be applied")
-            .with_hint("type: belay rehearse --to TAG, or: belay drill"));
+            .with_hint("run: belay rehearse --to TAG, or: belay drill"));
     }
     // Read as much as `belay plan` did, so that the same rules can be applied again.
     let mut facts = gather_facts_with(node.as_ref(), None, true).await?.ensure_up()?.facts;
@@ -105,8 +105,11 @@ async fn fetch_again(
     let Some(planned) = plan.add_ons.as_ref().and_then(|add_ons| add_ons.archive.as_ref()) else { return Ok(release) };
     let release = download_archive(context, release, &origin).await?;
     if release.archive.as_ref().is_none_or(|found| (&found.name, found.sha256) != (&planned.name, planned.sha256)) {
-        let missing = format!("the mirror does not have the {} that the plan names ({})", planned.name, planned.sha256);
-        return Err(Error::refused(missing).with_hint("name the mirror that has it with --mirror, or make a new plan"));
+        let missing =
+            format!("the mirror does not have the {} that the plan requires ({})", planned.name, planned.sha256);
+        return Err(
+            Error::refused(missing).with_hint("specify a mirror that has it with --mirror, or create a new plan")
+        );
     }
     Ok(release)
 }

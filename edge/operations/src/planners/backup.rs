@@ -44,5 +44,5 @@ fn ensure_room(node: &NodeFacts) -> Result<(), Error> {
         size(disk.free),
         size(needed)
     ))
-    .with_hint("free some space, or let the policy keep fewer backups"))
+    .with_hint("free up space, or configure the policy to keep fewer backups"))
 }

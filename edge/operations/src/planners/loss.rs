@@ -46,17 +46,17 @@ pub async fn ensure_loss_is_confirmed(
         CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
     };
     let wrong_time =
-        typed.map(|_| format!("the time that you typed is not that of the {moment}; ")).unwrap_or_default();
+        typed.map(|_| format!("the time that you specified is not the time of the {moment}; ")).unwrap_or_default();
     let what = match &loss.lost.unread {
-        Some(unread) => format!("all later writes go away, and they are not known: {unread}"),
+        Some(unread) => format!("all later writes are discarded, and they could not be listed: {unread}"),
         None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
     };
     let node = server.filter(|_| copy.what == CopyKind::Backup).map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
-    Err(Error::refused(format!("{wrong_time}if you go back to {} {state}, {what}", copy.version))
-        .with_hint(format!("to go back, type the time of the {moment}: {command}"))
-        .with_hint("to see how Belay keeps the present, and goes back to it: add --dry-run")
+    Err(Error::refused(format!("{wrong_time}if you roll back to {} {state}, {what}", copy.version))
+        .with_hint(format!("to continue, confirm with the time of the {moment}: {command}"))
+        .with_hint("to see how Belay saves the current state and can return to it: add --dry-run")
         .with_detail(Detail::LostWrites(Box::new(loss))))
 }
 

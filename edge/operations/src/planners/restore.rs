@@ -22,7 +22,7 @@ use crate::request::{Copies, GoBack, Mode};
 /// The run whose backup to restore. A backup in `from` goes to the node first, because only a node can read and prove it.
 pub async fn find_backup(context: &Context, run: Option<&str>, from: Option<&Copies>) -> Result<String, Error> {
     let Some(copies) = from else {
-        return run.map(str::to_owned).ok_or_else(|| Error::usage("name the run of a backup"));
+        return run.map(str::to_owned).ok_or_else(|| Error::usage("specify the run whose backup to restore"));
     };
     let copy = find_copy(context, copies, run)?;
     log::info!("Copying the backup of run {} to the node, from {}", copy.run, copy.path.display());
@@ -49,7 +49,7 @@ pub async fn prepare(
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let backup_to = backup_to.filter(|to| {
-        let warn = |error: &_| log::warn!("{error}, so the backup of the present state stays on the node");
+        let warn = |error: &_| log::warn!("{error}, so the backup of the current state stays on the node");
         belay_system::share::ensure_answers(to).inspect_err(warn).is_ok()
     });
     let mut back = read_cluster(context.node(), asked, backup_directory(backup_to)?).await?;
@@ -109,7 +109,7 @@ fn missing_copy(what: CopyKind, run: &str, copies: &[Restorable]) -> Error {
     match what {
         CopyKind::Kept => {
             let why = format!(
-                "the node no longer has the data from before run {}: the next run that commits removes them, and so does \
+                "the node no longer has the rollback copy of run {}: the next committed run removes it, and so does \
                  `belay prune`",
                 run
             );
@@ -118,7 +118,7 @@ fn missing_copy(what: CopyKind, run: &str, copies: &[Restorable]) -> Error {
                 .with_hints(other)
                 .with_hint("list the backups, which may include one of this run: belay restore")
         }
-        CopyKind::Backup => Error::refused(format!("the node has no proven backup of run {run}"))
+        CopyKind::Backup => Error::refused(format!("the node has no verified backup of run {run}"))
             .with_hint("list the backups: belay restore"),
     }
 }

@@ -39,7 +39,7 @@ pub fn last_to_roll_back(context: &Context) -> Option<String> {
         runs.iter().rev().filter(|run| run.first_node_plan().is_ok_and(|plan| plan.cluster.id == cluster.id));
     let run = of_cluster.find(|run| !is_passed_over(run))?.id();
     if run != last.id() {
-        log::info!("Run {run} is meant, because the later ones have left K3s as it was.");
+        log::info!("Selected run {run}, because later runs did not change K3s.");
     }
     Some(run)
 }
@@ -52,10 +52,10 @@ pub async fn prepare(context: &Context, run: Option<&str>, asked: &GoBack, mode:
     }
     if asked.discard_writes_since.is_some() {
         return Err(Error::usage(format!(
-            "run {id} has not committed, so this option is not needed. Belay sets aside what was written since the stop on the \
-             node, and the report lists it"
+            "run {id} was not committed, so --discard-writes-since is not needed. Writes made since K3s was stopped \
+             are discarded; a copy is kept on the node, and the report lists them"
         ))
-        .with_hint(format!("type: belay rollback {id}")));
+        .with_hint(format!("run: belay rollback {id}")));
     }
     let mut prepared = prepare_open_run(context, Some(&id), true);
     if let (Err(error), Ok(Some(_))) = (&mut prepared, dir.end())
@@ -84,9 +84,11 @@ pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Res
         let has_database = plan.nodes.iter().flat_map(NodePlan::steps).any(|step| step.kind == StepKind::ExchangeRows);
         let abandon =
             format!("if the database still has its earlier rows, this starts K3s on them: belay abandon {}", plan.id);
-        return Err(Error::refused("a server has begun to give up its data, so this restore can only be finished")
-            .with_hint(format!("finish it: belay resume {}", plan.id))
-            .with_hints(has_database.then_some(abandon)));
+        return Err(Error::refused(
+            "this restore cannot be rolled back, because it has started to replace the data of a server",
+        )
+        .with_hint(format!("finish it: belay resume {}", plan.id))
+        .with_hints(has_database.then_some(abandon)));
     }
     Ok(Prepared::of(plan, Begin::Resume { back }))
 }
@@ -109,7 +111,7 @@ async fn prepare_committed(
         add_nodes_of_run(&mut back, (dir, &run, &committed), options, server.as_ref()).await?;
         let data_go_back = back.takes_data_back(&committed);
         if !data_go_back && back.binaries.is_empty() {
-            return Err(Error::refused(format!("no node has a version from run {} that could be taken back", run.id))
+            return Err(Error::refused(format!("no node has a version from run {} that can be rolled back", run.id))
                 .with_hint(format!("see what the run did: belay report {}", run.id)));
         } else if !data_go_back {
             return Ok(Prepared::new(back.plan_binaries()?.with_add_ons_from_before(&run, back.date), back.facts));
@@ -131,8 +133,8 @@ async fn add_nodes_of_run(
 ) -> Result<(), Error> {
     let nodes = nodes_to_roll_back(committed, dir.facts("facts.json").as_ref(), &back.facts, &options.left_out())?;
     let Some(cluster) = back.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
-        let next = format!("Take the agents back after that: belay rollback {}", run.id);
-        back.warnings.push(format!("the API does not answer, so the server goes back alone. {next}"));
+        let next = format!("Roll back the agents afterwards: belay rollback {}", run.id);
+        back.warnings.push(format!("the API is not responding, so only the server is rolled back. {next}"));
         return Ok(());
     };
     options.ensure_in_cluster(&cluster)?;

@@ -29,7 +29,7 @@ pub async fn plan_servers(
         let mut silent: Vec<&str> = problems.iter().map(|problem| problem.node.as_str()).collect();
         silent.sort_unstable();
         let cure = format!(
-            "or restore the others without what is lost or switched off: --without {}",
+            "or restore without the nodes that are lost or powered off: --without {}",
             silent.join(" --without ")
         );
         let count = reached.len() + problems.len();

@@ -90,7 +90,8 @@ pub async fn ensure_no_split_brain(
 
 fn unknown_servers(states: &[(String, ServerState)]) -> Error {
     let mut message =
-        "Belay could not verify that K3s is stopped on the servers that are left out. They could continue as a second cluster:"
+        "Belay could not verify that K3s is stopped on the excluded servers. They could continue as a second cluster \
+         (split brain):"
             .to_owned();
     let mut hosts = String::new();
     for (name, state) in states {
@@ -100,8 +101,8 @@ fn unknown_servers(states: &[(String, ServerState)]) -> Error {
         }
     }
     Error::unread(message)
-        .with_hint(format!("fix the login, or name one that works:{hosts}"))
-        .with_hint("or switch those machines off, and run the same command without an inventory entry for them")
+        .with_hint(format!("fix the login, or specify one that works:{hosts}"))
+        .with_hint("or power those machines off, and run the same command without an inventory entry for them")
 }
 
 async fn read_state(node: &KubeNode, options: &NodeOptions, facts: Facts, server: Option<&Destination>) -> ServerState {
@@ -119,7 +120,7 @@ fn judge(login: Login, ports: Result<Vec<Port>, String>) -> ServerState {
         }
         (Login::Answered(state), _) => state,
         (Login::Unreachable, Ok(_)) => ServerState::Down,
-        (Login::Unreachable, Err(why)) => ServerState::Unknown(format!("SSH does not answer, and {why}")),
+        (Login::Unreachable, Err(why)) => ServerState::Unknown(format!("SSH is not responding, and {why}")),
     }
 }
 

@@ -135,7 +135,7 @@ pub fn write_plan(asked: &Upgrade, plan: &Plan) -> Result<(), Error> {
 
 fn unwritable_plan(file: &Path, why: &dyn std::fmt::Display) -> Error {
     Error::refused(format!("could not write the plan to {}: {why}", file.display()))
-        .with_hint("name a file that you may write, in an existing directory: -o plan.yaml")
+        .with_hint("specify a writable file in an existing directory: -o plan.yaml")
 }
 
 /// Fails early if the directory of the plan file is missing. Belay writes the plan only after it has downloaded the

@@ -50,6 +50,6 @@ async fn login_of(
     }
     let options = NodeOptions::with_enrolment(context, nodes)?;
     let node = all.iter().find(|node| node.name == name && !options.is_left_out(name));
-    let node = node.ok_or_else(|| Error::refused("that node is left out, or not in the cluster"))?;
+    let node = node.ok_or_else(|| Error::refused("that node is excluded, or not in the cluster"))?;
     destination(&options, node, Known { name: server, to: back.ssh.get(server) }).await
 }

@@ -39,7 +39,7 @@ const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 pub fn manifest_folder(dir: &Path) -> Result<ManifestFolder, Error> {
     let why = |source: std::io::Error| {
         Error::refused(format!("could not read the manifests in {}: {source}", dir.display()))
-            .with_hint("name an existing folder of manifests, or one file: --manifests DIR")
+            .with_hint("specify an existing directory of manifests, or one file: --manifests DIR")
     };
     let root = fs::canonicalize(dir).map_err(why)?;
     if root.is_dir() {

@@ -19,7 +19,7 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
     let keys = from.identity.as_deref().map(read_identities).transpose()?.unwrap_or_default();
     let copies = StoredCopy::find_in(&from.path, &keys).map_err(|error| {
         Error::refused(format!("{shown} could not be read: {error}"))
-            .with_hint("mount the disk or share, and name the same directory as with --backup-to")
+            .with_hint("mount the disk or share, and specify the same directory as with --backup-to")
     })?;
     let chosen = match run {
         Some(run) => copies.iter().find(|copy| copy.run == run),
@@ -30,8 +30,10 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
         return Err(match (run, there.as_slice()) {
             (Some(run), [_, ..]) => Error::refused(format!("there is no backup of run {run} in {shown}"))
                 .with_hint(format!("the directory has backups of these runs: {}", there.join(", "))),
-            _ => Error::refused(format!("there is no complete backup in {shown}"))
-                .with_hint("name the same directory as with --backup-to; each backup there has a receipt.json, or ends in .tar.age"),
+            _ => Error::refused(format!("there is no complete backup in {shown}")).with_hint(
+                "specify the same directory as with --backup-to; each backup there has a receipt.json, or \
+                    ends in .tar.age",
+            ),
         });
     };
     copy.ensure_opens().map_err(|why| Error::refused(&why).with_hint(why.hint()).with_file(&copy.path))?;
@@ -41,13 +43,17 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
         // Whoever can write there needs only a new name to get past the journals.
         let known = copies.iter().rfind(|other| run.is_none() && !journalled_manifests(context, &other.run).is_empty());
         if let Some(known) = known {
-            let why = format!("no journal on this machine vouches for the newest copy, {}", copy.path.display());
+            let why = format!("no journal on this machine has a record of the newest copy, {}", copy.path.display());
             return Err(Error::refused(why)
-                .with_hint(format!("if you know who has made it, name it: --backup {}", copy.path.display()))
-                .with_hint(format!("or take the newest that a journal knows: --backup {}", known.path.display())));
+                .with_hint(format!("if you trust its origin, specify it: --backup {}", copy.path.display()))
+                .with_hint(format!(
+                    "or use the newest copy that a journal has recorded: --backup {}",
+                    known.path.display()
+                )));
         }
         log::warn!(
-            "no journal on this machine vouches for the copy of run {}; whoever can write there could have made it",
+            "no journal on this machine has a record of the copy of run {}; anyone with write access to that directory \
+             could have created it",
             copy.run
         );
     }
@@ -75,7 +81,7 @@ fn last_good<'a>(context: &Context, copies: &'a [StoredCopy], from: &Copies) -> 
     let copy_of = |it: &KnownBackup| copies.iter().rfind(|copy| copy.run == it.run);
     let good = choose_backups(&known, Retention::All).good;
     let (why, choices) = match good.as_slice() {
-        [] => ("has only backups of states that a restore or a rollback has left", known.iter().collect()),
+        [] => ("has only backups of states that a restore or a rollback has since replaced", known.iter().collect()),
         [first, rest @ ..]
             if first.origin.cluster.is_empty()
                 || rest
@@ -89,7 +95,7 @@ fn last_good<'a>(context: &Context, copies: &'a [StoredCopy], from: &Copies) -> 
     let hint = |it: &KnownBackup| {
         let copy = copy_of(it)?;
         let objects = copy.objects.map(|n| format!(" with {n} objects")).unwrap_or_default();
-        Some(format!("for that of {}{objects}: --backup {}", date_and_time(it.taken_at), copy.path.display()))
+        Some(format!("for the backup of {}{objects}: --backup {}", date_and_time(it.taken_at), copy.path.display()))
     };
     Err(Error::refused(format!("{} {why}", from.path.display())).with_hints(choices.into_iter().filter_map(hint)))
 }
@@ -113,7 +119,7 @@ fn as_known(context: &Context, copy: &StoredCopy) -> KnownBackup {
 
 fn read_identities(file: &std::path::Path) -> Result<Identities, Error> {
     const FORM: &str =
-        "name the file that age-keygen wrote. If it has a passphrase: age -d FILE | belay … --identity /dev/stdin";
+        "specify the file that age-keygen wrote. If it has a passphrase: age -d FILE | belay … --identity /dev/stdin";
     let text = read_given(file, "the secret key", FORM)?;
     Identities::read(&text).map_err(|why| Error::usage(why).with_hint(FORM).with_file(file))
 }
@@ -131,10 +137,10 @@ pub async fn add_binaries(back: &mut GoingBack, nodes: &[impl AsRef<str>], run: 
         let copies = open_link(back.ssh.get(node)).await?.restorables().await?;
         let kept = copies.into_iter().find(|one| one.what == CopyKind::Kept && one.run == run).ok_or_else(|| {
             Error::refused(format!(
-                "{node} no longer has its binary from before run {run}: the next run that commits there removes it, and so \
-                 does `belay prune`"
+                "{node} no longer has its binary from before run {run}: the next committed run there removes it, and \
+                 so does `belay prune`"
             ))
-            .with_hint(format!("install the earlier version there by hand, or leave {node} out: --without {node}"))
+            .with_hint(format!("install the earlier version there manually, or exclude {node}: --without {node}"))
         })?;
         back.binaries.insert(node.to_owned(), kept);
     }

@@ -55,7 +55,7 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
     }
     let (records, _) = belay_journal::read(&path).map_err(|error| Error {
         hints: vec![format!(
-            "remove {}. If servers with only etcd are newer than all API servers, then type: belay rollback {}",
+            "remove {}. If etcd-only servers are newer than all API servers, then run: belay rollback {}",
             path.display(),
             dir.id()
         )],
@@ -92,13 +92,13 @@ pub fn is_rollback_paused(context: &Context) -> bool {
 
 async fn why_no_api() -> Option<String> {
     match Box::pin(gather_facts(None)).await {
-        Ok(now) => now.facts.cluster.is_none().then(|| "no API server answers".to_owned()),
+        Ok(now) => now.facts.cluster.is_none().then(|| "no API server is responding".to_owned()),
         Err(error) => Some(error.message),
     }
 }
 
 fn is_postponed_for(reason: Option<String>) -> bool {
-    reason.inspect(|reason| log::warn!("Belay waits to {}: {reason}", ClosingTask::RollBackEtcd)).is_some()
+    reason.inspect(|reason| log::warn!("Belay is waiting to {}: {reason}", ClosingTask::RollBackEtcd)).is_some()
 }
 
 /// The last run, if it owes a task or may do so. A backup that has ended since must not hide it.

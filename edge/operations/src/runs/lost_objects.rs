@@ -40,9 +40,9 @@ async fn save(
     let (mut items, mut left_out) = (Vec::new(), Vec::new());
     for object in objects {
         let manifest = match values.get(&object.key) {
-            Some(_) if begun.elapsed() >= LONGEST => Err("the API took too long for the others".to_owned()),
+            Some(_) if begun.elapsed() >= LONGEST => Err("the time limit for saving objects was reached".to_owned()),
             Some(value) => api.manifest_of(&object.resource, value).await,
-            None => Err("the node has not kept its content apart".to_owned()),
+            None => Err("the node did not save its content separately".to_owned()),
         };
         match manifest {
             Ok(manifest) => items.push(manifest),

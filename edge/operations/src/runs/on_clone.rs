@@ -30,14 +30,14 @@ pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts)
     if let Err(error) = runner.run().await {
         dir.clean_up();
         let why = match error {
-            RunError::ShutsDown { .. } => "this machine shuts down".to_owned(),
+            RunError::ShutsDown { .. } => "this machine is shutting down".to_owned(),
             error => {
                 // Every new helper removes what a killed one has left.
                 drop(open_link(context.node()).await);
                 error.to_string()
             }
         };
-        return Err(Error::refused(why).with_hint("the live K3s was not touched; type the same command again"));
+        return Err(Error::refused(why).with_hint("the live K3s was not touched; run the same command again"));
     }
     let mut report = read_report(&dir)?;
     if let Some(result) = report.rehearsal.as_ref().filter(|result| result.outcome != RehearsalOutcome::Halted) {

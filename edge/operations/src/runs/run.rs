@@ -80,7 +80,7 @@ pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, ba
     let runner = Runner::resume(&dir, &hosts(context, plan), context.screen.sinks(plan), interrupt, back).await?;
     if back && !runner.goes_back() {
         return Err(Error::refused(format!(
-            "run {} cannot go back: it has begun to commit, to reboot, or to set the data of a server aside",
+            "run {} cannot be rolled back: it has started to commit, to reboot, or to replace the data of a server",
             plan.id
         ))
         .with_hint(format!("to finish the run: belay resume {}", plan.id)));
@@ -88,7 +88,9 @@ pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, ba
     record_intents(context, plan);
     // K3s may be down, so a wrong file must not keep the run from its end.
     let (recipients, fault) = reachable_recipients();
-    fault.iter().for_each(|error| log::warn!("not everybody will be told how this run ends: {}", error.message));
+    fault.iter().for_each(|error| {
+        log::warn!("some recipients will not be notified of the result of this run: {}", error.message)
+    });
     run_to_end(context, &dir, runner, &recipients).await
 }
 
@@ -125,7 +127,7 @@ async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients:
 /// The runner has started, so the node may be in the middle of a step.
 fn left_open(dir: &RunDir, error: RunError) -> Error {
     let hint = matches!(error, RunError::Journal(_) | RunError::File { .. })
-        .then(|| format!("free space on the disk or repair it, then type: belay resume {}", dir.id()));
+        .then(|| format!("free up space on the disk or repair it, then run: belay resume {}", dir.id()));
     let error = Error::from(error).with_hints(hint);
     if error.exit() == Exit::Left { error } else { error.with_kind(Kind::NeedsHuman) }
 }
@@ -152,8 +154,8 @@ fn reboots_this_machine(context: &Context, plan: &Plan) -> bool {
 }
 
 fn warn_of_no_follow_ups(why: RunError) {
-    let by_hand = "look again yourself after the upgrade: belay check --since";
-    log::warn!("Belay will not look at the cluster again by itself: {why}\n  next: {by_hand}");
+    let by_hand = "check the cluster manually after the upgrade: belay check --since";
+    log::warn!("follow-up checks will not run automatically: {why}\n  next: {by_hand}");
 }
 
 /// Reads the facts again, and writes the report beside the journal. The run has ended, so an error only leads to a note.
@@ -169,7 +171,7 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
     let report = match report_with(dir, after.as_ref()) {
         Ok(report) => report,
         Err(error) => {
-            log::info!("the run has ended, but Belay could not make its report: {}", error.message);
+            log::info!("the run has ended, but Belay could not generate its report: {}", error.message);
             return Ended { exit, report: None, page: None };
         }
     };
@@ -182,8 +184,10 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
     report.later_notes.extend(keep_notes(dir, untold));
     let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
     let page = write_report(dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
-        let next =
-            format!("free space on the disk or repair it, then write it again: belay report {} --out FILE", dir.id());
+        let next = format!(
+            "free up space on the disk or repair it, then write it again: belay report {} --out FILE",
+            dir.id()
+        );
         log::info!("the run has ended, but Belay could not write the report: {error}\n  next: {next}");
     });
     Ended { exit, report: Some(report), page: page.ok() }

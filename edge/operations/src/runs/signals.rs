@@ -15,12 +15,12 @@ const JOURNAL_GRACE: std::time::Duration = std::time::Duration::from_secs(3);
 ///   nobody asked to go back, and the shutdown must not wait.
 /// - SIGHUP (the terminal was closed): ignored, since the user may only have lost the connection.
 pub fn listen_for_signals() -> Interrupt {
-    listen("\nLeft the run in the middle. Continue with: belay resume    Go back with: belay rollback")
+    listen("\nThe run was interrupted. Continue with: belay resume    Roll back with: belay rollback")
 }
 
 /// The same for a run on a clone, which nobody has to continue.
 pub fn listen_for_signals_on_clone() -> Interrupt {
-    listen("\nLeft the run. The node removes the clone by itself.")
+    listen("\nThe run was interrupted. The node removes the clone automatically.")
 }
 
 /// `left` is the message after the second Ctrl-C.
@@ -58,7 +58,8 @@ fn listen(left: &'static str) -> Interrupt {
             if times == 1 {
                 sender.request_halt();
                 log::info!(
-                    "\nStopping: Belay finishes the current step, then goes back. Press Ctrl-C again to leave the run as it is."
+                    "\nStopping: Belay finishes the current step, then rolls back. Press Ctrl-C again to exit now and \
+                     leave the run unfinished."
                 );
             } else {
                 log::info!("{}", left);

@@ -41,6 +41,6 @@ pub fn rest_if_done(context: &Context) {
     if is_done().unwrap_or(false)
         && let Err(why) = timer::switch_off(context.state.path())
     {
-        log::warn!("belay.timer stays on this machine: {why}");
+        log::warn!("belay.timer could not be removed from this machine: {why}");
     }
 }

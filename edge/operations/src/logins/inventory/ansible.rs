@@ -13,7 +13,7 @@ use super::login::{Host, is_encrypted};
 use super::template::is_template;
 use super::yaml::read_variables;
 
-pub const CURE: &str = "install ansible-core, and name the password of a vault in ANSIBLE_VAULT_PASSWORD_FILE";
+pub const CURE: &str = "install ansible-core, and set ANSIBLE_VAULT_PASSWORD_FILE if you use a vault";
 /// A plugin may wait for a network, and a policy has nobody to end that.
 const SECONDS: &str = "120";
 /// The exit code of `timeout` if it does not find its program.
@@ -42,7 +42,7 @@ pub fn ask(inventory: &Path) -> Result<Groups, String> {
         Ok(output) if output.status.success() => read_list(&String::from_utf8_lossy(&output.stdout)),
         // Its message may quote a line with a password.
         Ok(output) if output.status.code() != Some(NOT_FOUND) => {
-            Err(format!("`ansible-inventory --list -i {}` fails", path.display()))
+            Err(format!("`ansible-inventory --list -i {}` failed", path.display()))
         }
         _ => Err("ansible-inventory is not installed".to_owned()),
     }
@@ -81,7 +81,7 @@ fn read_marked(output: &str) -> BTreeMap<String, BTreeMap<String, String>> {
 
 fn read_list(json: &str) -> Result<Groups, String> {
     let list = read_tree_like_ansible(json)
-        .map_err(|error| format!("the answer of ansible-inventory cannot be read: {error}"))?;
+        .map_err(|error| format!("the output of ansible-inventory could not be parsed: {error}"))?;
     let mut groups = Groups::default();
     for (name, group) in list.entries() {
         for child in group.get("children").map(Tree::items).unwrap_or_default().iter().filter_map(Tree::text) {

@@ -46,7 +46,7 @@ impl Config {
         let nearest = inventory.ancestors().take(4).find_map(|dir| dir.join(FILE).canonicalize().ok());
         config.skipped.extend(nearest.filter(|file| Some(file) != used.as_ref()).map(|file| {
             format!(
-                "Like Ansible in this directory, Belay skips {0}. To use it, set ANSIBLE_CONFIG={0}",
+                "Belay ignores {0}, as Ansible does in this directory. To use it, set ANSIBLE_CONFIG={0}",
                 file.display()
             )
         }));

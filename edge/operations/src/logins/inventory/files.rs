@@ -65,7 +65,7 @@ impl Reader {
     fn read_inventory(&mut self, file: &Path) -> Result<(), Error> {
         let Some(text) = self.plain_text(file)? else { return Ok(()) };
         if text.starts_with("#!") && file.metadata().is_ok_and(|meta| meta.permissions().mode() & 0o111 != 0) {
-            self.only_for_ansible.push(format!("{} is a program", file.display()));
+            self.only_for_ansible.push(format!("{} is an inventory script", file.display()));
             return Ok(());
         }
         if !is_yaml(&text) {

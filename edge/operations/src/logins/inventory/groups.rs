@@ -73,7 +73,7 @@ impl Groups {
     /// Adds a host to a group, or all hosts that a name with ranges stands for.
     pub fn add_host(&mut self, group: &str, pattern: &str, own: &Variables) -> Result<(), String> {
         if is_too_long(pattern) {
-            return Err("the name of this host is longer than any name in the DNS".to_owned());
+            return Err("the name of this host is longer than DNS allows".to_owned());
         }
         let (pattern, port) = without_port(pattern);
         let names = expanded(pattern, MAX_HOSTS - self.listed);
@@ -168,9 +168,9 @@ impl Groups {
             inherited.insert(name, own);
         }
         match parents.iter().find(|(_, count)| **count > 0) {
-            Some((name, _)) => {
-                Err(format!("the group {name} lies below a group that is its own child; Ansible refuses that too"))
-            }
+            Some((name, _)) => Err(format!(
+                "the group {name} is in or below a cycle: a group is its own child. Ansible rejects that too"
+            )),
             None => Ok(inherited),
         }
     }

@@ -39,14 +39,14 @@ impl Host {
     pub fn destination(&self, inventory: &Inventory, option: &str) -> Result<Destination, Error> {
         let fail = |why: String| {
             Error::refused(format!("{inventory}: the host {}: {why}", self.name))
-                .with_hint(format!("name its address yourself: {option}[USER@]HOST"))
+                .with_hint(format!("specify its address: {option}[USER@]HOST"))
         };
         let read = |names: &[&str]| match (get(&self.variables, names), names.first().unwrap_or(&"")) {
             (Some(value), name) if is_encrypted(value) => {
-                Err(fail(format!("its login is unread: {name} is encrypted")))
+                Err(fail(format!("cannot read its login settings: {name} is encrypted")))
             }
             (Some(value), _) if is_template(value) => {
-                Err(fail(format!("its login is unread: only Ansible can fill in the template {value}")))
+                Err(fail(format!("cannot read its login settings: only Ansible can render the template {value}")))
             }
             (value, _) => Ok(value),
         };
@@ -61,7 +61,7 @@ impl Host {
         let key = read(KEY)?.and_then(|key| {
             let file = key_file(key);
             if file.is_none() {
-                log::info!("{inventory} names a key that is not here: {key}");
+                log::info!("{inventory} refers to an SSH key that is not on this machine: {key}");
             }
             file
         });
@@ -74,10 +74,10 @@ impl Host {
         let password = PASSWORDS.iter().find(|name| get(&self.variables, &[name]).is_some());
         let options = self.read_options().1;
         [
-            connection.map(|kind| format!("Belay logs in by SSH, and not by ansible_connection={kind}")),
-            password.map(|name| format!("Belay does not use {name}: it needs a key, and sudo without a password")),
+            connection.map(|kind| format!("Belay always uses SSH, and ignores ansible_connection={kind}")),
+            password.map(|name| format!("Belay does not use {name}: it needs an SSH key and passwordless sudo")),
             (!options.is_empty()).then(|| {
-                format!("Belay does not use {}; put what the login needs into ~/.ssh/config", options.join(", "))
+                format!("Belay does not use {}; put the required SSH options in ~/.ssh/config", options.join(", "))
             }),
         ]
         .into_iter()

@@ -172,7 +172,7 @@ fn a_jump_host_is_used_and_other_options_are_named() {
         ("ansible_ssh_extra_args=-o ProxyCommand='nc s3cret' -F x", "does not use ProxyCommand, -F;"),
         ("ansible_ssh_common_args=-J {{ gate }}", "ansible_ssh_common_args, which only Ansible can read"),
         ("ansible_become_pass=s3cret", "does not use ansible_become_pass"),
-        ("ansible_connection=local", "not by ansible_connection=local"),
+        ("ansible_connection=local", "ignores ansible_connection=local"),
     ] {
         let (jump, unused) = with(variable);
         assert!(jump.is_none() && unused.contains(named) && !unused.contains("s3cret"), "{unused}");
@@ -210,7 +210,7 @@ fn a_long_chain_of_groups_hands_its_user_down() {
 #[test]
 fn values_that_belay_cannot_use_name_the_host() {
     for (variable, why) in [
-        ("ansible_host: \"{{ address }}\"", "its login is unread: only Ansible can fill in the template"),
+        ("ansible_host: \"{{ address }}\"", "cannot read its login settings: only Ansible can render the template"),
         ("ansible_user: !vault |\n        $ANSIBLE_VAULT;1.1\n        30", "ansible_user is encrypted"),
         ("ansible_port: ssh", "the port is not a number"),
         ("ansible_host: -oProxyCommand=x", "not allowed"),

@@ -22,8 +22,8 @@ fn each_problem_names_the_command_that_mends_it() {
         (SshError::HostKeyUnknown { to: to(), says: says("") }, true, "log in once by hand: ssh pi@192.0.2.7"),
         (SshError::HostKeyChanged { to: to(), says: says("") }, true, "ssh-keygen -R '192.0.2.7'"),
         (SshError::Sudo { to: to(), says: says("a password is required") }, true, "NOPASSWD: ALL"),
-        (timeout(), false, "start agent-1, or leave it out with --without agent-1: then it stays at v1.35.4+k3s1"),
-        (timeout(), true, "name an address of agent-1 that this machine reaches: --host agent-1="),
+        (timeout(), false, "start agent-1, or keep it at v1.35.4+k3s1 with --without agent-1"),
+        (timeout(), true, "specify a reachable address: --host agent-1="),
         (SshError::Unreachable { to: to(), says: says("Connection refused") }, true, "--host agent-1=[USER@]HOST:PORT"),
     ] {
         let problem = Problem::of_link(&route(ready, NodeRole::Agent), &LinkError::Ssh(error));
@@ -35,7 +35,10 @@ fn each_problem_names_the_command_that_mends_it() {
 
 #[test]
 fn a_check_offers_the_enrolment_only_if_a_key_is_the_problem() {
-    let note = |error| Problem::of_link(&route(true, NodeRole::Agent), &LinkError::Ssh(error)).describe_unjudged();
+    let note = |error| {
+        let problem = Problem::of_link(&route(true, NodeRole::Agent), &LinkError::Ssh(error));
+        Problem::describe_unjudged(&[problem]).join("\n")
+    };
     let (to, says) = (|| "pi@192.0.2.7".parse().unwrap(), String::new);
     assert!(note(SshError::Denied { to: to(), says: says() }).ends_with(": belay auto enrol"));
     assert!(!note(SshError::Unreachable { to: to(), says: says() }).contains("enrol"));
@@ -55,7 +58,7 @@ fn only_the_node_itself_may_answer_for_it() {
         Problem::of_identity(&route(true, NodeRole::Agent), &found, ca()).map(|problem| problem.why)
     };
     assert_eq!(problem(&|_| (), Some("ca")), None);
-    assert!(problem(&|_| (), None).unwrap().contains("does not tell to which cluster"));
+    assert!(problem(&|_| (), None).unwrap().contains("has no copy of the cluster CA"));
     assert_eq!(problem(&|node| node.name = "agent-2".to_owned(), None).unwrap(), "pi@192.0.2.7 is the node agent-2");
     assert!(problem(&|node| node.role = NodeRole::None, None).unwrap().contains("a machine without K3s"));
     assert!(problem(&|node| node.role = NodeRole::Server, None).unwrap().contains("runs K3s as a server"));
@@ -74,6 +77,9 @@ fn all_problems_are_one_error_and_a_common_remedy_is_named_once() {
     let problems =
         vec![problem("c", "off", "start c"), problem("b", "no ssh", "install"), problem("a", "no ssh", "install")];
     let error = refusal(problems, 4);
-    assert_eq!(error.message, "3 of 4 nodes cannot take part:\n  a: no ssh\n  b: no ssh\n  c: off");
+    assert_eq!(
+        error.message,
+        "3 of 4 nodes are unreachable or failed verification:\n  a: no ssh\n  b: no ssh\n  c: off"
+    );
     assert_eq!(error.hints[..2], ["a, b: install", "c: start c"]);
 }

@@ -99,7 +99,7 @@ async fn wrong_options_are_refused_with_what_to_type() {
             "--host agent-2=",
         ),
         (args(&[], &[]), &twice, 1, "agent-1 and agent-2 cannot both be", "--host agent-2="),
-        (args(&[], &[]), &nowhere, 1, "does not say at which address agent-2 is", "--host agent-2="),
+        (args(&[], &[]), &nowhere, 1, "reports no address for agent-2", "--host agent-2="),
     ] {
         let error = routes_with(&args, cluster, Some("root@192.0.2.1")).await.unwrap_err();
         assert!(error.exit().code() == code && error.message.contains(why), "{error:?}");

@@ -100,7 +100,7 @@ proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "needs ansible-inventory; type: ./dev test inventories"]
+    #[ignore = "needs ansible-inventory; run: ./dev test inventories"]
     fn logins_are_those_of_ansible(generated in generated()) {
         let dir = tempfile::tempdir().unwrap();
         let file = generated.write(dir.path());

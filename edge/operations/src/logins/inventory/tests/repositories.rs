@@ -21,7 +21,7 @@ fn any_other_template_is_named() {
         let hosts = format!("n1 ansible_user='{template}'");
         let inventory = of_files(&[("hosts", &hosts), ("group_vars/all.yml", variables)]).unwrap();
         let error = inventory.hosts[0].destination(&inventory, "").unwrap_err();
-        assert!(error.message.ends_with(&format!("fill in the template {template}")), "{error:?}");
+        assert!(error.message.ends_with(&format!("render the template {template}")), "{error:?}");
     }
 }
 
