@@ -173,7 +173,7 @@ fn all_commands_give_the_same_advice_about_an_ignored_key() {
     let fix = fix(from, to, &keys);
     assert!(fix.drop_in.is_none(), "an ignored key gets no successor: {fix:?}");
     let reason = &fix.edits[0].reasons[0];
-    assert!(reason.why.ends_with("if it is still wanted: `disable` is its name now"), "{}", reason.why);
+    assert!(reason.why.ends_with("if it is still wanted: it was renamed to `disable`"), "{}", reason.why);
     assert_eq!(reason.rule.as_deref(), Some("belay-config-key-ignored"));
 }
 
