@@ -45,9 +45,9 @@ pub enum JournalError {
     Damaged { path: PathBuf, record: u64, damage: Damage },
     #[error("the journal is in use: {0}")]
     Locked(#[from] LockError),
-    #[error("the incomplete last line of the journal {path} could not be cut off: {source}", path = .path.display())]
+    #[error("the incomplete last line of the journal {path} could not be truncated: {source}", path = .path.display())]
     Cut { path: PathBuf, source: io::Error },
-    #[error("record {record} of the journal {path} could not be made durable: {source}", path = .path.display())]
+    #[error("record {record} of the journal {path} could not be synced to disk: {source}", path = .path.display())]
     Append { path: PathBuf, record: u64, source: io::Error },
     #[error("an earlier write to the journal {path} failed, so this process writes nothing more to it", path = .path.display())]
     Poisoned { path: PathBuf },

@@ -67,7 +67,9 @@ impl Disk for Kernel {
             // Two renames are no substitute: a power cut between them would leave nothing at one of the paths.
             io::Error::new(
                 io::ErrorKind::Unsupported,
-                format!("the file system cannot exchange two names at once (renameat2 with RENAME_EXCHANGE: {error})"),
+                format!(
+                    "the file system cannot exchange two paths atomically (renameat2 with RENAME_EXCHANGE: {error})"
+                ),
             )
         })?;
         crash_point(format_args!("exchanged {}", b.display()));

@@ -10,15 +10,15 @@ pub(crate) const NO_PREVIOUS: &str = "000000000000000000000000000000000000000000
 /// What is wrong with a line of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    #[error("it does not have the form of a record")]
+    #[error("it is not a well-formed record")]
     Form,
-    #[error("it is not as long as it declares")]
+    #[error("it does not have its declared length")]
     Length,
     #[error("its checksum does not match")]
     Checksum,
     #[error("its number does not follow that of the previous record")]
     Sequence,
-    #[error("it does not name the hash of the previous record")]
+    #[error("it does not contain the hash of the previous record")]
     Chain,
     #[error("its JSON is not what this reader expects")]
     Json,

@@ -68,7 +68,7 @@ impl SignedApproval {
         let terms: ApprovalTerms =
             serde_json::from_str(text).map_err(|error| format!("its terms cannot be read: {error}"))?;
         if terms.belay != FORMAT {
-            return Err(format!("it is not of the format {FORMAT}"));
+            return Err(format!("it is not in the format {FORMAT}"));
         }
         Ok(Self { terms, text: text.to_owned(), signature: format!("{SIGNATURE}{rest}") })
     }

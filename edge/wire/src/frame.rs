@@ -21,7 +21,7 @@ pub enum FrameError {
     TooLong(u32),
     #[error("a frame of unknown kind {0:#04x}; this is not the helper's protocol")]
     Kind(u8),
-    #[error("the channel broke: {0}")]
+    #[error("the channel failed: {0}")]
     Io(#[from] io::Error),
 }
 

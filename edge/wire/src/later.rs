@@ -19,12 +19,16 @@ impl LaterVersion {
     pub fn hint(&self, run: &str) -> String {
         let version = self.version();
         format!(
-            "take {version} for it: `belay resume {run}` or `belay rollback {run}`; `belay --version` says which one you have"
+            "use {version} to run `belay resume {run}` or `belay rollback {run}`; `belay --version` shows your version"
         )
     }
 
     fn version(&self) -> String {
-        if self.belay.is_empty() { "a later Belay".to_owned() } else { format!("Belay {} or later", self.belay) }
+        if self.belay.is_empty() {
+            "a newer version of Belay".to_owned()
+        } else {
+            format!("Belay {} or later", self.belay)
+        }
     }
 }
 
@@ -32,10 +36,11 @@ impl LaterVersion {
 impl fmt::Display for LaterVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let own = env!("CARGO_PKG_VERSION");
-        let by = if self.belay.is_empty() { "a later Belay".to_owned() } else { format!("Belay {}", self.belay) };
+        let by =
+            if self.belay.is_empty() { "a newer version of Belay".to_owned() } else { format!("Belay {}", self.belay) };
         write!(
             f,
-            "was changed by {by}; this version, {own}, does not know {} and leaves the run and K3s as they are",
+            "was changed by {by}; this version, {own}, does not recognise {} and leaves the run and K3s unchanged",
             self.what
         )
     }
@@ -50,13 +55,14 @@ mod tests {
         let later = LaterVersion { belay: "0.9.0".into(), what: "the step n1.defrag".into() };
         let said = format!("run r1 {later}; {}", later.hint("r1"));
         for word in
-            ["run r1 was changed by Belay 0.9.0", "the step n1.defrag", "take Belay 0.9.0 or later", "belay resume r1"]
+            ["run r1 was changed by Belay 0.9.0", "the step n1.defrag", "use Belay 0.9.0 or later", "belay resume r1"]
         {
             assert!(said.contains(word), "{word}: {said}");
         }
         let nameless = LaterVersion { belay: String::new(), ..later };
         assert!(
-            nameless.to_string().contains("by a later Belay") && nameless.hint("r1").contains("take a later Belay")
+            nameless.to_string().contains("by a newer version of Belay")
+                && nameless.hint("r1").contains("use a newer version of Belay")
         );
     }
 }
