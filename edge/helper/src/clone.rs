@@ -110,16 +110,16 @@ fn start(step: &mut Step<'_>) -> Result<Span, Fault> {
             "active" => return Ok(begun.elapsed().into()),
             "failed" => return Err(why_not_booted(&unit.result, &last_words())),
             "inactive" if unit.job == 0 => {
-                return Err(failed(format!("the clone of the backup ended at once: {}", last_words())));
+                return Err(failed(format!("the clone of the backup exited immediately: {}", last_words())));
             }
             _ => {}
         }
         if step.is_late() {
-            let message = format!("the clone was not ready when the deadline passed; its last words: {}", last_words());
+            let message = format!("the clone did not become ready in time; from its log: {}", last_words());
             return Err(fault(FaultKind::Deadline, message));
         }
         if step.channel.orphaned() {
-            return Err(failed("the coordinator went away while the clone was starting"));
+            return Err(failed("the Belay process disconnected while the clone was starting"));
         }
         step.channel.progress("starting the backup as an isolated clone", 0, 0);
         thread::sleep(pause_after_look(asked.elapsed()));
@@ -132,11 +132,11 @@ fn why_not_booted(result: &str, said: &str) -> Fault {
         Some(why) => why.to_owned(),
         None if result == "oom-kill" => "its K3s needs more memory than is free".to_owned(),
         None if said == NOTHING_SAID => {
-            format!("systemd did not start it ({result}); `journalctl -u {CLONE_UNIT}` says why")
+            format!("systemd did not start it ({result}); see `journalctl -u {CLONE_UNIT}`")
         }
         None => return failed(format!("the backup does not boot: {said}")),
     };
-    failed(format!("the backup could not be tried: {why}"))
+    failed(format!("the backup could not be boot-tested: {why}"))
 }
 
 /// Stops the clone and waits until all its processes have ended.

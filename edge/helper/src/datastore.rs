@@ -318,7 +318,7 @@ pub(crate) fn refuse_other_sharing(found: &Installation, server: &Path, target: 
         return if fits {
             Ok(())
         } else {
-            Err(refused("the external datastore of this server is not as the plan says"))
+            Err(refused("the external datastore of this server does not match the plan"))
         };
     }
     let members = match kind {
@@ -326,17 +326,17 @@ pub(crate) fn refuse_other_sharing(found: &Installation, server: &Path, target: 
         _ if class == WayClass::Untouched => return Ok(()),
         DatastoreKind::Etcd => {
             let read = etcd::observed(server);
-            read.map_err(|error| refused(format!("who is a member of etcd could not be read: {error}")))?.members.len()
+            read.map_err(|error| refused(format!("the etcd member list could not be read: {error}")))?.members.len()
         }
         _ => 1,
     };
     match (members, class) {
         (2.., WayClass::Member | WayClass::LastMember) => Ok(()),
-        (2.., _) => Err(refused(format!("etcd has {members} members, and the plan was made for a single server"))),
+        (2.., _) => Err(refused(format!("etcd has {members} members, but the plan was made for a single server"))),
         // Servers with only the control plane may work on its etcd.
         (_, WayClass::Member | WayClass::LastMember) if kind == DatastoreKind::Etcd => Ok(()),
         _ if class.is_of_member() => {
-            Err(refused("this server has its data alone, and the plan was made for several servers"))
+            Err(refused("this server does not share its datastore, but the plan was made for several servers"))
         }
         _ => Ok(()),
     }

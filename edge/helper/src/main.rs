@@ -7,14 +7,14 @@ use std::process::ExitCode;
 use belay_helper::{Link, Places, become_clone, begin_tending, guard, recover, relay, serve, serve_planner};
 
 const USAGE: &str = "\
-belay-helper: acts on the K3s of this node for Belay. `belay` and its systemd units start it.
+belay-helper: manages K3s on this node for Belay. It is started by `belay` and its systemd units.
 
-  belay-helper serve       speak the protocol on standard input and output
-  belay-helper plan        the same for a planner: change nothing, and reveal no secret; the forced command of an SSH key
-  belay-helper recover     finish a way back that a power cut interrupted, then let K3s start
-  belay-helper guard       go back when the coordinator is silent past its lease; started by belay-guard.timer
-  belay-helper clone       become the K3s of an isolated clone; started by belay-clone.service
-  belay-helper relay       carry connections to the API and to sites, if SSH forbids port forwards
+  belay-helper serve       serve the helper protocol on standard input and output
+  belay-helper plan        the same, but read-only and without secrets; for an SSH key's forced command
+  belay-helper recover     finish a rollback that a power failure interrupted, then let K3s start
+  belay-helper guard       roll back when the lease of the Belay process expires; started by belay-guard.timer
+  belay-helper clone       run K3s as an isolated clone; started by belay-clone.service
+  belay-helper relay       relay connections to the API and to Ingress routes, if SSH forbids port forwarding
   belay-helper --version   print the version
 ";
 

@@ -53,7 +53,7 @@ mod present {
         };
         let kind = step.target().datastore;
         let stored = Path::new(&backup.path).join(kind.stored_name());
-        let what = || "the online backup could not be taken for a stopped copy";
+        let what = || "the online backup could not be used as the rollback copy";
         for name in ["db/state.db", "db/state.db-wal", "db/state.db-shm"] {
             durable::remove(&copy.join(name)).attempt(what)?;
         }
@@ -95,7 +95,7 @@ mod present {
         if !mutated(Mutant::StartHalfRestored) {
             return Ok(());
         }
-        durable::remove(marker).attempt(|| "the marker could not be removed")?;
+        durable::remove(marker).attempt(|| "the marker file could not be removed")?;
         queue(places, "start", unit)
     }
 }

@@ -76,7 +76,7 @@ fn admit_request<'a>(
 ) -> Result<Admitted<'a>, Fault> {
     check_names(mutation)?;
     if (mutation.target.unit == CLONE_UNIT) != places.is_clone() {
-        return Err(refused("the steps of a rehearsal are only for a clone, and no others are"));
+        return Err(refused("rehearsal steps can run only on a clone, and a clone accepts only rehearsal steps"));
     }
     let lock = node_lock(places, LOCK_WAIT)?;
     admit(places, mutation, by)?;
@@ -91,10 +91,10 @@ fn check_names(mutation: &Mutation) -> Result<(), Fault> {
     };
     let target = &mutation.target;
     if !is_plain(&mutation.run) || mutation.run.contains(':') {
-        return Err(refused(format!("`{}` is not the name of a run", mutation.run)));
+        return Err(refused(format!("`{}` is not a valid run name", mutation.run)));
     }
     if !is_plain(&target.unit) || !target.unit.ends_with(".service") {
-        return Err(refused(format!("`{}` is not the name of a service unit", target.unit)));
+        return Err(refused(format!("`{}` is not a valid service unit name", target.unit)));
     }
     for path in [&target.binary, &target.data_dir] {
         if !path.starts_with('/') || path.split('/').any(|part| part == "..") {
@@ -108,7 +108,7 @@ fn open_step<'a>(admitted: &Admitted<'a>, channel: &'a mut dyn Channel) -> Resul
     let Admitted { places, mutation, digests, begun, .. } = admitted;
     let read_run = || {
         NodeRun::read(places, &mutation.run)
-            .attempt(|| format!("what this node remembers of run {} could not be read", mutation.run))
+            .attempt(|| format!("this node's journal of run {} could not be read", mutation.run))
             .map(Option::unwrap_or_default)
     };
     let (remembered, journal, journal_fault) = match mutation.way {

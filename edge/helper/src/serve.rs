@@ -46,9 +46,9 @@ use crate::requests::{
 /// Why the protocol ended before the coordinator closed it.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    #[error("the channel to the coordinator failed: {0}")]
+    #[error("the connection to the Belay process failed: {0}")]
     Frame(#[from] FrameError),
-    #[error("an answer has no JSON form: {0}")]
+    #[error("a response could not be encoded as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }
 
@@ -77,8 +77,8 @@ impl<W: Write> Channel for Link<W> {
                 self.bytes_ended = bytes.is_empty();
                 Ok(bytes)
             }
-            Ok(Ok(Frame::Json(_))) => Err(failed("the coordinator sent a request instead of the artifact's bytes")),
-            Ok(Err(_)) | Err(_) => Err(failed("the coordinator disconnected before the artifact was complete")),
+            Ok(Ok(Frame::Json(_))) => Err(failed("the Belay process sent a request instead of the artifact's bytes")),
+            Ok(Err(_)) | Err(_) => Err(failed("the Belay process disconnected before the artifact was complete")),
         }
     }
 
@@ -167,7 +167,7 @@ fn answer_all<W: Write>(
         };
         link.bytes_ended = false;
         let reply = match frame {
-            Frame::Bytes(_) => Err(refused("the coordinator sent bytes instead of a request")),
+            Frame::Bytes(_) => Err(refused("the Belay process sent bytes instead of a request")),
             Frame::Json(json) => match serde_json::from_slice::<Request>(&json) {
                 Ok(request) => may_ask(&request).and_then(|()| {
                     renewal.renew_if_due(places);
@@ -179,7 +179,7 @@ fn answer_all<W: Write>(
                     }
                     reply
                 }),
-                Err(error) => Err(refused(format!("a request could not be understood: {error}"))),
+                Err(error) => Err(refused(format!("a request could not be parsed: {error}"))),
             },
         };
         link.send(&reply.unwrap_or_else(Reply::Fault))?;
@@ -195,7 +195,7 @@ fn answer_request<W: Write>(
 ) -> Result<Reply, Fault> {
     match request {
         Request::Hello { version, .. } if *version != HELLO_VERSION => Err(refused(format!(
-            "the coordinator speaks version {version} of the protocol and this helper version {HELLO_VERSION}"
+            "the Belay process uses protocol version {version}, but this helper uses version {HELLO_VERSION}"
         ))),
         Request::Hello { by, .. } => {
             link.by.clone_from(by);
@@ -296,7 +296,7 @@ fn answer_request<W: Write>(
             watches.clone = Some(clone);
             reply
         }
-        Request::Usage | Request::RemoveClone => Err(refused("only a clone answers this request")),
+        Request::Usage | Request::RemoveClone => Err(refused("only a clone supports this request")),
         Request::Mutate(mutation) => {
             let reply = mutate::mutate(places, mutation, link, digests);
             let over = matches!(mutation.op, Op::Release(_) | Op::StandDown { .. }) && mutation.way == Way::Do;
@@ -313,7 +313,8 @@ fn answer_request<W: Write>(
 /// Takes the port from the configuration, since K3s may be down.
 fn watch_port(places: &Places, watch: &mut Option<PortWatch>) -> Result<Reply, Fault> {
     if watch.is_none() {
-        let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+        let found =
+            Installation::find(places)?.ok_or_else(|| refused("no systemd unit on this node runs a K3s server"))?;
         *watch = Some(PortWatch::start(&places.proc, api_port(&found)));
     }
     Ok(Reply::Noted)

@@ -61,7 +61,7 @@ pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: Way) -> Result<Rep
 }
 
 fn run_or_probe_effect<E: Effect>(asked: &E, step: &mut Step<'_>, way: Way) -> Result<Reply, Fault> {
-    let proof = |proof: &E::Proof| serde_json::to_value(proof).attempt(|| "a proof has no JSON form");
+    let proof = |proof: &E::Proof| serde_json::to_value(proof).attempt(|| "a step result could not be encoded as JSON");
     Ok(match way {
         Way::Do => Reply::Done { step: E::KIND, proof: proof(&carry_out(asked, step)?)? },
         Way::Probe => Reply::Probe(match asked.probe(step)? {

@@ -99,8 +99,8 @@ pub fn guard(places: &Places) -> Vec<String> {
         let Some(due) = due_action(&run, silent) else { continue };
         let id = run.id.clone();
         lines.push(match act_on_run(places, run, silent, due) {
-            Ok(did) => format!("run {id}: its coordinator was silent for {silent}; {did}"),
-            Err(fault) => format!("run {id}: its coordinator was silent for {silent}, and {}", fault.message),
+            Ok(did) => format!("run {id}: no heartbeat from the Belay process for {silent}; {did}"),
+            Err(fault) => format!("run {id}: no heartbeat from the Belay process for {silent}, and {}", fault.message),
         });
     }
     lines
@@ -108,12 +108,12 @@ pub fn guard(places: &Places) -> Vec<String> {
 
 fn act_on_run(places: &Places, run: NodeRun, silent: Span, due: Due) -> Result<String, Fault> {
     let (Some(target), Some(lease)) = (run.target.clone(), run.lease) else {
-        return Err(failed("its journal does not name the K3s that it acts on"));
+        return Err(failed("the run's journal does not specify which K3s installation it changes"));
     };
     let attempt = run.guard_tries + 1;
     let mut alone = Alone::take_over(places, run, target, Who::Guard)?;
     if attempt > TRIES {
-        let why = format!("the guard was interrupted in each of its {TRIES} attempts");
+        let why = format!("all {TRIES} attempts were interrupted");
         return stand_down(&mut alone, why);
     }
     alone.record(NodeEvent::Guarded { attempt, silent, lease })?;
@@ -134,7 +134,7 @@ type Done = (&'static str, &'static str);
 const IS_ACTIVE: &str = "is active";
 
 fn release_node(alone: &mut Alone<'_>) -> Result<String, Fault> {
-    let did = "K3s had not been stopped, so nothing was touched and the node was released";
+    let did = "K3s had not been stopped, so nothing was changed and the node was released";
     // Must come before the release: that ends the run, and nothing is written to the journal of a run that has ended.
     alone.record(NodeEvent::GuardDone { did: did.into() })?;
     alone.carry_out(Release { keep_way_back: false }, Span::seconds(60))?;
@@ -143,7 +143,7 @@ fn release_node(alone: &mut Alone<'_>) -> Result<String, Fault> {
 
 fn go_back_and_start(alone: &mut Alone<'_>, silent: Span, lease: Span) -> Result<String, Fault> {
     if alone.run.seen_at_turn.is_none() {
-        let why = format!("the coordinator was silent for {silent}, and the lease is {lease}");
+        let why = format!("the Belay process sent no heartbeat for {silent} (the lease is {lease})");
         let class = alone.target.way_back;
         alone.record(NodeEvent::Turned { seen: 0, class, why })?;
     }
@@ -153,7 +153,7 @@ fn go_back_and_start(alone: &mut Alone<'_>, silent: Span, lease: Span) -> Result
         }
         result => result?,
     };
-    let did = format!("{did}: {} is at its path again and K3s {state}", alone.target.old_version);
+    let did = format!("{did}: {} is installed again and K3s {state}", alone.target.old_version);
     alone.record(NodeEvent::GuardDone { did: did.clone() })?;
     Ok(did)
 }
@@ -189,8 +189,8 @@ fn start_and_wait(alone: &Alone<'_>, within: Span) -> Result<&'static str, Fault
                 queue(alone.places, "start", &unit.name)?;
             }
             return Ok(match has_own_data(&alone.target) {
-                true => "is starting; it is ready as soon as enough other servers are up",
-                false => "is starting; it is ready as soon as it reaches a server",
+                true => "is starting; it will be ready once enough other servers are up",
+                false => "is starting; it will be ready once it reaches a server",
             });
         }
         if unit.is_down() {
@@ -208,11 +208,11 @@ fn start_and_wait(alone: &Alone<'_>, within: Span) -> Result<&'static str, Fault
 /// Gives up and leaves the run to a human. Still starts K3s if no exchange is half done: any version that runs is
 /// better than none.
 fn stand_down(alone: &mut Alone<'_>, why: String) -> Result<String, Fault> {
-    alone.record(NodeEvent::StoodDown { why: format!("the guard could not go back: {why}") })?;
+    alone.record(NodeEvent::StoodDown { why: format!("the rollback watchdog could not roll back: {why}") })?;
     let up = !alone.unit()?.is_down();
     if !up && !alone.is_marked() {
         queue(alone.places, "start", &alone.target.unit)?;
     }
     timer::disarm(alone.places)?;
-    Err(failed(format!("it needs a human: {why}")))
+    Err(failed(format!("the node needs manual intervention: {why}")))
 }

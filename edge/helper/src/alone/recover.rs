@@ -49,10 +49,10 @@ fn finish_run(places: &Places, run: NodeRun) -> Result<&'static str, Fault> {
     let marked = is_marked_by(std::path::Path::new(&target.data_dir), &run.id);
     let begun_here = run.put_back_open() || marked;
     if !begun_here && run.stood_down {
-        return Ok("left as it is: it needs a human, then `belay resume`");
+        return Ok("left unchanged: it needs manual intervention, then `belay resume`");
     }
     if marked && run.is_held() {
-        return Ok("K3s stays down while the rows of its database are exchanged; `belay resume` goes on");
+        return Ok("K3s stays down while the rows of its database are being replaced; to continue, run: belay resume");
     }
     // This marker is from a restore whose intent was never journalled, or from an interrupted swap. Nothing is half
     // done, and only the marker would keep K3s down.
@@ -60,22 +60,22 @@ fn finish_run(places: &Places, run: NodeRun) -> Result<&'static str, Fault> {
         let marker = std::path::Path::new(&target.data_dir).join(belay_wire::MARKER);
         durable::remove(&marker).attempt(|| format!("{} could not be removed", marker.display()))?;
         return Ok(if run.swap_intended {
-            "the marker of an interrupted swap was removed; `belay resume` decides"
+            "removed the marker file of an interrupted binary replacement; to continue, run: belay resume"
         } else {
-            "the marker of a restore that never began was removed; `belay resume` decides"
+            "removed the marker file of a restore that never started; to continue, run: belay resume"
         });
     }
     let restores = run.restore_open();
     if !(run.seen_at_turn.is_some() || begun_here || restores) {
         return Ok(match run.lease {
-            Some(_) => "left as it is; `belay resume` decides, or the guard when the lease has expired",
-            None => "left as it is; `belay resume` decides",
+            Some(_) => "left unchanged; run `belay resume`, or the rollback watchdog takes over when the lease expires",
+            None => "left unchanged; to continue, run: belay resume",
         });
     }
     let alone = Alone::take_over(places, run, target, Who::BootUnit)?;
     let done = if restores {
         alone.finish_restore()?;
-        "restored; `belay resume` asks the gates"
+        "restored; `belay resume` runs the health checks"
     } else {
         alone.go_back()?
     };

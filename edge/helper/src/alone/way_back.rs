@@ -100,7 +100,7 @@ impl<'a> Alone<'a> {
     pub(crate) fn record(&mut self, event: NodeEvent) -> Result<(), Fault> {
         let mut journal = NodeJournal::open(self.places, &self.run.id, self.generation)
             .attempt(|| "the node's journal could not be opened")?;
-        journal.append(self.places, event).attempt(|| "the node's journal did not take a record")?;
+        journal.append(self.places, event).attempt(|| "a record could not be written to the node's journal")?;
         self.run = journal.run;
         Ok(())
     }
@@ -108,7 +108,7 @@ impl<'a> Alone<'a> {
     /// Reads `run` again, since the steps have written to its journal.
     pub(crate) fn reload_run(&mut self) -> Result<(), Fault> {
         let run = NodeRun::read(self.places, &self.run.id).attempt(|| "the node's journal could not be read")?;
-        self.run = run.ok_or_else(|| failed("the node's journal is gone"))?;
+        self.run = run.ok_or_else(|| failed("the node's journal is missing"))?;
         Ok(())
     }
 
@@ -183,7 +183,7 @@ impl<'a> Alone<'a> {
         // This marker is from an interrupted swap. Nothing is half done: the swap has either exchanged the binary or
         // not.
         if run.swap_intended && run.put_back_plan.is_none() && run.restore_plan.is_none() {
-            durable::remove(&self.marker()).attempt(|| "the marker could not be removed")?;
+            durable::remove(&self.marker()).attempt(|| "the marker file could not be removed")?;
         }
         // Decides whether to put the stopped copy back or only the old binary. In class `binary` the old version keeps
         // the live data, unless it has already failed on them.
@@ -214,9 +214,9 @@ impl<'a> Alone<'a> {
             self.carry_out(SwapBack, stop_deadline)?;
         }
         Ok(match (puts_back, run.put_back.is_some()) {
-            (true, _) => "put back",
-            (false, true) => "was put back already",
-            (false, false) => "swapped back",
+            (true, _) => "restored the rollback copy",
+            (false, true) => "the rollback copy was already restored",
+            (false, false) => "rolled back the binary",
         })
     }
 }

@@ -13,8 +13,9 @@ pub(crate) fn require_confirmed(copy: &str, revision: u64, confirmed: u64) -> Re
     if revision >= confirmed {
         return Ok(());
     }
-    let why = format!("{copy} lacks writes: it ends at revision {revision}, and K3s had confirmed {confirmed} before");
-    let next = "`belay check` tells whether K3s uses another datastore than its configuration names";
+    let why =
+        format!("{copy} is missing writes: it ends at revision {revision}, but K3s had already confirmed {confirmed}");
+    let next = "run `belay check` to see whether K3s uses a different datastore than the configured one";
     Err(Fault { hint: Some(next.to_owned()), ..failed(why) })
 }
 
@@ -23,14 +24,15 @@ pub(crate) fn require_confirmed(copy: &str, revision: u64, confirmed: u64) -> Re
 pub(crate) fn refuse_short_copy(run: &NodeRun) -> Result<(), Fault> {
     let Some(why) = why_copy_is_short(run) else { return Ok(()) };
     let id = &run.id;
-    let restore = format!("`belay restore {id}` goes back to the backup, and first lists what that loses");
+    let restore = format!("`belay restore {id}` restores the backup, and first lists what would be lost");
     let next = match run.ended {
         Some(_) => restore,
         None => format!(
-            "`belay abandon {id}` keeps the present version with all data; start K3s if it is down. After that, {restore}"
+            "`belay abandon {id}` keeps the current version with all data; start K3s if it is down. After that, \
+             {restore}"
         ),
     };
-    Err(human(format!("{why}, so Belay does not put it back"), &next))
+    Err(human(format!("{why}, so Belay does not restore it"), &next))
 }
 
 /// Why the stopped copy of this run cannot be complete; `None` if nothing shows that.
@@ -38,8 +40,8 @@ pub(crate) fn why_copy_is_short(run: &NodeRun) -> Option<String> {
     let (kept, backed_up) = (run.kept.as_ref()?.revision, run.proven.as_ref()?.revision);
     (kept < backed_up).then(|| {
         format!(
-            "the stopped copy of run {} lacks writes from before the stop: it ends at revision {kept}, and the backup \
-             before it has {backed_up}",
+            "the rollback copy of run {} is missing writes from before K3s was stopped: it ends at revision {kept}, \
+             but the earlier backup has {backed_up}",
             run.id
         )
     })

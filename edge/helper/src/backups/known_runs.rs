@@ -49,7 +49,7 @@ pub(crate) fn known_runs(places: &Places) -> Vec<NodeRun> {
 pub(crate) fn ensure_run_name(run: &str) -> Result<(), belay_wire::Fault> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if run.is_empty() || run.len() > 128 || !run.chars().all(plain) {
-        return Err(crate::files::fault::refused(format!("`{run}` is not the name of a run")));
+        return Err(crate::files::fault::refused(format!("`{run}` is not a valid run name")));
     }
     Ok(())
 }

@@ -32,7 +32,7 @@ pub(crate) fn prove(backup: &BackedUp, within: Duration) -> Result<BackupReceipt
     let stored = files.remove(datastore);
     if stored != Some(manifest.datastore) {
         return Err(failed(format!(
-            "the stored datastore {} is not what was written: it was truncated or altered",
+            "the stored datastore {} does not match its checksum: it was truncated or altered",
             path.join(datastore).display()
         )));
     }
@@ -42,16 +42,16 @@ pub(crate) fn prove(backup: &BackedUp, within: Duration) -> Result<BackupReceipt
         }
     }
     let Some(token) = files.keys().find(|name| name.ends_with("server/token")) else {
-        return Err(failed("the backup holds no server token, and without it nothing in it can be decrypted"));
+        return Err(failed("the backup contains no server token, so it cannot be decrypted"));
     };
     let database = path.join(datastore);
     let read = Datastore::stored(&database, manifest.kind).attempt(|| "the stored datastore could not be reopened")?;
-    let what = || "the stored datastore could not be read to its end";
+    let what = || "the stored datastore could not be read completely";
     let integrity = read.integrity_check(within).attempt(what)?;
     match integrity.as_deref() {
         Some("ok") => {}
         Some(said) => return Err(failed(format!("the stored datastore is damaged: {said}"))),
-        None => return Err(failed("the integrity check of the stored datastore did not end in time")),
+        None => return Err(failed("the integrity check of the stored datastore timed out")),
     }
     let revision = read.revision().attempt(what)?;
     let keys = read.keys().attempt(what)?;

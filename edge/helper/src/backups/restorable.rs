@@ -57,10 +57,10 @@ pub(crate) fn find_restorable(places: &Places, what: CopyKind, run: &str) -> Res
     }
     found.ok_or_else(|| match what {
         CopyKind::Kept => refused(format!(
-            "the stopped copy or the binary that run {run} kept is not here any more: the next run that commits and \
-             `belay prune` remove them"
+            "the rollback copy or the previous binary of run {run} no longer exists: they are removed by the next run \
+             that commits and by `belay prune`"
         )),
-        CopyKind::Backup => refused(format!("there is no proven backup of run {run} here")),
+        CopyKind::Backup => refused(format!("there is no verified backup of run {run} on this node")),
     })
 }
 
@@ -152,5 +152,5 @@ pub(crate) fn server_dir_in_backup(backup: &Path, data_dir: &Path) -> Result<Pat
             entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|entry| entry.path()),
         );
     }
-    Err(refused(format!("the backup at {} has no certificates of a server", backup.display())))
+    Err(refused(format!("the backup at {} has no server certificates", backup.display())))
 }

@@ -69,7 +69,7 @@ impl<'a> StoredFiles<'a> {
     pub(crate) fn leave_out_passwords(&self, server: &Path) -> Result<(), Fault> {
         let (mut todo, server) = (vec![self.backup.join("files")], path_in_backup(self.backup, server));
         while let Some(path) = todo.pop() {
-            let what = || format!("the password in {} could not be left out", path.display());
+            let what = || format!("the password could not be removed from {}", path.display());
             let meta = fs::symlink_metadata(&path).attempt(what)?;
             if meta.is_dir() && path != server {
                 todo.extend(names_in(&path).into_iter().map(|name| path.join(name)));
@@ -148,7 +148,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), Fault> {
 /// of the directory `live`. If a target no longer exists, the stored content stays in its place; on another machine
 /// that is so for most links.
 pub(crate) fn restore_links(backup: &Path, live: &Path, to: &Path) -> Result<(), Fault> {
-    let what = || format!("the links in {} could not be made again", to.display());
+    let what = || format!("the links in {} could not be recreated", to.display());
     let manifest = fs::read(backup.join(MANIFEST)).attempt(what)?;
     let manifest: Manifest = serde_json::from_slice(&manifest).attempt(what)?;
     let root = path_in_backup(Path::new(""), live);

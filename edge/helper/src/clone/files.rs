@@ -44,9 +44,9 @@ impl CloneFiles {
         name: &str,
         receipt: &BackupReceipt,
     ) -> Result<Self, Fault> {
-        step.channel.progress("making a clone of the backup", 0, 0);
+        step.channel.progress("creating a clone of the backup", 0, 0);
         let (root, backup) = (step.places.clone_dir(), Path::new(&receipt.path));
-        let what = || format!("the clone could not be made in {}", root.display());
+        let what = || format!("the clone could not be created in {}", root.display());
         let (live, own) = (step.target(), step.places.clone_target(step.target()));
         let etc = step.places.etc.join("rancher");
         let mut mounts = vec![(PathBuf::from(&own.data_dir), step.data_dir()), (root.join("etc"), etc.clone())];
@@ -85,7 +85,7 @@ impl CloneFiles {
         name: &str,
         backup: &Path,
     ) -> Result<Self, Fault> {
-        let what = || "the datastore of the clone could not be made";
+        let what = || "the datastore of the clone could not be created";
         let (server, stored) = (self.data.join("server"), backup.join(self.kind.stored_name()));
         durable::create_dir(&server.join("db"), 0o700).attempt(what)?;
         let own = name.to_owned();

@@ -27,7 +27,9 @@ impl HeldClone {
     pub(crate) fn take(machine: &Places) -> Result<Self, Fault> {
         let held = Self::lock(machine, LOCK_WAIT).map_err(|fault| match fault.kind {
             FaultKind::Deadline => Fault {
-                hint: Some("wait until that rehearsal, drill or backup has ended, or end it: belay halt".to_owned()),
+                hint: Some(
+                    "wait until that rehearsal, drill or backup has finished, or stop it: belay halt".to_owned(),
+                ),
                 ..refused(fault.message)
             },
             _ => fault,
@@ -38,7 +40,7 @@ impl HeldClone {
 
     fn lock(machine: &Places, wait: Duration) -> Result<Self, Fault> {
         Ok(Self {
-            _lock: lock(machine, "lock-of-clone", wait, "has a clone on this machine")?,
+            _lock: lock(machine, "lock-of-clone", wait, "is running a clone on this machine")?,
             machine: machine.clone(),
         })
     }

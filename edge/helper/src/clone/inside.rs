@@ -46,7 +46,7 @@ fn ensure_mounted(mounts: &[(PathBuf, PathBuf)]) -> Result<(), Fault> {
     let same = |path: &Path| fs::metadata(path).map(|meta| (meta.dev(), meta.ino())).ok();
     match mounts.iter().find(|(own, live)| same(own).is_none() || same(own) != same(live)) {
         Some((_, live)) => {
-            Err(refused(format!("systemd did not isolate the clone: it sees the live {}", live.display())))
+            Err(refused(format!("systemd did not isolate the clone: it can access the live {}", live.display())))
         }
         None => Ok(()),
     }
@@ -57,7 +57,7 @@ fn ensure_isolated(places: &Places, host_network: &str) -> Result<(), Fault> {
     let path = places.proc.join("self/ns/net");
     let own = fs::read_link(&path).attempt(|| format!("{} could not be read", path.display()))?;
     if host_network.is_empty() || own.to_string_lossy() == host_network {
-        return Err(refused("systemd did not isolate the clone: it is in the network of this machine"));
+        return Err(refused("systemd did not isolate the clone: it is in the host's network namespace"));
     }
     let read = |name: &str| {
         let path = places.proc.join("self/net").join(name);
@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(answer("net:[2]", DEV, ROUTE), Ok(()));
         assert_eq!(answer("net:[2]", &format!("{DEV} tunl0:  0 0\n"), ROUTE), Ok(()), "a module is loaded");
         let said = answer("net:[1]", DEV, ROUTE).unwrap_err();
-        assert!(said.contains("in the network of this machine"), "{said}");
+        assert!(said.contains("in the host's network namespace"), "{said}");
         let said = answer("net:[2]", &format!("{DEV}  eth0:  1 2\n"), ROUTE).unwrap_err();
         assert!(said.contains("interface eth0"), "{said}");
         let said = answer("net:[2]", DEV, &format!("{ROUTE}lo\t00000000\t0100000A\n")).unwrap_err();
@@ -115,7 +115,7 @@ mod tests {
         let [own, live] = ["own", "live"].map(|name| dir.path().join(name));
         fs::create_dir(&own).unwrap();
         fs::create_dir(&live).unwrap();
-        assert!(ensure_mounted(&[(own.clone(), live)]).unwrap_err().message.contains("it sees the live"));
+        assert!(ensure_mounted(&[(own.clone(), live)]).unwrap_err().message.contains("it can access the live"));
         assert_eq!(ensure_mounted(&[(own.clone(), dir.path().join("./own"))]), Ok(()));
         assert!(ensure_mounted(&[(dir.path().join("gone"), dir.path().join("gone"))]).is_err());
     }

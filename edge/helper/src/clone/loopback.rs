@@ -21,7 +21,7 @@ const LOOPBACK: u32 = 1;
 pub(super) fn add_addresses(addresses: &[String]) -> Result<(), Fault> {
     let is_own = |address: &IpAddr| !address.is_unspecified() && !address.is_loopback();
     for address in addresses.iter().filter_map(|text| text.parse().ok()).filter(is_own) {
-        add(address).attempt(|| format!("the clone could not get the address {address}"))?;
+        add(address).attempt(|| format!("the address {address} could not be assigned to the clone"))?;
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ const LIST: &str = "mount-points.json";
 pub(super) fn remember_missing<'a>(machine: &Places, paths: impl Iterator<Item = &'a Path>) -> Result<(), Fault> {
     let missing: BTreeSet<&Path> =
         paths.flat_map(Path::ancestors).filter(|path| path.symlink_metadata().is_err()).collect();
-    let what = || "the mount points of the clone could not be written down";
+    let what = || "the mount points of the clone could not be recorded";
     durable::replace(&machine.clone_dir().join(LIST), &serde_json::to_vec(&missing).attempt(what)?, 0o600).attempt(what)
 }
 

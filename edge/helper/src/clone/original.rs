@@ -44,7 +44,7 @@ impl Original {
         let known = [token::password(&token), token.trim(), ""].map(bootstrap::row);
         let rows = stored.below(bootstrap::PREFIX).attempt(what)?;
         if !rows.is_empty() && !rows.iter().any(|(row, _)| known.contains(row)) {
-            return Err(failed("the backup does not boot: its token is that of another cluster than its datastore"));
+            return Err(failed("the backup does not boot: its token and its datastore belong to different clusters"));
         }
         StoredCluster::read(&stored).attempt(what)
     }

@@ -17,8 +17,8 @@ use crate::node::step::Step;
 
 /// Settings with which K3s does not start without the outside world.
 const IMPOSSIBLE: [(&str, &str); 3] = [
-    ("vpn-auth", "K3s joins a VPN with it before it starts, and a clone has no network"),
-    ("vpn-auth-file", "K3s joins a VPN with it before it starts, and a clone has no network"),
+    ("vpn-auth", "it makes K3s join a VPN at startup, and a clone has no network"),
+    ("vpn-auth-file", "it makes K3s join a VPN at startup, and a clone has no network"),
     ("disable-etcd", "this server has no datastore of its own"),
 ];
 
@@ -54,7 +54,7 @@ impl Needs {
 pub(crate) fn ensure_room(step: &Step<'_>, original: &Original, needs: &Needs) -> Result<(), Fault> {
     let target = step.target();
     if matches!(target.datastore, DatastoreKind::External | DatastoreKind::ExternalEtcd) {
-        return Err(refused("the backup cannot be booted: its datastore is not K3s' own etcd, nor a table of kine"));
+        return Err(refused("the backup cannot be booted: its datastore is neither embedded etcd nor a kine table"));
     }
     let found = &original.found;
     for (key, why) in IMPOSSIBLE {
@@ -63,7 +63,9 @@ pub(crate) fn ensure_room(step: &Step<'_>, original: &Original, needs: &Needs) -
         }
     }
     if let Some(word) = found.unit.exec.iter().find(|word| word.contains("$(") || word.contains('`')) {
-        return Err(refused(format!("the backup cannot be booted: only a shell knows what `{word}` means")));
+        return Err(refused(format!(
+            "the backup cannot be booted: `{word}` in the unit's command line needs shell expansion"
+        )));
     }
     let memory = memory(step.places).map(|memory| memory.available);
     let used = process_facts(step.places, found.unit.main_pid).map_or(USUAL_MEMORY, |process| process.resident);
@@ -71,7 +73,7 @@ pub(crate) fn ensure_room(step: &Step<'_>, original: &Original, needs: &Needs) -
         && free < used
     {
         return Err(refused(format!(
-            "there is too little memory to boot the backup: {} MB are free, and K3s uses {} MB",
+            "there is not enough memory to boot the backup: {} MB are free, and K3s uses {} MB",
             free / 1_000_000,
             used / 1_000_000
         )));
@@ -81,8 +83,8 @@ pub(crate) fn ensure_room(step: &Step<'_>, original: &Original, needs: &Needs) -
 
 /// Refuses to write so many bytes below a directory if that would harm the live K3s.
 pub(crate) fn ensure_disk(dir: &Path, needed: u64) -> Result<(), Fault> {
-    let disk = disk_facts(dir, false).attempt(|| format!("the disk of {} could not be asked", dir.display()))?;
+    let disk = disk_facts(dir, false).attempt(|| format!("the disk usage of {} could not be read", dir.display()))?;
     why_no_room(&disk, needed).map_or(Ok(()), |why| {
-        Err(refused(format!("there is too little disk for a clone below {}: {why}", dir.display())))
+        Err(refused(format!("there is not enough disk space for a clone in {}: {why}", dir.display())))
     })
 }

@@ -37,15 +37,15 @@ fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
     let memory = memory(places).map_or_else(|| "infinity".to_owned(), |memory| (memory.available / 10 * 9).to_string());
     format!(
         "# Written by Belay for run {run}; removed with the clone.\n\
-         [Unit]\nDescription=Belay: a backup that starts as an isolated clone\n\n\
+         [Unit]\nDescription=Belay: isolated clone of a backup\n\n\
          [Service]\nType=notify\nKillMode=mixed\nExecStart={helper} clone\n\
-         # No network, no device, no socket in /run, and no file outside of the clone that it could change.\n\
+         # No network, no devices, no sockets in /run, and no write access outside the clone.\n\
          PrivateNetwork=yes\nPrivateTmp=yes\nPrivateDevices=yes\nProtectSystem=strict\nProtectHome=read-only\nProtectProc=invisible\n\
          ProtectKernelTunables=yes\nProtectControlGroups=yes\n\
          TemporaryFileSystem=/run /var/log\nBindReadOnlyPaths=/run/systemd/notify\n{named}{mounts}{hidden}\
          NoNewPrivileges=yes\n\
          CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_BIND_SERVICE CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER\n\
-         # It gives way to the live K3s but does not starve beside it, and ends even if nobody ends it.\n\
+         # Lower priority than the live K3s, without being starved. Stops automatically after a time limit.\n\
          MemoryMax={memory}\nOOMScoreAdjust=1000\nNice=5\nCPUWeight=25\nIOWeight=25\nLimitNOFILE=1048576\n\
          TimeoutStartSec={seconds}\nRuntimeMaxSec={seconds}\nTimeoutStopSec={stop}\n",
         run = step.mutation.run,

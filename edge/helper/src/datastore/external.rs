@@ -100,8 +100,8 @@ pub(crate) fn save(
         }
         DatastoreKind::ExternalEtcd => etcdctl::save(places, found, to, within),
         _ if found.config.unmasked().is_on("disable-etcd") => {
-            Err(refused("this server has only the control plane: ask one with etcd, by --node"))
+            Err(refused("this server runs only the control plane: specify an etcd server with --node"))
         }
-        _ => Err(refused("Belay does not know this kind of external datastore")),
+        _ => Err(refused("Belay does not support this kind of external datastore")),
     }
 }

@@ -51,46 +51,44 @@ pub(crate) fn datastore_facts(
         no_way_back: home.no_way_back(places, kind),
         open_instead: open_instead(places, found, &home, kind),
     };
-    let rows = match kind {
-        DatastoreKind::External => None,
-        DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
-            let (external, told) = external::look(places, found, kind);
-            if external.missing_client.is_none() && external.problem.is_none() && external.version.is_none() {
+    let rows =
+        match kind {
+            DatastoreKind::External => None,
+            DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
+                let (external, told) = external::look(places, found, kind);
+                if external.missing_client.is_none() && external.problem.is_none() && external.version.is_none() {
+                    unread.push(Unread::new(
+                        DATASTORE,
+                        format!("needs root: the database {} was not queried", external.address),
+                        None,
+                    ));
+                }
+                unread.extend(external.problem.iter().map(|why| {
+                    Unread::new(BOOTSTRAP, why, Some("Check again when the database responds.".to_owned()))
+                }));
+                (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
+                told.bootstrap
+            }
+            DatastoreKind::Etcd => read_etcd(places, found, &mut facts, unread),
+            DatastoreKind::Sqlite if !home.at(SQLITE).is_file() => {
                 unread.push(Unread::new(
                     DATASTORE,
-                    format!("needs root: the database {} was not asked", external.address),
-                    None,
+                    format!("there is no datastore at {}", home.at(SQLITE).display()),
+                    see_log(found),
                 ));
+                return None;
             }
-            unread.extend(
-                external
-                    .problem
-                    .iter()
-                    .map(|why| Unread::new(BOOTSTRAP, why, Some("Check again when the database answers.".to_owned()))),
-            );
-            (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
-            told.bootstrap
-        }
-        DatastoreKind::Etcd => read_etcd(places, found, &mut facts, unread),
-        DatastoreKind::Sqlite if !home.at(SQLITE).is_file() => {
-            unread.push(Unread::new(
-                DATASTORE,
-                format!("there is no datastore at {}", home.at(SQLITE).display()),
-                see_log(found),
-            ));
-            return None;
-        }
-        DatastoreKind::Sqlite => {
-            let read = read_sqlite(found, &home, &mut facts);
-            if let Some(damage) = read.as_ref().err().filter(|error| error.is_damage()) {
-                facts.integrity = Some(damage.to_string());
+            DatastoreKind::Sqlite => {
+                let read = read_sqlite(found, &home, &mut facts);
+                if let Some(damage) = read.as_ref().err().filter(|error| error.is_damage()) {
+                    facts.integrity = Some(damage.to_string());
+                }
+                read.map_err(|error| unread.push(Unread::new(DATASTORE, error.to_string(), see_log(found)))).ok()
             }
-            read.map_err(|error| unread.push(Unread::new(DATASTORE, error.to_string(), see_log(found)))).ok()
-        }
-    };
+        };
     match rows.map(|rows| bootstrap::facts(&found.config, &found.data_dir.join("server"), kind, &rows)) {
         Some(Ok(bootstrap)) => facts.bootstrap = Some(bootstrap),
-        Some(Err(why)) => unread.push(unknown_token(why, "Make the file with the token readable again.")),
+        Some(Err(why)) => unread.push(unknown_token(why, "Make the token file readable again.")),
         None => {}
     }
     Some(facts)
@@ -114,7 +112,11 @@ fn see_log(found: &Installation) -> Option<String> {
 }
 
 fn unknown_token(why: &str, fix: &str) -> Unread {
-    Unread::new(BOOTSTRAP, format!("whether the token fits the datastore is not known: {why}"), Some(fix.to_owned()))
+    Unread::new(
+        BOOTSTRAP,
+        format!("the token could not be verified against the datastore: {why}"),
+        Some(fix.to_owned()),
+    )
 }
 
 /// Returns the rows with the cluster's keys.
@@ -133,9 +135,9 @@ fn read_etcd(
         Err(error) => unread.push(Unread::new("node.datastore.etcd", error.to_string(), see_log(found))),
     }
     if facts.etcd.as_ref().is_some_and(|etcd| etcd.healthy.is_none()) {
-        let fix =
-            "Check again when K3s runs. If `etcd-arg` sets `listen-metrics-urls`, add http://127.0.0.1:2381 to it.";
-        let why = "etcd gave no answer at http://127.0.0.1:2381/health";
+        let fix = "Check again when K3s is running. If `etcd-arg` sets `listen-metrics-urls`, add \
+                   http://127.0.0.1:2381 to it.";
+        let why = "etcd did not respond at http://127.0.0.1:2381/health";
         unread.push(Unread::new("node.datastore.etcd.healthy", why, Some(fix.to_owned())));
     }
     let asked = if found.unit.is_down() { Err("K3s is down".to_owned()) } else { etcd::ask_content(places, &server) };
@@ -143,8 +145,8 @@ fn read_etcd(
         Ok(Some(content)) => Ok(content),
         Ok(None) => {
             facts.bootstrap = Some(BootstrapFacts { token: TokenFit::Unread, differing: None });
-            let why = format!("etcd could not be asked ({silent}), and its file is too large or too busy to be read");
-            Err(unknown_token(&why, "Check again when K3s runs and curl is installed."))
+            let why = format!("etcd could not be queried ({silent}), and its file is too large or too busy to be read");
+            Err(unknown_token(&why, "Check again when K3s is running and curl is installed."))
         }
         Err(error) => Err(Unread::new(BOOTSTRAP, error.to_string(), see_log(found))),
     });
@@ -168,7 +170,7 @@ fn read_sqlite(found: &Installation, home: &Home, facts: &mut DatastoreFacts) ->
 
 /// The long check, for which the facts have no time. Of etcd it ends only if the file is small and quiet.
 pub(crate) fn integrity(places: &Places) -> Result<Option<String>, Fault> {
-    let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+    let found = Installation::find(places)?.ok_or_else(|| refused("no systemd unit on this node runs a K3s server"))?;
     if datastore_kind(&found) == DatastoreKind::Etcd {
         return match etcd::content(&found.data_dir.join("server")) {
             Err(etcd::StoreError::Bolt(damage @ etcd::BoltError::Damaged { .. })) => Ok(Some(damage.to_string())),

@@ -114,10 +114,13 @@ impl Home {
             return Some(format!("{} is a mount point, and cannot be exchanged", point.display()));
         }
         if let Some(file) = self.database(kind).filter(|file| kind == DatastoreKind::Sqlite && mounts.contains(file)) {
-            return Some(format!("{} is a mount point by itself, and cannot be exchanged", file.display()));
+            return Some(format!("{} is itself a mount point, and cannot be exchanged", file.display()));
         }
         if let Some(file) = self.file.as_ref().filter(|file| file.starts_with(&self.server)) {
-            return Some(format!("the database {} lies in K3s' own directory under another name", file.display()));
+            return Some(format!(
+                "the database {} is stored in the K3s server directory under a non-default name",
+                file.display()
+            ));
         }
         // The copy of such a link would lead to the live database.
         let link = self.server.join(SQLITE);
@@ -127,11 +130,11 @@ impl Home {
             && self.apart(places, kind).is_none()
             && link.exists()
         {
-            return Some(format!("the link {} leads back into K3s' own directory", link.display()));
+            return Some(format!("the link {} points into the K3s server directory", link.display()));
         }
         let device = |path: &Path| fs::metadata(path).ok().map(|meta| meta.dev());
         if device(&self.server).is_some() && device(&self.server) != self.server.parent().and_then(device) {
-            return Some(format!("{} is not in the file system of its parent", self.server.display()));
+            return Some(format!("{} is not on the same file system as its parent", self.server.display()));
         }
         None
     }

@@ -29,7 +29,7 @@ pub enum DatabaseError {
     Open { path: PathBuf, source: rusqlite::Error },
     #[error("the database {path} could not be {doing}: {source}", path = .path.display())]
     Query { path: PathBuf, doing: &'static str, source: rusqlite::Error },
-    #[error("the database {path} could not be made durable: {source}", path = .path.display())]
+    #[error("the database {path} could not be synced to disk: {source}", path = .path.display())]
     Sync { path: PathBuf, source: std::io::Error },
     #[error("the database {path} stayed busy for {} s", .waited.as_secs())]
     Busy { path: PathBuf, waited: Duration },
@@ -85,9 +85,9 @@ impl Database {
     /// # Errors
     /// When it is not kine's database or cannot be read.
     pub fn revision(&self) -> Result<u64, DatabaseError> {
-        let rows: u64 = self.number("asked for its revision", "SELECT COALESCE(MAX(id), 0) FROM kine")?;
+        let rows: u64 = self.number("queried for its revision", "SELECT COALESCE(MAX(id), 0) FROM kine")?;
         let counter = self
-            .number("asked for its counter", "SELECT COALESCE(MAX(seq), 0) FROM sqlite_sequence WHERE name = 'kine'")
+            .number("queried for its counter", "SELECT COALESCE(MAX(seq), 0) FROM sqlite_sequence WHERE name = 'kine'")
             .unwrap_or(0);
         Ok(rows.max(counter))
     }
@@ -98,7 +98,7 @@ impl Database {
     /// When it cannot be read.
     pub fn compacted(&self) -> Result<u64, DatabaseError> {
         let sql = "SELECT COALESCE(MAX(prev_revision), 0) FROM kine WHERE name = 'compact_rev_key'";
-        self.number("asked for its compaction", sql)
+        self.number("queried for its compaction revision", sql)
     }
 
     /// Number of live keys, without kine's own.
@@ -114,7 +114,7 @@ impl Database {
     /// # Errors
     /// When it cannot be read.
     pub fn value(&self, key: &str) -> Result<Option<Vec<u8>>, DatabaseError> {
-        let failed = |source| DatabaseError::Query { path: self.path.clone(), doing: "asked for a key", source };
+        let failed = |source| DatabaseError::Query { path: self.path.clone(), doing: "queried for a key", source };
         let sql = "SELECT COALESCE(value, x''), deleted FROM kine WHERE name = ?1 ORDER BY id DESC LIMIT 1";
         let mut statement = self.connection.prepare(sql).map_err(failed)?;
         let mut rows = statement.query((key,)).map_err(failed)?;
@@ -129,7 +129,7 @@ impl Database {
     /// # Errors
     /// When it cannot be read.
     pub(crate) fn below(&self, prefix: &str) -> Result<Vec<Row>, DatabaseError> {
-        let failed = |source| DatabaseError::Query { path: self.path.clone(), doing: "asked for keys", source };
+        let failed = |source| DatabaseError::Query { path: self.path.clone(), doing: "queried for keys", source };
         // `0` follows `/`, so that the index answers.
         let end = format!("{}0", prefix.trim_end_matches('/'));
         let sql = "SELECT name, COALESCE(value, x'') FROM kine k JOIN (SELECT MAX(id) AS id FROM kine \

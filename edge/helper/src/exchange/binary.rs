@@ -30,7 +30,7 @@ pub(crate) fn exchange_with_slot(step: &Step<'_>) -> Result<(), Fault> {
 /// Syncs the binary's directory. An earlier attempt may have exchanged the binary and been killed before its sync.
 pub(crate) fn sync_binary(step: &Step<'_>) -> Result<(), Fault> {
     let path = step.binary();
-    durable::sync_parent(&path).attempt(|| format!("{} could not be made durable", path.display()))
+    durable::sync_parent(&path).attempt(|| format!("{} could not be synced to disk", path.display()))
 }
 
 pub(crate) fn binary_proof(step: &Step<'_>, digest: Digest) -> SwapProof {
@@ -47,7 +47,7 @@ pub(crate) fn refill_slot_from_backup(step: &Step<'_>, old: Digest) -> Result<bo
         return Ok(false);
     }
     let slot = step.slot();
-    let what = || format!("the old binary could not be put back into its slot {}", slot.display());
+    let what = || format!("the previous binary could not be restored to {}", slot.display());
     durable::remove(&slot).attempt(what)?;
     tree::copy_file(&stored, &slot).and_then(|()| fs::File::open(&slot)?.sync_all()).attempt(what)?;
     durable::sync_parent(&slot).attempt(what)?;

@@ -73,7 +73,7 @@ impl Down {
         let down = Self::check(step)?;
         match down.blockers.first() {
             None => Ok(down.unit),
-            Some(_) => Err(refused(format!("K3s is not down: {}", down.blockers.join("; ")))),
+            Some(_) => Err(refused(format!("K3s has not stopped: {}", down.blockers.join("; ")))),
         }
     }
 }
@@ -83,7 +83,7 @@ fn role_name(role: K3sRole) -> &'static str {
         K3sRole::Server => "a K3s server",
         K3sRole::Agent => "a K3s agent",
         K3sRole::Containerd => "K3s' containerd",
-        K3sRole::Child => "a component of K3s",
+        K3sRole::Child => "a K3s component",
     }
 }
 

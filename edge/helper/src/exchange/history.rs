@@ -46,7 +46,7 @@ fn link(live: &Path, copy: &Path, name: &Path) -> io::Result<()> {
     for dir in dirs.into_iter().skip(1) {
         if copy.join(dir).is_symlink() {
             if is_state_of_k3s(dir) {
-                return Err(io::Error::other(format!("{} was a link before", live.join(dir).display())));
+                return Err(io::Error::other(format!("{} used to be a link", live.join(dir).display())));
             }
             durable::remove(&copy.join(dir))?;
         }

@@ -43,11 +43,14 @@ pub(crate) fn missing_files(step: &Step<'_>) -> Result<Vec<String>, Fault> {
         if fs::read_to_string(&stored).is_ok_and(|text| text.contains(LEFT_OUT)) {
             let (stored, path) = (stored.display(), path.display());
             let hint = format!(
-                "copy {stored} there, and write the password in the place of `{LEFT_OUT}`. If K3s does not need it any more: touch {path}"
+                "copy {stored} there, and replace `{LEFT_OUT}` with the password. If K3s no longer needs the file, \
+                 run: touch {path}"
             );
             return Err(Fault {
                 hint: Some(hint),
-                ..refused(format!("this server lacks {path}, which the backup has without the password"))
+                ..refused(format!(
+                    "{path} is missing on this server, and the copy in the backup has the password removed"
+                ))
             });
         }
     }
@@ -57,7 +60,7 @@ pub(crate) fn missing_files(step: &Step<'_>) -> Result<Vec<String>, Fault> {
 /// The path on the node and the target of each link whose content the backup does not store, such as the link to the
 /// binary. The content of any other link is written in its place, because its target may be gone too.
 fn links_without_content(files: &Path) -> Result<BTreeMap<PathBuf, String>, Fault> {
-    let what = || format!("the manifest beside {} could not be read", files.display());
+    let what = || format!("the manifest next to {} could not be read", files.display());
     let manifest = fs::read(files.with_file_name(MANIFEST)).attempt(what)?;
     let links = serde_json::from_slice::<Manifest>(&manifest).attempt(what)?.links.into_iter();
     let names = links.filter_map(|(name, target)| Some((name.strip_prefix("files/")?.to_owned(), target)));

@@ -99,7 +99,7 @@ impl Leaving {
 
 /// Repeating it gives the same result.
 fn set_aside(live: &Path, aside: &Path, before: Option<&Path>) -> Result<(), Fault> {
-    let what = || format!("{} could not be set aside", live.display());
+    let what = || format!("{} could not be moved aside", live.display());
     if !aside.exists() {
         durable::create_dir(aside.parent().unwrap_or(aside), 0o700).attempt(what)?;
         durable::replace(aside, &fs::read(live).attempt(what)?, 0o600).attempt(what)?;

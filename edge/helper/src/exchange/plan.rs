@@ -37,13 +37,13 @@ pub(crate) fn exchange_as_planned(
 ) -> Result<(), Fault> {
     type Line = fn(&mut Step<'_>, &ExchangePlan) -> Result<(), Fault>;
     let lines: [(&str, Line); 7] = [
-        ("setting the marker", set_marker),
-        ("raising the revision of the kept datastore", raise_revision),
-        ("carrying over files of the user", carry_over),
-        ("exchanging the server directories", exchange_servers),
-        ("exchanging the binary", exchange_binary),
-        ("moving the links of data/", move_links),
-        ("removing the marker", remove_marker),
+        ("creating the marker file", set_marker),
+        ("raising the revision of the datastore to restore", raise_revision),
+        ("carrying over user files", carry_over),
+        ("replacing the server directory", exchange_servers),
+        ("replacing the binary", exchange_binary),
+        ("updating the links in data/", move_links),
+        ("removing the marker file", remove_marker),
     ];
     let total = lines.len() as u64;
     for (done, (doing, line)) in lines.into_iter().enumerate() {
@@ -101,7 +101,7 @@ fn raise_revision(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault>
     // above the raised revision.
     let copy = Home::copied(&plan.keep, plan.apart.as_ref());
     let raised = datastore::raise_revision(&copy, step.target().datastore, plan.revision);
-    raised.attempt(|| "the revision of the kept datastore could not be raised above that of the abandoned one")
+    raised.attempt(|| "the revision of the datastore to restore could not be raised above that of the discarded one")
 }
 
 fn carry_over(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault> {
@@ -131,13 +131,13 @@ fn exchange_binary(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault
             _ => format!("the K3s binary with the SHA-256 {}", plan.binary),
         };
         return Err(human(
-            format!("{binary} is neither in the slot {} nor in the backup of this run", slot.display()),
-            &format!("put {binary} at {}, then `belay resume {}`", slot.display(), step.mutation.run),
+            format!("{binary} is neither at {} nor in the backup of this run", slot.display()),
+            &format!("copy {binary} to {}, then run: belay resume {}", slot.display(), step.mutation.run),
         ));
     }
     if !step.binary().exists() {
         return durable::rename(&slot, &step.binary())
-            .attempt(|| format!("{} could not be put into its place", step.binary().display()));
+            .attempt(|| format!("{} could not be moved into place", step.binary().display()));
     }
     exchange_with_slot(step)
 }
@@ -148,7 +148,7 @@ fn move_links(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault> {
     }
     set_links(&step.program_dir(), &plan.links)?;
     for path in [step.server(), step.binary()] {
-        durable::sync_parent(&path).attempt(|| format!("{} could not be made durable", path.display()))?;
+        durable::sync_parent(&path).attempt(|| format!("{} could not be synced to disk", path.display()))?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ pub(crate) fn exchange_of(step: &Step<'_>) -> Result<Exchange, Fault> {
 
 /// The file with the rows, in the backup that `rebuild` has proven.
 pub(crate) fn stored_rows(step: &Step<'_>) -> Result<PathBuf, Fault> {
-    let (_, run) = step.run().rebuilt_from.as_ref().ok_or_else(|| refused("nothing was rebuilt"))?;
+    let (_, run) = step.run().rebuilt_from.as_ref().ok_or_else(|| refused("no data was prepared for the restore"))?;
     Ok(step.places.backup_dir(run).join(step.target().datastore.stored_name()))
 }
 
@@ -30,10 +30,10 @@ pub(crate) fn unfinished_exchange_of_rows(places: &Places, run: &NodeRun) -> Opt
     let target = run.target.as_ref().filter(|_| run.is_held())?;
     match Exchange::of_run(places, &target.unit, &run.id).and_then(|exchange| exchange.is_done()) {
         Ok(false) => None,
-        Ok(true) => {
-            Some("the database has the rows of the backup, and this server does not have its files yet".to_owned())
-        }
-        Err(fault) => Some(format!("the rows may be those of the backup: {}", fault.message)),
+        Ok(true) => Some(
+            "the database has the rows of the backup, but the files on this server are not restored yet".to_owned(),
+        ),
+        Err(fault) => Some(format!("the database may already have the rows of the backup: {}", fault.message)),
     }
 }
 

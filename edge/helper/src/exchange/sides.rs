@@ -51,7 +51,8 @@ impl Side {
         } else {
             Err(human(
                 format!("{} and {} are not the two paths that this run exchanges", self.live, self.beside),
-                "somebody has moved them: `belay abandon` gives the run up, then `belay restore` brings its backup back",
+                "they were moved outside Belay: end the run with `belay abandon`, then restore its backup with `belay \
+                 restore`",
             ))
         }
     }

@@ -26,7 +26,7 @@ pub(crate) fn check_stopped_copy(step: &Step<'_>, proof: &KeepProof) -> Result<R
         return Ok(Err(why));
     }
     if step.now().boot_id != proof.boot_id {
-        return Ok(Err("the machine was booted since".into()));
+        return Ok(Err("the machine has rebooted since".into()));
     }
     let down = Down::check(step)?;
     if !down.blockers.is_empty() {
@@ -39,7 +39,7 @@ pub(crate) fn check_stopped_copy(step: &Step<'_>, proof: &KeepProof) -> Result<R
     // Reads the datastore again only if the kernel's time stamps do not prove that it is untouched.
     let untouched = !proof.stamps.is_empty() && stamps(&step.home(), kind)? == proof.stamps;
     if !untouched && !is_marked(&step.home(), kind, &proof.mark)? {
-        return Ok(Err("the datastore was written in between".into()));
+        return Ok(Err("the datastore was modified in between".into()));
     }
     Ok(Ok(()))
 }
@@ -78,7 +78,7 @@ pub(crate) fn ran_since_copy(step: &Step<'_>, kept: &KeepProof) -> Result<bool, 
 /// The refusal after the last server has started a new minor version of etcd. K3s stays as it is.
 pub(crate) fn too_late(target: &NodeTarget) -> Fault {
     human(
-        format!("{} has started, and the old version of etcd does not start any more", target.new_version),
-        "see in K3s' log what the new version lacks, and mend it; the other servers go on",
+        format!("{} has started, and the previous etcd version can no longer start", target.new_version),
+        "find the cause in the K3s log and fix it; the other servers keep running",
     )
 }

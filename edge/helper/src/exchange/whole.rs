@@ -26,14 +26,14 @@ pub(crate) fn unfinished_exchange(run: &NodeRun) -> Option<String> {
     }
     let plan = run.put_back_plan.as_ref().filter(|_| run.put_back.is_none());
     let plan = plan.or_else(|| run.restore_plan.as_ref().filter(|_| run.restored.is_none()))?;
-    let mixture = |why: String| Some(format!("{why}, and K3s would start on a mixture"));
+    let mixture = |why: String| Some(format!("{why}, and K3s would start on a mix of old and new files"));
     let binary_exchanged = digest_file(Path::new(&target.binary)).is_ok_and(|(digest, _)| digest == plan.binary);
     // A restore of the installed version exchanges only the data.
     let same_version = target.old == target.new;
     match exchange_progress(&sides_at(target, plan)) {
         Ok(Exchanged::All) if binary_exchanged => None,
         Ok(Exchanged::None) if !binary_exchanged || same_version => None,
-        Ok(_) => mixture("an exchange of `server/` and the binary was begun and not finished".to_owned()),
+        Ok(_) => mixture("the replacement of `server/` and the binary was started but not finished".to_owned()),
         Err(fault) => mixture(fault.message),
     }
 }

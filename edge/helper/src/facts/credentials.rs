@@ -18,7 +18,7 @@ use crate::files::places::Places;
 /// When this node has no K3s server, or when a file cannot be read.
 pub fn credentials(places: &Places) -> Result<Credentials, Fault> {
     let found = Installation::find(places)?.filter(|found| found.role == NodeRole::Server);
-    let found = found.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+    let found = found.ok_or_else(|| refused("no systemd unit on this node runs a K3s server"))?;
     let has_api = !found.config.unmasked().is_on("disable-apiserver");
     credentials_of(&found.data_dir.join("server"), if has_api { address(&found) } else { balancer(&found) })
 }

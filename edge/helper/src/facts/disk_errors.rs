@@ -26,14 +26,14 @@ pub(crate) fn disk_errors(places: &Places, data_dir: &Path) -> Option<Vec<String
         let count = fs::read_to_string(places.sys.join("fs/ext4").join(name).join("errors_count"));
         let count = count.ok().and_then(|text| text.trim().parse::<u64>().ok()).unwrap_or(0);
         if count > 0 {
-            found.push(format!("ext4 on {name} counts {count} errors since it was last checked"));
+            found.push(format!("ext4 on {name} has recorded {count} errors since it was last checked"));
         }
     }
     let log = if devices.is_empty() { String::new() } else { kernel_log(&places.kmsg)? };
     let lines: Vec<&str> = log.lines().filter_map(message).filter(|text| reports_error(text, &devices)).collect();
     found.extend(lines.iter().take(SHOWN).map(|text| (*text).to_owned()));
     if lines.len() > SHOWN {
-        found.push(format!("and {} more lines like these in the kernel's log", lines.len() - SHOWN));
+        found.push(format!("and {} more similar lines in the kernel log", lines.len() - SHOWN));
     }
     Some(found)
 }
@@ -186,8 +186,8 @@ mod tests {
         fs::create_dir_all(places.sys.join("fs/ext4/dm-0")).unwrap();
         fs::write(places.sys.join("fs/ext4/dm-0/errors_count"), "2\n").unwrap();
         let found = disk_errors(&places, data).unwrap();
-        assert_eq!(found.first().unwrap(), "ext4 on dm-0 counts 2 errors since it was last checked");
-        assert_eq!(found.last().unwrap(), "and 4 more lines like these in the kernel's log");
+        assert_eq!(found.first().unwrap(), "ext4 on dm-0 has recorded 2 errors since it was last checked");
+        assert_eq!(found.last().unwrap(), "and 4 more similar lines in the kernel log");
         assert_eq!(disk_errors(&places, Path::new("/run/k3s")), Some(Vec::new()));
     }
 

@@ -23,7 +23,10 @@ pub(crate) fn verify(dir: &Path, digests: &SeenDigests) -> Result<Digest, Fault>
         let actual = if name == "k3s" { digests.digest(&path) } else { digest_file(&path).map(|(digest, _)| digest) };
         let actual = actual.attempt(|| format!("{} could not be read", path.display()))?;
         if actual != expected {
-            return Err(failed(format!("{} is {actual}, and .sha256sums says {expected}", path.display())));
+            return Err(failed(format!(
+                "{} has the digest {actual}, but .sha256sums lists {expected}",
+                path.display()
+            )));
         }
         if name == "k3s" {
             inner = Some(actual);
@@ -82,7 +85,7 @@ fn read_pairs(path: &Path) -> Result<Vec<(String, String)>, Fault> {
 
 fn path_inside(bin: &Path, name: &str) -> Result<PathBuf, Fault> {
     let plain = !name.is_empty() && !name.starts_with('/') && name.split('/').all(|part| part != "..");
-    if plain { Ok(bin.join(name)) } else { Err(failed(format!("`{name}` leads out of {}", bin.display()))) }
+    if plain { Ok(bin.join(name)) } else { Err(failed(format!("`{name}` points outside {}", bin.display()))) }
 }
 
 /// The names of the extracted versions in `data`, sorted.

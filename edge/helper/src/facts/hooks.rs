@@ -67,14 +67,12 @@ fn hook(places: &Places, name: &str) -> Option<HookFacts> {
         is_script && (!head.starts_with(b"#!") || text.split('\n').next().is_some_and(|it| it.contains('\r')));
     let fault = match () {
         () if !is_plain => Some("give it a name of at most 64 letters, digits, dots, `-` and `_`".to_owned()),
-        () if !is_executable => {
-            Some("it is not executable; type `chmod +x`, or add `.disabled` to its name".to_owned())
-        }
+        () if !is_executable => Some("it is not executable; run `chmod +x`, or add `.disabled` to its name".to_owned()),
         () if is_of_windows => {
-            Some("Linux cannot read its first line; save it as UTF-8 without BOM, with LF line ends".to_owned())
+            Some("Linux cannot read its first line; save it as UTF-8 without BOM, with LF line endings".to_owned())
         }
         () if kind.as_ref().is_some_and(|kind| kind != "update") => {
-            Some(format!("`{KIND_MARK}` knows only the word `update`; correct or remove that line"))
+            Some(format!("`{KIND_MARK}` accepts only the value `update`; correct or remove that line"))
         }
         () => deadline.clone().err().or_else(|| open_to_others(places, name)),
     };
@@ -110,7 +108,7 @@ fn marked(text: &str, mark: &str) -> Option<String> {
 fn deadline_in(text: &str) -> Result<Span, String> {
     let Some(named) = marked(text, DEADLINE_MARK) else { return Ok(HookFacts::USUAL_DEADLINE) };
     let deadline = named.parse().ok().filter(|deadline| (Span::seconds(1)..=LONGEST).contains(deadline));
-    deadline.ok_or_else(|| format!("its `{DEADLINE_MARK}` is not a time between 1s and 24h, such as 10m"))
+    deadline.ok_or_else(|| format!("its `{DEADLINE_MARK}` is not a duration between 1s and 24h, such as 10m"))
 }
 
 /// Whoever can change the hook, its settings, or a directory on the way to them can become root.
@@ -124,7 +122,7 @@ fn open_to_others(places: &Places, name: &str) -> Option<String> {
     let targets: Vec<PathBuf> = files.iter().filter_map(|file| fs::canonicalize(file).ok()).collect();
     let mut ways = files.iter().chain(&targets).flat_map(|file| file.ancestors().take_while(|it| *it != places.root));
     let open = ways.find(is_open)?.display();
-    Some(format!("other users than root can change {open}; type `chown root {open} && chmod go-w {open}`"))
+    Some(format!("users other than root can modify {open}; run `chown root {open} && chmod go-w {open}`"))
 }
 
 #[cfg(test)]
@@ -176,12 +174,12 @@ mod tests {
         let in_utf16: Vec<u8> = "\u{feff}#!/bin/sh\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for (name, bytes, mode, words) in [
             ("a", SCRIPT.as_bytes(), 0o644, "chmod +x"),
-            ("a", SCRIPT.as_bytes(), 0o775, "other users"),
+            ("a", SCRIPT.as_bytes(), 0o775, "users other than root"),
             ("a b", SCRIPT.as_bytes(), 0o755, "give it a name"),
-            ("a", b"#!/bin/sh\r\n", 0o755, "LF line ends"),
+            ("a", b"#!/bin/sh\r\n", 0o755, "LF line endings"),
             ("a", "\u{feff}#!/bin/sh\n".as_bytes(), 0o755, "without BOM"),
             ("a", &in_utf16, 0o755, "UTF-8"),
-            ("a", b"#!/bin/sh\n# belay-hook: upgrade\n", 0o755, "only the word `update`"),
+            ("a", b"#!/bin/sh\n# belay-hook: upgrade\n", 0o755, "only the value `update`"),
             ("a", b"#!/bin/sh\n# belay-deadline: soon\n", 0o755, "such as 10m"),
         ] {
             let (_root, places) = node();

@@ -60,13 +60,13 @@ pub(crate) fn set_links(data_dir: &Path, links: &[DataLink]) -> Result<(), Fault
     let mut names = links.iter().map(|link| link.name.as_str()).chain(["previous"]);
     names
         .try_for_each(|name| durable::remove_temporary(&data.join(name)))
-        .attempt(|| format!("{} could not be tidied", data.display()))?;
+        .attempt(|| format!("{} could not be cleaned up", data.display()))?;
     let differs = |link: &&DataLink| {
         fs::read_link(data.join(&link.name)).ok().as_deref().map(Path::as_os_str) != Some(OsStr::new(&link.target))
     };
     let moved: Vec<(PathBuf, &Path)> =
         links.iter().filter(differs).map(|link| (data.join(&link.name), Path::new(&link.target))).collect();
-    durable::replace_links(&moved).attempt(|| format!("the links of {} could not be moved", data.display()))?;
+    durable::replace_links(&moved).attempt(|| format!("the links in {} could not be updated", data.display()))?;
     // Remove a `previous` that did not exist before.
     if !links.iter().any(|link| link.name == "previous") && data.join("previous").is_symlink() {
         durable::remove(&data.join("previous")).attempt(|| "data/previous could not be removed")?;

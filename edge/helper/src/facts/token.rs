@@ -11,11 +11,11 @@ use crate::facts::config::Config;
 /// `K10<hash>::server:<password>`. Never shows either.
 pub(crate) fn matches(config: &Config, server: &Path) -> Result<(), &'static str> {
     let Some(configured) = configured(config)? else { return Ok(()) };
-    let kept = fs::read_to_string(server.join("token")).map_err(|_| "the kept server token could not be read")?;
+    let kept = fs::read_to_string(server.join("token")).map_err(|_| "the stored server token could not be read")?;
     if password(&configured) == password(&kept) {
         Ok(())
     } else {
-        Err("the token in the configuration is not the one that the kept datastore was written with")
+        Err("the token in the configuration does not match the token that the stored datastore was written with")
     }
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn in_effect(config: &Config, server: &Path) -> Result<String, &'stat
 fn configured(config: &Config) -> Result<Option<String>, &'static str> {
     let token = match (config.last("token-file"), config.last("token")) {
         (Some(file), _) if !file.is_empty() => {
-            fs::read_to_string(file).map_err(|_| "the token file of the configuration could not be read")?
+            fs::read_to_string(file).map_err(|_| "the configured token file could not be read")?
         }
         (_, Some(token)) => token.to_owned(),
         _ => return Ok(None),

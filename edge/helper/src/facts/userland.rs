@@ -14,10 +14,11 @@ use crate::files::places::Places;
 /// # Errors
 /// When K3s does not run, when it does not run from an extracted directory, or when that has no list of its files.
 pub fn userland(places: &Places) -> Result<UserlandFacts, Fault> {
-    let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs K3s"))?;
+    let found = Installation::find(places)?.ok_or_else(|| refused("no systemd unit on this node runs K3s"))?;
     let process = process_facts(places, found.unit.main_pid);
     let data_hash = process.and_then(|process| process.data_hash);
-    let data_hash = data_hash.ok_or_else(|| refused("K3s does not run from an extracted directory at the moment"))?;
+    let data_hash =
+        data_hash.ok_or_else(|| refused("K3s is not currently running from an extracted data directory"))?;
     let (listed, damaged) = extracted::damaged(
         &found.program_dir(places).as_ref().unwrap_or(&found.data_dir).join("data").join(&data_hash),
     )?;

@@ -24,11 +24,11 @@ pub(crate) struct Output {
 pub(crate) enum CommandError {
     #[error("`{program}` could not be run: {source}")]
     Spawn { program: String, source: io::Error },
-    #[error("`{program}` did not end within {} s and was killed", .within.as_secs())]
+    #[error("`{program}` did not finish within {} s and was killed", .within.as_secs())]
     Timeout { program: String, within: Duration },
-    #[error("`{program}` was ended, because nobody waits for it any more")]
+    #[error("`{program}` was terminated because its result is no longer needed")]
     Unwanted { program: String },
-    #[error("`{program}` was killed (signal {signal}){}", if *.signal == 9 { "; if memory ran out, the kernel's log says so" } else { "" })]
+    #[error("`{program}` was killed (signal {signal}){}", if *.signal == 9 { "; check the kernel log for an out-of-memory kill" } else { "" })]
     Killed { program: String, signal: i32 },
     #[error("`{program}` failed ({status}): {said}")]
     Status { program: String, status: ExitStatus, said: String },

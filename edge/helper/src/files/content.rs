@@ -37,7 +37,7 @@ pub(crate) fn pieces(file: &File, mut each: impl FnMut(u64, &[u8]) -> io::Result
                 read => read?,
             };
             if read == 0 {
-                return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it became shorter while it was read"));
+                return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it was truncated while it was being read"));
             }
             each(at, buffer.get(..read).unwrap_or_default())?;
             at += read as u64;

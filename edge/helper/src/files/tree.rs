@@ -74,7 +74,7 @@ impl<'a> TreeCopy<'a> {
             let done = meanwhile();
             (done, syncing.join())
         });
-        synced.unwrap_or_else(|_| Err(failed(format!("{} could not be made durable", to.display()))))?;
+        synced.unwrap_or_else(|_| Err(failed(format!("{} could not be synced to disk", to.display()))))?;
         Ok(done)
     }
 
@@ -137,9 +137,9 @@ impl<'a> TreeCopy<'a> {
 fn sync_all(written: &[PathBuf], to: &Path) -> Result<(), Fault> {
     for path in written {
         let synced = File::open(path).and_then(|file| file.sync_all());
-        synced.attempt(|| format!("{} could not be made durable", path.display()))?;
+        synced.attempt(|| format!("{} could not be synced to disk", path.display()))?;
     }
-    durable::sync_parent(to).attempt(|| format!("{} could not be made durable", to.display()))
+    durable::sync_parent(to).attempt(|| format!("{} could not be synced to disk", to.display()))
 }
 
 /// Copies one regular file with its attributes. Shares its blocks if the file system can do that. Does not sync.

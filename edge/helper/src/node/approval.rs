@@ -67,25 +67,26 @@ impl Accepted {
             other.id != run && other.tag.is_some() && Self::read(places, &other.id).is_some_and(|its| its.id == self.id)
         };
         match all_runs(places.with_approvals()).into_iter().find(has_used_it) {
-            Some(other) => {
-                Err(not_approved(format!("run {} has used the approval of {approver}, which serves one run", other.id)))
-            }
+            Some(other) => Err(not_approved(format!(
+                "run {} has already used the approval of {approver}, which is valid for one run only",
+                other.id
+            ))),
             None => Ok(()),
         }
     }
 }
 
 pub(crate) fn not_approved(why: String) -> Fault {
-    let hint = format!("have a key from {APPROVERS} approve the plan: belay approve PLAN --key KEY");
+    let hint = format!("approve the plan with a key from {APPROVERS}: belay approve PLAN --key KEY");
     Fault { hint: Some(hint), ..refused(why) }
 }
 
 /// The refusal of a binary that nobody has approved.
 pub(crate) fn approval_is_missing(binary: Digest, restores: bool) -> Fault {
     if !restores {
-        return not_approved(format!("this node has {APPROVERS}, and nobody has approved the binary {binary}"));
+        return not_approved(format!("this node has {APPROVERS}, and the binary {binary} has not been approved"));
     }
-    let hint = format!("if you trust the backup, move {APPROVERS} aside on the node until the restore has ended");
+    let hint = format!("if you trust the backup, move {APPROVERS} aside on the node until the restore has finished");
     Fault {
         hint: Some(hint),
         ..refused(format!("this node has {APPROVERS}, and the binary {binary} has never run here"))

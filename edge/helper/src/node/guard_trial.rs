@@ -55,7 +55,7 @@ pub(crate) fn try_guard(step: &Step<'_>) -> Result<(), Fault> {
     let (places, binary) = (step.places, step.binary());
     let directories = [binary.parent().map(Path::to_path_buf), Some(step.data_dir()), step.apart()];
     Trial::Asked(directories.into_iter().flatten().chain([places.units.clone()]).collect()).write(places)?;
-    let mut why = "it did not answer".to_owned();
+    let mut why = "it did not respond".to_owned();
     for _ in 0..STARTS {
         let started = command(places, &["start", "--", LEASE_UNIT], || format!("{LEASE_UNIT} failed"));
         match (Trial::read(places), started) {
@@ -67,8 +67,8 @@ pub(crate) fn try_guard(step: &Step<'_>) -> Result<(), Fault> {
     }
     Trial::remove(places);
     Err(failed(format!(
-        "the guard could not go back if nobody were here: {why}. See `journalctl -u {LEASE_UNIT}`, and with SELinux \
-         `ausearch -m avc`"
+        "the rollback watchdog would not be able to roll back unattended: {why}. See `journalctl -u {LEASE_UNIT}`, \
+         and with SELinux `ausearch -m avc`"
     )))
 }
 
@@ -86,14 +86,14 @@ fn ensure_rights(places: &Places, directories: &[PathBuf]) -> Result<(), Fault> 
     // The helper that asks holds the node's lock. So the guard must get as far as that one, and take a second beside it.
     match node_lock(places, Duration::ZERO) {
         Err(fault) if fault.kind != FaultKind::Deadline => return Err(fault),
-        _ => drop(lock(places, SECOND_LOCK, Duration::ZERO, "tries the guard")?),
+        _ => drop(lock(places, SECOND_LOCK, Duration::ZERO, "is testing the rollback watchdog")?),
     }
     without_crash_points(|| durable::remove(&places.state.join(SECOND_LOCK)))
         .attempt(|| "it could not remove its lock")?;
     for directory in directories.iter().filter(|directory| !matches!(directory.try_exists(), Ok(false))) {
         access(directory, Access::WRITE_OK)
             .map_err(std::io::Error::from)
-            .attempt(|| format!("it may not change {}", directory.display()))?;
+            .attempt(|| format!("it has no write access to {}", directory.display()))?;
     }
     Unit::show(places, GUARD_TIMER).map(drop)
 }

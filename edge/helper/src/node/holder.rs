@@ -64,16 +64,17 @@ pub(crate) fn refuse_another(
     }
     let words = holder_words(places, holder.by.as_ref());
     let message = format!(
-        "generation {generation} of run {0} belongs to another process: this node is held{words}; `belay resume {0}` takes it over",
+        "generation {generation} of run {0} belongs to another process: this node is locked{words}; \
+         `belay resume {0}` takes it over",
         holder.run
     );
     Err(fault(FaultKind::Fenced, message))
 }
 
-/// For example ", for root on n1 (process 7) since …, which lives".
+/// For example ", on behalf of root on n1 (process 7) since …, which is still running".
 fn holder_words(places: &Places, by: Option<&Coordinator>) -> String {
     by.map_or_else(String::new, |by| {
-        format!(", for {by} since {}, {}", by.since(), coordinator_life(places, Some(by)).clause())
+        format!(", on behalf of {by} since {}, {}", by.since(), coordinator_life(places, Some(by)).clause())
     })
 }
 
@@ -96,12 +97,13 @@ pub(crate) fn admit(places: &Places, mutation: &Mutation, by: Option<Coordinator
         let fresh = matches!(mutation.op, Op::Fence(_)) && mutation.way == Way::Do;
         let kind = if fresh { FaultKind::Refused } else { FaultKind::Fenced };
         if let Some(later) = &other.later {
-            let message = format!("run {} holds this node{words}, and has not ended; it {later}", other.id);
+            let message = format!("this node is locked by unfinished run {}{words}; it {later}", other.id);
             return Err(Fault { hint: Some(later.hint(&other.id)), ..fault(kind, message) });
         }
         let message = format!(
-            "run {0} holds this node{words}, and has not ended ({1}); where it was begun `belay watch {0}` follows it, \
-             `belay halt {0}` stops it, and `belay resume {0}` or `belay rollback {0}` ends it",
+            "this node is locked by unfinished run {0} ({1}){words}; on the machine that started it, \
+             `belay watch {0}` follows it, `belay halt {0}` stops it, and `belay resume {0}` or \
+             `belay rollback {0}` ends it",
             other.id, other.last
         );
         return Err(fault(kind, message));
@@ -129,7 +131,7 @@ pub(crate) fn admit(places: &Places, mutation: &Mutation, by: Option<Coordinator
                 && (mutation.generation, mutation.channel) < (holder.generation, holder.channel) =>
         {
             return fenced(format!(
-                "channel {} of generation {} was given up: its coordinator has asked over channel {} since",
+                "channel {} of generation {} is obsolete: the Belay process has since switched to channel {}",
                 mutation.channel, mutation.generation, holder.channel
             ));
         }
@@ -150,11 +152,11 @@ pub(crate) fn admit(places: &Places, mutation: &Mutation, by: Option<Coordinator
             if matches!(mutation.op, Op::Release(_))
                 && run_here(places, &mutation.run)?.is_none_or(|run| run.ended.is_none() || run.fenced.is_none()) => {}
         Some(holder) if !taking => {
-            return fenced(format!("run {} has taken this node since; run {} is over", holder.run, mutation.run));
+            return fenced(format!("run {} has since taken over this node; run {} is over", holder.run, mutation.run));
         }
         // The step `fence` failed before it had written the fence. The run holds nothing, so it may be released.
         None if matches!(mutation.op, Op::Release(_)) => {}
-        None if !taking => return Err(refused(format!("run {} has not taken this node (fence)", mutation.run))),
+        None if !taking => return Err(refused(format!("run {} has not fenced this node", mutation.run))),
         _ => {}
     }
     if let Some(state) = run_here(places, &mutation.run)?.and_then(|run| run.ended)
@@ -175,5 +177,5 @@ fn run_here(places: &Places, run: &str) -> Result<Option<NodeRun>, Fault> {
 /// it had been written, but a power cut can undo it.
 fn sync_fence(places: &Places) -> Result<(), Fault> {
     let path = places.state.join("fence");
-    durable::sync_parent(&path).attempt(|| format!("{} could not be made durable", path.display()))
+    durable::sync_parent(&path).attempt(|| format!("{} could not be synced to disk", path.display()))
 }

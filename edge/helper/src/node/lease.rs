@@ -165,6 +165,6 @@ fn admitted(places: &Places, run: &str, generation: u64) -> Result<u64, Fault> {
             ),
         )),
         Some(holder) => Ok(holder.generation),
-        None => Err(refused(format!("run {run} has not taken this node (fence)"))),
+        None => Err(refused(format!("run {run} has not fenced this node"))),
     }
 }

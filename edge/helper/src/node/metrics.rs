@@ -75,18 +75,23 @@ fn text(run: &NodeRun, wall: u64, told: &Told) -> String {
         // Writing to a String cannot fail.
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name}{labels} {value}\n");
     };
-    add("belay_run", "The last run of Belay on this node, with its state.", &format!("{{{labels}}}"), "1".to_owned());
+    add("belay_run", "The last Belay run on this node, with its state.", &format!("{{{labels}}}"), "1".to_owned());
     let at = format!("{}.{:03}", wall / 1000, wall % 1000);
-    add("belay_last_event_timestamp_seconds", "When Belay last did something in that run.", "", at);
+    add("belay_last_event_timestamp_seconds", "Time of the last event in that run.", "", at);
     if let Some(gap) = told.api_gap {
         let seconds = format!("{}.{:03}", gap.as_seconds(), gap.as_millis() % 1000);
-        add("belay_api_gap_seconds", "How long the Kubernetes API was away in that run.", "", seconds);
+        add("belay_api_gap_seconds", "Kubernetes API downtime during that run.", "", seconds);
     }
     if let Some(worse) = told.worse {
-        add("belay_worse", "How many things are worse than before that run.", "", worse.to_string());
+        add("belay_worse", "Number of regressions since before that run.", "", worse.to_string());
     }
     if let Some(restarts) = told.k3s_restarts {
-        add("belay_k3s_restarts", "How often K3s ended by itself since its last start.", "", restarts.to_string());
+        add(
+            "belay_k3s_restarts",
+            "Number of automatic K3s restarts since it was last started.",
+            "",
+            restarts.to_string(),
+        );
     }
     text
 }

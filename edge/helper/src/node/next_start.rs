@@ -34,6 +34,6 @@ pub(crate) fn refuse_if_unable_to_start(step: &Step<'_>) -> Result<(), Fault> {
     if lacks.is_empty() {
         return Ok(());
     }
-    let why = format!("K3s could not start again, so it was not stopped: {}", lacks.join("; "));
-    Err(Fault { hint: Some("mend that on the node, then type the same command again".to_owned()), ..refused(why) })
+    let why = format!("K3s was not stopped, because it would fail to start again: {}", lacks.join("; "));
+    Err(Fault { hint: Some("fix that on the node, then run the same command again".to_owned()), ..refused(why) })
 }

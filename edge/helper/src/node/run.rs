@@ -142,14 +142,16 @@ impl NodeRun {
         self.last_wall = record.wall;
         self.generation = self.generation.max(record.generation);
         self.last = match &record.ev {
-            NodeEvent::Intent { step, .. } => format!("{step} begun"),
+            NodeEvent::Intent { step, .. } => format!("{step} started"),
             NodeEvent::Outcome { step, .. } => format!("{step} done"),
             NodeEvent::Failed { step, why } => format!("{step} not done: {why}"),
-            NodeEvent::Vouched => "vouched for".to_owned(),
-            NodeEvent::Turned { why, .. } => format!("turned back: {why}"),
-            NodeEvent::Guarded { silent, .. } => format!("its guard began after {silent} of silence"),
-            NodeEvent::GuardDone { did } => format!("its guard: {did}"),
-            NodeEvent::StoodDown { why } => format!("needs a human: {why}"),
+            NodeEvent::Vouched => "health checks passed".to_owned(),
+            NodeEvent::Turned { why, .. } => format!("rollback started: {why}"),
+            NodeEvent::Guarded { silent, .. } => {
+                format!("the rollback watchdog took over after {silent} without a heartbeat")
+            }
+            NodeEvent::GuardDone { did } => format!("rollback watchdog: {did}"),
+            NodeEvent::StoodDown { why } => format!("needs manual intervention: {why}"),
             NodeEvent::Ended { state } => format!("ended: {state}"),
             unknown @ NodeEvent::Unknown(_) => unknown.binding_unknown().unwrap_or_else(|| self.last.clone()),
         };
@@ -372,7 +374,7 @@ impl NodeRun {
     /// Why nothing may be done for this run, as a clause that follows its name.
     #[must_use]
     pub fn why_untouchable(&self) -> Option<String> {
-        let damage_clause = || self.damage.as_ref().map(|why| format!("is left as it is, since {why}"));
+        let damage_clause = || self.damage.as_ref().map(|why| format!("is left unchanged, because {why}"));
         self.later.as_ref().map(ToString::to_string).or_else(damage_clause)
     }
 

@@ -36,7 +36,7 @@ pub fn all_runs(places: &Places) -> Vec<NodeRun> {
 pub(crate) fn damage_sentences(places: &Places) -> Vec<String> {
     let damage_sentence = |run: NodeRun| {
         let ended_note = if run.is_open() { "" } else { "; that run has ended, so the damage blocks nothing" };
-        Some(format!("what this node remembers of run {}: {}{ended_note}", run.id, run.damage?))
+        Some(format!("this node's journal of run {}: {}{ended_note}", run.id, run.damage?))
     };
     all_runs(places).into_iter().filter_map(damage_sentence).collect()
 }

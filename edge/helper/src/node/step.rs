@@ -94,14 +94,16 @@ impl Step<'_> {
     pub(crate) fn append(&mut self, event: NodeEvent) -> Result<(), Fault> {
         let fault = match (&mut self.journal, &self.journal_fault) {
             (Some(journal), _) => {
-                match journal.append(self.places, event.clone()).attempt(|| "the node's journal did not take a record")
+                match journal
+                    .append(self.places, event.clone())
+                    .attempt(|| "a record could not be written to the node's journal")
                 {
                     Ok(()) => return Ok(()),
                     Err(fault) => fault,
                 }
             }
             (None, Some(fault)) => fault.clone(),
-            (None, None) => return Err(failed("a probe writes no journal")),
+            (None, None) => return Err(failed("a probe cannot write to the journal")),
         };
         if fault.kind != FaultKind::Io || !self.may_skip_record(&event) {
             return Err(fault);
@@ -142,7 +144,7 @@ impl Step<'_> {
         let dirs =
             [folder_of(self.binary()), folder_of(self.server()), folder_of(interlock), Some(programs), Some(data)];
         for dir in dirs.into_iter().flatten().filter(|dir| dir.is_dir()) {
-            let synced = durable::sync_dir(&dir).attempt(|| format!("{} could not be made durable", dir.display()));
+            let synced = durable::sync_dir(&dir).attempt(|| format!("{} could not be synced to disk", dir.display()));
             let event = || NodeEvent::Outcome { step: self.mutation.step.clone(), proof: Box::new(proof.clone()) };
             match synced {
                 Err(fault) if fault.kind != FaultKind::Io || !self.may_skip_record(&event()) => return Err(fault),

@@ -23,7 +23,7 @@ pub(crate) fn remove_units(places: &Places, unit: &str) -> Result<(), Fault> {
     }
     // Remove the directory only if it is empty: it may contain an administrator's drop-ins.
     if let Some(dir) = interlock.parent() {
-        durable::remove_if_empty(dir).attempt(|| "the directory of units could not be made durable")?;
+        durable::remove_if_empty(dir).attempt(|| "the systemd unit directory could not be synced to disk")?;
     }
     daemon_reload(places)
 }

@@ -99,9 +99,9 @@ fn record_end(places: &Places, run: &str) -> Result<(), Fault> {
     match written {
         Err(belay_journal::JournalError::Damaged { path, .. }) => {
             let aside = path.with_extension("damaged");
-            durable::rename(&path, &aside).attempt(|| format!("{} could not be set aside", path.display()))
+            durable::rename(&path, &aside).attempt(|| format!("{} could not be moved aside", path.display()))
         }
-        written => written.attempt(|| "the node's journal did not take the end of the run"),
+        written => written.attempt(|| "the end of the run could not be written to the node's journal"),
     }
 }
 

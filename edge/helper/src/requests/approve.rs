@@ -36,7 +36,7 @@ pub(crate) fn approve(places: &Places, asked: &Approve) -> Result<Option<String>
         SignedApproval::read(signed).map_err(|why| not_approved(format!("the approval is not valid: {why}")))?;
     let approver = signer(places, &signed)?;
     let found =
-        found.ok_or_else(|| refused("this node has no K3s, so it cannot tell whether the approval is for it"))?;
+        found.ok_or_else(|| refused("this node has no K3s, so it cannot verify that the approval applies to it"))?;
     if let Some(other) = other_subject(places, &found, &signed.terms, asked.binary) {
         return Err(not_approved(format!("the approval of {approver} is for {other}")));
     }
@@ -58,7 +58,7 @@ fn other_subject(places: &Places, found: &Installation, terms: &ApprovalTerms, b
     } else if !terms.nodes.contains(&found.node_name(places)) {
         Some(format!("other nodes: {}", terms.nodes.join(", ")))
     } else {
-        (!terms.binaries.contains(&binary)).then(|| format!("another binary, of {}; this one is {binary}", terms.to))
+        (!terms.binaries.contains(&binary)).then(|| format!("a different binary ({}); this one is {binary}", terms.to))
     }
 }
 
@@ -91,7 +91,8 @@ fn signer(places: &Places, signed: &SignedApproval) -> Result<String, Fault> {
             .unwrap_or_default()
             .replace(&approvers.path().display().to_string(), APPROVERS);
         let why = format!(
-            "the approval was changed after {approver} signed it, or that key may not approve (ssh-keygen: {said})"
+            "the approval was changed after {approver} signed it, or that key is not allowed to approve (ssh-keygen: \
+             {said})"
         );
         return Err(not_approved(why));
     }
@@ -104,7 +105,7 @@ fn read_approvers(places: &Places) -> Result<String, Fault> {
     let meta = fs::metadata(&path).attempt(what)?;
     if meta.uid() != rustix::process::geteuid().as_raw() || meta.mode() & 0o022 != 0 {
         let hint = Some(format!("on the node: chown root {APPROVERS} && chmod go-w {APPROVERS}"));
-        return Err(Fault { hint, ..refused(format!("other users than root can change {APPROVERS}")) });
+        return Err(Fault { hint, ..refused(format!("users other than root can modify {APPROVERS}")) });
     }
     let text = belay_config::decoded(&fs::read(&path).attempt(what)?);
     let text = text.ok_or_else(|| refused(format!("{APPROVERS} is neither UTF-8 nor UTF-16")))?;

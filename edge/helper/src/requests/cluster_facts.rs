@@ -19,7 +19,7 @@ pub(crate) fn cluster_facts(places: &Places) -> Result<Facts, Fault> {
         let hint = Some("Install Belay's package on the server: docs/manual/install.md".to_owned());
         return Err(Fault {
             hint,
-            ..refused("a planner's key needs `belay` on the server to ask the API, and there is none")
+            ..refused("a planner's key needs `belay` on the server to query the API, but it is not installed")
         });
     };
     let what = || "the facts of the cluster could not be read";

@@ -22,7 +22,7 @@ use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 
 pub(crate) fn config_export(places: &Places) -> Result<String, Fault> {
-    let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs K3s"))?;
+    let found = Installation::find(places)?.ok_or_else(|| refused("no systemd unit on this node runs K3s"))?;
     let mut export = keyed_export(places)?;
     add_config(&mut export, &found)?;
     add_unit(&mut export, places, &found.unit)?;
@@ -38,8 +38,8 @@ pub(crate) fn config_export(places: &Places) -> Result<String, Fault> {
 fn keyed_export(places: &Places) -> Result<Export, Fault> {
     let path = places.etc.join("rancher/node/password");
     Export::keyed_by(&read(&path)?.unwrap_or_default()).ok_or_else(|| Fault {
-        hint: Some("put the node's password back, or have K3s make a new one: docs/manual/git.md#the-key".to_owned()),
-        ..refused(format!("{} is missing or so short that it is no safe key for digests", path.display()))
+        hint: Some("restore the node password, or let K3s generate a new one: docs/manual/git.md#the-key".to_owned()),
+        ..refused(format!("{} is missing or too short to be a safe key for digests", path.display()))
     })
 }
 
@@ -94,7 +94,7 @@ fn is_packaged(name: &str, unit: &Unit) -> Result<bool, Fault> {
     let binary = unit.program().unwrap_or("k3s");
     let mut command = Command::new(binary);
     let said =
-        run_well(command.arg("--version"), Duration::from_secs(30)).attempt(|| "K3s did not tell its version")?;
+        run_well(command.arg("--version"), Duration::from_secs(30)).attempt(|| "K3s did not report its version")?;
     Ok(stated_version(&said.stdout).is_some_and(|version| version.minor >= first))
 }
 
@@ -135,6 +135,6 @@ fn or_missing<T>(result: io::Result<T>, path: &Path) -> Result<Option<T>, Fault>
 }
 
 fn unreadable(why: &str) -> Fault {
-    let hint = Some("mend or remove that file on the node, and type the same command again".to_owned());
+    let hint = Some("fix or remove that file on the node, then run the same command again".to_owned());
     Fault { hint, ..refused(format!("the export could not read {why}")) }
 }

@@ -17,7 +17,7 @@ const MAX_TARGETS: usize = 256;
 /// If a target is not an address with a port, or if there are too many.
 pub fn connect(targets: &[String], within: Duration) -> Result<Vec<String>, Fault> {
     if targets.len() > MAX_TARGETS {
-        return Err(refused(format!("{} addresses are more than {MAX_TARGETS}", targets.len())));
+        return Err(refused(format!("{} addresses exceed the limit of {MAX_TARGETS}", targets.len())));
     }
     let parse =
         |target: &String| target.parse::<SocketAddr>().attempt(|| format!("`{target}` is not an address with a port"));
@@ -33,7 +33,7 @@ pub fn connect(targets: &[String], within: Duration) -> Result<Vec<String>, Faul
             .collect();
         connecting
             .into_iter()
-            .map(|one| one.join().unwrap_or_else(|_| "the connection was not tried".to_owned()))
+            .map(|one| one.join().unwrap_or_else(|_| "the connection was not attempted".to_owned()))
             .collect()
     }))
 }

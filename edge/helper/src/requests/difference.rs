@@ -23,7 +23,7 @@ use crate::files::tree;
 /// Compares that earlier state with the live one. Changes nothing; for etcd it takes a snapshot and removes it again.
 pub(crate) fn difference(places: &Places, what: CopyKind, run: &str, within: Duration) -> Result<Difference, Fault> {
     let (earlier, run) = find_restorable(places, what, run)?;
-    let target = run.target.as_ref().ok_or_else(|| refused("that run acted on no node"))?;
+    let target = run.target.as_ref().ok_or_else(|| refused("that run did not change any node"))?;
     let then = match what {
         CopyKind::Kept => {
             let apart = run.kept.as_ref().and_then(|kept| kept.apart.as_ref());
@@ -81,14 +81,14 @@ fn read_live_datastore(
     scratch: &Path,
     within: Duration,
 ) -> Result<Datastore, Fault> {
-    let what = || "the present datastore could not be read";
+    let what = || "the current datastore could not be read";
     let found = Installation::of_unit(places, &target.unit)?;
     let (home, kind) = (live_home(&found), datastore_kind(&found));
     if kind != target.datastore {
-        return Err(refused("the present datastore is of another kind"));
+        return Err(refused("the current datastore is of a different type"));
     }
     if kind == DatastoreKind::Sqlite && fs::metadata(home.at(SQLITE)).is_ok_and(|meta| meta.len() == 0) {
-        return Err(refused(format!("the present datastore {} is empty", home.at(SQLITE).display())));
+        return Err(refused(format!("the current datastore {} is empty", home.at(SQLITE).display())));
     }
     if kind == DatastoreKind::Sqlite || kind == DatastoreKind::Etcd && found.unit.active_state != "active" {
         return Datastore::of_home(&home, kind).attempt(what);

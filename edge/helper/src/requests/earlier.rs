@@ -22,7 +22,7 @@ const ADDRESS_FLAGS: [&str; 3] = ["node-ip", "bind-address", "advertise-address"
 /// Reads the stopped copy or the backup of `run`.
 pub(crate) fn earlier(places: &Places, what: CopyKind, run: &str) -> Result<Earlier, Fault> {
     let (one, run) = find_restorable(places, what, run)?;
-    let target = run.target.as_ref().ok_or_else(|| refused("that run acted on no node"))?;
+    let target = run.target.as_ref().ok_or_else(|| refused("that run did not change any node"))?;
     let path = Path::new(&one.path);
     let (server, datastore, found) = match what {
         CopyKind::Kept => {

@@ -12,7 +12,7 @@ use crate::files::places::Places;
 /// # Errors
 /// If this node has no server with embedded etcd.
 pub fn etcd(places: &Places) -> Result<Reply, Fault> {
-    let found = Installation::find(places)?.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+    let found = Installation::find(places)?.ok_or_else(|| refused("no systemd unit on this node runs a K3s server"))?;
     let etcd = etcd::facts(&found.data_dir.join("server")).attempt(|| "embedded etcd could not be read")?;
     Ok(Reply::Etcd { etcd: Box::new(etcd), active: found.unit.active_state == "active" })
 }

@@ -32,7 +32,7 @@ pub(crate) fn call_hook(places: &Places, HookCall { hook, input }: &HookCall) ->
     let word = word_of_call(hook, input);
     let when = input.outcome.as_ref().map_or_else(|| word.to_owned(), |outcome| format!("{word}-{outcome}"));
     if hook.name.contains('/') || when.contains('/') {
-        return Err(refused(format!("`{}` is not the name of a hook", hook.name)));
+        return Err(refused(format!("`{}` is not a valid hook name", hook.name)));
     }
     let directory = places.run_dir(&input.run).join("hooks");
     let file = |when: &str, ending: &str| directory.join(format!("{}.{when}.{ending}", hook.name));
@@ -56,7 +56,7 @@ pub(crate) fn call_hook(places: &Places, HookCall { hook, input }: &HookCall) ->
         return Ok(HookState::Ended { failure: failure_in(&ended, hook.deadline), last_line: last_line(output) });
     }
     ensure_as_planned(places, hook, input)?;
-    let json = serde_json::to_vec(input).attempt(|| "its input has no JSON form")?;
+    let json = serde_json::to_vec(input).attempt(|| "its input could not be encoded as JSON")?;
     let unwritten = || format!("{} could not be written", directory.display());
     durable::create_dir(&directory, 0o700).attempt(unwritten)?;
     durable::replace(input_file, &json, 0o600).attempt(unwritten)?;
@@ -76,7 +76,7 @@ const fn word_of_call(hook: &HookFacts, input: &HookInput) -> &'static str {
 
 fn ensure_as_planned(places: &Places, hook: &HookFacts, input: &HookInput) -> Result<(), Fault> {
     if input.outcome.is_none() && Holder::read(places)?.is_none_or(|holder| holder.run != input.run) {
-        return Err(refused(format!("run {} does not hold this node", input.run)));
+        return Err(refused(format!("this node is not locked by run {}", input.run)));
     }
     match hooks(places).into_iter().find(|now| now.name == hook.name) {
         None => Err(refused("it was removed after the plan was made")),
@@ -103,7 +103,7 @@ fn start(
     [input_file, output, end]: &[PathBuf; 3],
 ) -> Result<(), Fault> {
     let mut command = Command::new("systemd-run");
-    command.args(["--quiet", "--collect", "--unit", UNIT]).arg(format!("--description=Belay's hook {}", hook.name));
+    command.args(["--quiet", "--collect", "--unit", UNIT]).arg(format!("--description=Belay hook {}", hook.name));
     for property in [
         format!("RuntimeMaxSec={}", hook.deadline.as_seconds()),
         "TimeoutStopSec=10".to_owned(),
@@ -125,10 +125,10 @@ fn start(
 fn failure_in(end: &str, deadline: Span) -> Option<String> {
     match end.split_whitespace().collect::<Vec<_>>().as_slice() {
         [_, "exited", "0"] if !end.starts_with("timeout") => None,
-        ["timeout", ..] => Some(format!("did not end within {deadline}")),
-        [_, "exited", code] => Some(format!("ended with exit code {code}")),
-        [_, _, signal] => Some(format!("was ended by the signal {signal}")),
-        [] => Some("left no result, as after a power cut or on a full disk".to_owned()),
+        ["timeout", ..] => Some(format!("did not finish within {deadline}")),
+        [_, "exited", code] => Some(format!("exited with code {code}")),
+        [_, _, signal] => Some(format!("was killed by signal {signal}")),
+        [] => Some("left no result, possibly because of a power failure or a full disk".to_owned()),
         _ => Some(format!("could not be started ({})", end.trim())),
     }
 }
@@ -153,9 +153,9 @@ mod tests {
     fn only_an_exit_with_0_in_time_is_a_success() {
         let failure = |end| failure_in(end, Span::seconds(3));
         assert_eq!(failure("success exited 0\n"), None);
-        assert_eq!(failure("exit-code exited 7\n").unwrap(), "ended with exit code 7");
-        assert_eq!(failure("timeout exited 0\n").unwrap(), "did not end within 3s");
-        assert_eq!(failure("success killed TERM\n").unwrap(), "was ended by the signal TERM");
+        assert_eq!(failure("exit-code exited 7\n").unwrap(), "exited with code 7");
+        assert_eq!(failure("timeout exited 0\n").unwrap(), "did not finish within 3s");
+        assert_eq!(failure("success killed TERM\n").unwrap(), "was killed by signal TERM");
         assert_eq!(failure("resources\n").unwrap(), "could not be started (resources)");
     }
 

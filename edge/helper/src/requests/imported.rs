@@ -43,7 +43,7 @@ pub(crate) fn write(places: &Places, run: &str, name: &str, channel: &mut dyn Ch
 fn write_file(places: &Places, run: &str, name: &str, channel: &mut dyn Channel) -> Result<(), Fault> {
     let stays_below = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
     if !stays_below || name.is_empty() {
-        return Err(refused(format!("`{name}` is not the name of a file in a backup")));
+        return Err(refused(format!("`{name}` is not a valid file name in a backup")));
     }
     let root = partial_path(&backup_dir(places, run)?);
     let path = root.join(name);
@@ -90,7 +90,7 @@ pub(crate) fn adopt(places: &Places, run: &str, journalled: &[Digest], within: D
     let path = |dir: &Path| dir.to_string_lossy().into_owned();
     let proven = prove(&BackedUp { path: path(&from), bytes: size_of(&from), manifest }, within)?;
     if (proven.digest, proven.root) != (receipt.digest, receipt.root) {
-        return Err(failed(format!("the backup of run {run} is not what its receipt says")));
+        return Err(failed(format!("the backup of run {run} does not match its verification record")));
     }
     let target = target_of_backup(places, &from, &proven)?;
     remove_tree(&to)?;
@@ -116,12 +116,10 @@ fn ensure_as_journalled(places: &Places, run: &str, manifest: Digest, journalled
         journalled.iter().copied().chain(own.and_then(|run| Some(run.backed_up?.manifest))).collect();
     let Some(wanted) = known.first().filter(|_| !known.contains(&manifest)) else { return Ok(()) };
     let why = format!(
-        "this is not the backup that run {run} made: its manifest is {manifest}, and the journal says {wanted}"
+        "this is not the backup that run {run} made: its manifest has the digest {manifest}, but the journal records \
+         {wanted}"
     );
-    Err(Fault {
-        hint: Some("somebody has changed or replaced the copy; restore another one".to_owned()),
-        ..refused(why)
-    })
+    Err(Fault { hint: Some("the copy was modified or replaced; restore a different one".to_owned()), ..refused(why) })
 }
 
 /// A NAS adds files of its own, and an earlier import may have left some. None of them may reach K3s with a restore.
@@ -142,7 +140,7 @@ fn target_of_backup(places: &Places, backup: &Path, proven: &BackupReceipt) -> R
     let files = backup.join("files");
     let binary = binary_in(&files, &found)?;
     let stored = files.join(binary.strip_prefix("/").unwrap_or(&binary));
-    let what = || format!("the binary in {} could not be asked for its version", backup.display());
+    let what = || format!("the version of the binary in {} could not be determined", backup.display());
     fs::set_permissions(&stored, fs::Permissions::from_mode(0o700)).attempt(what)?;
     let output = run_well(Command::new(&stored).arg("--version").env_clear(), Duration::from_secs(30)).attempt(what);
     let output = output.map_err(|fault| other_architecture(&stored, &places.own_exe).unwrap_or(fault))?;
@@ -179,7 +177,7 @@ fn other_architecture(binary: &Path, helper: &Path) -> Option<Fault> {
     let hint = Some(format!("use a machine with the architecture {theirs}"));
     (theirs != ours).then(|| Fault {
         hint,
-        ..refused(format!("the K3s in the backup is for {theirs}, and this machine is {ours}"))
+        ..refused(format!("the K3s in the backup is for {theirs}, but this machine is {ours}"))
     })
 }
 
@@ -193,5 +191,5 @@ fn binary_in(files: &Path, found: &Installation) -> Result<PathBuf, Fault> {
     }
     let all = digests_below(files)?.into_keys();
     let largest = all.max_by_key(|name| fs::metadata(files.join(name)).map_or(0, |meta| meta.len()));
-    largest.map(|name| Path::new("/").join(name)).ok_or_else(|| refused("the backup has no binary of K3s"))
+    largest.map(|name| Path::new("/").join(name)).ok_or_else(|| refused("the backup has no K3s binary"))
 }

@@ -223,7 +223,7 @@ fn binary_facts(unit: &Unit, unread: &mut Vec<Unread>) -> Option<BinaryFacts> {
     let version = match run_well(Command::new(&resolved).arg("--version"), Duration::from_secs(30)) {
         Ok(output) => stated_version(&output.stdout),
         Err(error) => {
-            note(format!("the version of {path} could not be asked for: {error}"));
+            note(format!("the version of {path} could not be determined: {error}"));
             None
         }
     };
@@ -251,7 +251,7 @@ fn disks(
                 facts.flush = mean_flush(places, &path);
                 disks.insert(role.to_owned(), facts);
             }
-            Err(error) => notes.push(format!("the file system of {} could not be asked: {error}", path.display())),
+            Err(error) => notes.push(format!("the file system of {} could not be queried: {error}", path.display())),
         }
     }
     disks

@@ -30,7 +30,7 @@ const OLDEST_COPY: u64 = 24 * 60 * 60;
 /// If this node has no datastore of its own, or the datastore cannot be read.
 pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inventory, Fault> {
     let found = Installation::find(places)?.filter(|found| found.role == NodeRole::Server);
-    let found = found.ok_or_else(|| refused("no unit of this node runs a K3s server"))?;
+    let found = found.ok_or_else(|| refused("no systemd unit on this node runs a K3s server"))?;
     let kind = datastore_kind(&found);
     let now = Now::read(places).wall / 1000;
     if !fresh && let Some(source) = latest_copy(places, &found, kind, now) {

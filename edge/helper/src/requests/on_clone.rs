@@ -53,7 +53,7 @@ impl ChannelClone {
                 // This step reads the original.
                 Op::MakeClone(_) => {}
                 // systemd has one timer for the guard, and that belongs to the live K3s.
-                Op::ArmGuard(_) => return Err(refused("a clone has no guard")),
+                Op::ArmGuard(_) => return Err(refused("a clone has no rollback watchdog")),
                 _ => mutation.target = machine.clone_target(&mutation.target),
             },
             Request::Observe { unit, data_dir, .. }
@@ -65,7 +65,7 @@ impl ChannelClone {
                 *data_dir = machine.clone_data().to_string_lossy().into_owned();
             }
             Request::Held | Request::Load | Request::Renew { .. } => {}
-            _ => return Err(refused("a clone does not answer this request")),
+            _ => return Err(refused("a clone does not support this request")),
         }
         let mut reply = as_usual(&clone, &request)?;
         // In the network of the machine, the live etcd has told its health.

@@ -17,8 +17,8 @@ pub(crate) fn ensure_planner_may_ask(request: &Request) -> Result<(), Fault> {
         | Request::Restorables
         | Request::ClusterFacts => Ok(()),
         _ => Err(Fault {
-            hint: Some("use the key of somebody who may change the node".to_owned()),
-            ..refused("this SSH key may only check, plan and show the status: it changes nothing, and reads no secret")
+            hint: Some("use an SSH key that is allowed to change the node".to_owned()),
+            ..refused("this SSH key may only check, plan and show the status: it cannot make changes or read secrets")
         }),
     }
 }

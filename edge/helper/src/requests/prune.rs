@@ -44,10 +44,13 @@ pub(crate) fn leftovers(places: &Places, asked: Option<Retention>) -> Result<Vec
             return Err(Fault { hint, ..refused(format!("run {} {later}", open.id)) });
         }
         let why = format!(
-            "run {} has not ended on this node ({}): its files here may still be its way back",
+            "run {} has not ended on this node ({}): its files may still be needed for a rollback",
             open.id, open.last
         );
-        let hint = format!("`belay resume {0}` goes on with it, `belay rollback {0}` goes back; then prune", open.id);
+        let hint = format!(
+            "continue it with `belay resume {0}` or roll it back with `belay rollback {0}`, then prune",
+            open.id
+        );
         return Err(Fault { hint: Some(hint), ..refused(why) });
     }
     let mut found = Vec::new();
@@ -153,12 +156,13 @@ pub(crate) fn prune(
         } else {
             durable::remove(path).attempt(|| format!("{} could not be removed", path.display()))?;
         }
-        durable::sync_parent(path).attempt(|| format!("the removal of {} may not last", path.display()))?;
+        durable::sync_parent(path)
+            .attempt(|| format!("the removal of {} could not be synced to disk", path.display()))?;
     }
     if let Some(asked) = asked.filter(|asked| *asked != retention_of_policy(places).unwrap_or(Retention::Least)) {
         let json = serde_json::to_vec(&asked).unwrap_or_default();
         durable::replace(&places.state.join(RETENTION), &json, 0o600)
-            .attempt(|| "the node could not note which backups to keep")?;
+            .attempt(|| "the backup retention setting could not be saved on the node")?;
     }
     if matches!(asked, Some(Retention::Periods { .. })) {
         forget_runs(places)?;

@@ -48,7 +48,7 @@ pub(crate) fn read(
     let what = || format!("{name} of the backup could not be read");
     let path = fs::canonicalize(root.join(check_name(name)?)).attempt(what)?;
     if !path.starts_with(&root) {
-        return Err(refused(format!("{name} leads out of the backup")));
+        return Err(refused(format!("{name} points outside the backup")));
     }
     let mut file = File::open(&path).attempt(what)?;
     let mut sent = 0;
@@ -79,6 +79,6 @@ fn check_name(name: &str) -> Result<&str, Fault> {
     if stays_below && !name.is_empty() {
         Ok(name)
     } else {
-        Err(refused(format!("`{name}` is not the name of a file in a backup")))
+        Err(refused(format!("`{name}` is not a valid file name in a backup")))
     }
 }

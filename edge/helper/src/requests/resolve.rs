@@ -24,7 +24,7 @@ pub fn resolve(server: &str, name: &str, within: Duration) -> Result<(Vec<String
     // Binds to an address and not to text. Text could be a name, and resolving it would link glibc's whole resolver
     // into the helper.
     let local: IpAddr = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let what = || format!("{server} could not be asked for {name}");
+    let what = || format!("{server} could not be queried for {name}");
     let socket = UdpSocket::bind((local, 0)).attempt(what)?;
     socket.connect((address, 53)).attempt(what)?;
     let deadline = Instant::now() + within;
@@ -32,7 +32,10 @@ pub fn resolve(server: &str, name: &str, within: Duration) -> Result<(Vec<String
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
-            return Err(failed(format!("{server} did not answer for {name} within {} ms", within.as_millis())));
+            return Err(failed(format!(
+                "{server} did not answer the query for {name} within {} ms",
+                within.as_millis()
+            )));
         }
         // Sends the query again every second: a datagram can be lost while kube-proxy writes its rules.
         socket.send(&query).attempt(what)?;

@@ -21,7 +21,7 @@ impl Effect for ArmGuard {
         Ok(match (remembered, timer::is_armed(step)?) {
             (true, true) if is_tried => Found::Done(proof(step, lease)),
             (false, false) => Found::NotDone,
-            _ => Found::Partial("the guard is only partly armed".into()),
+            _ => Found::Partial("the rollback watchdog is only partly armed".into()),
         })
     }
 
@@ -31,7 +31,9 @@ impl Effect for ArmGuard {
             return Err(refused(format!("a lease of {lease} is too short; the shortest is {SHORTEST}")));
         }
         if step.run().fenced.is_none() {
-            return Err(refused("this run has not fenced the node, so there is no boot unit beside its guard"));
+            return Err(refused(
+                "this run has not fenced the node, so the boot unit that the rollback watchdog needs is not installed",
+            ));
         }
         Ok(Before::default())
     }

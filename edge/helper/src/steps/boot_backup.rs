@@ -19,7 +19,7 @@ impl Effect for BootBackup {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<BootProof>, Fault> {
         Ok(match &step.run().booted {
             Some(proof) => Found::Done(proof.clone()),
-            None if step.places.clone_dir().exists() => Found::Partial("a clone was begun and is not needed".into()),
+            None if step.places.clone_dir().exists() => Found::Partial("an unfinished clone is left over".into()),
             None => Found::NotDone,
         })
     }
@@ -37,7 +37,7 @@ impl Effect for BootBackup {
         let within = step.mutation.deadline.duration().saturating_sub(step.begun.elapsed());
         let receipt = prove(&backup, within)?;
         if (receipt.digest, receipt.root) != (proven.digest, proven.root) {
-            return Err(refused(format!("the backup at {} is not what its receipt says", backup.path)));
+            return Err(refused(format!("the backup at {} does not match its verification record", backup.path)));
         }
         let proof = boot(step, &receipt)?;
         let path = Path::new(&receipt.path).join(RECEIPT);
@@ -56,5 +56,5 @@ impl Effect for BootBackup {
 fn proven_backup(step: &Step<'_>) -> Result<(BackedUp, BackupReceipt), Fault> {
     let run = step.run();
     let proven = run.backed_up.clone().zip(run.proven.clone());
-    proven.ok_or_else(|| refused("there is no proven backup of this run to boot"))
+    proven.ok_or_else(|| refused("there is no verified backup of this run to boot"))
 }

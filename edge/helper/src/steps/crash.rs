@@ -36,9 +36,11 @@ impl Effect for Crash {
             let unit = Unit::show(step.places, CLONE_UNIT)?;
             if unit.is_down() && unit.job == 0 || step.is_late() || step.channel.orphaned() {
                 let said = last_words(step.places, CLONE_UNIT, &step.data_dir());
-                return Err(failed(format!("K3s wrote nothing at its second start; its last words: {said}")));
+                return Err(failed(format!(
+                    "K3s wrote nothing to the datastore after its second start; from its log: {said}"
+                )));
             }
-            step.channel.progress("waiting for the first write of K3s", 0, 0);
+            step.channel.progress("waiting for K3s to write to the datastore", 0, 0);
             thread::sleep(POLL_INTERVAL);
         }
         let after = begun.elapsed().into();
@@ -53,5 +55,5 @@ impl Effect for Crash {
 
 fn kept_revision(step: &Step<'_>) -> Result<u64, Fault> {
     let kept = step.run().kept.as_ref().filter(|_| step.places.is_clone());
-    kept.map(|kept| kept.revision).ok_or_else(|| refused("only a clone with a stopped copy may be killed"))
+    kept.map(|kept| kept.revision).ok_or_else(|| refused("only a clone with a rollback copy may be killed"))
 }

@@ -20,14 +20,14 @@ impl Effect for ExchangeRows {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<RowsProof>, Fault> {
         Ok(match &step.run().rows_exchanged {
             Some(proof) => Found::Done(proof.clone()),
-            None if step.run().exchange_intended => Found::Partial("the exchange was begun".into()),
+            None if step.run().exchange_intended => Found::Partial("replacing the rows was started".into()),
             None => Found::NotDone,
         })
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         if step.run().held.is_none() || !step.marker().exists() {
-            return Err(refused("K3s is not held down on this server"));
+            return Err(refused("the start interlock is not keeping K3s stopped on this server"));
         }
         Ok(Before::default())
     }
@@ -39,7 +39,7 @@ impl Effect for ExchangeRows {
         };
         let (loaded, wanted) = ((loaded.rows, rebuilt.revision), (together.revision, MARGIN));
         let exchange = exchange_of(step)?;
-        step.channel.progress("exchanging the rows", 0, 0);
+        step.channel.progress("replacing the rows", 0, 0);
         let revision = exchange.exchange(loaded, wanted, step.mutation.deadline.duration())?;
         step.channel.progress("comparing the two tables", 0, 0);
         // The restore must not fail because of a list.

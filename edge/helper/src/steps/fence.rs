@@ -55,7 +55,7 @@ impl Effect for Fence {
             return Ok(Before::default());
         }
         if found.unit.fragment.is_empty() && found.unit.load_state != "loaded" {
-            return Err(refused(format!("systemd knows no unit {}", target.unit)));
+            return Err(refused(format!("the systemd unit {} does not exist", target.unit)));
         }
         if !step.data_dir().is_dir() {
             return Err(refused(format!("there is no data directory {}", target.data_dir)));
@@ -64,7 +64,7 @@ impl Effect for Fence {
             // A server could not go back by its binary alone once the new version has written its data.
             return match found.role {
                 NodeRole::Server => {
-                    Err(refused(format!("{} runs a K3s server, and the plan is for an agent", target.unit)))
+                    Err(refused(format!("{} runs a K3s server, but the plan is for an agent", target.unit)))
                 }
                 NodeRole::Agent | NodeRole::None => Ok(Before::default()),
             };
@@ -72,7 +72,8 @@ impl Effect for Fence {
         refuse_other_sharing(&found, &step.server(), target)?;
         // Checks now, while K3s runs, what would stop the way back later, when K3s is down.
         refuse_mounts(step.places, &step.home(), target.datastore)?;
-        token::matches(&found.config, &step.server()).map_err(|why| refused(format!("no way back: {why}")))?;
+        token::matches(&found.config, &step.server())
+            .map_err(|why| refused(format!("a rollback would not be possible: {why}")))?;
         Ok(Before::default())
     }
 

@@ -16,7 +16,7 @@ impl Effect for Hold {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<HoldProof>, Fault> {
         Ok(match (&step.run().held, step.marker().exists()) {
             (Some(proof), true) => Found::Done(proof.clone()),
-            (None, true) => Found::Partial("the marker is set, and nothing is proven".into()),
+            (None, true) => Found::Partial("the marker file exists, but K3s is not verified to be stopped".into()),
             (_, false) => Found::NotDone,
         })
     }
@@ -30,7 +30,7 @@ impl Effect for Hold {
         raise_marker(step, &step.server(), &step.rebuilt())?;
         Down::require(step).map_err(|fault| stale(fault.message))?;
         if step.run().loaded.is_some() {
-            step.channel.progress("asking the database whether a kine is connected", 0, 0);
+            step.channel.progress("checking whether kine is still connected to the database", 0, 0);
             exchange_of(step)?.ensure_no_kine()?;
         }
         Ok(HoldProof { marker: step.marker().to_string_lossy().into_owned() })

@@ -37,13 +37,13 @@ impl Effect for Images {
         Ok(Found::Done(ImagesProof {
             added: Vec::new(),
             left: Vec::new(),
-            says: format!("all {} were there", self.wanted.len()),
+            says: format!("all {} already present", self.wanted.len()),
         }))
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         if let Some(wrong) = self.wanted.iter().find(|image| ImageName::parse(image).is_none()) {
-            return Err(failed(format!("`{wrong}` is not the name of an image")));
+            return Err(failed(format!("`{wrong}` is not a valid image name")));
         }
         // An earlier attempt may have left it.
         remove_archive(step)?;
@@ -59,7 +59,7 @@ impl Effect for Images {
         let mut added = missing(&self.wanted, &stored);
         if self.may_lack_room && ensure_room(self, step, &stored).is_err() {
             self.archive.iter().for_each(|_| step.channel.finish_bytes());
-            let says = format!("{} not pulled ahead: the kubelet would delete them from its full disk", added.len());
+            let says = format!("{} not pre-pulled: the kubelet would delete them from its full disk", added.len());
             return Ok(ImagesProof { added: Vec::new(), left: added, says });
         }
         if let Some(archive) = &self.archive {
@@ -94,7 +94,7 @@ impl Effect for Images {
             (Some(archive), pulled) => format!("imported {}, pulled {pulled} more", archive.name),
             (None, pulled) => format!("pulled {pulled} of {}", self.wanted.len()),
         };
-        let says = says + &why.map(|why| format!("; {} not pulled ahead: {why}", left.len())).unwrap_or_default();
+        let says = says + &why.map(|why| format!("; {} not pre-pulled: {why}", left.len())).unwrap_or_default();
         Ok(ImagesProof { added, left, says })
     }
 
@@ -136,8 +136,8 @@ fn needs_login(answer: &str) -> bool {
 
 fn failed_pull(image: &str, answer: &str) -> Fault {
     let hint = format!(
-        "try it on the node: k3s crictl pull {image}. Without a registry, put the release's air-gap archive beside its \
-         binary in the --mirror"
+        "try it on the node: k3s crictl pull {image}. Without a registry, put the release's air-gap archive next to \
+         its binary in the --mirror"
     );
     Fault { hint: Some(hint), ..failed(format!("cannot pull {image}: {answer}")) }
 }

@@ -29,7 +29,7 @@ impl Effect for Keep {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<KeepProof>, Fault> {
         let Some(proof) = step.run().kept.clone() else {
             let begun = step.keep().exists() || partial_path(&step.keep()).exists();
-            return Ok(if begun { Found::Partial("a copy was begun".into()) } else { Found::NotDone });
+            return Ok(if begun { Found::Partial("the rollback copy is incomplete".into()) } else { Found::NotDone });
         };
         // After the binary was exchanged, this copy is the way back, even if the live data have changed since.
         if may_be_exchanged(step)? && inode(Path::new(&proof.path)) == Some(proof.keep_inode) {
@@ -37,7 +37,7 @@ impl Effect for Keep {
         }
         match check_stopped_copy(step, &proof)? {
             Ok(()) => Ok(Found::Done(proof)),
-            Err(why) => Ok(Found::Partial(format!("the copy is stale: {why}"))),
+            Err(why) => Ok(Found::Partial(format!("the rollback copy is stale: {why}"))),
         }
     }
 
@@ -45,7 +45,9 @@ impl Effect for Keep {
         // In a restore, the old and the new version can be the same.
         let target = step.target();
         if may_be_exchanged(step)? || target.old != target.new && step.binary_digest()? == target.new {
-            return Err(refused("the new version is in place: a copy made now would be no way back"));
+            return Err(refused(
+                "the new version is already installed: a copy made now could not be used for a rollback",
+            ));
         }
         refuse_mounts(step.places, &step.home(), step.target().datastore)?;
         let Some(stopped) = step.run().stopped.clone() else {
@@ -91,7 +93,7 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
         tree::remove_tree(old)?;
     }
     // This reserve has kept the space free for the copy.
-    durable::remove(&step.reserve()).attempt(|| "the reserve for the copy could not be freed")?;
+    durable::remove(&step.reserve()).attempt(|| "the disk space reserved for the rollback copy could not be freed")?;
     let apart = copy_separate_datastore(step, &home, kind)?;
     let before = stamps(&home, kind)?;
     let history = History::of_unit(step.places, &step.target().unit, &server);
@@ -101,7 +103,7 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
     let mut done = 0;
     let channel = &mut *step.channel;
     let mut copying = |_: &Path, bytes| {
-        channel.progress("copying the stopped server directory", done, total);
+        channel.progress("saving a rollback copy of the server directory", done, total);
         done += bytes;
     };
     // A datastore outside `server` has been copied above. `server` may still contain an old one that is not in use, so
@@ -123,7 +125,7 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
         Some(_) => {}
         // The time stamps prove nothing, or they show a write. So compare with the datastore itself.
         None if !is_marked(&home, kind, &mark)? => {
-            return Err(stale("the datastore was written while it was copied"));
+            return Err(stale("the datastore was modified while it was being copied"));
         }
         None => {}
     }
@@ -132,10 +134,10 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
     let revision = database.and_then(|d| d.revision()).attempt(|| "the copy of the datastore could not be read")?;
     // A coordinator that has resumed while K3s is down has seen nothing. The receipt is always there.
     let backed_up = step.run().proven.as_ref().map_or(0, |receipt| receipt.revision);
-    require_confirmed("the stopped copy", revision, seen.max(backed_up))?;
+    require_confirmed("the rollback copy", revision, seen.max(backed_up))?;
     durable::rename(&partial, &keep).attempt(|| format!("{} could not be completed", keep.display()))?;
     save_for_diagnosis(step);
-    let missing = || failed("the copy vanished");
+    let missing = || failed("the rollback copy has disappeared");
     let invocation = step.run().stopped.clone().map(|proof| proof.invocation).unwrap_or_default();
     Ok(KeepProof {
         path: keep.to_string_lossy().into_owned(),
@@ -161,7 +163,7 @@ fn copy_separate_datastore(step: &mut Step<'_>, home: &Home, kind: DatastoreKind
     tree::remove_tree(&to)?;
     let mounts = home.mounted(step.places);
     let channel = &mut *step.channel;
-    copy_datastore(home, kind, &to, &mut |_, _| channel.progress("copying the stopped datastore", 0, 0))?;
+    copy_datastore(home, kind, &to, &mut |_, _| channel.progress("saving a rollback copy of the datastore", 0, 0))?;
     Ok(Some(Apart { path: to.to_string_lossy().into_owned(), mounts }))
 }
 

@@ -16,14 +16,14 @@ impl Effect for LoadRows {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<LoadProof>, Fault> {
         Ok(match &step.run().loaded {
             Some(proof) => Found::Done(proof.clone()),
-            None if step.run().load_intended => Found::Partial("the new table may lack rows".into()),
+            None if step.run().load_intended => Found::Partial("the new table may be incomplete".into()),
             None => Found::NotDone,
         })
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         if step.run().rebuilt.is_none() {
-            return Err(refused("the backup was not proven for this run"));
+            return Err(refused("the backup was not verified for this run"));
         }
         if step.run().together.as_ref().is_none_or(Together::is_own_backup) {
             // `restore` needs them after the point of no return.
@@ -34,7 +34,7 @@ impl Effect for LoadRows {
 
     fn act(&self, step: &mut Step<'_>) -> Result<LoadProof, Fault> {
         let (exchange, stored, within) = (exchange_of(step)?, stored_rows(step)?, step.mutation.deadline.duration());
-        let mut progress = |done, total| step.channel.progress("loading the rows, and reading them back", done, total);
+        let mut progress = |done, total| step.channel.progress("loading and verifying the rows", done, total);
         let rows = exchange.load(&stored, within, &mut progress)?;
         Ok(LoadProof { table: exchange.new, rows })
     }

@@ -35,8 +35,11 @@ impl Effect for MakeClone {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<CloneProof, Fault> {
-        let machine =
-            step.places.machine.as_deref().ok_or_else(|| refused("this node is not the place for a clone"))?;
+        let machine = step
+            .places
+            .machine
+            .as_deref()
+            .ok_or_else(|| refused("this step must be addressed to a clone, not to the node"))?;
         let target = NodeTarget { unit: self.unit.clone(), ..step.target().clone() };
         let mutation = Mutation { target, run: SOURCE.to_owned(), ..step.mutation.clone() };
         let mut outside = step.on_other_node(machine, &mutation);
@@ -65,7 +68,7 @@ fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, Ba
     let (source, versions) = (step.places.of_clone_source(), 1 + u64::from(asked.upgrades));
     if let Some(run) = &asked.copy {
         let receipt = find_restorable(&source, CopyKind::Backup, run)?.1.proven;
-        let receipt = receipt.ok_or_else(|| refused("the copy of the backup is not proven"))?;
+        let receipt = receipt.ok_or_else(|| refused("the copy of the backup is not verified"))?;
         let backup = Path::new(&receipt.path);
         let original = Original::in_copy(step.places, backup)?;
         ensure_room(step, &original, &Needs { versions, copies: COPIES, ..Needs::of_backup(step, backup) })?;

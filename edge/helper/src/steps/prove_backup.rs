@@ -26,7 +26,7 @@ impl Effect for ProveBackup {
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         match step.run().backed_up {
             Some(_) => Ok(Before::default()),
-            None => Err(refused("there is no backup of this run to prove")),
+            None => Err(refused("there is no backup of this run to verify")),
         }
     }
 
@@ -35,7 +35,7 @@ impl Effect for ProveBackup {
         let within = step.mutation.deadline.duration().saturating_sub(step.begun.elapsed());
         let receipt = mutants::prove_the_live_file(step, &backup, within).unwrap_or_else(|| prove(&backup, within))?;
         let path = backup.path;
-        let what = || "the receipt could not be written";
+        let what = || "the verification record could not be written";
         let json = serde_json::to_vec(&receipt).attempt(what)?;
         durable::replace(&Path::new(&path).join(RECEIPT), &json, 0o600).attempt(what)?;
         Ok(receipt)

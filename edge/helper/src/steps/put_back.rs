@@ -35,7 +35,7 @@ impl Effect for PutBack {
                 return Ok(Found::NotDone);
             }
             if step.marker().exists() {
-                return Ok(Found::Partial("the marker of an exchange that never began".into()));
+                return Ok(Found::Partial("the marker file of a replacement that never started is left over".into()));
             }
             return probe_without_exchange(step);
         };
@@ -46,7 +46,7 @@ impl Effect for PutBack {
         if done && links {
             Ok(Found::Done(put_back_proof(step, &plan)))
         } else {
-            Ok(Found::Partial("the put-back was begun and is not finished".into()))
+            Ok(Found::Partial("restoring the rollback copy was started but not finished".into()))
         }
     }
 
@@ -79,14 +79,21 @@ impl Effect for PutBack {
             drop_marker(step)?;
             return match probe_without_exchange(step)? {
                 Found::Done(proof) => Ok(proof),
-                _ => Err(failed("without its marker nothing should be left to put back")),
+                _ => Err(failed("the marker file was removed, but the rollback is still incomplete")),
             };
         }
-        let plan = step.run().put_back_plan.clone().ok_or_else(|| failed("the put-back has no plan"))?;
+        let plan = step
+            .run()
+            .put_back_plan
+            .clone()
+            .ok_or_else(|| failed("there is no plan for restoring the rollback copy"))?;
         exchange_as_planned(step, &plan, None)?;
         if let Some(why) = why_copy_is_short(step.run()) {
-            let next = format!("`belay resume {0}` goes on; then `belay restore {0}` brings the backup", step.run().id);
-            return Err(human(format!("a put-back that had begun was finished, but {why}"), &next));
+            let next = format!(
+                "continue with `belay resume {0}`, then restore the backup with `belay restore {0}`",
+                step.run().id
+            );
+            return Err(human(format!("an interrupted restore of the rollback copy was completed, but {why}"), &next));
         }
         Ok(put_back_proof(step, &plan))
     }

@@ -22,10 +22,10 @@ impl Effect for Reboot {
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let target = step.target();
         if step.run().fenced.is_none() || step.run().proven.is_none() && has_own_data(target) {
-            return Err(refused("this run has not fenced the node, or its backup has no receipt"));
+            return Err(refused("this run has not fenced the node, or its backup is not verified"));
         }
         if !Unit::show(step.places, &target.unit)?.enabled {
-            let hint = Some(format!("on the node, type: systemctl enable {}", target.unit));
+            let hint = Some(format!("on the node, run: systemctl enable {}", target.unit));
             return Err(Fault {
                 hint,
                 ..refused(format!("{} is not enabled, so it would not start again", target.unit))

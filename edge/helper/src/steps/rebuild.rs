@@ -42,12 +42,12 @@ impl Effect for Rebuild {
         let (earlier, _) = find_restorable(step.places, what, &self.run)?;
         let target = step.target();
         if earlier.binary_digest != target.new || earlier.version != target.new_version {
-            return Err(refused("the earlier state on this node is not the one that the plan names"));
+            return Err(refused("the backup or rollback copy on this node does not match the plan"));
         }
         let has_only_control_plane =
             (earlier.datastore, target.datastore) == (DatastoreKind::Etcd, DatastoreKind::External);
         if earlier.datastore != target.datastore && !has_only_control_plane {
-            return Err(refused("the cluster now uses another kind of datastore than this earlier state"));
+            return Err(refused("the cluster now uses a different datastore type than the one being restored"));
         }
         if what == CopyKind::Backup {
             let stored = Path::new(&earlier.path).join(earlier.datastore.stored_name());
@@ -56,7 +56,7 @@ impl Effect for Rebuild {
         }
         if self.takes_only_datastore() && !step.server().join("tls").is_dir() {
             let hint = "restore the other servers without it (--without), then join it to the restored cluster";
-            return Err(with_hint(refused("this machine has no K3s server whose certificates could stay"), hint));
+            return Err(with_hint(refused("this machine has no K3s server certificates to keep"), hint));
         }
         let found = Installation::of_unit(step.places, &target.unit)?;
         let server = match what {
@@ -68,7 +68,7 @@ impl Effect for Rebuild {
         };
         token::matches(&found.config, &server).map_err(|why| {
             let hint = format!(
-                "set the token from {} in K3s' configuration, then run the command again",
+                "set the token from {} in the K3s configuration, then run the command again",
                 server.join("token").display()
             );
             with_hint(refused(format!("nothing can be restored: {why}")), hint)
@@ -141,14 +141,14 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
     let history = History::of_unit(step.places, &step.target().unit, &step.server());
     match what {
         CopyKind::Kept => {
-            let kept = run.kept.ok_or_else(|| refused("that run kept nothing"))?;
+            let kept = run.kept.ok_or_else(|| refused("that run saved no rollback copy"))?;
             let kind = earlier.datastore;
             let kept_home = Home::copied(&kept.path, kept.apart.as_ref());
             copy_tree(step, from, to, &is_old_etcd, &|name| is_of_datastore(kind, name) || history.contains(name))?;
             let home = home_for_datastore(step, to, apart)?;
             copy_datastore(&kept_home, kind, home.server(), &mut |_, _| {})?;
             if !is_marked(&kept_home, kind, &kept.mark)? || !is_marked(&home, kind, &kept.mark)? {
-                return Err(failed(format!("the stopped copy {} is not what it was", from.display())));
+                return Err(failed(format!("the rollback copy {} was altered", from.display())));
             }
             Ok(())
         }
@@ -157,7 +157,7 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
             let within = step.mutation.deadline.duration().saturating_sub(step.begun.elapsed());
             let receipt = prove(&backup, within)?;
             if run.proven.as_ref().is_none_or(|proven| (proven.digest, proven.root) != (receipt.digest, receipt.root)) {
-                return Err(failed(format!("the backup {} is not what its receipt says", from.display())));
+                return Err(failed(format!("the backup {} does not match its verification record", from.display())));
             }
             rebuild_from_backup(step, asked, (from, &history), to, apart)
         }
@@ -169,7 +169,7 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
 /// it is a mount point, because the mount stays where it is. If the link is in `db`, it is made there.
 fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&Apart>) -> Result<Home, Fault> {
     let (db, live) = (to.join("db"), step.server().join("db"));
-    let what = || format!("{} could not be made", db.display());
+    let what = || format!("{} could not be created", db.display());
     let Some(apart) = apart else {
         if db.is_symlink() {
             durable::remove(&db).attempt(what)?;
@@ -301,7 +301,7 @@ fn copy_tree(
     let total = crate::files::tree::size_of(from);
     let mut done = 0;
     let mut copying = |_: &Path, bytes| {
-        channel.progress("making the directory that will be restored", done, total);
+        channel.progress("preparing the directory to restore", done, total);
         done += bytes;
     };
     let mut copy = TreeCopy::new(linked, &mut copying);
@@ -320,7 +320,8 @@ fn proof(step: &Step<'_>, asked: &Rebuild, path: &Path, apart: Option<Apart>) ->
         find_restorable(step.places, asked.what, &asked.run)?.0.revision
     };
     Ok(RebuildProof {
-        inode: inode(Path::new(&path)).ok_or_else(|| failed("the rebuilt directory vanished"))?,
+        inode: inode(Path::new(&path))
+            .ok_or_else(|| failed("the directory prepared for the restore has disappeared"))?,
         mark: mark(&home, kind)?,
         revision,
         bytes: crate::files::tree::size_of(Path::new(&path)),

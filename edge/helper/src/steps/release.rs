@@ -31,7 +31,11 @@ impl Effect for Release {
         }
         let fenced =
             step.target().way_back == WayClass::Untouched || step.places.interlock(&step.target().unit).exists();
-        Ok(if fenced { Found::NotDone } else { Found::Partial("the interlock is gone, the run is open".into()) })
+        Ok(if fenced {
+            Found::NotDone
+        } else {
+            Found::Partial("the start interlock is removed, but the run is still open".into())
+        })
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
@@ -39,13 +43,15 @@ impl Effect for Release {
             drop_marker(step)?;
         }
         if step.run().put_back_open() || is_marked_by(&step.data_dir(), &step.mutation.run) {
-            return Err(refused("a put-back is open on this node; the interlock stays until it is finished"));
+            return Err(refused(
+                "a datastore restore is unfinished on this node; the start interlock stays until it has finished",
+            ));
         }
         let keep_way_back = self.keep_way_back;
         if !keep_way_back && step.run().expects_new() {
             return Err(human(
-                "the new version is in place and nobody has taken it back: another coordinator has gone on with this run",
-                "`belay resume` or `belay rollback` where that one keeps its state",
+                "the new version is installed and was not rolled back: another Belay process has continued this run",
+                "run `belay resume` or `belay rollback` on the machine that has the state of that process",
             ));
         }
         // In class `aside`, K3s did not work before the run either. It is left as it was found.
@@ -59,8 +65,8 @@ impl Effect for Release {
         // how far the run has come.
         if !keep_way_back && step.run().stopped.is_some() && Unit::show(step.places, &step.target().unit)?.is_down() {
             return Err(human(
-                format!("{} was stopped by this run and nobody has started it again", step.target().unit),
-                "start it, then `belay resume`",
+                format!("{} was stopped by this run and has not been started again", step.target().unit),
+                "start it, then run: belay resume",
             ));
         }
         Ok(Before::default())

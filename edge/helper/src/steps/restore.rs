@@ -41,13 +41,13 @@ impl Effect for Restore {
         if done {
             Ok(Found::Done(restore_proof(step, &plan)))
         } else {
-            Ok(Found::Partial("the restore was begun and is not finished".into()))
+            Ok(Found::Partial("the restore was started but not finished".into()))
         }
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         if step.run().seen_at_turn.is_some() {
-            return Err(refused("this run goes back"));
+            return Err(refused("this run is rolling back"));
         }
         Down::require(step).map_err(|fault| stale(fault.message))?;
         let plan = match step.run().restore_plan.clone() {
@@ -80,20 +80,20 @@ impl Effect for Restore {
 /// Decides everything before the first exchange, and writes the list of objects that the restore leaves behind.
 fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let (Some(kept), Some(rebuilt)) = (step.run().kept.clone(), step.run().rebuilt.clone()) else {
-        return Err(refused("there is no stopped copy to go back to, or nothing was rebuilt"));
+        return Err(refused("there is no rollback copy, or no data was prepared for the restore"));
     };
     if let Err(why) = check_stopped_copy(step, &kept)? {
-        return Err(stale(format!("the stopped copy is stale: {why}")));
+        return Err(stale(format!("the rollback copy is stale: {why}")));
     }
     let target = step.target().clone();
     // Compares the digests of the files that will be executed, not those in the journal.
     if step.slot_digest()? != Some(target.new) || step.binary_digest()? != target.old {
-        return Err(refused("binary and slot are not those that the plan names"));
+        return Err(refused("the installed or the staged binary does not match the plan"));
     }
     let path = Path::new(&rebuilt.path);
     let copy = Home::copied(&rebuilt.path, rebuilt.apart.as_ref());
     if inode(path) != Some(rebuilt.inode) || !is_marked(&copy, target.datastore, &rebuilt.mark)? {
-        return Err(refused(format!("{} was altered since it was rebuilt", path.display())));
+        return Err(refused(format!("{} was altered after it was prepared for the restore", path.display())));
     }
     let found = Installation::of_unit(step.places, &target.unit)?;
     token::matches(&found.config, path).map_err(|why| refused(format!("nothing was restored: {why}")))?;
@@ -103,9 +103,9 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let present = Datastore::of_home(&Home::copied(&kept.path, kept.apart.as_ref()), target.datastore).attempt(what)?;
     let lost = compare(&earlier, Since::copied(rebuilt.revision), &present).attempt(what)?;
     drop((earlier, present));
-    let json = serde_json::to_vec(&lost).attempt(|| "the list of what is left behind has no JSON form")?;
+    let json = serde_json::to_vec(&lost).attempt(|| "the list of discarded objects could not be encoded as JSON")?;
     durable::replace(&step.left_list(), &json, 0o600)
-        .attempt(|| "the list of what is left behind could not be written")?;
+        .attempt(|| "the list of discarded objects could not be written")?;
     keep_values(step.places, &step.mutation.run, &lost);
     let staged = step.run().staged.clone().ok_or_else(|| refused("nothing is staged on this node"))?;
     let highest = rebuilt.revision.max(kept.revision).max(seen);
@@ -134,15 +134,15 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
 /// restored together. Nothing of that state is compared or copied: it is moved aside as it is. Files that this machine lacks
 /// come from the backup, if that was taken of this server.
 fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
-    let Some(rebuilt) = step.run().rebuilt.clone() else { return Err(refused("nothing was rebuilt")) };
+    let Some(rebuilt) = step.run().rebuilt.clone() else { return Err(refused("no data was prepared for the restore")) };
     let target = step.target().clone();
     if step.slot_digest()? != Some(target.new) && !has_binary(step, target.new)? {
-        return Err(refused("the slot is not the binary that the plan names"));
+        return Err(refused("the staged binary does not match the plan"));
     }
     let path = Path::new(&rebuilt.path);
     let copy = Home::copied(&rebuilt.path, rebuilt.apart.as_ref());
     if inode(path) != Some(rebuilt.inode) || !is_marked(&copy, target.datastore, &rebuilt.mark)? {
-        return Err(refused(format!("{} was altered since it was rebuilt", path.display())));
+        return Err(refused(format!("{} was altered after it was prepared for the restore", path.display())));
     }
     let staged = step.run().staged.clone().ok_or_else(|| refused("nothing is staged on this node"))?;
     let together = step.run().together.clone();

@@ -43,14 +43,14 @@ impl Effect for Stage {
                 })
             }
             (None, None) if !scratch(step).exists() => Ok(Found::NotDone),
-            _ => Ok(Found::Partial("the slot is not complete".into())),
+            _ => Ok(Found::Partial("the staged binary is incomplete".into())),
         }
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let artifact = &self.artifact;
         if artifact.digest != step.target().new || artifact.tag != step.target().new_version {
-            return Err(refused("the artifact is not the one that the plan names"));
+            return Err(refused("the artifact does not match the plan"));
         }
         ensure_approved(step, artifact.digest, self.have.is_some())?;
         if step.sets_aside() && !step.binary().exists() {
@@ -60,7 +60,7 @@ impl Effect for Stage {
         if installed != step.target().old {
             let path = step.binary();
             return Err(refused(format!(
-                "{} is {installed}, and the plan was made for another binary",
+                "{} has the digest {installed}, but the plan was made for a different binary",
                 path.display()
             )));
         }
@@ -102,7 +102,8 @@ fn scratch(step: &Step<'_>) -> PathBuf {
 
 fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&str>) -> Result<StageProof, Fault> {
     let slot = step.slot();
-    durable::remove(&slot).attempt(|| format!("the old slot {} could not be removed", slot.display()))?;
+    durable::remove(&slot)
+        .attempt(|| format!("the previously staged binary {} could not be removed", slot.display()))?;
     write_slot(step, artifact, have)?;
     // Computes the digest from the file, not from the received bytes: only what is on the disk will be executed.
     let (digest, size) = digest_file(&slot).attempt(|| format!("{} could not be read", slot.display()))?;
@@ -123,7 +124,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     // Catches a mirror that serves another release together with matching checksums.
     let version = stated_version(&output).filter(|version| *version == artifact.tag).ok_or_else(|| {
         let said = output.lines().next().unwrap_or_default();
-        failed(format!("the artifact says `{said}`, and should be {}", artifact.tag))
+        failed(format!("the artifact reports the version `{said}`, expected {}", artifact.tag))
     })?;
     step.channel.progress("extracting the new version ahead of time", 0, 0);
     let Extracted { data_hash, inner, extracted_before, repaired } = extract(step, &slot, &scratch)?;
@@ -143,7 +144,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
 
 fn write_slot(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&str>) -> Result<(), Fault> {
     let slot = step.slot();
-    let what = || format!("the slot {} could not be written", slot.display());
+    let what = || format!("the staged binary {} could not be written", slot.display());
     if let Some(dir) = slot.parent() {
         durable::create_dir(dir, 0o755).attempt(what)?;
     }
@@ -175,10 +176,13 @@ fn write_slot(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&str>) 
         written += piece.len() as u64;
         // An endless artifact must not fill the disk that the way back needs.
         if written > artifact.size {
-            return Err(failed(format!("the artifact is longer than the {} bytes that the plan names", artifact.size)));
+            return Err(failed(format!(
+                "the artifact is longer than the {} bytes specified in the plan",
+                artifact.size
+            )));
         }
         file.write_all(&piece).attempt(what)?;
-        step.channel.progress("writing the slot", written, artifact.size);
+        step.channel.progress("staging the binary", written, artifact.size);
     }
     if written != artifact.size {
         return Err(failed(format!("the artifact ended after {written} of {} bytes", artifact.size)));
@@ -193,7 +197,7 @@ fn make_executable(step: &Step<'_>, slot: &Path) -> Result<(), Fault> {
         let executable = fs::set_permissions(slot, fs::Permissions::from_mode(0o755));
         return executable.attempt(|| format!("{} could not be made executable", slot.display()));
     }
-    let what = || format!("the slot could not be given the mode and owner of {}", binary.display());
+    let what = || format!("the staged binary could not be given the mode and owner of {}", binary.display());
     let meta = fs::metadata(&binary).attempt(what)?;
     rustix::fs::chown(slot, Some(Uid::from_raw(meta.uid())), Some(Gid::from_raw(meta.gid()))).attempt(what)?;
     tree::copy_xattrs(&binary, slot).attempt(what)?;

@@ -42,13 +42,15 @@ impl Effect for Start {
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         if step.marker().exists() {
-            return Err(refused("a put-back is open on this node: K3s may not start on a half-restored directory"));
+            return Err(refused(
+                "a datastore restore is unfinished on this node: K3s must not start on a half-restored directory",
+            ));
         }
         let expected = expected_binary(step);
         let installed = step.binary_digest()?;
         if installed != expected {
             let path = &step.target().binary;
-            return Err(refused(format!("{path} is {installed}, and {expected} should be started")));
+            return Err(refused(format!("{path} has the digest {installed}, but the binary to start is {expected}")));
         }
         let unit = last_seen_unit(step)?;
         let comes_up = unit.active_state == "activating" && unit.sub_state != "auto-restart";
@@ -102,18 +104,18 @@ impl Effect for Start {
             }
             if let Some(why) = why_start_failed(&unit, &started) {
                 let said = last_words(step.places, &name, &step.data_dir());
-                return Err(failed(format!("{name} did not start: {why}; its last words: {said}")));
+                return Err(failed(format!("{name} did not start: {why}; from its log: {said}")));
             }
             if begun.elapsed() >= step.mutation.deadline.duration() {
                 let said = last_words(step.places, &name, &step.data_dir());
                 let message = format!(
-                    "{name} was {} ({}) and not ready when the deadline passed; its last words: {said}",
+                    "{name} was {} ({}) and did not become ready in time; from its log: {said}",
                     unit.active_state, unit.sub_state
                 );
                 return Err(fault(FaultKind::Deadline, message));
             }
             if step.channel.orphaned() {
-                return Err(failed("the coordinator went away while the unit was starting"));
+                return Err(failed("the Belay process disconnected while the unit was starting"));
             }
             step.channel.progress(&format!("waiting for READY: {} ({})", unit.active_state, unit.sub_state), 0, 0);
             thread::sleep(pause_after_look(asked.elapsed()));
@@ -144,8 +146,7 @@ fn cancel_restart(step: &mut Step<'_>, begun: Instant) -> Result<(), Fault> {
     queue(step.places, "stop", &name)?;
     while !unit.is_down() {
         if begun.elapsed() >= step.mutation.deadline.duration() {
-            let message =
-                format!("{name} waits for its restart and was still {} when the deadline passed", unit.sub_state);
+            let message = format!("{name} is waiting to be restarted and was still {} at the timeout", unit.sub_state);
             return Err(fault(FaultKind::Deadline, message));
         }
         thread::sleep(POLL_INTERVAL);
@@ -177,13 +178,14 @@ fn why_start_failed(unit: &Unit, started: &str) -> Option<String> {
     // The counter of restarts is zero when a start begins, so any restart means that this start has died.
     let has_died = unit.restarts > 0 || unit.sub_state == "auto-restart" || unit.invocation != started;
     if !started.is_empty() && has_died {
-        return Some(format!("it died before it was ready (result `{}`)", unit.result));
+        return Some(format!("it exited before it was ready (result `{}`)", unit.result));
     }
     if unit.active_state == "failed" {
-        return Some(format!("systemd says failed (result `{}`)", unit.result));
+        return Some(format!("systemd reports it as failed (result `{}`)", unit.result));
     }
     if unit.active_state == "inactive" && unit.job == 0 {
-        let why = if unit.assert_failed { "an assertion of the unit is not met" } else { "systemd dropped the start" };
+        let why =
+            if unit.assert_failed { "an assertion of the unit is not met" } else { "systemd cancelled the start job" };
         return Some(why.into());
     }
     None

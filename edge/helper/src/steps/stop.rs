@@ -51,7 +51,7 @@ impl Effect for Stop {
             }
             let has_data = has_own_data(step.target()) && step.target().datastore != DatastoreKind::External;
             if run.proven.is_none() && has_data && !step.sets_aside() {
-                return Err(refused("this node's backup has no receipt"));
+                return Err(refused("this node's backup is not verified"));
             }
         }
         // `put-back` would refuse this copy. K3s need not stop for that.
@@ -70,7 +70,7 @@ impl Effect for Stop {
             let before_swap = (target.old, Some(target.new));
             let after_swap = (target.new, Some(target.old));
             if ![before_swap, after_swap].contains(&(installed, slot)) {
-                return Err(refused(format!("{} or its slot is not what was staged", target.binary)));
+                return Err(refused(format!("{} or the staged binary has changed since staging", target.binary)));
             }
             reset_failed(step.places, &target.unit);
         }
@@ -84,7 +84,7 @@ impl Effect for Stop {
         let forward = step.run().seen_at_turn.is_none();
         // If the coordinator has disconnected, do not stop K3s: nothing would start it again.
         if forward && step.channel.orphaned() {
-            return Err(failed("the coordinator went away before the unit was stopped; it still runs"));
+            return Err(failed("the Belay process disconnected before the unit was stopped; it is still running"));
         }
         queue(step.places, "stop", &name)?;
         let mut terminated = None;
@@ -116,7 +116,7 @@ impl Effect for Stop {
                     // An upgrade must not end here with K3s down, so start it again.
                     queue(step.places, "start", &name)?;
                 }
-                return Err(failed("the coordinator went away while the unit was being stopped"));
+                return Err(failed("the Belay process disconnected while the unit was being stopped"));
             }
             step.channel.progress(&format!("waiting: {}", down.blockers.join("; ")), 0, 0);
             wait_before_next_check(step, main_pid);

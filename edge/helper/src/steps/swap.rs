@@ -25,16 +25,19 @@ impl Effect for Swap {
             return Ok(Found::NotDone);
         }
         if path != target.new || slot != Some(target.old) {
-            return Ok(Found::Partial(format!("{} is {path}, neither of the two versions", target.binary)));
+            return Ok(Found::Partial(format!(
+                "{} has the digest {path}, which matches neither version",
+                target.binary
+            )));
         }
         let Some(staged) = &step.run().staged else {
-            return Ok(Found::Partial("the new version is in place, and nothing is staged".into()));
+            return Ok(Found::Partial("the new version is installed, but nothing is staged".into()));
         };
         if data_links(&step.program_dir()) != links_after(step, &staged.data_hash) {
-            return Ok(Found::Partial("the links of data/ name the old version".into()));
+            return Ok(Found::Partial("the links in data/ point to the previous version".into()));
         }
         if step.marker().exists() && step.run().put_back_plan.is_none() {
-            return Ok(Found::Partial("the marker of the swap is still there".into()));
+            return Ok(Found::Partial("the marker file of the binary replacement still exists".into()));
         }
         Ok(Found::Done(binary_proof(step, path)))
     }
@@ -43,7 +46,7 @@ impl Effect for Swap {
         let target = step.target();
         let before = Before { links: data_links(&step.program_dir()), ..Before::default() };
         if step.run().seen_at_turn.is_some() {
-            return Err(refused("this run goes back"));
+            return Err(refused("this run is rolling back"));
         }
         let slot = step.slot_digest()?;
         // An earlier attempt has exchanged the binary. Only the links are left to move.
@@ -54,11 +57,14 @@ impl Effect for Swap {
         // This is the digest of the very file that will be executed. If the file is unchanged since then, it was
         // computed before the stop.
         if slot != Some(target.new) && !mutated(Mutant::SwapUnverified) {
-            return Err(refused(format!("the slot {} is not the verified artifact", step.slot().display())));
+            return Err(refused(format!("the staged binary {} is not the verified artifact", step.slot().display())));
         }
         let path = step.binary_digest()?;
         if path != target.old {
-            return Err(refused(format!("{} is {path}, and the plan was made for another binary", target.binary)));
+            return Err(refused(format!(
+                "{} has the digest {path}, but the plan was made for a different binary",
+                target.binary
+            )));
         }
         Ok(before)
     }
@@ -79,7 +85,10 @@ impl Effect for Swap {
         set_links(&step.program_dir(), &links_after(step, &hash))?;
         let path = step.binary_digest()?;
         if path != step.target().new {
-            return Err(failed(format!("after the exchange {} is {path}", step.target().binary)));
+            return Err(failed(format!(
+                "after the replacement, {} has the unexpected digest {path}",
+                step.target().binary
+            )));
         }
         Ok(binary_proof(step, path))
     }
@@ -94,8 +103,8 @@ fn check_way_back(step: &Step<'_>) -> Result<(), Fault> {
     if needs_others(step.target()) {
         return Down::require(step).map(drop).map_err(|fault| stale(fault.message));
     }
-    let kept = step.run().kept.as_ref().ok_or_else(|| refused("there is no stopped copy to go back to"))?;
-    check_stopped_copy(step, kept)?.map_err(|why| stale(format!("the stopped copy is stale: {why}")))
+    let kept = step.run().kept.as_ref().ok_or_else(|| refused("there is no rollback copy"))?;
+    check_stopped_copy(step, kept)?.map_err(|why| stale(format!("the rollback copy is stale: {why}")))
 }
 
 /// Checks the way back once more and exchanges the binary, both under the marker. The check before took a while, and

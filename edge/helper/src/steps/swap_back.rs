@@ -33,7 +33,9 @@ impl Effect for SwapBack {
         let removes_copy = run.put_back_plan.is_none() && !run.leaves_data();
         let has_copy = removes_copy && (step.keep().exists() || partial_path(&step.keep()).exists());
         if has_copy || !links_are_back || has_stray_marker(step) {
-            return Ok(Found::Partial("a copy, a marker or the links of the new version are still there".into()));
+            return Ok(Found::Partial(
+                "the rollback copy, the marker file or the links to the new version still exist".into(),
+            ));
         }
         Ok(Found::Done(swap_back_proof(step, digest)))
     }
@@ -41,7 +43,9 @@ impl Effect for SwapBack {
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let target = step.target();
         if step.run().put_back_plan.is_some() {
-            return Err(refused("a put-back of this run has begun, so a swap-back is not possible any more"));
+            return Err(refused(
+                "this run has started restoring the rollback copy, so a binary-only rollback is no longer possible",
+            ));
         }
         // A boot or a person may have started the new version. The coordinator may not know that, so the helper records
         // it in the intent.
@@ -50,7 +54,7 @@ impl Effect for SwapBack {
             return Err(too_late(target));
         }
         if !step.run().leaves_data() && new_ran {
-            return Err(stale("the new version has run: only a put-back leads back exactly"));
+            return Err(stale("the new version has run: an exact rollback requires restoring the datastore"));
         }
         let digest = step.binary_digest()?;
         let mut untouched = None;
@@ -59,14 +63,14 @@ impl Effect for SwapBack {
             untouched = Some(step.run().leaves_data() && !may_have_run_since_copy(step, &unit)?);
             if step.slot_digest()? != Some(target.old) {
                 return Err(human(
-                    format!("the old binary is not in the slot {}", step.slot().display()),
-                    "put the old binary back by hand, from the backup if there is one, then `belay resume`",
+                    format!("the previous binary is not at {}", step.slot().display()),
+                    "restore the previous binary manually, from the backup if there is one, then run: belay resume",
                 ));
             }
         } else if digest != target.old {
             return Err(human(
-                format!("{} is {digest}, neither of the two versions", target.binary),
-                "somebody else has replaced the binary; put the old one back, then `belay resume`",
+                format!("{} has the digest {digest}, which matches neither version", target.binary),
+                "the binary was replaced outside Belay; restore the previous one, then run: belay resume",
             ));
         }
         Ok(Before { new_ran, untouched, ..Before::default() })
@@ -95,7 +99,10 @@ impl Effect for SwapBack {
         }
         let digest = step.binary_digest()?;
         if digest != step.target().old {
-            return Err(failed(format!("after the exchange {} is {digest}", step.target().binary)));
+            return Err(failed(format!(
+                "after the replacement, {} has the unexpected digest {digest}",
+                step.target().binary
+            )));
         }
         Ok(swap_back_proof(step, digest))
     }
@@ -125,7 +132,7 @@ fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
         new_version_ran(step)?
     };
     if ran {
-        return Err(stale("the new version has run while it was to be taken back"));
+        return Err(stale("the new version ran during the rollback"));
     }
     if step.run().leaves_data() && step.run().exposed {
         Leaving::new_version(step).set_manifests_aside(step, true);

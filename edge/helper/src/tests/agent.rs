@@ -195,7 +195,7 @@ fn a_guard_does_not_give_up_an_agent_while_no_server_answers() {
         let mut node = after(done);
         servers_go_away(&node);
         let said = guard_after_silence(&node);
-        assert!(said.contains("as soon as it reaches a server"), "{said}");
+        assert!(said.contains("once it reaches a server"), "{said}");
         assert_version(&node, OLD);
         let jobs = node.jobs();
         assert!(jobs.ends_with("start\n"));
@@ -205,7 +205,7 @@ fn a_guard_does_not_give_up_an_agent_while_no_server_answers() {
         }
         // Its power fails as well, and there is still no server after the boot.
         node.boot();
-        assert!(recover(&node.places)[0].ends_with("swapped back"));
+        assert!(recover(&node.places)[0].ends_with("rolled back the binary"));
         node.advance_clock(LEASE + LEASE);
         assert!(guard(&node.places).is_empty());
         assert_eq!((node.jobs(), node.folded().stood_down), (jobs + "start\n", false));
@@ -307,7 +307,7 @@ fn a_boot_in_the_middle_of_an_exchange_lets_the_agent_start() {
             assert_version(&node, OLD);
             assert!(node.active());
         } else {
-            assert!(said[0].contains("interrupted swap"), "{said:?}");
+            assert!(said[0].contains("interrupted binary replacement"), "{said:?}");
             assert_eq!(node.version(), if exchanged { NEW } else { OLD });
             let _first_look = guard(&node.places);
             guard_after_silence(&node);
@@ -321,7 +321,7 @@ fn a_deleted_old_binary_of_an_agent_needs_a_human_and_the_agent_runs_on() {
     let node = after(6);
     fs::remove_file(node.path(&format!("bin/.k3s.belay-{}", node.run))).unwrap();
     let said = guard_after_silence(&node);
-    assert!(said.contains("needs a human") && said.contains("old binary"), "{said}");
+    assert!(said.contains("needs manual intervention") && said.contains("previous binary"), "{said}");
     assert!(node.active() && node.folded().stood_down);
     assert_version(&node, NEW);
 }

@@ -86,15 +86,15 @@ fn an_approval_that_is_missing_unknown_changed_expired_or_for_something_else_is_
         Some(signed(&node, &terms))
     };
     let cases = [
-        (None, "nobody has approved the binary"),
+        (None, "has not been approved"),
         (Some(good.to_text()), "it has no signature"),
         (Some(signed_for(&node, &good, "other", APPROVAL_NAMESPACE)), "no key in /etc/belay/approvers has signed"),
-        (Some(signed_for(&node, &good, "anna", "git")), "or that key may not approve"),
+        (Some(signed_for(&node, &good, "anna", "git")), "or that key is not allowed to approve"),
         (Some(signed(&node, &good).replace("\"a1\"", "\"a2\"")), "was changed after anna@example signed it"),
         (with(&|terms| terms.until = Timestamp::UNIX_EPOCH), "has expired"),
         (with(&|terms| terms.ca = Digest::of(b"another CA")), "is for another cluster"),
         (with(&|terms| terms.nodes.truncate(1)), "is for other nodes: a1"),
-        (with(&|terms| terms.binaries.truncate(1)), "is for another binary"),
+        (with(&|terms| terms.binaries.truncate(1)), "is for a different binary"),
     ];
     node.act(node.fence());
     for (signed, why) in cases {
@@ -103,7 +103,7 @@ fn an_approval_that_is_missing_unknown_changed_expired_or_for_something_else_is_
             fault.kind == FaultKind::Refused && fault.message.contains(why) && fault.hint.is_some(),
             "{why}: {fault:?}"
         );
-        assert!(stage(&node).unwrap_err().message.contains("nobody has approved"), "{why}");
+        assert!(stage(&node).unwrap_err().message.contains("has not been approved"), "{why}");
     }
     assert!(!listing(node.root.path()).join("\n").contains(".k3s.belay-"));
     assert_eq!(show(&node, Some(&signed(&node, &good))).unwrap().as_deref(), Some("anna@example"));
@@ -136,7 +136,7 @@ fn an_approval_serves_one_run_with_its_resumes() {
     crate::requests::abandon::abandon(&node.places, &node.run).unwrap();
 
     node.run = runs[2].into();
-    let used = "run 2026-11-23-0002 has used the approval";
+    let used = "run 2026-11-23-0002 has already used the approval";
     assert!(show(&node, Some(&approval.replace('\n', "\r\n"))).unwrap_err().message.contains(used));
     node.act(node.fence());
     assert!(stage(&node).unwrap_err().message.contains(used));
@@ -164,7 +164,7 @@ fn only_a_binary_that_ran_here_comes_back_without_an_approval() {
     (target.old, target.new, target.old_version, target.new_version) =
         (new, old, NEW.parse().unwrap(), OLD.parse().unwrap());
     node.act(node.fence());
-    assert!(stage(&node).unwrap_err().message.contains("nobody has approved"), "an upgrade to it is no way back");
+    assert!(stage(&node).unwrap_err().message.contains("has not been approved"), "an upgrade to it is no way back");
     assert_eq!(proven::<Stage>(node.act(stage_from(&node, Some(&node.artifact)))).approver, None);
 }
 
@@ -177,7 +177,7 @@ fn the_file_of_approvers_may_come_from_windows_but_only_from_root() {
         .unwrap();
     show(&node, Some(&approval)).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o664)).unwrap();
-    assert!(show(&node, Some(&approval)).unwrap_err().message.contains("other users than root can change"));
+    assert!(show(&node, Some(&approval)).unwrap_err().message.contains("users other than root can modify"));
     fs::remove_file(&file).unwrap();
     assert_eq!(show(&node, None).unwrap(), None);
 }

@@ -136,7 +136,7 @@ fn a_put_back_that_was_cut_after_any_line_is_finished_to_the_same_end() {
                 node.boot();
                 let jobs = node.jobs();
                 let said = recover(&node.places);
-                assert_eq!(said, [format!("run {}: put back", node.run)], "after {lines} lines");
+                assert_eq!(said, [format!("run {}: restored the rollback copy", node.run)], "after {lines} lines");
                 assert_eq!(node.jobs(), format!("{jobs}start\n"), "K3s comes up without anyone's help");
                 assert_eq!(node.folded().generation, 2, "a coordinator that outlived it must look first");
             } else {
@@ -236,7 +236,7 @@ fn a_boot_finishes_a_way_back_and_leaves_other_runs_to_resume() {
     // The run turned back before the new version ran.
     node.act(Op::Turn { seen: 0, class: WayClass::Keep, why: "test".into() });
     node.boot();
-    assert_eq!(recover(&node.places), [format!("run {}: swapped back", node.run)]);
+    assert_eq!(recover(&node.places), [format!("run {}: rolled back the binary", node.run)]);
     assert_eq!(node.version(), OLD);
     assert!(node.jobs().ends_with("start\n"));
     // The run turned back, but the previous boot had started the new version, which wrote data.
@@ -247,11 +247,11 @@ fn a_boot_finishes_a_way_back_and_leaves_other_runs_to_resume() {
     node.put("/registry/configmaps/default/created", "by the boot");
     node.act(Op::Turn { seen: 0, class: WayClass::Keep, why: "test".into() });
     node.boot();
-    assert!(recover(&node.places)[0].ends_with("put back"));
+    assert!(recover(&node.places)[0].ends_with("restored the rollback copy"));
     assert_eq!((node.version(), node.live()), (OLD, kept));
     // A coordinator that comes late is refused.
     node.fault(Op::Start(Start), FaultKind::Fenced);
-    assert_eq!(recover(&node.places), [format!("run {}: was put back already", node.run)]);
+    assert_eq!(recover(&node.places), [format!("run {}: the rollback copy was already restored", node.run)]);
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn a_put_back_finds_nothing_to_do_after_a_boot_swapped_back() {
     node.forward(7);
     node.act(Op::Turn { seen: 0, class: WayClass::Keep, why: "test".into() });
     node.boot();
-    assert_eq!(recover(&node.places), [format!("run {}: swapped back", node.run)]);
+    assert_eq!(recover(&node.places), [format!("run {}: rolled back the binary", node.run)]);
     let mut node = node;
     node.generation = node.folded().generation + 1;
     let StepProbe::Done { .. } = node.probe(Op::PutBack(PutBack { seen: 0 })) else { panic!("it is done") };
@@ -370,7 +370,7 @@ fn a_node_whose_k3s_was_stopped_is_not_released() {
     let node = Node::new();
     node.forward(5);
     let refused = node.fault(Op::Release(Release { keep_way_back: false }), FaultKind::Human);
-    assert!(refused.contains("nobody has started it again"), "{refused}");
+    assert!(refused.contains("has not been started again"), "{refused}");
     node.act(Op::SwapBack(SwapBack));
     node.act(Op::Start(Start));
     node.act(Op::Release(Release { keep_way_back: false }));

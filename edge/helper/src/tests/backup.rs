@@ -107,7 +107,7 @@ fn a_backup_that_was_truncated_or_altered_gets_no_receipt() {
         }
         let message = node.fault(Op::ProveBackup(ProveBackup), FaultKind::Failed);
         assert!(message.contains("altered"), "{harm}: {message}");
-        assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("receipt"), "{harm}");
+        assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("backup is not verified"), "{harm}");
         assert_eq!(node.jobs(), "", "K3s was not touched");
     }
 }

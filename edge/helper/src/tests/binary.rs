@@ -66,7 +66,7 @@ fn a_swap_back_after_the_new_version_ran_needs_a_plan_of_class_binary() {
     upgraded(&node);
     node.act(turn(WayClass::Keep));
     node.act(Op::Stop(Stop));
-    assert!(node.fault(Op::SwapBack(SwapBack), FaultKind::Stale).contains("put-back"));
+    assert!(node.fault(Op::SwapBack(SwapBack), FaultKind::Stale).contains("requires restoring the datastore"));
     assert_eq!(node.version(), NEW);
 }
 
@@ -109,7 +109,7 @@ fn a_boot_finishes_the_way_back_of_the_decided_class() {
     node.act(turn(WayClass::Binary));
     for _boot in 0..2 {
         node.boot();
-        assert_eq!(recover(&node.places), [format!("run {}: swapped back", node.run)]);
+        assert_eq!(recover(&node.places), [format!("run {}: rolled back the binary", node.run)]);
         assert_eq!(node.version(), OLD);
         assert!(has_copy(&node) && has_written(&node, "created"));
     }
@@ -118,10 +118,10 @@ fn a_boot_finishes_the_way_back_of_the_decided_class() {
     node.generation = node.folded().generation + 1;
     node.act(turn(WayClass::Keep));
     node.boot();
-    assert_eq!(recover(&node.places), [format!("run {}: put back", node.run)]);
+    assert_eq!(recover(&node.places), [format!("run {}: restored the rollback copy", node.run)]);
     assert!(!has_written(&node, "created"));
     node.boot();
-    assert_eq!(recover(&node.places), [format!("run {}: was put back already", node.run)]);
+    assert_eq!(recover(&node.places), [format!("run {}: the rollback copy was already restored", node.run)]);
     assert_eq!(node.version(), OLD);
 }
 
@@ -140,7 +140,7 @@ fn a_way_back_that_was_cut_after_any_line_is_finished_to_the_same_end() {
         assert!(matches!(node.probe(Op::SwapBack(SwapBack)), StepProbe::Partial { .. }));
         if by_boot {
             node.boot();
-            assert_eq!(recover(&node.places), [format!("run {}: swapped back", node.run)]);
+            assert_eq!(recover(&node.places), [format!("run {}: rolled back the binary", node.run)]);
         } else {
             node.act(Op::SwapBack(SwapBack));
         }
@@ -162,7 +162,11 @@ fn a_way_back_that_was_cut_after_any_line_is_finished_to_the_same_end() {
             super::back::interrupt_put_back(&node, lines);
             if by_boot {
                 node.boot();
-                assert_eq!(recover(&node.places), [format!("run {}: put back", node.run)], "after {lines} lines");
+                assert_eq!(
+                    recover(&node.places),
+                    [format!("run {}: restored the rollback copy", node.run)],
+                    "after {lines} lines"
+                );
             } else {
                 node.act(Op::PutBack(PutBack { seen: 0 }));
             }

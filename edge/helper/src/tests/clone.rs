@@ -96,7 +96,7 @@ fn a_backup_is_not_booted_where_that_cannot_work() {
     let node = Node::new();
     node.act(node.fence());
     let said = node.fault(Op::BootBackup(BootBackup), FaultKind::Refused);
-    assert!(said.contains("no proven backup"), "{said}");
+    assert!(said.contains("no verified backup"), "{said}");
 
     let node = with_proven_backup();
     fs::write(node.path("etc/rancher/k3s/config.yaml"), "vpn-auth: name=tailscale\n").unwrap();
@@ -143,7 +143,7 @@ fn a_backup_with_the_token_of_another_cluster_is_refused_by_name() {
         node.act(op);
     }
     let said = node.fault(Op::BootBackup(BootBackup), FaultKind::Failed);
-    assert!(said.contains("its token is that of another cluster"), "{said}");
+    assert!(said.contains("belong to different clusters"), "{said}");
     expect_nothing_left(&node);
 }
 
@@ -154,9 +154,9 @@ fn no_step_of_a_rehearsal_acts_on_the_live_k3s() {
     let ask = |places: &Places, mutation: &Mutation| {
         mutate(places, mutation, &mut Starts(&node), &node.digests).unwrap_err().message
     };
-    assert!(ask(&node.places.of_clone(), &stop).contains("only for a clone"), "the live unit, asked of a clone");
+    assert!(ask(&node.places.of_clone(), &stop).contains("only on a clone"), "the live unit, asked of a clone");
     stop.target.unit = CLONE_UNIT.to_owned();
-    assert!(ask(&node.places, &stop).contains("only for a clone"), "a step of a rehearsal over an ordinary link");
+    assert!(ask(&node.places, &stop).contains("only on a clone"), "a step of a rehearsal over an ordinary link");
     assert!(node.fault(Op::Crash(Crash), FaultKind::Refused).contains("only a clone"));
 
     (stop.target.database, stop.target.program_dir) = (Some("/ssd/k3s.db".into()), Some("/opt/k3s".into()));

@@ -86,7 +86,7 @@ fn there_is_no_export_without_a_good_key_or_with_a_file_that_cannot_be_read() {
     symlink("nowhere", node.path("etc/rancher/k3s/config.yaml.d/link.yaml")).unwrap();
     refuses(&node, "link.yaml");
     write(&node, PASSWORD, "short\n");
-    refuses(&node, "no safe key");
+    refuses(&node, "too short to be a safe key");
     fs::remove_file(node.path(PASSWORD)).unwrap();
-    refuses(&node, "no safe key");
+    refuses(&node, "too short to be a safe key");
 }

@@ -14,14 +14,14 @@ use crate::backups::restorable::find_restorable;
 use crate::node::journal::NodeJournal;
 use crate::node::record::NodeEvent;
 
-const SHORT: &str = "it ends at revision 5, and the backup before it has 9";
+const SHORT: &str = "it ends at revision 5, but the earlier backup has 9";
 
 #[test]
 fn a_backup_that_lacks_a_confirmed_write_is_not_stored() {
     let node = Node::new();
     node.forward(2);
     let why = node.fault(Op::Backup(Backup { seen: 6, ..Backup::default() }), FaultKind::Failed);
-    assert!(why.contains("ends at revision 5, and K3s had confirmed 6"), "{why}");
+    assert!(why.contains("ends at revision 5, but K3s had already confirmed 6"), "{why}");
     assert!(!node.places.backup_dir(RUN).exists());
     node.act(Op::Backup(Backup { seen: 5, ..Backup::default() }));
 }
@@ -40,7 +40,7 @@ fn a_stopped_copy_that_lacks_a_confirmed_write_leads_to_no_swap() {
     let node = Node::new();
     node.forward(5);
     let before = node.live();
-    assert!(node.fault(Op::Keep(Keep { seen: 6 }), FaultKind::Failed).contains("the stopped copy lacks writes"));
+    assert!(node.fault(Op::Keep(Keep { seen: 6 }), FaultKind::Failed).contains("the rollback copy is missing writes"));
     node.fault(Op::Swap(Swap), FaultKind::Refused);
     for op in [turn(), Op::SwapBack(SwapBack), Op::Start(Start)] {
         node.act(op);

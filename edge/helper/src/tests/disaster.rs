@@ -80,7 +80,7 @@ fn a_proven_backup_is_restored_after_every_disaster() {
                 super::restore::interrupt_restore(&node, 4);
                 node.boot();
                 let said = recover(&node.places);
-                assert!(said[0].contains("restored"), "{disaster}: {said:?}");
+                assert!(said[0].contains(": restored; "), "{disaster}: {said:?}");
                 // The coordinator that resumes has read what the boot did.
                 node.generation = 3;
             }

@@ -145,7 +145,7 @@ fn a_link_within_server_is_refused_only_if_its_copy_would_lead_to_the_live_file(
         symlink(if is_absolute { db.join("k3s.db") } else { "k3s.db".into() }, db.join("state.db")).unwrap();
         node.database = Some(db.join("k3s.db"));
         if is_absolute {
-            assert!(node.fault(node.fence(), FaultKind::Refused).contains("leads back into"));
+            assert!(node.fault(node.fence(), FaultKind::Refused).contains("points into the K3s server directory"));
             continue;
         }
         let before = node.live();
@@ -183,7 +183,7 @@ fn a_put_back_that_was_cut_after_any_line_is_finished_by_the_boot() {
             interrupt_put_back(&node, lines);
             node.boot();
             let said = recover(&node.places);
-            assert!(said[0].contains("put back"), "{place:?} after {lines} lines: {said:?}");
+            assert!(said[0].contains("restored the rollback copy"), "{place:?} after {lines} lines: {said:?}");
             assert_eq!((node.version(), node.live()), (OLD, before), "{place:?} after {lines} lines");
             assert!(!node.path("k3s/.belay-put-back").exists());
         }

@@ -123,7 +123,7 @@ fn a_snapshot_that_was_cut_short_or_flipped_gets_no_receipt() {
         node.forward(3);
         let message = node.fault(Op::ProveBackup(ProveBackup), FaultKind::Failed);
         assert!(message.contains("snapshot") || message.contains("damaged"), "{harm}: {message}");
-        assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("receipt"), "{harm}");
+        assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("backup is not verified"), "{harm}");
     }
 }
 
@@ -153,7 +153,7 @@ fn a_put_back_is_exact_and_lists_objects_that_were_only_in_the_log() {
 fn a_boot_finishes_a_put_back_without_a_coordinator() {
     let node = abandoned();
     node.boot();
-    assert_eq!(recover(&node.places), [format!("run {}: put back", node.run)]);
+    assert_eq!(recover(&node.places), [format!("run {}: restored the rollback copy", node.run)]);
     assert_back(&node);
 }
 

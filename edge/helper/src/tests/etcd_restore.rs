@@ -117,7 +117,7 @@ fn a_restore_that_was_cut_after_any_line_is_finished_or_taken_back() {
                 }
                 "boot" => {
                     node.boot();
-                    let said = format!("run {LATER}: restored; `belay resume` asks the gates");
+                    let said = format!("run {LATER}: restored; `belay resume` runs the health checks");
                     assert_eq!(recover(&node.places), [said], "{when}");
                 }
                 _ => {

@@ -202,11 +202,12 @@ fn a_refused_run_learns_who_holds_the_node_and_whether_that_process_still_runs()
     node.generation = 1;
     let late = from(&node, Op::Backup(Backup::default()), &first).unwrap_err();
     assert_eq!(late.kind, FaultKind::Fenced);
-    assert!(late.message.contains("generation 2, for root for anna on laptop"), "{}", late.message);
+    assert!(late.message.contains("generation 2, on behalf of root for anna on laptop"), "{}", late.message);
     // A fence that an earlier version of Belay wrote names no coordinator.
     let path = node.places.state.join("fence");
     fs::write(&path, format!("{{\"run\":\"{}\",\"generation\":2,\"plan\":null}}", node.run)).unwrap();
-    assert!(loses(&node).contains("holds this node, and has not ended"));
+    let told = loses(&node);
+    assert!(told.contains("this node is locked by unfinished run") && !told.contains("on behalf of"), "{told}");
 }
 
 /// Regression, found by the model of the engine: two coordinators resumed at the same time, each from its own copy of
@@ -225,9 +226,9 @@ fn a_generation_belongs_to_one_coordinator() {
         let fault = ask(&node, op, &second).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Fenced);
         assert!(
-            fault
-                .message
-                .contains("belongs to another process: this node is held, for root for anna on n1 (process 7)"),
+            fault.message.contains(
+                "belongs to another process: this node is locked, on behalf of root for anna on n1 (process 7)"
+            ),
             "{}",
             fault.message
         );
@@ -289,7 +290,7 @@ fn a_late_request_from_an_abandoned_channel_is_refused() {
     over(1, Op::Start(Start)).unwrap();
     let late = over(0, Op::Stop(Stop)).unwrap_err();
     assert_eq!(late.kind, FaultKind::Fenced);
-    assert!(late.message.contains("channel 0 of generation 1 was given up"), "{}", late.message);
+    assert!(late.message.contains("channel 0 of generation 1 is obsolete"), "{}", late.message);
     assert!(node.active());
     // A later coordinator starts again with channel 0.
     let mut next = node;

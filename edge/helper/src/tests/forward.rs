@@ -67,7 +67,7 @@ fn every_step_checks_its_preconditions() {
     node.act(node.fence());
     node.fault(Op::Stop(Stop), FaultKind::Refused);
     node.act(node.stage());
-    assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("receipt"));
+    assert!(node.fault(Op::Stop(Stop), FaultKind::Refused).contains("backup is not verified"));
     node.fault(Op::ProveBackup(ProveBackup), FaultKind::Refused);
     node.act(Op::Backup(Backup::default()));
     node.act(Op::ProveBackup(ProveBackup));
@@ -171,7 +171,7 @@ fn a_start_that_dies_is_reported_at_once_with_the_last_line_of_its_log() {
     node.act(Op::Turn { seen: 0, class: WayClass::Keep, why: "test".into() });
     node.act(Op::Stop(Stop));
     // The new version may have written data before it died.
-    assert!(node.fault(Op::SwapBack(SwapBack), FaultKind::Stale).contains("put-back"));
+    assert!(node.fault(Op::SwapBack(SwapBack), FaultKind::Stale).contains("requires restoring the datastore"));
     node.act(Op::PutBack(PutBack { seen: 0 }));
     node.act(Op::Start(Start));
     assert_eq!(node.version(), OLD);

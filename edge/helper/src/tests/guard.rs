@@ -193,7 +193,7 @@ fn a_guard_that_cannot_go_back_stops_trying() {
     for attempt in 1..=TRIES {
         let said = guard_after_silence(&node);
         assert_eq!(node.folded().guard_tries, attempt);
-        assert_eq!(said.contains("needs a human"), attempt == TRIES, "{said}");
+        assert_eq!(said.contains("needs manual intervention"), attempt == TRIES, "{said}");
     }
     assert!(node.folded().stood_down && !node.places.guard_timer().exists());
     node.advance_clock(LEASE);
@@ -208,7 +208,7 @@ fn a_guard_that_cannot_go_back_stops_trying() {
     }
     fs::write(node.path("etc/systemd/system/k3s.service.env"), "K3S_TOKEN=canary-other\n").unwrap();
     let said = guard_after_silence(&node);
-    assert!(said.contains("needs a human") && said.contains("token") && !said.contains("canary"), "{said}");
+    assert!(said.contains("needs manual intervention") && said.contains("token") && !said.contains("canary"), "{said}");
     assert!(node.active() && node.folded().guard_tries == 1);
 }
 
@@ -289,7 +289,7 @@ fn a_boot_finishes_what_a_guard_began() {
     assert_eq!(guard(&node.places).len(), 1);
     crate::node::journal::cut::after(None);
     node.boot();
-    assert!(recover(&node.places)[0].ends_with("put back"));
+    assert!(recover(&node.places)[0].ends_with("restored the rollback copy"));
     assert!(guard(&node.places).is_empty(), "its first look after a boot");
     assert_eq!((node.version(), node.live()), (OLD, kept.clone()));
     node.set_unit("active=active\nsub=running\nresult=success\ninvocation=901\nrestarts=0\n");

@@ -107,7 +107,7 @@ fn an_accepted_full_disk_a_missing_login_and_an_optional_image_leave_the_pull_to
         (node(99).prove(Images { optional: vec![DNS.to_owned()], ..wanting(DNS) }), "429 Too Many Requests"),
     ] {
         assert_eq!((proof.added.len(), proof.left), (0, vec![DNS.to_owned()]));
-        assert!(proof.says.contains("1 not pulled ahead") && proof.says.ends_with(why), "{}", proof.says);
+        assert!(proof.says.contains("1 not pre-pulled") && proof.says.ends_with(why), "{}", proof.says);
     }
     assert!(!full.path("pulls").exists());
     assert_eq!(node(0).prove(Images { may_lack_room: true, ..wanting(DNS) }).added, [DNS], "this node has room");

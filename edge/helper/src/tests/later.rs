@@ -126,7 +126,7 @@ fn a_damaged_journal_of_the_run_that_holds_the_node_is_left_to_a_human() {
     node.boot();
     damage(&node, RUN);
     let said = recover(&node.places);
-    assert!(said.len() == 1 && said[0].contains("is left as it is"), "{said:?}");
+    assert!(said.len() == 1 && said[0].contains("is left unchanged"), "{said:?}");
     assert_eq!(node.version(), NEW);
     node.run = OTHER.into();
     assert!(node.fault(node.fence(), FaultKind::Refused).contains("damaged"));

@@ -49,7 +49,7 @@ fn a_guard_that_cannot_act_is_not_armed() {
     let (trial, kept) = (node.path("run/belay/guard-trial"), node.path("asked"));
     // systemd starts the guard, and the guard gets nowhere.
     fs::write(node.path("unit/on-guard"), format!("cp {} {}\n", trial.display(), kept.display())).unwrap();
-    assert!(node.fault(arm(), FaultKind::Failed).contains("it did not answer"));
+    assert!(node.fault(arm(), FaultKind::Failed).contains("it did not respond"));
     assert!(!matches!(node.probe(arm()), StepProbe::Done { .. }));
     // The real guard says yes to that request, and no if it cannot open the node's lock.
     fs::copy(&kept, &trial).unwrap();
@@ -78,7 +78,7 @@ fn the_guard_waits_for_the_end_of_the_lease_and_a_boot_restarts_it() {
     assert!(guard(&node.places).is_empty(), "the coordinator has the whole lease to come back in");
     assert_eq!(node.version(), NEW);
     node.advance_clock(Span::seconds(2));
-    assert!(guard(&node.places)[0].contains("put back"));
+    assert!(guard(&node.places)[0].contains("restored the rollback copy"));
     assert_eq!(node.version(), OLD);
 }
 
@@ -97,7 +97,7 @@ fn a_boot_of_a_container_restarts_the_lease() {
     assert!(guard(&node.places).is_empty());
     assert_eq!(node.version(), NEW);
     node.advance_clock(Span::seconds(2));
-    assert!(guard(&node.places)[0].contains("put back"));
+    assert!(guard(&node.places)[0].contains("restored the rollback copy"));
 }
 
 /// `span` without `by`.

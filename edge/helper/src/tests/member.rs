@@ -88,7 +88,7 @@ fn the_last_member_goes_back_only_until_its_new_version_has_started() {
     let node = after(STARTED, WayClass::LastMember);
     let kept = writes_and_assert_kept(&node);
     let said = guard_after_silence(&node);
-    assert!(said.contains("needs a human") && said.contains("does not start any more"), "{said}");
+    assert!(said.contains("needs manual intervention") && said.contains("can no longer start"), "{said}");
     assert_eq!((node.version(), node.active()), (NEW, true), "it was not stopped");
     assert!(node.folded().stood_down);
     node.boot();

@@ -125,7 +125,7 @@ fn with_a_dropped_log() {
     let node = elsewhere::node(Place::LinkedFile);
     node.forward(5);
     let why = node.fault(Op::Keep(Keep { seen: 0 }), FaultKind::Failed);
-    assert!(why.contains("ends at revision 5, and K3s had confirmed 6"), "{why}");
+    assert!(why.contains("ends at revision 5, but K3s had already confirmed 6"), "{why}");
     node.fault(Op::Swap(Swap), FaultKind::Refused);
     assert_eq!(node.version(), OLD);
 }

@@ -109,7 +109,10 @@ fn a_start_by_a_boot_is_recorded_as_one_of_the_new_version() {
     assert!(node.folded().new_started);
     node.act(Op::Turn { seen: 0, class: WayClass::Keep, why: "test".into() });
     node.boot();
-    assert!(recover(&node.places)[0].ends_with("put back"), "the record decides, whatever the data look like");
+    assert!(
+        recover(&node.places)[0].ends_with("restored the rollback copy"),
+        "the record decides, whatever the data look like"
+    );
 }
 
 /// Weeks after a run that needed a human, a reboot must not restore the old copy without a question.

@@ -183,7 +183,7 @@ fn a_restore_that_was_cut_after_any_line_is_finished_or_taken_back() {
                     let said = recover(&node.places);
                     assert_eq!(
                         said,
-                        [format!("run {LATER}: restored; `belay resume` asks the gates")],
+                        [format!("run {LATER}: restored; `belay resume` runs the health checks")],
                         "{lines} lines"
                     );
                     assert_eq!(node.jobs(), format!("{jobs}start\n"), "K3s comes up without anyone's help");
@@ -288,7 +288,7 @@ fn altered_and_missing_copies_are_not_restored() {
     let mut bytes = whole.clone();
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&copy, bytes).unwrap();
-    assert!(node.fault(rebuild(), FaultKind::Failed).contains("is not what it was"));
+    assert!(node.fault(rebuild(), FaultKind::Failed).contains("was altered"));
     assert!(!node.path(&format!("k3s/server.belay-{LATER}.restore")).exists());
     fs::remove_dir_all(node.path(&format!("k3s/server.belay-{RUN}"))).unwrap();
     assert!(node.fault(rebuild(), FaultKind::Refused).contains("prune"));
@@ -333,7 +333,7 @@ fn the_marker_of_a_restore_that_never_began_is_removed() {
         if boots {
             node.boot();
             let said = recover(&node.places);
-            assert!(said[0].contains("never began"), "{said:?}");
+            assert!(said[0].contains("never started"), "{said:?}");
         } else {
             assert!(matches!(node.probe(Op::PutBack(PutBack { seen: 0 })), StepProbe::Partial { .. }));
             node.act(Op::PutBack(PutBack { seen: 0 }));

@@ -83,13 +83,13 @@ fn a_boot_and_the_guard_remove_the_marker_of_an_interrupted_swap() {
         let node = interrupted_swap(exchanged);
         node.boot();
         let said = recover(&node.places);
-        assert!(said[0].contains("an interrupted swap"), "{said:?}");
+        assert!(said[0].contains("an interrupted binary replacement"), "{said:?}");
         assert_eq!((node.version(), is_marked(&node)), (if exchanged { NEW } else { OLD }, false));
 
         let node = interrupted_swap(exchanged);
         node.act(turn());
         node.boot();
-        assert_eq!(recover(&node.places), [format!("run {}: swapped back", node.run)]);
+        assert_eq!(recover(&node.places), [format!("run {}: rolled back the binary", node.run)]);
         assert_eq!((node.version(), is_marked(&node)), (OLD, false));
 
         let node = interrupted_swap(exchanged);

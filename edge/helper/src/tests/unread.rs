@@ -46,7 +46,7 @@ fn alter(path: &Path) {
 fn a_write_with_a_restored_time_of_modification_makes_the_copy_stale() {
     let (node, _) = kept();
     alter(&database(&node, "state.db"));
-    assert!(node.fault(Op::Swap(Swap), FaultKind::Stale).contains("written in between"));
+    assert!(node.fault(Op::Swap(Swap), FaultKind::Stale).contains("modified in between"));
     assert_eq!(node.version(), OLD);
 }
 

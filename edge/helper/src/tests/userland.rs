@@ -44,7 +44,7 @@ fn a_file_that_changed_since_it_was_extracted_is_named() {
 #[test]
 fn without_a_running_k3s_or_a_list_of_files_there_is_an_error() {
     let why = crate::facts::userland::userland(&Node::new().places).unwrap_err().message;
-    assert!(why.contains("does not run"), "{why}");
+    assert!(why.contains("is not currently running"), "{why}");
     let node = running();
     fs::remove_file(node.path("k3s/data").join(hash_of(OLD)).join("bin/.sha256sums")).unwrap();
     assert!(crate::facts::userland::userland(&node.places).unwrap_err().message.contains(".sha256sums"));

@@ -54,10 +54,10 @@ const AT_ONCE: u64 = 16;
 
 impl Walk<'_> {
     fn page(&mut self, page: &Page, depth: usize, each: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), BoltError> {
-        let spent = || self.bolt.damaged(page.id, "is part of a tree that goes in circles");
+        let spent = || self.bolt.damaged(page.id, "is part of a tree that contains a cycle");
         self.left = self.left.checked_sub(1).ok_or_else(spent)?;
         if depth >= super::bolt::DEPTH {
-            return Err(self.bolt.damaged(page.id, "is deeper than a tree can be"));
+            return Err(self.bolt.damaged(page.id, "exceeds the maximum tree depth"));
         }
         for index in (0..page.len()).rev() {
             let torn = || self.bolt.damaged(page.id, "has elements that do not fit into it");

@@ -21,11 +21,11 @@ const LARGEST: u64 = 256 * 1024 * 1024;
 pub enum BoltError {
     #[error("{path} could not be {doing}: {source}", path = .path.display())]
     Io { path: PathBuf, doing: &'static str, source: io::Error },
-    #[error("{path} is not a bbolt database: neither of its two meta pages is whole", path = .path.display())]
+    #[error("{path} is not a bbolt database: neither of its two meta pages is intact", path = .path.display())]
     Meta { path: PathBuf },
     #[error("{path} is damaged: page {page} {why}", path = .path.display())]
     Damaged { path: PathBuf, page: u64, why: &'static str },
-    #[error("{path} was written while it was read", path = .path.display())]
+    #[error("{path} was modified while it was being read", path = .path.display())]
     Written { path: PathBuf },
 }
 
@@ -166,7 +166,7 @@ impl Bolt {
         }
         let (at, bytes) = (first.saturating_mul(size), count.saturating_mul(size));
         if bytes > LARGEST || at.saturating_add(bytes) > self.length {
-            return Err(self.damaged(first, "lies behind the end of the file"));
+            return Err(self.damaged(first, "is beyond the end of the file"));
         }
         let length = usize::try_from(bytes).unwrap_or(0);
         // What was there is written over: only what is new has to be made.
@@ -191,7 +191,7 @@ impl Bolt {
         }
         let page = Page::parse(content).ok_or_else(|| self.damaged(id, "has no header"))?;
         if page.id != id {
-            return Err(self.damaged(id, "says that it is another one"));
+            return Err(self.damaged(id, "has the wrong page ID in its header"));
         }
         Ok(page)
     }
@@ -245,7 +245,7 @@ impl Bolt {
                 }
             }
         }
-        Err(self.damaged(page.id, "is deeper than a tree can be"))
+        Err(self.damaged(page.id, "exceeds the maximum tree depth"))
     }
 
     /// The highest key of a bucket.
@@ -263,7 +263,7 @@ impl Bolt {
                 }
             }
         }
-        Err(self.damaged(page.id, "is deeper than a tree can be"))
+        Err(self.damaged(page.id, "exceeds the maximum tree depth"))
     }
 
     /// Calls `each` with every key and value of a bucket in ascending order, and checks every page on the way.
@@ -284,7 +284,9 @@ impl Bolt {
         // bbolt makes a file longer before it uses a page of it.
         let end = self.meta.pages.checked_mul(self.meta.page_size);
         if end.is_none_or(|end| end > self.length) {
-            return Err(self.damaged(self.meta.pages, "would be the next one, and lies behind the end of the file"));
+            return Err(
+                self.damaged(self.meta.pages, "is the next page to allocate, and is beyond the end of the file")
+            );
         }
         let (mut keys, mut buckets) = (0, Vec::new());
         self.walk(&self.root(), &mut |leaf| buckets.push(leaf.clone()))?;
@@ -318,7 +320,7 @@ impl Walk<'_> {
     fn page(&mut self, page: &Page, depth: usize) -> Result<(), BoltError> {
         self.left = self.left.checked_sub(1).ok_or_else(|| self.bolt.damaged(page.id, "is reached twice"))?;
         if depth > DEPTH {
-            return Err(self.bolt.damaged(page.id, "is deeper than a tree can be"));
+            return Err(self.bolt.damaged(page.id, "exceeds the maximum tree depth"));
         }
         match self.bolt.node(page)? {
             Node::Branch(children) => {

@@ -21,7 +21,7 @@ const WITHIN: Duration = Duration::from_secs(8);
 pub(crate) fn ask_content(places: &Places, server: &Path) -> Result<Content, String> {
     let config = server.join("db/etcd/config");
     let text = fs::read_to_string(&config).map_err(|error| format!("{}: {error}", config.display()))?;
-    let url = gateway(&text).ok_or_else(|| format!("{} names no address for clients", config.display()))?;
+    let url = gateway(&text).ok_or_else(|| format!("{} specifies no client URL", config.display()))?;
     let curl = places.programs.iter().map(|dir| dir.join("curl")).find(|path| path.is_file());
     let curl = curl.ok_or("curl is not installed")?;
     let mut curl = Command::new(curl);
@@ -37,7 +37,7 @@ pub(crate) fn ask_content(places: &Places, server: &Path) -> Result<Content, Str
     let ranges = [range(PREFIX, &after_prefix, false), range("\0", "\0", true), range("compact_rev_key", "", true)];
     curl.args(["--data", &json!({ "success": ranges }).to_string(), "--url", &format!("{url}/v3/kv/txn")]);
     let answer = run_well(&mut curl, WITHIN).map_err(|error| error.to_string())?;
-    content_in(&answer.stdout).ok_or_else(|| format!("the answer of {url} is not etcd's"))
+    content_in(&answer.stdout).ok_or_else(|| format!("{url} did not return an etcd response"))
 }
 
 /// K3s names the loopback first. Older versions serve HTTP on the port of gRPC.

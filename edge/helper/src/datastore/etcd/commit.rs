@@ -18,7 +18,7 @@ pub(super) fn set(path: &Path, bucket: &[u8], entries: &[(&[u8], Option<Vec<u8>>
     // What cannot be read to its end must not get a page more.
     bolt.check()?;
     let mut new = Pages { next: bolt.meta.pages, size: bolt.meta.page_size, written: Vec::new() };
-    let too_large = || bolt.damaged(bolt.meta.root, "is larger than can be written");
+    let too_large = || bolt.damaged(bolt.meta.root, "is too large to be written");
     // From the root down to the leaf that has the bucket.
     let mut branches: Vec<(Page, usize)> = Vec::new();
     let mut page = bolt.page(bolt.meta.root)?;
@@ -28,9 +28,9 @@ pub(super) fn set(path: &Path, bucket: &[u8], entries: &[(&[u8], Option<Vec<u8>>
             Node::Branch(children) => {
                 let index = children.iter().rposition(|(first, _)| first.as_slice() <= bucket);
                 let found = index.and_then(|index| children.get(index).map(|(_, child)| (index, *child)));
-                let (index, child) = found.ok_or_else(|| bolt.damaged(page.id, "has no way to the bucket"))?;
+                let (index, child) = found.ok_or_else(|| bolt.damaged(page.id, "has no path to the bucket"))?;
                 if branches.len() > 32 {
-                    return Err(bolt.damaged(page.id, "is deeper than a tree can be"));
+                    return Err(bolt.damaged(page.id, "exceeds the maximum tree depth"));
                 }
                 branches.push((page, index));
                 page = bolt.page(child)?;

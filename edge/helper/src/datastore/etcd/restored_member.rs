@@ -66,18 +66,18 @@ impl RestoredMember {
             stored_members(snapshot)?.into_iter().partition(|stored| takes_part(&stored.member, founders));
         let own = match founders {
             None if stay.len() != 1 => {
-                return Err(refused(format!("it is of a cluster with {} members, not with one", stay.len())));
+                return Err(refused(format!("it is from a cluster with {} members, not one", stay.len())));
             }
             None => stay.first(),
             Some(Founders { together, .. }) => {
                 let is_there = |name: &&String| stay.iter().any(|stored| node_of(&stored.member) == name.as_str());
                 if let Some(missing) = together.servers.iter().find(|name| !is_there(name)) {
-                    return Err(refused(format!("{missing} was no member of its cluster yet")));
+                    return Err(refused(format!("{missing} was not yet a member of its cluster")));
                 }
                 stay.iter().find(|stored| node_of(&stored.member) == together.own)
             }
         };
-        let own = own.ok_or_else(|| refused("this server does not take part".to_owned()))?;
+        let own = own.ok_or_else(|| refused("this server is not part of the restore".to_owned()))?;
         if let Some(Stored { member, .. }) = stay.iter().find(|stored| stored.member.learner) {
             return Err(refused(format!("its member {} is a learner", member.name)));
         }
@@ -121,7 +121,7 @@ impl RestoredMember {
         if Store::open(&database)?.consistent_index()? != applied
             || stored_members(&database)?.len() != self.members.len()
         {
-            let why = "its `meta` or `members` is damaged: what is written there is not found again";
+            let why = "its `meta` or `members` is damaged: data written there cannot be read back";
             return Err(StoreError::Snapshot { path: self.snapshot.clone(), why });
         }
         let segment = log.join(FIRST);
@@ -160,7 +160,7 @@ fn stored_members(snapshot: &Path) -> Result<Vec<Stored>, StoreError> {
     let read = |(key, json): (Vec<u8>, Vec<u8>)| match serde_json::from_slice(&json) {
         Ok(member) => Ok(Stored { key, json, member }),
         Err(error) => {
-            let why = format!("one of its members is not in the form of this build: {error}");
+            let why = format!("one of its members has a format that this version cannot read: {error}");
             Err(StoreError::Member { path: snapshot.into(), why })
         }
     };

@@ -70,7 +70,10 @@ fn save_with(
     }
     let made = made.ok_or_else(|| {
         // K3s calls a snapshot done that it could not write (`pkg/etcd/snapshot.go`), and says why in its log only.
-        failed(format!("`k3s etcd-snapshot save` left nothing in {}: is there room? K3s' log says more", dir.display()))
+        failed(format!(
+            "`k3s etcd-snapshot save` wrote no snapshot to {}; check the free disk space and the K3s log",
+            dir.display()
+        ))
     })?;
     tree::copy_file(&made, to).attempt(|| format!("the snapshot {} could not be copied", made.display()))?;
     // The stored copy is what counts from here. K3s keeps an object for each snapshot, so it is K3s that deletes them;
@@ -80,7 +83,7 @@ fn save_with(
         let _ = ask(&["delete", &file], within.min(FORGET));
         let _ = fs::remove_file(&path);
     }
-    File::open(to).and_then(|file| file.sync_all()).attempt(|| format!("{} could not be made durable", to.display()))
+    File::open(to).and_then(|file| file.sync_all()).attempt(|| format!("{} could not be synced to disk", to.display()))
 }
 
 /// Copies the database of a server that is down to `to`, in the form of a snapshot. `None` while somebody has it open.
@@ -131,7 +134,7 @@ pub fn check_trailer(path: &Path) -> Result<(), StoreError> {
     let mut begin = [0; 4];
     // K3s can be asked to put its snapshots into ZIP archives.
     if file.read_at(&mut begin, 0).map_err(failed)? == 4 && begin == *b"PK\x03\x04" {
-        return Err(snapshot("it is compressed, and only what lies in the archive is one"));
+        return Err(snapshot("it is a compressed archive, and must be extracted first"));
     }
     if length < TRAILER || length % 512 != TRAILER {
         return Err(snapshot("it has no hash at its end"));
@@ -143,7 +146,7 @@ pub fn check_trailer(path: &Path) -> Result<(), StoreError> {
     (&file).read_exact(&mut trailer).map_err(failed)?;
     match hasher.finalize().as_slice() == trailer {
         true => Ok(()),
-        false => Err(snapshot("its content is not what the hash at its end says")),
+        false => Err(snapshot("its content does not match the hash at its end")),
     }
 }
 

@@ -20,14 +20,14 @@ pub enum StoreError {
     Bolt(#[from] BoltError),
     #[error(transparent)]
     Wal(#[from] WalError),
-    #[error("{path} is not etcd's database: {why}", path = .path.display())]
+    #[error("{path} is not an etcd database: {why}", path = .path.display())]
     Foreign { path: PathBuf, why: &'static str },
-    #[error("{path} is not a whole snapshot: {why}", path = .path.display())]
+    #[error("{path} is not an intact snapshot: {why}", path = .path.display())]
     Snapshot { path: PathBuf, why: &'static str },
     #[error(
-        "{path} cannot be made this server's etcd: {why}; K3s itself restores it as another member: \
-         `k3s server --cluster-reset --cluster-reset-restore-path={path}`, with the unit stopped and, until that has ended, \
-         disabled: a boot in the middle of it would start an empty cluster",
+        "{path} cannot be restored as this server's etcd: {why}; K3s can restore it as a new member: `k3s server \
+         --cluster-reset --cluster-reset-restore-path={path}`, with the unit stopped and disabled until that has \
+         finished: a reboot in between would start an empty cluster",
         path = .path.display()
     )]
     Member { path: PathBuf, why: String },

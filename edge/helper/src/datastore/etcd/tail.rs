@@ -12,9 +12,9 @@ use crate::files::content;
 /// What was attempted on etcd's log, and why it failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
-    #[error("etcd's log {path} could not be read: {source}", path = .path.display())]
+    #[error("the etcd WAL {path} could not be read: {source}", path = .path.display())]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("etcd's log {path} does not begin where its database ends (entry {after})", path = .path.display())]
+    #[error("the etcd WAL {path} does not start where its database ends (entry {after})", path = .path.display())]
     Gap { path: PathBuf, after: u64 },
 }
 

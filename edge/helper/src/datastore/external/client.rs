@@ -21,12 +21,12 @@ pub(super) fn find(places: &Places, kind: DatastoreKind) -> Result<PathBuf, Faul
     let (names, packages): (&[&str], _) = match kind {
         DatastoreKind::Postgres => (&["psql"], "`apt install postgresql-client` or `dnf install postgresql`"),
         DatastoreKind::Mysql => (&["mariadb", "mysql"], "`apt install mariadb-client` or `dnf install mariadb`"),
-        _ => (&["etcdctl"], "`apt install etcd-client`, or take it from a release of etcd"),
+        _ => (&["etcdctl"], "`apt install etcd-client`, or download it from an etcd release"),
     };
     let mut paths = names.iter().flat_map(|name| places.programs.iter().map(move |dir| dir.join(name)));
     paths
         .find(|path| path.is_file())
-        .ok_or_else(|| refused(format!("there is no {}; type {packages}", names.join(" or "))))
+        .ok_or_else(|| refused(format!("{} is not installed; run {packages}", names.join(" or "))))
 }
 
 /// How long a client may take.
@@ -58,8 +58,8 @@ pub(super) struct Talk {
 
 impl Talk {
     pub(super) fn send(&mut self, text: &str) -> Result<(), Fault> {
-        let input = self.input.as_mut().ok_or_else(|| failed("the client takes no more input"))?;
-        input.write_all(text.as_bytes()).attempt(|| "the client took no more input")?;
+        let input = self.input.as_mut().ok_or_else(|| failed("the client's input is closed"))?;
+        input.write_all(text.as_bytes()).attempt(|| "the client stopped accepting input")?;
         let _ = self.alive.try_send(());
         Ok(())
     }
@@ -115,7 +115,7 @@ pub(super) fn converse<T>(
     });
     let status = child.wait().attempt(|| format!("{program} could not be waited for"))?;
     match (result, said) {
-        _ if is_late => Err(failed("it did not answer in time")),
+        _ if is_late => Err(failed("it did not respond in time")),
         (result, _) if status.success() => result,
         (_, Some(said)) => Err(failed(said)),
         (Err(fault), None) => Err(fault),
@@ -174,6 +174,6 @@ mod tests {
     #[test]
     fn a_silent_database_ends_the_wait() {
         let limit = Limit { in_all: Duration::from_secs(600), silent: Duration::from_millis(50) };
-        assert_eq!(lines_of("echo 1; exec sleep 600", limit).unwrap_err(), "it did not answer in time");
+        assert_eq!(lines_of("echo 1; exec sleep 600", limit).unwrap_err(), "it did not respond in time");
     }
 }

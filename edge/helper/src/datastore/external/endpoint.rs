@@ -26,10 +26,10 @@ pub(super) fn settings(endpoint: &str) -> Result<Settings, &'static str> {
     let rest = endpoint.split_once("://").map_or("", |(_, rest)| rest);
     let mut settings = match kind_of(endpoint) {
         DatastoreKind::Postgres => {
-            of_postgres(rest).ok_or("it is no URL; write special characters of a password as %XX")
+            of_postgres(rest).ok_or("it is not a URL; write special characters in the password as %XX")
         }
         DatastoreKind::Mysql => of_mysql(rest).ok_or("it is not of the form USER:PASSWORD@tcp(HOST:PORT)/NAME"),
-        _ => Err("it names no SQL database"),
+        _ => Err("it does not specify a SQL database"),
     }?;
     settings.retain(|_, value| !value.is_empty());
     settings.entry("dbname".to_owned()).or_insert_with(|| "kubernetes".to_owned());
@@ -41,7 +41,7 @@ pub(super) fn address(endpoint: &str) -> String {
     if kind_of(endpoint) == DatastoreKind::ExternalEtcd {
         return etcd_urls(endpoint).join(",");
     }
-    let Ok(settings) = settings(endpoint) else { return "that `datastore-endpoint` names".to_owned() };
+    let Ok(settings) = settings(endpoint) else { return "specified by `datastore-endpoint`".to_owned() };
     let part = |name: &str| settings.get(name).map(String::as_str);
     let port = part("port").filter(|ports| !ports.contains(',')).map(|port| format!(":{port}")).unwrap_or_default();
     format!("{}{port}/{}", part("host").or(part("socket")).unwrap_or("localhost"), part("dbname").unwrap_or_default())
@@ -236,7 +236,7 @@ mod tests {
             "postgres://k:s3%cret@db",
         ] {
             assert!(settings(endpoint).is_err(), "{endpoint}");
-            assert_eq!(address(endpoint), "that `datastore-endpoint` names");
+            assert_eq!(address(endpoint), "specified by `datastore-endpoint`");
         }
         assert_eq!(address("mysql://k:s3cret@tcp(db)/k3s"), "db:3306/k3s");
         assert_eq!(address("https://k:s3cret@a:2379, https://b:2379"), "https://a:2379,https://b:2379");

@@ -33,9 +33,9 @@ pub(super) fn save(places: &Places, found: &Installation, to: &Path, within: Dur
     let mut save = command(places, found, &url)?;
     save.arg(format!("--command-timeout={}s", within.as_secs())).args(["snapshot", "save"]).arg(to);
     converse(&mut save, Limit::of(within), |_| Ok(()))
-        .map_err(|fault| failed(format!("the etcd at {url} gave no snapshot: {}", fault.message)))?;
+        .map_err(|fault| failed(format!("the etcd at {url} returned no snapshot: {}", fault.message)))?;
     let synced = File::open(to).and_then(|file| file.sync_all()).and_then(|()| durable::sync_parent(to));
-    synced.attempt(|| format!("{} could not be made durable", to.display()))
+    synced.attempt(|| format!("{} could not be synced to disk", to.display()))
 }
 
 /// The first member that knows a leader, with its status. Any other may be far behind.
@@ -49,11 +49,11 @@ fn member_that_answers(places: &Places, found: &Installation) -> Result<(String,
         });
         match status {
             Ok(status) if status.get("leader").is_some_and(|leader| leader != 0) => return Ok((url, status)),
-            Ok(_) => problems.push(format!("{url} knows no leader")),
+            Ok(_) => problems.push(format!("{url} has no leader")),
             Err(fault) => problems.push(format!("{url}: {}", fault.message)),
         }
     }
-    Err(failed(format!("no member of the external etcd answers: {}", problems.join("; "))))
+    Err(failed(format!("no member of the external etcd responds: {}", problems.join("; "))))
 }
 
 fn command(places: &Places, found: &Installation, url: &str) -> Result<Command, Fault> {

@@ -34,7 +34,7 @@ impl Exchange {
     /// Fills the new table from the file of a backup, whatever an earlier attempt has left. Returns the number of rows.
     pub(crate) fn load(&self, from: &Path, within: Duration, progress: &mut dyn FnMut(u64, u64)) -> Result<u64, Fault> {
         self.drop_new()?;
-        self.sql.ask("make a table", &self.sql.dialect.create(&self.new, self.sql.has(KINE)?), LOOK_TIME)?;
+        self.sql.ask("create a table", &self.sql.dialect.create(&self.new, self.sql.has(KINE)?), LOOK_TIME)?;
         crash_point(format_args!("made the table for the rows"));
         rows::load(&self.sql, from, &self.new, within, progress)
     }
@@ -63,12 +63,13 @@ impl Exchange {
             let hosts = Vec::from_iter(sessions.iter().map(|(_, host)| *host).collect::<BTreeSet<_>>()).join(", ");
             let ends: Vec<String> = sessions.iter().map(|(number, _)| self.sql.dialect.end_session(number)).collect();
             let hint = format!(
-                "stop K3s on {hosts}. If that machine is off, has booted since, or is a connection pooler, end its sessions in the database: {}",
+                "stop K3s on {hosts}. If that machine is off, has rebooted since, or is a connection pooler, \
+                 terminate its sessions in the database: {}",
                 ends.join(" ")
             );
             return Err(Fault {
                 hint: Some(hint),
-                ..refused(format!("a kine is still connected to the database, from {hosts}"))
+                ..refused(format!("kine is still connected to the database from {hosts}"))
             });
         }
     }
@@ -101,11 +102,13 @@ impl Exchange {
         );
         sql.ask("raise the revision", &gap, LOOK_TIME)?;
         crash_point(format_args!("raised the revision of the rows"));
-        sql.ask("exchange the rows", &sql.dialect.exchange(&self.new, &self.before, revision), within)?;
+        sql.ask("replace the rows", &sql.dialect.exchange(&self.new, &self.before, revision), within)?;
         crash_point(format_args!("exchanged the rows"));
         match sql.revision(KINE)? {
             found if found == revision => Ok(revision),
-            found => Err(failed(format!("after the exchange the revision is {found}, and not {revision}"))),
+            found => {
+                Err(failed(format!("after the rows were replaced, the revision is {found} instead of {revision}")))
+            }
         }
     }
 

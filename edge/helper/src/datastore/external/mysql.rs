@@ -94,8 +94,8 @@ fn fits(pattern: &[u8], name: &[u8]) -> bool {
 
 impl Dialect for Mysql {
     fn prepare(&self, client: &mut Command) -> Result<Vec<MemoryFile>, Fault> {
-        let file =
-            MemoryFile::with(self.options().as_bytes()).attempt(|| "its login could not be handed to the client")?;
+        let file = MemoryFile::with(self.options().as_bytes())
+            .attempt(|| "its credentials could not be passed to the client")?;
         client.arg(format!("--defaults-file={}", file.path().display()));
         client.args(["--batch", "--raw", "--quick", "--skip-column-names", "--skip-reconnect", "--connect-timeout=5"]);
         client.args(["--max-allowed-packet=1G", "--default-character-set=utf8mb4"]);

@@ -107,7 +107,7 @@ impl Dialect for Postgres {
         let mut files = Vec::new();
         for (variable, content) in [("PGPASSFILE", password.map(String::into_bytes)), ("PGSSLKEY", key.transpose()?)] {
             let Some(content) = content else { continue };
-            let file = MemoryFile::with(&content).attempt(|| "its login could not be handed to psql")?;
+            let file = MemoryFile::with(&content).attempt(|| "its credentials could not be passed to psql")?;
             client.env(variable, file.path());
             files.push(file);
         }
@@ -138,9 +138,9 @@ impl Dialect for Postgres {
 
     fn ask_rights(&self) -> String {
         "SELECT split_part(current_setting('server_version'), ' ', 1);\n\
-         SELECT 'a database that takes writes (this is a standby)' WHERE pg_is_in_recovery();\n\
+         SELECT 'a writable database (this is a standby)' WHERE pg_is_in_recovery();\n\
          SELECT 'CREATE on its schema' WHERE NOT COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false);\n\
-         SELECT 'the ownership of the table kine' FROM pg_class WHERE oid = to_regclass('kine') \
+         SELECT 'ownership of the table kine' FROM pg_class WHERE oid = to_regclass('kine') \
          AND NOT pg_has_role(relowner, 'USAGE');\n"
             .to_owned()
     }
@@ -215,7 +215,7 @@ impl Dialect for Postgres {
              DROP TABLE {new};\n\
              DO $$ BEGIN\n\
              EXECUTE format('ALTER SEQUENCE %s RESTART WITH {next}', pg_get_serial_sequence('kine', 'id'));\n\
-             IF EXISTS (SELECT FROM {KINES}) THEN RAISE 'a kine has connected meanwhile'; END IF;\n\
+             IF EXISTS (SELECT FROM {KINES}) THEN RAISE 'kine has connected in the meantime'; END IF;\n\
              END $$;\n\
              ANALYZE kine;\n\
              COMMIT;\n"

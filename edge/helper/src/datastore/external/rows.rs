@@ -88,11 +88,11 @@ fn read_table(
     progress: &mut dyn FnMut(u64),
     each: &mut dyn FnMut(&Row) -> Result<(), Fault>,
 ) -> Result<u64, Fault> {
-    sql.converse("be read to its end", Limit::of_stream(within), |talk| {
+    sql.converse("be read completely", Limit::of_stream(within), |talk| {
         talk.send(&sql.dialect.stream(&Row::query(sql.dialect.as_ref(), table)))?;
         let mut rows = 0;
         while let Some(line) = talk.next_line()? {
-            let cut = || failed(format!("row {} did not come whole; in MySQL, raise max_allowed_packet", rows + 1));
+            let cut = || failed(format!("row {} was truncated; in MySQL, raise max_allowed_packet", rows + 1));
             each(&Row::parse(line).ok_or_else(cut)?)?;
             rows += 1;
             if rows % ROWS_PER_NEWS == 0 {
@@ -147,7 +147,7 @@ pub(super) fn load(
         Ok(Row { numbers, bytes: [row.get(6)?, row.get(7)?, row.get(8)?] })
     });
     let (mut written, mut read) = (Sha256::new(), Sha256::new());
-    sql.converse("take the rows of the backup", Limit::of_stream(within), |talk| {
+    sql.converse("load the rows of the backup", Limit::of_stream(within), |talk| {
         let (insert, mut values) = (format!("INSERT INTO {} ({COLUMNS}) VALUES", dialect.table(table)), String::new());
         for (row, done) in rows.attempt(what)?.zip(1..) {
             let row = row.attempt(what)?;
@@ -165,7 +165,7 @@ pub(super) fn load(
         Ok(())
     })?;
     if written.finalize() != read.finalize() {
-        return Err(failed(format!("the table {table} has other rows than Belay has written")));
+        return Err(failed(format!("the table {table} does not contain the rows that Belay wrote")));
     }
     Ok(count)
 }

@@ -77,7 +77,7 @@ impl Sql {
         let (kind, mut settings) = (endpoint::kind_of(&named), login(found)?);
         let cas = system_cas(&variables(&found.unit, &mut Vec::new()).into_iter().collect());
         let cas = MemoryFile::with(cas.as_bytes())
-            .attempt(|| "the system's CAs could not be handed to the database's client")?;
+            .attempt(|| "the system's CAs could not be passed to the database client")?;
         settings.insert(SYSTEM_CAS.to_owned(), cas.path().to_string_lossy().into_owned());
         let server = Some(found.data_dir.join("server")).filter(|dir| dir.is_dir()).unwrap_or_else(|| "/".into());
         let dialect: Box<dyn Dialect> = match kind {
@@ -127,7 +127,7 @@ impl Sql {
     pub(super) fn number(&self, query: &str, within: Duration) -> Result<u64, Fault> {
         let lines = self.ask("be read", query, within)?;
         let number = lines.first().and_then(|line| line.parse().ok());
-        number.ok_or_else(|| failed(format!("the database {} has answered with no number", self.address)))
+        number.ok_or_else(|| failed(format!("the database {} did not return a number", self.address)))
     }
 
     pub(super) fn has(&self, table: &str) -> Result<bool, Fault> {
@@ -172,7 +172,7 @@ impl Sql {
 pub(super) fn login(found: &Installation) -> Result<Settings, Fault> {
     let named = live::endpoint(found).unwrap_or_default();
     let mut settings =
-        endpoint::settings(&named).map_err(|why| refused(format!("`datastore-endpoint` is wrong: {why}")))?;
+        endpoint::settings(&named).map_err(|why| refused(format!("`datastore-endpoint` is invalid: {why}")))?;
     let flags =
         [("datastore-cafile", "sslrootcert"), ("datastore-certfile", "sslcert"), ("datastore-keyfile", "sslkey")];
     for (flag, name) in flags {

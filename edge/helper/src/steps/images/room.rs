@@ -33,14 +33,17 @@ pub(super) fn estimate(missing: &[String], stored: &[Stored], archive: Option<&I
 /// Fails if the disk of the images reaches the kubelet's limit with `more` bytes on it.
 pub(super) fn ensure_room(step: &Step<'_>, more: u64, deleted_at: u8) -> Result<(), Fault> {
     let store = super::runtime::store(step).unwrap_or_else(|| step.data_dir().join("agent/containerd"));
-    let disk = disk_facts(&store, false).attempt(|| format!("the disk of {} did not answer", store.display()))?;
+    let disk =
+        disk_facts(&store, false).attempt(|| format!("the disk usage of {} could not be read", store.display()))?;
     let Some(lacking) = lacking(disk.total, disk.free, more, deleted_at) else { return Ok(()) };
     let message = format!(
-        "no room for the new images: the disk of {} would be {deleted_at} % full, and the kubelet would delete them again",
+        "not enough disk space for the new images: the disk of {} would be {deleted_at} % full, and the kubelet would \
+         delete them again",
         disk.path
     );
     let hint = format!(
-        "free {} MiB on that disk, for example with: k3s crictl rmi --prune. Or let the node pull after the stop: --accept '{}=REASON@DATE'",
+        "free {} MiB on that disk, for example with: k3s crictl rmi --prune. Or let the node pull them after K3s \
+         restarts: --accept '{}=REASON@DATE'",
         lacking.div_ceil(MEBIBYTE),
         Images::FULL_DISK
     );

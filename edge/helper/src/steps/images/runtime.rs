@@ -73,7 +73,7 @@ pub(super) fn import(step: &mut Step<'_>, archive: &Path, doing: &str) -> Result
 pub(super) fn tag(step: &Step<'_>, image: &ImageName, also: &ImageName) -> Result<(), Fault> {
     let mut command =
         k3s(step, &["ctr", "-n", "k8s.io", "images", "tag", "--force", &image.to_string(), &also.to_string()]);
-    run_well(&mut command, QUESTION).map(drop).attempt(|| format!("{image} could not be named {also}"))
+    run_well(&mut command, QUESTION).map(drop).attempt(|| format!("{image} could not be tagged as {also}"))
 }
 
 /// Runs a long command and shows which bytes arrive. It ends the command if the coordinator has gone.

@@ -39,7 +39,7 @@ pub(super) fn decide_under_marker(step: &mut Step<'_>, seen: u64) -> Result<Exch
 
 /// Decides everything before the first exchange, and writes the list of lost objects.
 fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
-    let kept = step.run().kept.clone().ok_or_else(|| refused("there is no stopped copy to put back"))?;
+    let kept = step.run().kept.clone().ok_or_else(|| refused("there is no rollback copy to restore"))?;
     let target = step.target().clone();
     // The old binary may be in place already. A restore exchanges data and binary one after the other, and may have
     // been interrupted between the two. In class `binary` the old binary came back first, and then failed on the data.
@@ -47,18 +47,19 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let old_may_be_back = step.run().restore_plan.is_some() || step.run().leaves_data();
     if binary != target.new && (!old_may_be_back || binary != target.old) {
         return Err(refused(
-            "the new version is not in place, so the live data may be newer than the stopped copy: this needs a swap-back",
+            "the new version is not installed, so the live data may be newer than the rollback copy: only the binary \
+             can be rolled back",
         ));
     }
     let live = check_sides(step, &kept)?;
     let found = Installation::of_unit(step.places, &target.unit)?;
     token::matches(&found.config, Path::new(&kept.path)).map_err(|why| {
         let run = &step.mutation.run;
-        let next = format!("set the old token in the configuration, then `belay resume {run}`");
-        human(format!("nothing was put back: {why}"), &next)
+        let next = format!("set the previous token in the configuration, then run: belay resume {run}");
+        human(format!("the rollback copy was not restored: {why}"), &next)
     })?;
     let seen = seen.max(step.run().seen_at_turn.unwrap_or(0));
-    let what = || "the kept datastore could not be read";
+    let what = || "the datastore in the rollback copy could not be read";
     let kept_read = Datastore::of_home(&home_of_copy(&kept), target.datastore).attempt(what)?;
     let kept_revision = kept_read.revision().attempt(what)?;
     step.channel.progress("comparing the two datastores", 0, 0);
@@ -130,7 +131,7 @@ fn check_sides(step: &Step<'_>, kept: &KeepProof) -> Result<u64, Fault> {
         // intact.
         if !has_raised_revision(step, kept) {
             return Err(human(
-                format!("the stopped copy {} was altered", kept.path),
+                format!("the rollback copy {} was altered", kept.path),
                 &hint_to_restore_backup(&step.mutation.run),
             ));
         }
@@ -140,7 +141,7 @@ fn check_sides(step: &Step<'_>, kept: &KeepProof) -> Result<u64, Fault> {
 
 /// The hint for a stopped copy that cannot be used: restore the backup that was taken before it.
 fn hint_to_restore_backup(run: &str) -> String {
-    format!("`belay abandon {run}` gives the run up, then `belay restore {run}` brings its backup back")
+    format!("end the run with `belay abandon {run}`, then restore its backup with `belay restore {run}`")
 }
 
 fn has_raised_revision(step: &Step<'_>, kept: &KeepProof) -> bool {

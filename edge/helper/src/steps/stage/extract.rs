@@ -110,5 +110,5 @@ pub(super) fn run_staged(slot: &Path, scratch: &Path, arguments: &[&str], within
         .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
         .current_dir(scratch);
     let output = run_well(&mut command, within);
-    Ok(output.attempt(|| format!("the artifact did not answer `{}`", arguments.join(" ")))?.stdout)
+    Ok(output.attempt(|| format!("the artifact failed to run with `{}`", arguments.join(" ")))?.stdout)
 }

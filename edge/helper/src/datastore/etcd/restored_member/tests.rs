@@ -141,7 +141,7 @@ fn a_server_that_joined_later_is_named() {
     let together = together("n0", &["n0", "n7"]);
     let founders = Founders { together: &together, run: "r" };
     let refusal = RestoredMember::of(&given.stored(), &given.live(), Some(founders)).err().unwrap().to_string();
-    assert!(refusal.contains("n7 was no member of its cluster yet"), "{refusal}");
+    assert!(refusal.contains("n7 was not yet a member of its cluster"), "{refusal}");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn what_is_no_whole_snapshot_makes_no_member() {
     }
     fs::write(given.stored(), [b"PK\x03\x04", whole.as_slice()].concat()).unwrap();
     let said = check_trailer(&given.stored()).unwrap_err().to_string();
-    assert!(said.contains("it is compressed"), "{said}");
+    assert!(said.contains("it is a compressed archive"), "{said}");
 }
 
 /// Regression, found by the test below: etcd would have gone on as if it had applied nothing of a log that begins anew.
