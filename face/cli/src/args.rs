@@ -41,13 +41,13 @@ pub use shared::ConsentArgs;
 pub use upgrade::{ApplyArgs, PlanCommand, PlanVerb, UpgradeArgs};
 pub use versions::VersionsArgs;
 
-/// Upgrades K3s, and never leaves it worse than it found it
+/// Upgrades K3s clusters with health checks and automatic rollback
 #[derive(Debug, Parser)]
-#[command(name = "belay", version, max_term_width = 100, next_help_heading = "Options of every command")]
+#[command(name = "belay", version, max_term_width = 100, next_help_heading = "Global options")]
 pub struct Args {
     #[command(subcommand)]
     pub command: Command,
-    /// Work on this server over SSH instead of on this machine; names from ~/.ssh/config work too
+    /// Operate on this server over SSH instead of on the local machine; aliases from ~/.ssh/config work too
     #[arg(long, global = true, value_name = "[USER@]HOST[:PORT]", env = "BELAY_NODE")]
     pub node: Option<Destination>,
     /// With --node, use this OpenSSH configuration instead of ~/.ssh/config
@@ -56,10 +56,11 @@ pub struct Args {
     /// The directory for runs and downloaded releases [default: /var/lib/belay as root, else $XDG_STATE_HOME/belay]
     #[arg(long, global = true, value_name = "DIR", env = "BELAY_STATE")]
     pub state: Option<PathBuf>,
-    /// The format. `belay check` also has junit, sarif and markdown, and `belay report` junit, markdown and html
+    /// The output format: text or json. `belay check` also supports junit, sarif and markdown; `belay report` also
+    /// supports junit, markdown and html
     #[arg(long, global = true, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub output: Output,
-    /// Show a check, a plan, a run or the status in full, also if that does not fit on a screen
+    /// Show the full check, plan, run or status, even if it does not fit on one screen
     #[arg(long, global = true)]
     pub details: bool,
     /// Write a debug log to standard error, and show all details
@@ -76,105 +77,111 @@ impl Args {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Say what is going on, and what to type next
+    /// Show the current state and what to run next
     ///
-    /// Shows each node, the open or last run, the last backup and drill, and the policy. It works while K3s is down.
+    /// Shows each node, the unfinished or last run, the last backup and drill, and the policy. Works while K3s is down.
     Status,
-    /// List the risks of an upgrade; changes nothing
+    /// Run the preflight checks for an upgrade; changes nothing
     Check(CheckArgs),
-    /// Try an upgrade and its way back on a clone; K3s keeps running
+    /// Test an upgrade and its rollback on a clone; K3s keeps running
     ///
-    /// The clone has the data and the configuration of the server, but no network and no pods. It needs as much free memory
-    /// as K3s uses. If the upgrade fails there, `belay upgrade` refuses it for 7 days. Exit codes: 0 the upgrade would hold
-    /// · 1 it would not, or Belay could not try it.
+    /// The clone has the server's data and configuration, but no network and no pods. It needs as much free memory as
+    /// K3s uses. If the upgrade fails on the clone, `belay upgrade` refuses it for 7 days. Exit codes: 0 the rehearsal
+    /// passed · 1 it failed or could not be run.
     Rehearse(RehearseArgs),
-    /// Test that the way back works, on an isolated clone of this server; K3s keeps running
+    /// Test the rollback on an isolated clone of this server; K3s keeps running
     ///
-    /// Belay kills the clone's K3s while it starts, and puts the copy of its data back. Exit codes: 0 the way back holds · 1 it does not, or Belay could not try it.
+    /// Belay kills K3s on the clone during startup, then restores the clone's datastore from the rollback copy. Exit
+    /// codes: 0 the drill passed · 1 it failed or could not be run.
     Drill(DrillArgs),
-    /// Write the plan of an upgrade for review; does not change K3s
+    /// Create an upgrade plan for review; does not change K3s
     ///
-    /// The plan names each step, the expected outage, and the way back. With -o, Belay writes the plan to a file and
-    /// prints a summary. Without -o, it prints the plan as YAML. Belay also downloads and verifies the release and
-    /// keeps it in --state for the upgrade. `belay prune` removes it.
+    /// The plan lists each step, the expected downtime, and the rollback steps. With -o, Belay writes the plan to a
+    /// file and prints a summary. Without -o, it prints the plan as YAML. Belay also downloads and verifies the
+    /// release, and caches it in --state for the upgrade. `belay prune` removes it.
     Plan(PlanVerb),
-    /// Carry out a reviewed plan. The plan is your consent, so Belay does not ask; on a terminal it counts down
+    /// Apply a reviewed plan. Does not ask for confirmation; on a terminal, it shows a countdown first
     Apply(ApplyArgs),
-    /// Check, plan and upgrade, with one question first
+    /// Check, plan and upgrade; asks for confirmation first
     Upgrade(UpgradeArgs),
-    /// Reboot the nodes that ask for it, one at a time, behind the gates of an upgrade
+    /// Reboot the nodes that require it, one at a time, with the same health checks as an upgrade
     ///
-    /// Belay backs up the servers first, and cannot undo a reboot. If a node does not come back well, no other begins. This
-    /// machine reboots last: the command then ends, and the run goes on by itself after the boot.
+    /// Belay backs up the servers first. A reboot cannot be rolled back. If a node is unhealthy after its reboot, no
+    /// further node is rebooted. The local machine reboots last: the command exits, and the run continues automatically
+    /// after the boot.
     Reboot(RebootArgs),
-    /// Let a policy upgrade the cluster when nobody is there
+    /// Manage automatic upgrades, controlled by a policy
     ///
-    /// Without a command, this shows the status of the policy.
+    /// Without a subcommand, shows the status of the policy.
     ///
-    /// The policy is /etc/belay/policy.yaml, or else the object UpgradePolicy/default. It names a channel or a version, how
-    /// old a release must be, and when K3s may be stopped. docs/manual/policy.md has all its keys.
+    /// The policy is read from /etc/belay/policy.yaml, or else from the UpgradePolicy/default object. It specifies a
+    /// channel or version, the minimum age of a release, and the maintenance windows. See docs/manual/policy.md for all
+    /// keys.
     Auto(AutoArgs),
-    /// Approve a plan: sign it with your SSH key, or let the policy run it
+    /// Approve a plan: sign it with your SSH key, or allow the policy to run it
     ///
-    /// A node that has /etc/belay/approvers takes only a binary that a key from that file has approved. An approval names the
-    /// cluster, the nodes, the digests of the binaries and an end, and serves one run. A way back needs none.
+    /// A node that has /etc/belay/approvers accepts only binaries approved by a key in that file. An approval specifies
+    /// the cluster, the nodes, the digests of the binaries and an expiry time, and is valid for one run. A rollback
+    /// needs no approval.
     Approve {
         #[command(flatten)]
         args: ApproveArgs,
-        /// Only say what would be approved
+        /// Only show what would be approved
         #[arg(long)]
         dry_run: bool,
     },
-    /// Write the facts of this server for the helper behind a planner's key
+    /// Write this server's facts for the helper that serves a planner's SSH key
     #[command(hide = true)]
     FactsForPlanner {
-        /// The file for the facts
+        /// The file to write the facts to
         file: PathBuf,
     },
-    /// Back up the server and prove the backup; K3s keeps running
+    /// Back up the server and verify the backup; K3s keeps running
     Backup(BackupArgs),
-    /// Go back to the version before a run
+    /// Roll back to the version that was installed before a run
     ///
-    /// If the run has committed, Belay first lists the writes that you would lose.
+    /// If the run has committed, Belay first lists the writes that the rollback would discard.
     Rollback(RollbackArgs),
-    /// Bring back a backup, with the K3s that wrote it
+    /// Restore a backup, with the K3s version that created it
     ///
-    /// Without a run, this lists the backups.
+    /// Without RUN or --backup, lists the backups.
     Restore(RestoreArgs),
-    /// Continue a run after a kill or a power cut
+    /// Continue an interrupted run, such as after a crash or power loss
     Resume(OpenRunArgs),
-    /// Stop a run that is at work elsewhere, and go back
+    /// Stop a run that is in progress in another process, and roll back
     ///
-    /// The run finishes or undoes its current step, then goes back. `belay halt` waits for its end. Exit codes: 0 the
-    /// server is as it was · 1 the run had already begun to commit · 4 the run needs a human.
+    /// The run finishes or undoes its current step, then rolls back. `belay halt` waits until the run ends. Exit codes:
+    /// 0 the server was rolled back or is unchanged · 1 the run had already started to commit · 4 the run needs manual
+    /// intervention.
     Halt(HaltArgs),
-    /// End a run for good if neither resume nor rollback can finish it
+    /// Permanently end a run that neither resume nor rollback can finish
     ///
-    /// Belay lists the files that the run leaves on the node, and asks for confirmation. From then on the run neither
-    /// acts on the node nor keeps K3s down, and another run can begin. The backups, the copy of the stopped data and
-    /// the other binary stay until `belay prune`.
+    /// Belay lists the files that the run leaves on the node, and asks for confirmation. After that, the run no longer
+    /// changes the node or prevents K3s from starting, and a new run can start. The backups, the rollback copy and the
+    /// staged or previous binary are kept until you run `belay prune`.
     Abandon(OpenRunArgs),
-    /// Follow a run from another terminal; ends with the run's exit code
+    /// Follow a run from another terminal; exits with the run's exit code
     Watch(RunArgs),
     /// Show what happened in a run, or list all runs
     Report(ReportArgs),
-    /// Print what K3s has logged in a run since the new version was started. With -f, follow it
+    /// Print the K3s logs of a run, from the start of the new version. With -f, follow them
     Logs(LogsArgs),
-    /// Show every record of a run, or check the records for damage
+    /// Show the journal of a run, or verify its integrity
     Journal(JournalArgs),
-    /// List the channels and the newest release of each minor version, with its end of support and known faults
+    /// List the channels and the latest release of each minor version, with its end of support and known issues
     Versions(VersionsArgs),
-    /// Explain a rule of `belay check`: what it means, what to do, and its sources. Without a rule, list all
+    /// Explain a rule of `belay check`: what it means, how to fix it, and its sources. Without RULE, list all rules
     Explain(ExplainArgs),
-    /// Compare this node's K3s settings with a release, propose changes, or export those of all nodes for Git
+    /// Check this node's K3s settings against a release, propose changes, or export the settings of all nodes for Git
     Config(ConfigArgs),
-    /// Show, update or remove the knowledge of risks and releases by which Belay judges
+    /// Show, update or remove the knowledge bundles: the rules and release data that the preflight checks use
     Knowledge(KnowledgeArgs),
-    /// Send a test message to everybody whom Belay tells how runs end
+    /// Send a test notification to all configured recipients
     Notify,
-    /// Make the upgrade, the follow-up or the weekly drill that is due. `belay.timer` calls this every 15 minutes
+    /// Run the scheduled upgrade, follow-up or weekly drill that is due. `belay.timer` runs this every 15 minutes
     Tend(ConsentArgs),
-    /// Remove files that old runs left: binaries, copies, older backups, downloaded releases. Lists them and asks first
+    /// Remove files left by old runs: binaries, datastore copies, older backups and downloaded releases. Lists them and
+    /// asks for confirmation first
     Prune(ConsentArgs),
     /// Print the completion script for a shell
     Completion {

@@ -41,9 +41,10 @@ pub async fn run(args: Args) -> Result<Exit, Error> {
         | (Output::Junit | Output::Markdown | Output::Html, Command::Report(_)) => {}
         _ => {
             return Err(Error::usage(
-                "only `belay check` prints junit, sarif and markdown, and only `belay report` junit, markdown and html",
+                "this command does not support that output format: only `belay check` (junit, sarif, markdown) and \
+                 `belay report` (junit, markdown, html) have formats other than text and json",
             )
-            .with_hint("leave out --output, or use --output json"));
+            .with_hint("omit --output, or use --output json"));
         }
     }
     let node = node_with_ssh_config(node_by_inventory(args.node, &args.command)?, args.ssh_config)?;

@@ -7,63 +7,64 @@ use clap::Subcommand;
 pub struct AutoArgs {
     #[command(subcommand)]
     pub verb: Option<AutoCommand>,
-    /// Only say what would happen
+    /// Only show what would happen
     #[arg(long, global = true)]
     pub dry_run: bool,
 }
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum AutoCommand {
-    /// Check the policy, and have this server follow it from now on
+    /// Validate the policy and enable it on this server
     Enable,
-    /// Begin no more upgrades
+    /// Disable the policy; no new upgrades start
     Disable,
-    /// Show the policy, the last pass and the next start
+    /// Show the policy, the last reconciliation and when the next upgrade starts
     Status,
-    /// Begin no upgrade for a while
+    /// Pause automatic upgrades for a period of time
     Pause {
-        /// For how long, such as 14d or 36h
+        /// The duration, such as 14d or 36h
         #[arg(value_parser = belay_policy::read_duration)]
         time: Span,
     },
     /// End a pause now
     #[command(alias = "resume")]
     Unpause,
-    /// Approve the plan that a policy with `approval: true` has written; it runs when the policy allows it
+    /// Approve the plan created by a policy with `approval: true`; it runs when the policy allows it
     ///
-    /// With the id of a run, this accepts what its follow-ups have found worse, so that the policy goes on.
+    /// With a run ID, accepts the regressions that the run's follow-ups found, so that automatic upgrades continue.
     Approve(ApproveArgs),
-    /// Print the policy that the Plans of the system-upgrade-controller amount to
+    /// Convert system-upgrade-controller Plans to a policy, and print it
     Import(ImportArgs),
-    /// Let this server log in to all other nodes, with a key of Belay's own
+    /// Set up SSH access from this server to all other nodes, with a dedicated key
     ///
-    /// A privileged pod on each node adds the public key to root's authorized_keys, and returns the host key. From then on, passes
-    /// enrol the nodes that join, and all commands of root on this server use the key.
+    /// A privileged pod on each node adds the public key to root's authorized_keys, and returns the host key. After
+    /// that, nodes that join are enrolled at each reconciliation, and all Belay commands that root runs on this server
+    /// use the key.
     #[command(alias = "enroll")]
     Enrol(EnrolArgs),
-    /// Print the definition of the object UpgradePolicy, for `kubectl apply` or for Git
+    /// Print the UpgradePolicy CustomResourceDefinition, for `kubectl apply` or for Git
     Crd,
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct EnrolArgs {
-    /// Accept that this node has another host key now
+    /// Accept the changed host key of this node
     #[arg(long, value_name = "NODE", group = "task")]
     pub new_host_key: Vec<String>,
-    /// Only make the key, and print its line for Ansible or cloud-init
+    /// Only generate the key, and print its authorized_keys line for Ansible or cloud-init
     #[arg(long, group = "task")]
     pub print: bool,
-    /// Remove the line from every node, and then the key
+    /// Remove the authorized_keys line from every node, then delete the key
     #[arg(long, group = "task")]
     pub remove: bool,
-    /// Do not ask; for scripts
+    /// Do not ask for confirmation; for scripts
     #[arg(short = 'y', long)]
     pub yes: bool,
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ImportArgs {
-    /// Also label all nodes so that these Plans leave them alone
+    /// Also label all nodes so that these Plans no longer upgrade them
     #[arg(long)]
     pub take_over: bool,
     /// Write the policy to this file, such as /etc/belay/policy.yaml
@@ -73,12 +74,13 @@ pub struct ImportArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ApproveArgs {
-    /// The file that `belay plan -o` wrote, or the id that `belay auto status` names
+    /// The file that `belay plan -o` wrote, or the ID shown by `belay auto status`
     pub plan: String,
-    /// Sign with this SSH key, and write the approval beside the plan. Nodes with /etc/belay/approvers need that
+    /// Sign with this SSH key, and write the approval next to the plan. Required for nodes with /etc/belay/approvers
     #[arg(long, value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// The last day (UTC) or the time at which a node may begin to stage the binary [default: in 8 days]
+    /// When the approval expires: the last day (UTC) or time at which a node may start to stage the binary [default: in
+    /// 8 days]
     #[arg(long, value_name = "DATE|TIME", requires = "key", value_parser = read_end)]
     pub until: Option<jiff::Timestamp>,
     #[command(flatten)]
@@ -88,5 +90,5 @@ pub struct ApproveArgs {
 fn read_end(text: &str) -> Result<jiff::Timestamp, &'static str> {
     let text = text.trim();
     let end = text.parse().or_else(|_| format!("{text}T23:59:59Z").parse());
-    end.map_err(|_| "it is a day such as 2026-12-31, or a time such as 2026-12-31T06:00:00+01:00")
+    end.map_err(|_| "expected a date such as 2026-12-31, or a time such as 2026-12-31T06:00:00+01:00")
 }

@@ -10,49 +10,49 @@ use super::shared::{AcceptArgs, NodesArgs, Objects, TargetArgs};
 pub struct CheckArgs {
     #[command(flatten)]
     target: TargetArgs,
-    /// Check the facts in this file, from --save-facts, instead of this node
+    /// Check the facts in this file, written by --save-facts, instead of this node
     #[arg(long, value_name = "FILE", conflicts_with_all = ["hosts", "inventory", "without"])]
     pub facts: Option<PathBuf>,
-    /// Read the API with the rights of this kubeconfig instead of as the cluster's administrator. Its current context
-    /// needs a token or a client certificate. Facts that it may not read stay unknown. docs/manual/rbac.md shows how to
-    /// make one
+    /// Access the API with this kubeconfig instead of as cluster administrator. Its current context needs a token or a
+    /// client certificate. Facts that it has no permission to read are reported as unknown. See docs/manual/rbac.md for
+    /// how to create one
     #[arg(long, value_name = "FILE", conflicts_with = "facts")]
     pub kubeconfig: Option<PathBuf>,
-    /// Also read the cluster's objects, from the datastore and not from the API. latest: from the newest backup or
+    /// Also read the cluster's objects, from the datastore rather than the API. latest: from the newest backup or
     /// snapshot of the last 24 hours. now: from the live datastore
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
         default_missing_value = "latest", conflicts_with = "facts")]
     pub objects: Option<Objects>,
-    /// Also compare every file that K3s has unpacked with K3s' own list, as `belay plan` does. Takes seconds on a slow
-    /// disk
+    /// Also verify every file that K3s has unpacked against K3s' own file list, as `belay plan` does. Takes several
+    /// seconds on a slow disk
     #[arg(long, conflicts_with = "facts")]
     pub deep: bool,
-    /// Also read the manifests in this folder (YAML, JSON and chart templates), and list those that use an API which
-    /// the target no longer serves; repeatable. On a machine without K3s, Belay checks only the folders
-    #[arg(long, value_name = "DIR", help_heading = "In a CI")]
+    /// Also scan the manifests in this directory (YAML, JSON and chart templates) for APIs that the target release no
+    /// longer serves; repeatable. On a machine without K3s, only the directories are checked
+    #[arg(long, value_name = "DIR", help_heading = "CI options")]
     pub manifests: Vec<PathBuf>,
     /// Save the facts to this file, to check them on another machine with --facts. Secrets are masked
-    #[arg(long, value_name = "FILE", help_heading = "In a CI")]
+    #[arg(long, value_name = "FILE", help_heading = "CI options")]
     pub save_facts: Option<PathBuf>,
-    /// The lowest severity of a finding that makes the exit code 1. never: the exit code is 0 whatever Belay finds
+    /// Exit with code 1 if a finding has this severity or a higher one. never: exit with code 0 regardless of findings
     /// [default: block; with --since warn]
-    #[arg(long, value_enum, help_heading = "In a CI")]
+    #[arg(long, value_enum, help_heading = "CI options")]
     pub fail_on: Option<FailOn>,
-    /// The server that Belay asks which release a channel such as stable means
+    /// The channel server, which resolves a channel such as stable to a release
     #[arg(long, value_name = "URL", default_value = CHANNELS, env = "BELAY_CHANNELS")]
     pub channels: String,
-    /// Show the findings in this file as known; they do not make the exit code 1. An upgrade still heeds them
-    #[arg(long, value_name = "FILE", help_heading = "In a CI")]
+    /// Treat the findings in this file as known, so that they do not cause exit code 1. They still apply to an upgrade
+    #[arg(long, value_name = "FILE", help_heading = "CI options")]
     pub baseline: Option<PathBuf>,
     /// Write the findings to this file, for --baseline
-    #[arg(long, value_name = "FILE", help_heading = "In a CI")]
+    #[arg(long, value_name = "FILE", help_heading = "CI options")]
     pub write_baseline: Option<PathBuf>,
-    /// Only list what is worse than before this run: sites, workloads, restarts, errors and latencies [default: the last run
-    /// that committed]
+    /// Only list regressions since this run: Ingress routes, workloads, restarts, errors and latencies [default: the
+    /// last committed run]
     #[arg(long, value_name = "RUN", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["to", "release", "facts",
         "kubeconfig", "objects", "deep", "manifests", "hosts", "inventory", "without", "checks"])]
     pub since: Option<String>,
-    /// Only ask the checks of your own applications in this file, as an upgrade does
+    /// Only run the application checks in this file, as an upgrade does
     #[arg(long, value_name = "FILE", conflicts_with_all = ["to", "release", "facts", "kubeconfig", "objects", "deep", "manifests",
         "save_facts", "baseline", "write_baseline", "hosts", "inventory", "without", "accept"])]
     pub checks: Option<PathBuf>,

@@ -13,38 +13,39 @@ pub struct ConfigArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Show what the target does with each setting of this node: unchanged, changed default, ignored, fatal or gone
+    /// Show how the target release affects each setting of this node: unchanged, changed default, ignored, fatal or
+    /// gone
     ///
-    /// Settings are K3s' configuration keys, component flags and feature gates. Changes nothing. Exit code 1 if a
-    /// setting would keep K3s from starting, or if Belay could not read a configuration file.
+    /// Settings are K3s configuration keys, component flags and feature gates. Changes nothing. Exit code 1 if a
+    /// setting would prevent K3s from starting, or if a configuration file could not be read.
     Diff(ConfigDiffArgs),
-    /// Propose changes that keep this node's settings working on the target
+    /// Propose changes that keep this node's settings working on the target release
     ///
-    /// Belay only proposes: it changes no file of K3s and no unit. Where a later file can override a setting, Belay
-    /// proposes a file for `config.yaml.d`. If a key has to leave its file, Belay proposes a patch. If a flag has to
-    /// leave ExecStart, Belay names the line to edit.
+    /// Belay does not modify any K3s file or systemd unit. If a setting can be overridden, Belay proposes a drop-in
+    /// file for `config.yaml.d`. If a key must be removed from its file, Belay proposes a patch. If a flag must be
+    /// removed from ExecStart, Belay shows the line to edit.
     ///
-    /// With `--out`, Belay writes the file and the patches below DIR, which must not lie in K3s' own directory. It then
-    /// prints the commands that back up the old files and put the new ones in place. The last command is `belay check
-    /// --to TAG`. Belay makes patches only if the node's configuration files are on this machine. A patch contains only
-    /// the lines that change.
+    /// With `--out`, Belay writes the drop-in file and the patches under DIR, which must be outside the K3s
+    /// configuration directory. It then prints the commands that back up the old files and install the new ones. The
+    /// last command is `belay check --to TAG`. Patches are created only if the node's configuration files are on this
+    /// machine. A patch contains only the changed lines.
     ///
-    /// If a setting has no known successor, Belay names its rule; read it with `belay explain RULE`. Exit code 1 if you
-    /// have to decide something, or if Belay could not read a configuration file.
+    /// If a setting has no known replacement, Belay shows the matching rule; read it with `belay explain RULE`. Exit
+    /// code 1 if a change needs your decision, or if a configuration file could not be read.
     Fix(ConfigFixArgs),
-    /// Write the K3s configuration, unit, registries and manifests of every node into a directory, for Git
+    /// Export the K3s configuration, systemd unit, registries and manifests of every node to a directory, for Git
     ///
-    /// The same configuration always gives the same bytes, so `git diff --exit-code` shows drift. Only settings that are
-    /// known to be harmless appear with their values. All else appears as a name and a digest, whose key stays on the node.
+    /// The output is deterministic, so `git diff --exit-code` detects drift. Only settings known not to be sensitive
+    /// are exported with their values. All others are exported as a name and a keyed digest; the key stays on the node.
     ///
-    /// Changes nothing on the nodes, and works with a planner's key. If a node does not answer, Belay writes no file and
-    /// ends with exit code 1. The file of a node that you leave out stays as it is.
+    /// Changes nothing on the nodes, and works with a planner's SSH key. If a node does not respond, Belay writes no
+    /// files and exits with code 1. The file of an excluded node is left unchanged.
     Export(ConfigExportArgs),
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ConfigExportArgs {
-    /// The directory for this cluster. Belay replaces and removes only the files of its earlier exports there
+    /// The directory for this cluster. Belay only replaces or removes files from its own earlier exports
     pub dir: PathBuf,
     #[command(flatten)]
     pub nodes: NodesArgs,
@@ -54,7 +55,7 @@ pub struct ConfigExportArgs {
 pub struct ConfigFixArgs {
     #[command(flatten)]
     pub diff: ConfigDiffArgs,
-    /// Write the proposed files below this directory. Belay does not overwrite files that are already there
+    /// Write the proposed files under this directory. Existing files are not overwritten
     #[arg(short = 'o', long, value_name = "DIR")]
     pub out: Option<PathBuf>,
 }
@@ -64,10 +65,10 @@ pub struct ConfigDiffArgs {
     /// The release to compare with: a tag, or a channel such as stable
     #[arg(long, value_name = "TAG|CHANNEL")]
     pub to: String,
-    /// Read the settings from this file, from `belay check --save-facts`, instead of from this node
+    /// Read the settings from this file, written by `belay check --save-facts`, instead of from this node
     #[arg(long, value_name = "FILE")]
     pub facts: Option<PathBuf>,
-    /// The server that Belay asks which release a channel such as stable means
+    /// The channel server, which resolves a channel such as stable to a release
     #[arg(long, value_name = "URL", default_value = CHANNELS, env = "BELAY_CHANNELS")]
     pub channels: String,
 }

@@ -10,13 +10,14 @@ use super::shared::{BackupTo, ConsentArgs, EncryptArgs, IdentityArgs, NodesArgs}
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct GoBackArgs {
-    /// Confirm that you lose later writes, by typing the time of the commit (rollback) or of the backup (restore). Without it,
-    /// Belay lists the writes that you would lose, names the time to type, and changes nothing. --yes does not replace it
+    /// Confirm that later writes are discarded, by specifying the time of the commit (rollback) or of the backup
+    /// (restore). Without this option, Belay lists the writes that would be discarded, shows the time to specify, and
+    /// changes nothing. --yes does not replace it
     #[arg(long, value_name = "TIME", value_parser = parse_discard_time)]
     discard_writes_since: Option<jiff::Timestamp>,
     #[command(flatten)]
     consent: ConsentArgs,
-    /// How long all health checks (gates) must keep saying yes to the earlier version before the run commits
+    /// How long all health checks must keep passing on the earlier version before the run commits
     #[arg(long, value_name = "TIME", default_value = "20s")]
     soak: Span,
     #[command(flatten)]
@@ -38,7 +39,8 @@ impl GoBackArgs {
 /// Accepts only an exact time. `yesterday` would not say which writes the user agrees to lose.
 fn parse_discard_time(text: &str) -> Result<jiff::Timestamp, String> {
     text.parse().map_err(|_| {
-        "it is a time such as 2026-11-23T16:40:02Z; the same command without it lists what would be lost, and names the time to type"
+        "expected a time such as 2026-11-23T16:40:02Z; run the command without this option to see the writes that \
+         would be discarded and the time to specify"
             .to_owned()
     })
 }
@@ -61,8 +63,8 @@ impl RollbackArgs {
 pub struct RestoreArgs {
     /// The run whose backup to restore, such as 2026-11-23-3fa9
     pub run: Option<String>,
-    /// Restore a copy that `--backup-to` made: the last good one in this directory, or that of RUN. The machine does not
-    /// need K3s. Belay first copies the backup to the node, also with --dry-run
+    /// Restore a backup copy created by `--backup-to`: the last good one in this directory, or the one from RUN. K3s
+    /// does not need to be installed. Belay first copies the backup to the node, even with --dry-run
     #[arg(long, alias = "from", value_name = "DIR|FILE")]
     pub backup: Option<PathBuf>,
     #[command(flatten)]
@@ -86,11 +88,11 @@ impl RestoreArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {
-    /// Also start the K3s in the backup, as a clone without network and pods beside the live one. This proves that the
-    /// backup boots, and needs as much free memory as K3s uses
+    /// Also verify that K3s starts from the backup, in a clone without network and pods next to the live server. Needs
+    /// as much free memory as K3s uses
     #[arg(long)]
     pub boot: bool,
-    /// Confirm that K3s was installed anew on purpose. The last backup of the earlier cluster stays
+    /// Confirm that K3s was reinstalled on purpose. The last backup of the previous cluster is kept
     #[arg(long)]
     new_cluster: bool,
     #[command(flatten)]
@@ -136,7 +138,7 @@ pub struct HaltArgs {
     /// Do not wait until the run has ended
     #[arg(long)]
     pub no_wait: bool,
-    /// Changes nothing: a halt neither asks nor counts down
+    /// Has no effect: halt never asks for confirmation or counts down
     #[arg(short = 'y', long)]
     pub yes: bool,
 }

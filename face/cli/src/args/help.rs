@@ -5,35 +5,44 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 use super::Args;
 
 /// These commands have a line each.
-const MAIN: [(&str, &[&str]); 3] = [
-    ("Look", &["status", "check", "report"]),
+pub(super) const MAIN: [(&str, &[&str]); 3] = [
+    ("Inspect", &["status", "check", "report"]),
     ("Upgrade", &["rehearse", "upgrade", "auto", "backup"]),
-    ("When something is wrong", &["resume", "halt", "rollback", "restore"]),
+    ("Recover", &["resume", "halt", "rollback", "restore"]),
 ];
 
-const OTHERS: &str = "\
-More:   plan approve apply reboot drill watch logs versions explain prune
-Rarely: config notify abandon journal knowledge tend completion man
-
-Begin with `belay status`. `belay help COMMAND` has options and examples.";
+/// These groups have a line each, with only the names of their commands.
+pub(super) const OTHERS: [(&str, &[&str]); 2] = [
+    (
+        "More commands",
+        &["plan", "approve", "apply", "reboot", "drill", "watch", "logs", "versions", "explain", "prune"],
+    ),
+    ("Rarely needed", &["config", "notify", "abandon", "journal", "knowledge", "tend", "completion", "man"]),
+];
 
 const EXAMPLES: [(&str, &[(&str, &str)]); 10] = [
     ("status", &[("status", "on the server, as root"), ("--node root@SERVER status", "from another machine")]),
     (
         "check",
-        &[("check stable", "the risks of the next upgrade"), ("check --since", "what is worse since the last one")],
+        &[("check stable", "the risks of the next upgrade"), ("check --since", "regressions since the last upgrade")],
     ),
-    ("rehearse", &[("rehearse 1.36", "try the newest 1.36")]),
+    ("rehearse", &[("rehearse 1.36", "test the latest 1.36 release")]),
     ("upgrade", &[("upgrade stable", "this server and its cluster"), ("upgrade 1.36 --dry-run", "only show the plan")]),
-    ("auto", &[("auto enable", "follow /etc/belay/policy.yaml"), ("auto pause 14d", "begin nothing for two weeks")]),
+    ("auto", &[("auto enable", "follow /etc/belay/policy.yaml"), ("auto pause 14d", "no upgrades for two weeks")]),
     (
         "reboot",
-        &[("reboot --dry-run", "which nodes ask for it"), ("reboot --update --drain", "with the system's updates")],
+        &[
+            ("reboot --dry-run", "show which nodes need a reboot"),
+            ("reboot --update --drain", "install OS updates and drain first"),
+        ],
     ),
     ("backup", &[("backup --backup-to /mnt/nas", "with a copy on another disk")]),
     ("rollback", &[("rollback", "the last run"), ("rollback --dry-run", "only show the plan")]),
-    ("restore", &[("restore", "list the backups"), ("restore --backup /mnt/nas", "the last good copy there")]),
-    ("report", &[("report --list", "all runs"), ("report --out report.html", "a page to send to somebody")]),
+    (
+        "restore",
+        &[("restore", "list the backups"), ("restore --backup /mnt/nas", "the last good backup in that directory")],
+    ),
+    ("report", &[("report --list", "all runs"), ("report --out report.html", "an HTML page to share")]),
 ];
 
 /// Reads the command line of this process. If it is wrong or asks for help, prints that and ends the process.
@@ -51,8 +60,10 @@ pub fn command_with_help() -> clap::Command {
     let group =
         |(title, names): &(&str, &[&str])| format!("{title}:\n{}", names.iter().filter_map(line).collect::<String>());
     let groups: String = MAIN.iter().map(group).collect();
+    let others = OTHERS.map(|(title, names)| format!("{title}: {}", names.join(" "))).join("\n");
+    let footer = "Start with `belay status`. For options and examples, run `belay help COMMAND`.";
     let usage = "Usage: belay [--node root@SERVER] [--output json] [-v] COMMAND";
-    all.help_template(format!("{{about}}\n{usage}\n\n{groups}{OTHERS}"))
+    all.help_template(format!("{{about}}\n{usage}\n\n{groups}{others}\n\n{footer}"))
 }
 
 /// A script need not know which commands ask.
@@ -74,8 +85,7 @@ mod tests {
     fn the_help_fits_on_a_screen_and_lists_every_command_once() {
         let help = command_with_help().render_long_help().to_string();
         assert!(help.lines().count() <= 24 && help.lines().all(|line| line.len() <= 80), "{help}");
-        let lists = OTHERS.lines().take(2).flat_map(|line| line.split_whitespace().skip(1));
-        let mut listed: Vec<&str> = MAIN.iter().flat_map(|(_, names)| *names).copied().chain(lists).collect();
+        let mut listed: Vec<&str> = MAIN.iter().chain(&OTHERS).flat_map(|(_, names)| *names).copied().collect();
         let all = Args::command();
         let mut all: Vec<&str> = all.get_subcommands().filter(|it| !it.is_hide_set()).map(|it| it.get_name()).collect();
         listed.sort_unstable();

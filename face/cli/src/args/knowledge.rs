@@ -9,24 +9,24 @@ pub struct KnowledgeArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum KnowledgeCommand {
-    /// Install a signed bundle of newer risks
+    /// Install a signed knowledge bundle with newer rules and release data
     ///
-    /// The signature lies beside the bundle, with the same name and `.minisig` at its end. A bundle with the signature
-    /// of the Belay project can add, replace and withdraw risks. A bundle with the signature of your own key (--key)
-    /// can only add some. Belay refuses every other bundle and then changes nothing.
+    /// The signature must be next to the bundle, with the same name plus `.minisig`. A bundle signed by the Belay
+    /// project can add, replace and withdraw entries. A bundle signed with your own key (--key) can only add entries.
+    /// Any other bundle is rejected, and nothing is changed.
     Update(KnowledgeUpdateArgs),
-    /// Show the date, the signer and the size of the knowledge in use, and whether it is old
+    /// Show the date, signer and size of the knowledge in use, and whether it is outdated
     Show,
-    /// Remove the installed bundles; Belay then uses only the knowledge that it was built with
+    /// Remove the installed bundles; Belay then uses only its built-in knowledge
     Remove,
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct KnowledgeUpdateArgs {
-    /// The bundle: a file or an https address
+    /// The bundle: a file or an HTTPS URL
     #[arg(long, alias = "from", value_name = "FILE|URL")]
     pub bundle: Origin,
-    /// A public minisign key that you trust: the word that begins with RW, or its file (minisign.pub)
+    /// A minisign public key that you trust: the key itself (it starts with RW), or its file (minisign.pub)
     #[arg(long, value_name = "FILE|RW...")]
     pub key: Option<String>,
     /// Install the bundle even if a newer one with the same key is installed

@@ -14,7 +14,7 @@ pub struct RunArgs {
 pub struct ReportArgs {
     /// The run, such as 2026-11-23-3fa9 [default: the last one]
     pub run: Option<String>,
-    /// List all runs instead, oldest first, with their time, their task and their result
+    /// List all runs instead, oldest first, with their time, operation and result
     #[arg(long, conflicts_with_all = ["run", "format", "out"])]
     pub list: bool,
     /// The released spelling of --output
@@ -35,15 +35,15 @@ pub struct JournalArgs {
 pub enum JournalCommand {
     /// Print every record with its time
     Show(JournalSource),
-    /// Check that the records are complete and unaltered, and name the first that is not
+    /// Verify that the records are complete and unaltered, and report the first one that is not
     ///
-    /// Belay checks the form, the checksum and the number of each record, the chain of hashes, and whether each record
-    /// can follow the one before. For a run, Belay also checks the node's own journal and compares the two. Exit code 1
-    /// if a record is damaged, or if the journals contradict each other or the audit trail.
+    /// Belay checks the format, checksum and sequence number of each record, the hash chain, and whether each record is
+    /// valid after the previous one. For a run, Belay also verifies the node's own journal and compares the two. Exit
+    /// code 1 if a record is damaged, or if the journals contradict each other or the audit trail.
     Verify {
         #[command(flatten)]
         source: JournalSource,
-        /// Compare with the lines `belay-audit` in this export of your log server, instead of those in journald
+        /// Compare with the `belay-audit` lines in this export from your log server, instead of those in journald
         #[arg(long, value_name = "FILE")]
         audit: Option<PathBuf>,
     },
@@ -51,11 +51,11 @@ pub enum JournalCommand {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct JournalSource {
-    /// The run, such as 2026-11-23-3fa9, or a journal file of Belay or of its helper on the node [default: the last
-    /// run]
+    /// The run, such as 2026-11-23-3fa9, or a journal file written by Belay or by its helper on the node [default: the
+    /// last run]
     #[arg(value_name = "RUN|FILE")]
     pub run: Option<String>,
-    /// Read only the journal that the node keeps of the run
+    /// Read only the node's own journal of the run
     #[arg(long)]
     pub node_side: bool,
 }

@@ -10,17 +10,17 @@ use super::shared::{AcceptArgs, BackupTo, ConsentArgs, EncryptArgs, NodesArgs, O
 pub struct RebootArgs {
     #[command(flatten)]
     consent: ConsentArgs,
-    /// First update the system's packages on every node, with its hook for that. Belay cannot undo an update
+    /// First update the OS packages on every node, using the node's update hook. Belay cannot roll back these updates
     #[arg(long)]
     update: bool,
-    /// Also reboot the nodes that do not ask for it
+    /// Also reboot nodes that do not require a reboot
     #[arg(long)]
     all: bool,
-    /// Move the pods off each node before it reboots, as their budgets allow, and give up after this time
+    /// Drain each node before it reboots, respecting PodDisruptionBudgets, with this timeout
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "5m",
         value_parser = read_drain_time)]
     drain: Option<Span>,
-    /// How long all health checks (gates) must keep saying yes before the next node begins
+    /// How long all health checks must keep passing before Belay continues with the next node
     #[arg(long, value_name = "TIME", default_value = SOAK)]
     soak: Span,
     #[command(flatten)]

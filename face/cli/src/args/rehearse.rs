@@ -13,7 +13,7 @@ pub struct RehearseArgs {
     /// How long the new version must stay healthy on the clone
     #[arg(long, value_name = "TIME", default_value = "20s")]
     pub soak: Span,
-    /// Keep the new version up until Ctrl-C, at most 8 hours, and print a KUBECONFIG for it
+    /// Keep the clone running on the new version until Ctrl-C, for at most 8 hours, and print a KUBECONFIG for it
     #[arg(long)]
     pub stay: bool,
     #[command(flatten)]
@@ -44,10 +44,10 @@ impl RehearseArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct DrillArgs {
-    /// Drill now, and from now on every week
+    /// Run a drill now, and schedule one every week
     #[arg(long, conflicts_with_all = ["backup", "dry_run"])]
     pub weekly: bool,
-    /// End the weekly drills, and do not drill now
+    /// Disable the weekly drills, without running one now
     #[arg(long, conflicts_with_all = ["weekly", "backup", "dry_run"])]
     pub no_weekly: bool,
     #[command(flatten)]
@@ -57,12 +57,13 @@ pub struct DrillArgs {
 /// Options of every run on a clone.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct CloneArgs {
-    /// Make the clone from the last good copy that `--backup-to` made in this directory. The machine needs no K3s
+    /// Create the clone from the last good backup copy that `--backup-to` wrote to this directory. K3s does not need to
+    /// be installed
     #[arg(long, value_name = "DIR|FILE")]
     pub backup: Option<PathBuf>,
     #[command(flatten)]
     identity: IdentityArgs,
-    /// Only make the plan and show it; start no clone
+    /// Only show the plan; do not start a clone
     #[arg(long)]
     pub dry_run: bool,
 }

@@ -25,17 +25,17 @@ impl TargetArgs {
 
     pub fn required(self) -> Result<String, Error> {
         self.named().ok_or_else(|| {
-            Error::usage("name a release, such as: --to stable").with_hint("list the releases: belay versions")
+            Error::usage("specify a release, such as: --to stable").with_hint("list the releases: belay versions")
         })
     }
 }
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct ConsentArgs {
-    /// Show what would happen, and leave K3s as it is. What Belay has downloaded or copied for the plan stays
+    /// Show what would happen, without changing K3s. Files downloaded or copied for the plan are kept
     #[arg(long)]
     dry_run: bool,
-    /// Neither ask nor count down; for scripts
+    /// Skip the confirmation and the countdown; for scripts
     #[arg(short = 'y', long)]
     pub(super) yes: bool,
 }
@@ -51,18 +51,18 @@ impl ConsentArgs {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-#[command(next_help_heading = "Where releases come from")]
+#[command(next_help_heading = "Release source")]
 pub struct SourceArgs {
-    /// Where to get releases: an address or a directory with <tag>/k3s and <tag>/sha256sum-<arch>.txt
+    /// Where to download releases: a URL or a directory with <tag>/k3s and <tag>/sha256sum-<arch>.txt
     #[arg(long, value_name = "URL|DIR", default_value = GITHUB, env = "BELAY_MIRROR")]
     pub mirror: Origin,
-    /// The SHA-256 digest that the k3s binary must have, from a source that you trust; one for each kind of processor
+    /// The expected SHA-256 digest of the k3s binary, from a source that you trust; one for each CPU architecture
     #[arg(long, value_name = "HEX", value_delimiter = ',')]
     pub sha256: Vec<Digest>,
-    /// Accept checksums over plain http from another machine, although anyone on the way can change them
+    /// Accept checksums over plain HTTP from another machine, although they can be tampered with in transit
     #[arg(long, env = "BELAY_ALLOW_PLAIN_HTTP", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_plain_http: bool,
-    /// The server that Belay asks which release a channel such as stable means
+    /// The channel server, which resolves a channel such as stable to a release
     #[arg(long, value_name = "URL", default_value = CHANNELS, env = "BELAY_CHANNELS")]
     pub channels: String,
     #[command(flatten)]
@@ -71,7 +71,8 @@ pub struct SourceArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct VoucherArgs {
-    /// Take only a release whose checksums this public key of minisign has signed, in <tag>/sha256sum-<arch>.txt.minisig
+    /// Accept only releases whose checksums are signed with this minisign public key, in
+    /// <tag>/sha256sum-<arch>.txt.minisig
     #[arg(long, value_name = "KEY|FILE", env = "BELAY_RELEASE_KEY")]
     release_key: Option<String>,
     #[command(flatten)]
@@ -86,28 +87,30 @@ impl From<VoucherArgs> for Vouchers {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct WitnessArgs {
-    /// The second origin that must have the same checksums as a mirror, if it answers. --sha256 and --release-key overrule it
+    /// A second source whose checksums must match the mirror's, if it is reachable. --sha256 and --release-key take
+    /// precedence
     #[arg(long, value_name = "URL|DIR|none", default_value = GITHUB, env = "BELAY_WITNESS")]
     pub witness: Witness,
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ApprovalArgs {
-    /// The file that `belay approve` wrote, for nodes that have /etc/belay/approvers. `belay apply` finds it beside the plan
+    /// The file that `belay approve` wrote, for nodes that have /etc/belay/approvers. `belay apply` looks for it next
+    /// to the plan
     #[arg(long, value_name = "FILE")]
     pub approval: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct EncryptArgs {
-    /// Encrypt every copy of the backup that leaves the node, to this public key of age or to those in this file; repeatable
+    /// Encrypt every backup copy that leaves the node, to this age public key or to the keys in this file; repeatable
     #[arg(long, value_name = "KEY|FILE", value_delimiter = ',', env = "BELAY_ENCRYPT_TO")]
     pub encrypt_to: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct IdentityArgs {
-    /// The file with the secret key of age that opens an encrypted copy
+    /// The file with the age private key that decrypts an encrypted backup copy
     #[arg(long, value_name = "FILE", env = "BELAY_IDENTITY")]
     identity: Option<PathBuf>,
 }
@@ -120,8 +123,8 @@ impl IdentityArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct AcceptArgs {
-    /// Accept a risk: its rule, your reason, and the last day, such as `belay-disk-space=known small box@2026-12-31`;
-    /// repeatable
+    /// Accept a finding: its rule, your reason, and the last day on which this applies, such as `belay-disk-space=known
+    /// small box@2026-12-31`; repeatable
     #[arg(long = "accept", value_name = "RULE=REASON@DATE")]
     pub accept: Vec<String>,
 }
@@ -133,17 +136,17 @@ impl From<SourceArgs> for Source {
 }
 
 #[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "Other nodes of the cluster")]
+#[command(next_help_heading = "Cluster nodes")]
 pub struct NodesArgs {
-    /// Reach this node of the cluster over SSH here, such as `agent-1=pi@192.0.2.7`; repeatable. Belay reaches the others
-    /// at the address that the cluster knows, or as ~/.ssh/config says
+    /// The SSH address of a cluster node, such as `agent-1=pi@192.0.2.7`; repeatable. Other nodes are reached at the
+    /// address that the cluster reports, or as configured in ~/.ssh/config
     #[arg(long = "host", value_name = "NODE=[USER@]HOST[:PORT]", value_parser = read_host)]
     pub hosts: Vec<(String, Destination)>,
-    /// Read the addresses, users, ports and keys of the nodes from this Ansible inventory (YAML, INI or a folder), such as
-    /// that of k3s-ansible
+    /// Read the addresses, users, ports and keys of the nodes from this Ansible inventory (YAML, INI or a directory),
+    /// such as a k3s-ansible inventory
     #[arg(long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
-    /// Leave out this node of the cluster; repeatable
+    /// Exclude this node; repeatable
     #[arg(long, value_name = "NODE")]
     pub without: Vec<String>,
 }
@@ -156,23 +159,23 @@ impl From<NodesArgs> for Nodes {
 
 pub(super) fn read_drain_time(text: &str) -> Result<Span, String> {
     let time: Span = text.parse()?;
-    if time == Span::ZERO { Err("a drain needs time, such as 5m".to_owned()) } else { Ok(time) }
+    if time == Span::ZERO { Err("the drain timeout must be above 0, such as 5m".to_owned()) } else { Ok(time) }
 }
 
 fn read_host(text: &str) -> Result<(String, Destination), Box<dyn std::error::Error + Send + Sync>> {
     let parts = text.split_once('=').map(|(node, to)| (node.trim(), to.trim())).filter(|(node, _)| !node.is_empty());
-    let (node, to) = parts.ok_or("name the node and its address, such as agent-1=pi@192.0.2.7")?;
+    let (node, to) = parts.ok_or("specify the node and its address, such as agent-1=pi@192.0.2.7")?;
     Ok((node.to_owned(), to.parse()?))
 }
 
 #[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "Your own checks")]
+#[command(next_help_heading = "Application checks")]
 pub struct OwnCheckArgs {
-    /// Also ask these checks of your own applications, before and after the change [default: /etc/belay/checks.yaml, if
+    /// Also run the application checks in this file, before and after the change [default: /etc/belay/checks.yaml, if
     /// it exists]
     #[arg(long, value_name = "FILE", env = "BELAY_CHECKS")]
     pub checks: Option<PathBuf>,
-    /// Leave out the check with this name; repeatable
+    /// Skip the application check with this name; repeatable
     #[arg(long = "skip-check", value_name = "NAME")]
     pub skip: Vec<String>,
 }
@@ -185,7 +188,8 @@ impl From<OwnCheckArgs> for Checks {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupTo {
-    /// Copy the backup to this directory as well, on a share or another disk, so that you do not lose it with the node
+    /// Also copy the backup to this directory, on a network share or another disk, so that it survives the loss of the
+    /// node
     #[arg(long, value_name = "DIR")]
     pub backup_to: Option<PathBuf>,
 }

@@ -81,9 +81,48 @@ fn the_options_of_an_upgrade_reach_its_request() {
     (wanted.nodes.hosts, wanted.nodes.without) =
         (vec![("a1".into(), "pi@192.0.2.7".parse().unwrap())], vec!["a2".into()]);
     (wanted.nodes.inventory, wanted.source.mirror) = (Some("hosts.yml".into()), "/media/usb".parse().unwrap());
-    let typed = "--to stable --at-once 3 --way-back binary --objects --backup-to /nas --accept 'a=b c@2026-12-31' --no-follow-up \
-                 --host a1=pi@192.0.2.7 --without a2 --inventory hosts.yml --mirror /media/usb";
+    let typed = "--to stable --at-once 3 --rollback-mode binary-only --objects --backup-to /nas \
+                 --accept 'a=b c@2026-12-31' --no-follow-up --host a1=pi@192.0.2.7 --without a2 \
+                 --inventory hosts.yml --mirror /media/usb";
     assert_eq!(upgrade(typed), wanted);
+}
+
+#[test]
+fn the_rollback_mode_accepts_the_released_flag_and_values_in_any_combination() {
+    for flag in ["--rollback-mode", "--way-back"] {
+        for (value, class) in [
+            ("restore-datastore", WayClass::Keep),
+            ("keep", WayClass::Keep),
+            ("binary-only", WayClass::Binary),
+            ("binary", WayClass::Binary),
+        ] {
+            let options = format!("stable {flag} {value}");
+            assert_eq!(upgrade(&options).way_back, class, "{options}");
+            let command = parse(&format!("belay plan {options}")).unwrap().command;
+            let Command::Plan(plan) = command else { panic!("no plan") };
+            assert_eq!(plan.make.request().unwrap().way_back, class, "{options}");
+        }
+        assert!(parse(&format!("belay upgrade --to stable {flag} untouched")).is_err());
+    }
+    assert!(parse("belay upgrade stable --rollback-mode binary-only --way-back keep").is_err());
+}
+
+#[test]
+fn the_help_has_only_the_current_rollback_modes_and_what_they_do_with_writes() {
+    for command in ["upgrade", "plan"] {
+        let help = parse(&format!("belay {command} --help")).unwrap_err().to_string();
+        let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
+        for words in [
+            "--rollback-mode <MODE>",
+            "[default: restore-datastore]",
+            "[possible values: restore-datastore, binary-only]",
+            "discards all writes made since K3s was stopped (the report lists them, and a copy is kept)",
+            "binary-only restores only the previous binary and keeps those writes",
+        ] {
+            assert!(help.contains(words), "{words}: {help}");
+        }
+        assert!(!help.contains("way-back"), "{help}");
+    }
 }
 
 #[test]
@@ -129,7 +168,6 @@ fn plan_needs_one_target_and_plan_show_needs_none() {
     let Command::Plan(new) = parse("belay plan -o plan.yaml").unwrap().command else { panic!("no plan") };
     let error = new.make.request().unwrap_err();
     assert!(error.exit().code() == 2 && error.message.contains("--to"), "{error:?}");
-    assert!(parse("belay upgrade --to stable --way-back untouched").is_err());
 }
 
 #[test]

@@ -30,7 +30,7 @@ impl UpgradeArgs {
     /// A user at a terminal who names no release gets a plan for `stable`, and the question. A script has to name one.
     pub fn request(mut self, is_terminal: bool) -> Result<(Request, Mode), Error> {
         if is_terminal && !self.consent.yes && self.plan.target.clone().named().is_none() {
-            log::info!("You named no release, so Belay plans for the latest one in K3s' channel stable.");
+            log::info!("No release specified; using the latest release in the K3s stable channel.");
             self.plan.target.release = Some("stable".to_owned());
         }
         let upgrade = Upgrade {
@@ -54,7 +54,7 @@ pub struct PlanVerb {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum PlanCommand {
-    /// Show a plan from its file or its run, and check that nobody edited it
+    /// Show a plan from a file or a run, and verify that it has not been edited
     Show {
         /// A plan file, or a run such as 2026-11-23-3fa9
         #[arg(value_name = "FILE|RUN")]
@@ -70,27 +70,29 @@ pub struct PlanArgs {
     /// confirmation
     #[arg(short = 'o', long = "out", value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// How long all health checks (gates) must keep saying yes before the run commits
+    /// How long all health checks must keep passing before the run commits
     #[arg(long, value_name = "TIME", default_value = SOAK)]
     pub soak: Span,
-    /// How to go back after the new version has run. keep: put back the copy of the data from the stop; later writes
-    /// are set aside. binary: exchange only the program and keep the data; if a gate then says no, put back the copy
-    /// after all. binary needs Kubernetes, etcd, kine and containerd to stay on their minor versions
-    #[arg(long, value_enum, value_name = "CLASS", default_value_t = WayBack::Keep)]
-    pub way_back: WayBack,
-    /// Also read the cluster's objects, as `belay check --objects` does, for more risks and a better preview
+    /// How to roll back a single server after the new version has run. restore-datastore restores the previous binary
+    /// and the datastore: it discards all writes made since K3s was stopped (the report lists them, and a copy is
+    /// kept). binary-only restores only the previous binary and keeps those writes; if a health check then fails, Belay
+    /// falls back to restore-datastore. binary-only requires that Kubernetes, etcd, kine and containerd stay on their
+    /// minor versions
+    #[arg(long, alias = "way-back", value_enum, value_name = "MODE", default_value_t = RollbackMode::RestoreDatastore)]
+    pub rollback_mode: RollbackMode,
+    /// Also read the cluster's objects, as `belay check --objects` does, to detect more risks and improve the preview
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
         default_missing_value = "latest")]
     pub objects: Option<Objects>,
-    /// Upgrade this agent before the others, or those with this label. Repeat the option for more. Each kind of agent (processor
-    /// and system) that has no canary gets one
+    /// Upgrade this agent, or the agents with this label, before the others; repeatable. Belay picks a canary for each
+    /// kind of agent (CPU architecture and OS) that has none
     #[arg(long = "canary", value_name = "NODE|LABEL=VALUE")]
     canaries: Vec<String>,
-    /// Stop this many agents at the same time, or this share of them, after the servers and the canaries
+    /// Upgrade this number or percentage of agents at the same time, after the servers and the canaries
     #[arg(long, value_name = "N|N%", default_value = "1")]
     at_once: AtOnce,
-    /// Move the pods off each node before it is stopped, as their budgets allow, and give up after this time. Without
-    /// it, pods keep running while K3s restarts
+    /// Drain each node before K3s is stopped, respecting PodDisruptionBudgets, with this timeout. Without this option,
+    /// pods keep running while K3s restarts
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "5m",
         value_parser = read_drain_time)]
     drain: Option<Span>,
@@ -115,7 +117,7 @@ impl PlanArgs {
             climbs: false,
             plan_file: self.out,
             soak: self.soak,
-            way_back: if self.way_back == WayBack::Binary { WayClass::Binary } else { WayClass::Keep },
+            way_back: self.rollback_mode.into(),
             objects: self.objects.map(Into::into),
             nodes: self.nodes.into(),
             canaries: self.canaries,
@@ -132,11 +134,22 @@ impl PlanArgs {
     }
 }
 
-/// The ways back that a user can choose; ADR 0009 describes both.
+/// The rollback modes that a user can choose; ADR 0009 describes both. The aliases are their released names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum WayBack {
-    Keep,
-    Binary,
+pub enum RollbackMode {
+    #[value(alias = "keep")]
+    RestoreDatastore,
+    #[value(alias = "binary")]
+    BinaryOnly,
+}
+
+impl From<RollbackMode> for WayClass {
+    fn from(mode: RollbackMode) -> Self {
+        match mode {
+            RollbackMode::RestoreDatastore => Self::Keep,
+            RollbackMode::BinaryOnly => Self::Binary,
+        }
+    }
 }
 
 #[derive(Clone, Debug, clap::Args)]
@@ -145,12 +158,12 @@ pub struct ApplyArgs {
     plan: PathBuf,
     #[command(flatten)]
     consent: ConsentArgs,
-    /// Get the release from here instead of from where the plan found it. It must have the digest in the plan
+    /// Download the release from here instead of from the source in the plan. It must match the digest in the plan
     #[arg(long, value_name = "URL|DIR", env = "BELAY_MIRROR")]
     mirror: Option<Origin>,
     #[command(flatten)]
     vouchers: VoucherArgs,
-    /// Refuse the plan unless it encrypts copies of the backup to exactly these public keys of age
+    /// Refuse the plan unless it encrypts backup copies to exactly these age public keys
     #[arg(long, value_name = "KEY|FILE", value_delimiter = ',', env = "BELAY_ENCRYPT_TO")]
     encrypt_to: Vec<String>,
     #[command(flatten)]
@@ -178,11 +191,10 @@ impl ApplyArgs {
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "After the upgrade")]
 pub struct FollowUpArgs {
-    /// After the upgrade, compare the cluster with the time before it, as `belay check --since` does, when these times have
-    /// passed
+    /// Check for regressions at these times after the upgrade, as `belay check --since` does
     #[arg(long, value_name = "TIMES", value_delimiter = ',', default_value = FOLLOW_UPS, env = "BELAY_FOLLOW_UP")]
     pub follow_up: Vec<Span>,
-    /// Do not look at the cluster again after the upgrade
+    /// Do not run follow-up checks after the upgrade
     #[arg(long, env = "BELAY_NO_FOLLOW_UP", value_parser = clap::builder::BoolishValueParser::new())]
     pub no_follow_up: bool,
 }

@@ -4,25 +4,25 @@ use clap::ValueEnum;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct VersionsArgs {
-    /// The server to ask about channels, or a file with its answer
+    /// The channel server, or a file with its response
     #[arg(long, value_name = "URL|FILE", default_value = CHANNELS, env = "BELAY_CHANNELS")]
     pub channels: String,
-    /// Also show which of these releases this mirror has
+    /// Also show which of the releases are available on this mirror
     #[arg(long, value_name = "URL|DIR", env = "BELAY_MIRROR")]
     pub mirror: Option<Origin>,
-    /// List the known faults of this release, and the releases that repair them; needs no network
+    /// List the known issues of this release, and the releases that fix them; works offline
     #[arg(long, value_name = "TAG")]
     pub hazards: Option<String>,
-    /// Show the upgrades, one after the other, that lead safely from this release to the target, and why
+    /// Show the safe upgrade path from this release to the target, with the reason for each hop
     #[arg(long, value_name = "TAG", conflicts_with = "hazards")]
     pub from: Option<String>,
-    /// With --from, the target: a tag, or a channel such as stable [default: the newest release that can be reached]
+    /// With --from, the target: a tag, or a channel such as stable [default: the newest reachable release]
     #[arg(long, value_name = "TAG|CHANNEL", requires = "from")]
     pub to: Option<String>,
-    /// With --from, the datastore of the cluster [default: etcd, which has the most conditions]
+    /// With --from, the cluster's datastore [default: etcd, which has the most constraints]
     #[arg(long, value_enum, requires = "from")]
     pub datastore: Option<Datastore>,
-    /// With --from, draw the upgrades for Graphviz: belay versions --from TAG --dot | dot -Tsvg
+    /// With --from, print the upgrade path for Graphviz: belay versions --from TAG --dot | dot -Tsvg
     #[arg(long, requires = "from")]
     pub dot: bool,
 }

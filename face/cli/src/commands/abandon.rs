@@ -12,7 +12,7 @@ pub async fn abandon(context: &Context, args: &OpenRunArgs) -> Result<Exit, Erro
     let result =
         belay_operations::abandon::abandon(context, args.run.as_deref(), args.consent.mode(), show_foreseen).await?;
     let (run, node) = (&result.run, result.node.as_ref());
-    let ended = format!("Run {run} has ended for good and will change nothing any more.");
+    let ended = format!("Run {run} was abandoned and will make no further changes.");
     output::show(&result, || match node.map_or(0, |node| node.stays.len()) {
         _ if !result.abandoned => "\nNothing was changed (--dry-run).\n".to_owned(),
         _ if node.is_some_and(|node| node.half.is_some()) => {
@@ -20,8 +20,8 @@ pub async fn abandon(context: &Context, args: &OpenRunArgs) -> Result<Exit, Erro
         }
         0 => format!("{ended}\n"),
         stays => {
-            let items = count(stays, "item stays", "items stay");
-            format!("{ended} {items} on the node until `belay prune`. `belay restore` lists the backups.\n")
+            let items = count(stays, "item remains", "items remain");
+            format!("{ended} {items} on the node until you run `belay prune`. `belay restore` lists the backups.\n")
         }
     })
 }
@@ -35,14 +35,11 @@ fn show_foreseen(Abandoned { run, node, other_nodes, .. }: &Abandoned) {
 fn show_leftovers(run: &str, on_node: Option<&Abandonment>) {
     let say = |mark, text: String| output::print(&output::style().paragraph(mark, &text));
     let Some(on_node) = on_node else {
-        return say(
-            Mark::Plain,
-            format!("The node has no unfinished run {run}. Belay ends it only in its own journal."),
-        );
+        return say(Mark::Plain, format!("The node has no unfinished run {run}. It ends only in Belay's own journal."));
     };
-    say(Mark::Unsure, format!("Run {run} ends as it is now: {}.", on_node.last));
+    say(Mark::Unsure, format!("Run {run} will end in its current state: {}.", on_node.last));
     for left in &on_node.stays {
-        say(Mark::Plain, format!("stays  {:>10}  {} ({})", size(left.bytes), left.path, left.what.name()));
+        say(Mark::Plain, format!("kept   {:>10}  {} ({})", size(left.bytes), left.path, left.what.name()));
     }
     if let Some(why) = &on_node.half {
         say(Mark::No, format!("K3s stays down: {why}. `belay restore {run}` repairs it from the backup."));

@@ -26,7 +26,7 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<Exit, Error> {
     }
     let was = context.state.auto().switch().unwrap_or_default();
     if args.dry_run {
-        output::print_note("Nothing is changed (--dry-run). This is how it would be:\n");
+        output::print_note("Nothing is changed (--dry-run). The result would be:\n");
     }
     match verb {
         AutoCommand::Enable => enable(context, &Switch { enabled: true, ..was }, args.dry_run).await,
@@ -39,7 +39,7 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<Exit, Error> {
         AutoCommand::Status => {
             if was.enabled && !timer::is_on() {
                 output::print_note(
-                    "warning: belay.timer does not run, so nothing makes the passes\n  next: belay auto enable",
+                    "warning: belay.timer is not active, so the policy is not reconciled\n  next: belay auto enable",
                 );
             }
             show_status(context, &was).await
@@ -55,13 +55,14 @@ async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exi
     warn_of_variables_of_this_shell(&read_defaults()?);
     if recipients()?.is_empty() {
         output::print_note(
-            "warning: nobody will hear of these upgrades\n  next: write /etc/belay/notify.yaml, as docs/manual/messages.md shows; the package has it in /usr/share/doc/belay",
+            "warning: no notifications are configured for these upgrades\n  next: create /etc/belay/notify.yaml; see \
+             docs/manual/messages.md (installed under /usr/share/doc/belay)",
         );
     }
     if !dry_run {
         context.state.auto().keep_switch(switch)?;
         if !timer::switch_on(context.state.path(), timer::PERIOD)? {
-            output::print_note("warning: this machine has no systemd, so Belay cannot set its timer");
+            output::print_note("warning: this machine has no systemd, so Belay cannot install its timer");
         }
     }
     show_status(context, switch).await
@@ -73,11 +74,13 @@ fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(),
     match wanted {
         Wanted::Channel(_) if policy.schedule.minimum_age > THREE_WEEKS => {
             output::print_note(
-                "warning: a channel moves on about every month, so no release may get as old as minimumAge",
+                "warning: channels change about once a month, so their release might never reach minimumAge",
             );
         }
         Wanted::Release(tag) | Wanted::Patch(tag) if !context.known()?.knowledge.releases.exists(tag) => {
-            output::print_note(&format!("warning: {tag} is mistyped, or newer than Belay\n  next: belay versions"));
+            output::print_note(&format!(
+                "warning: {tag} is mistyped, or newer than this version of Belay\n  next: belay versions"
+            ));
         }
         _ => {}
     }
@@ -92,7 +95,7 @@ fn warn_of_variables_of_this_shell(defaults: &str) {
         let mut kept = dotenvy::from_read_iter(defaults.as_bytes()).flatten();
         if std::env::var(&name).is_ok_and(|value| !kept.any(|(other, its)| other == name && its == value)) {
             output::print_note(&format!(
-                "warning: the timer does not see {name} of this shell\n  next: add it to /etc/default/belay"
+                "warning: {name} is set in this shell, but not for belay.timer\n  next: add it to /etc/default/belay"
             ));
         }
     }
@@ -111,7 +114,7 @@ async fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result
         }
     }
     if let Some(run) = open_run(context)?.filter(|run| run.is_held()) {
-        output::print_note(&format!("Run {} goes on. To take it back: belay halt", run.id()));
+        output::print_note(&format!("Run {} is still in progress. To roll it back: belay halt", run.id()));
     }
     show_switch(switch)
 }
@@ -138,6 +141,6 @@ mod tests {
     #[test]
     fn the_definition_in_the_manual_is_that_of_the_type() {
         let kept = include_str!("../../../../docs/auto/crd.yaml");
-        assert_eq!(super::definition_text().unwrap(), kept, "type: belay auto crd > docs/auto/crd.yaml");
+        assert_eq!(super::definition_text().unwrap(), kept, "run: belay auto crd > docs/auto/crd.yaml");
     }
 }

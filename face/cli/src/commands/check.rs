@@ -68,10 +68,10 @@ fn text(checked: &Checked) -> String {
     let mut text = String::new();
     if !unjudged.is_empty() {
         let names = belay_report::names(unjudged);
-        text += &style.paragraph(Mark::Unsure, &format!("Belay could not inspect {names}. The cause stands below."));
+        text += &style.paragraph(Mark::Unsure, &format!("Belay could not inspect {names}. See below for the cause."));
     }
     text += &if findings.is_empty() && !known.is_empty() {
-        style.paragraph(Mark::Yes, "nothing new was found. An upgrade still heeds the known findings.")
+        style.paragraph(Mark::Yes, "nothing new was found. The known findings still apply to an upgrade.")
     } else {
         belay_report::findings_text(findings, !style.brief, style)
     };
@@ -79,7 +79,7 @@ fn text(checked: &Checked) -> String {
     text += &belay_report::known_text(known, style);
     text.extend(advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
     if style.brief && reached.len() > 3 {
-        text += &style.paragraph(Mark::Yes, &format!("{} nodes answer", reached.len()));
+        text += &style.paragraph(Mark::Yes, &format!("{} nodes are reachable", reached.len()));
     } else {
         text.extend(reached.iter().map(|it| style.paragraph(Mark::Yes, &it.to_string())));
     }
@@ -93,7 +93,8 @@ fn text(checked: &Checked) -> String {
     let gap = if style.brief { "" } else { "\n" };
     text.extend(preview.iter().map(|preview| format!("{gap}{}", belay_report::preview_text(preview, style))));
     if to.is_none() {
-        text += &(style.dim("This check had no target. To see the risks of an upgrade: belay check --to TAG") + "\n");
+        text += &(style.dim("No target release was specified. To see the risks of an upgrade: belay check --to TAG")
+            + "\n");
     }
     text + &details_hint()
 }
@@ -130,7 +131,8 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
 /// Asks the checks of a file and nothing else. The exit code is 1 if one says no.
 async fn ask_file(context: &Context, file: &Path, format: Output) -> Result<Exit, Error> {
     if !matches!(format, Output::Text | Output::Json) {
-        return Err(Error::usage("--checks prints text or json").with_hint("leave out --output, or use --output json"));
+        return Err(Error::usage("--checks supports only text and json output")
+            .with_hint("omit --output, or use --output json"));
     }
     let checks = read_check_file(file)?;
     let answers = belay_runner::ask_own_checks(context.node(), &checks).await?;

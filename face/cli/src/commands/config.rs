@@ -54,7 +54,7 @@ async fn diff(context: &Context, args: &ConfigDiffArgs) -> Result<Exit, Error> {
             output::print(&belay_report::config_text(&lines, unreadable.is_empty(), style));
             show_unread(&facts);
             let note = format!(
-                "{from} → {to}. Belay knows the flags and feature gates that were removed until {}.",
+                "{from} → {to}. The list of removed flags and feature gates is current as of {}.",
                 knowledge.removed.as_of
             );
             output::print(&format!("{}\n", style.dim(&note)));

@@ -10,7 +10,5 @@ pub async fn set_weekly(context: &Context, is_on: bool) -> Result<Exit, Error> {
         return show_outcome(weekly::begin(context).await?);
     }
     weekly::end(context)?;
-    output::show(&serde_json::json!({ "weekly": false }), || {
-        "Belay does not drill this server by itself any more.\n".to_owned()
-    })
+    output::show(&serde_json::json!({ "weekly": false }), || "Weekly drills are disabled on this server.\n".to_owned())
 }

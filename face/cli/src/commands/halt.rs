@@ -38,7 +38,7 @@ pub async fn halt(context: &Context, args: &HaltArgs) -> Result<Exit, Error> {
     let mut halted = Halted { run: dir.id(), by: request.by, to: request.to, state: None, why: None };
     if output::format() == OutputFormat::Text {
         output::print_note(&format!(
-            "Asked {} to halt run {}. It finishes or undoes the current step, then goes back.",
+            "Asked {} to halt run {}. It finishes or undoes the current step, then rolls back.",
             halted.to, halted.run
         ));
     }
@@ -84,19 +84,19 @@ fn find_coordinator(dir: &RunDir) -> Result<Coordinator, Error> {
     let run = &holding.run;
     match (holding.life, holding.by.clone()) {
         (Life::Lives, Some(by)) => Ok(by),
-        (Life::Paused, Some(by)) => {
-            Err(Error::refused(format!("{by} works on run {run}, but is paused (SIGSTOP or Ctrl-Z) and cannot react"))
-                .with_hint(holding.hint()))
-        }
-        (Life::Elsewhere, Some(by)) => Err(Error::refused(format!(
-            "{by} works on run {run}, on another machine, and only a command there can halt it"
+        (Life::Paused, Some(by)) => Err(Error::refused(format!(
+            "{by} is executing run {run}, but is paused (SIGSTOP or Ctrl-Z) and cannot respond"
         ))
-        .with_hint(format!("type on {}: belay halt {run}", by.host))),
+        .with_hint(holding.hint())),
+        (Life::Elsewhere, Some(by)) => Err(Error::refused(format!(
+            "{by} is executing run {run} on another machine, so it can only be halted there"
+        ))
+        .with_hint(format!("run on {}: belay halt {run}", by.host))),
         _ => Err(Error::refused(format!(
-            "no process works on run {run} now ({}), so there is nothing to halt",
+            "no process is executing run {run} ({}), so there is nothing to halt",
             holding.last
         ))
-        .with_hint(format!("to continue: belay resume {run}; to go back: belay rollback {run}"))),
+        .with_hint(format!("to continue: belay resume {run}; to roll back: belay rollback {run}"))),
     }
 }
 
@@ -108,7 +108,7 @@ async fn no_run_here(context: &Context, error: RunError) -> Error {
         return original;
     }
     if context.node().is_none() && !is_root() {
-        return original.with_hint("if root started the run, type: sudo belay halt");
+        return original.with_hint("if root started the run, use: sudo belay halt");
     }
     let held = match open_link(context.node()).await {
         Ok(mut link) => link.held().await.ok().flatten(),
@@ -137,18 +137,23 @@ fn print_result(halted: &Halted, no_wait: bool) -> Result<Exit, Error> {
         Some(EndState::Restored | EndState::Unchanged | EndState::Abandoned) => None,
         None if no_wait => None,
         Some(EndState::Committed) => Some(
-            Error::refused(format!("it was too late to halt run {run}: it had begun to commit, and has committed"))
-                .with_hint(format!("to see the result: belay report {run}; to go back: belay rollback {run}")),
+            Error::refused(format!(
+                "it was too late to halt run {run}: it had already started to commit, and is now committed"
+            ))
+            .with_hint(format!("to see the result: belay report {run}; to roll back: belay rollback {run}")),
         ),
         Some(EndState::NeedsHuman) => Some(Error {
             kind: Kind::NeedsHuman,
-            ..Error::refused(format!("run {run} ended and needs a human: {}", halted.why.as_deref().unwrap_or("")))
-                .with_hint(format!("read what to do with `belay report {run}`, then type `belay resume {run}`"))
+            ..Error::refused(format!(
+                "run {run} ended and needs manual intervention: {}",
+                halted.why.as_deref().unwrap_or("")
+            ))
+            .with_hint(format!("follow the instructions in `belay report {run}`, then run `belay resume {run}`"))
         }),
         None => Some(Error {
             kind: Kind::NeedsHuman,
-            ..Error::refused(format!("{} has ended before run {run} was complete", halted.to))
-                .with_hint(format!("to go back: belay rollback {run}; to continue: belay resume {run}"))
+            ..Error::refused(format!("{} exited before run {run} finished", halted.to))
+                .with_hint(format!("to roll back: belay rollback {run}; to continue: belay resume {run}"))
         }),
     };
     match (failed, output::format()) {
@@ -159,9 +164,9 @@ fn print_result(halted: &Halted, no_wait: bool) -> Result<Exit, Error> {
         (None, OutputFormat::Text) => {
             let text = match (halted.state, &halted.why) {
                 (Some(state), Some(why)) => {
-                    format!("Run {run} has halted, and nothing that it had begun is left half done ({state}): {why}\n")
+                    format!("Run {run} has halted and left no step half done ({state}): {why}\n")
                 }
-                _ => format!("To follow the run until its end: belay watch {run}\n"),
+                _ => format!("To follow the run until it ends: belay watch {run}\n"),
             };
             output::print(&text);
             Ok(Exit::Done)

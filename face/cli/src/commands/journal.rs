@@ -36,7 +36,7 @@ struct JournalBytes {
 async fn read_journal(context: &Context, args: &JournalSource) -> Result<JournalBytes, Error> {
     if let Some(path) = args.run.as_deref().map(Path::new).filter(|path| path.is_file()) {
         if args.node_side {
-            return Err(Error::usage("--node-side needs the name of a run, not a file"));
+            return Err(Error::usage("--node-side needs a run ID, not a file"));
         }
         return Ok(JournalBytes { bytes: read_file(path)?, name: path.to_owned(), dir: None });
     }
@@ -69,7 +69,7 @@ async fn read_journal_of_node(over: Option<&Destination>, run: &str) -> Result<O
 
 fn no_journal(over: Option<&Destination>, run: &str) -> Error {
     Error::refused(format!("{} has no journal of run {run}", node_name(over)))
-        .with_hint("to list the runs of a node, type there: ls /var/lib/belay/node/runs")
+        .with_hint("to list its runs, run on the node: ls /var/lib/belay/node/runs")
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
@@ -100,14 +100,14 @@ fn show(found: &JournalBytes) -> Result<Exit, Error> {
         let plan = found.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&found.name));
         let plan = plan.ok_or_else(|| {
             Error::refused(format!(
-                "could not show {}: there is no plan.yaml beside it, which describes the steps",
+                "could not show {}: the plan.yaml that describes its steps is not in the same directory",
                 found.name.display()
             ))
-            .with_hint("to print the records as they are, add --output json")
+            .with_hint("to print the raw records, add --output json")
         })?;
         (heading, display::journal_lines(&plan, &records, style))
     } else {
-        let heading = accounts.first().map(|first| (format!("{}, journal of the node", first.run), record_time(first)));
+        let heading = accounts.first().map(|first| (format!("{}, node journal", first.run), record_time(first)));
         (heading, accounts.iter().map(|account| node_record_line(account, style)).collect())
     };
     if let Some((run, at)) = heading {
@@ -118,7 +118,7 @@ fn show(found: &JournalBytes) -> Result<Exit, Error> {
     }
     if let Tail::Torn { bytes, .. } = tail {
         output::print(&style.dim(&format!(
-            "     {bytes} bytes of an incomplete record, which a kill or a power cut left; nothing relied on it\n"
+            "     {bytes} bytes of an incomplete record, left by a crash or power loss; nothing relied on it\n"
         )));
     }
     Ok(Exit::Done)
@@ -137,12 +137,12 @@ fn record_time(account: &NodeAccount) -> jiff::Timestamp {
 fn node_record_line(account: &NodeAccount, style: belay_report::Style) -> String {
     use belay_report::Mark;
     let (mark, result) = match account.event.as_str() {
-        "intent" => (Mark::Plain, "begun"),
+        "intent" => (Mark::Plain, "started"),
         "outcome" => (Mark::Yes, "done"),
         "failed" => (Mark::No, "failed"),
-        "vouched" => (Mark::Yes, "the gates said yes"),
-        "turned" => (Mark::Back, "going back"),
-        "stood-down" => (Mark::No, "needs a human"),
+        "vouched" => (Mark::Yes, "health checks passed"),
+        "turned" => (Mark::Back, "rolling back"),
+        "stood-down" => (Mark::No, "needs manual intervention"),
         "ended" => (Mark::Plain, "ended"),
         other => (Mark::Known, other),
     };

@@ -28,7 +28,7 @@ async fn update(context: &Context, args: &KnowledgeUpdateArgs) -> Result<Exit, E
         OutputFormat::Json => output::json(&bundle_report(&installed, today()))?,
         OutputFormat::Text => {
             let text = format!(
-                "knowledge of {} (serial {}) is installed, signed by {}.",
+                "knowledge bundle of {} (serial {}) is installed, signed by {}.",
                 installed.bundle.date, installed.bundle.serial, installed.signer
             );
             output::print(&output::style().paragraph(Mark::Yes, &text));
@@ -64,12 +64,8 @@ fn remove(context: &Context) -> Result<Exit, Error> {
     let removed = KnowledgeStore::in_state_dir(context.state.path())?.remove()?;
     match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({ "removed": removed }))?,
-        OutputFormat::Text if removed => {
-            output::print("Removed. Belay now uses only the knowledge that it was built with.\n")
-        }
-        OutputFormat::Text => {
-            output::print("No bundle is installed. Belay uses only the knowledge that it was built with.\n")
-        }
+        OutputFormat::Text if removed => output::print("Removed. Belay now uses only its built-in knowledge.\n"),
+        OutputFormat::Text => output::print("No bundle is installed. Belay uses only its built-in knowledge.\n"),
     }
     Ok(Exit::Done)
 }

@@ -20,8 +20,8 @@ pub async fn logs(context: &Context, args: &LogsArgs) -> Result<Exit, Error> {
     let run = context.state.find_to_show(args.run.as_deref())?;
     let logs = run.logs()?;
     if logs.is_empty() {
-        return Err(Error::refused(format!("run {} has kept no log", run.id()))
-            .with_hint("only runs that started another version keep one; list them with: belay report --list"));
+        return Err(Error::refused(format!("run {} has no saved log", run.id()))
+            .with_hint("only runs that started another K3s version save one; to list all runs: belay report --list"));
     }
     let known = if args.new { Some(known_errors(&run)?) } else { None };
     let mut nodes = serde_json::Map::new();

@@ -11,7 +11,7 @@ pub fn man(directory: &Path) -> Result<Exit, Error> {
         .and_then(|()| clap_mangen::generate_to(command_with_help(), directory))
         .map_err(|error| {
             Error::refused(format!("could not write man pages to {}: {error}", directory.display()))
-                .with_hint("name a directory that you may write: belay man ./man")
+                .with_hint("specify a writable directory: belay man ./man")
         })?;
     Ok(Exit::Done)
 }

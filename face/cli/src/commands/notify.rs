@@ -13,17 +13,19 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
     let recipients = recipients()?;
     if recipients.is_empty() {
         let why = match notify_file() {
-            Some(file) => format!("{} names nobody to tell", file.display()),
-            None => format!("there is no {}, so Belay tells nobody", usual_file().display()),
+            Some(file) => format!("{} lists no recipients", file.display()),
+            None => format!("there is no {}, so no notifications are sent", usual_file().display()),
         };
-        return Err(Error::refused(why).with_hint("write such a file; docs/manual/messages.md has an example"));
+        return Err(
+            Error::refused(why).with_hint("add a recipient to that file; see docs/manual/messages.md for an example")
+        );
     }
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let message = Message {
         event: "test",
         run: String::new(),
         state: String::new(),
-        text: format!("This is a test from {}. Belay will tell you here how its runs end.", host.trim()),
+        text: format!("This is a test from {}. Belay will send the results of its runs here.", host.trim()),
         next: Vec::new(),
         level: Level::Good,
     };
@@ -36,14 +38,15 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
         OutputFormat::Text => {
             for delivery in &deliveries {
                 let (mark, text) = match &delivery.error {
-                    None => (Mark::Yes, format!("{} has taken the message", delivery.to)),
+                    None => (Mark::Yes, format!("{} accepted the notification", delivery.to)),
                     Some(why) => (Mark::No, format!("{}: {why}", delivery.to)),
                 };
                 output::print(&output::style().paragraph(mark, &text));
             }
             for host in &inside {
                 let text = format!(
-                    "{host} is served by this cluster, so it is silent when K3s is down. Name another one too."
+                    "{host} is served by this cluster, so it cannot notify you while K3s is down. Add a recipient \
+                     outside the cluster."
                 );
                 output::print(&output::style().paragraph(Mark::Unsure, &text));
             }

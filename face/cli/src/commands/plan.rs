@@ -44,11 +44,11 @@ fn show_again(context: &Context, name: &str) -> Result<Exit, Error> {
         read_plan(&context.state.auto().plan_path(name))?
     } else {
         let found = context.state.find_to_show(Some(name)).map_err(|error| {
-            Error::from(error).with_hint("name the run of the plan, or the file that `belay plan -o` wrote")
+            Error::from(error).with_hint("specify a run ID, or the file that `belay plan -o` wrote")
         })?;
         found.plan()?
     };
     let style = output::style();
-    let verdict = style.paragraph(belay_report::Mark::Yes, "The digest fits the content: nobody edited the plan.");
+    let verdict = style.paragraph(belay_report::Mark::Yes, "The digest matches: the plan has not been edited.");
     output::show(&plan, || format!("{verdict}\n{}{}", belay_report::cluster_plan_text(&plan, style), details_hint()))
 }

@@ -14,9 +14,9 @@ pub async fn prune(context: &Context, mode: Mode) -> Result<Exit, Error> {
     let counted = leftovers.iter().filter(|item| removed.is_empty() || removed.contains(&item.path));
     let bytes = size(counted.map(|item| item.bytes).sum());
     let stays = match keep {
-        Some(Retention::All) => "All backups stay until the policy has the key `backups`.",
-        Some(Retention::Periods { .. }) => "What the policy keeps stays.",
-        Some(Retention::Least) | None => "The last good backup always stays.",
+        Some(Retention::All) => "All backups are kept until the policy sets `backups`.",
+        Some(Retention::Periods { .. }) => "Backups that the policy retains are kept.",
+        Some(Retention::Least) | None => "The last good backup is always kept.",
     };
     output::show(&pruned, || match removed.len() {
         _ if leftovers.is_empty() => format!("Nothing to remove. {stays}\n"),
@@ -28,13 +28,13 @@ pub async fn prune(context: &Context, mode: Mode) -> Result<Exit, Error> {
 fn print_items(items: &[Item]) {
     let (style, items) = (output::style(), if output::is_text() { items } else { &[] });
     for item in items {
-        let owner = item.run.as_ref().map_or_else(String::new, |run| format!("of run {run}"));
+        let owner = item.run.as_ref().map_or_else(String::new, |run| format!("from run {run}"));
         let line = format!("{:>10}  {:16}{}", size(item.bytes), item.what, item.path);
         output::print(&format!("{} {}\n", style.plain(&line), style.dim(&owner)));
     }
     if items.iter().any(|item| matches!(item.what, "other binary" | "kept copy")) {
-        let warn = "`belay rollback` needs the other binary and the kept copy. Without them, only the backup leads back to the \
-                    old version.";
+        let warn = "`belay rollback` needs the previous binary and the rollback copy (listed as \"other binary\" and \
+                    \"kept copy\"). Without them, you can return to the old version only by restoring a backup.";
         output::print(&style.paragraph(belay_report::Mark::Unsure, warn));
     }
 }

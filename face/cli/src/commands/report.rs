@@ -18,7 +18,7 @@ pub fn report(context: &Context, args: &ReportArgs, format: Output) -> Result<Ex
     if let Some(file) = &args.out {
         std::fs::write(file, belay_report::html(&report))
             .map_err(|error| Error::refused(format!("could not write {}: {error}", file.display())))
-            .map_err(|error| error.with_hint("name a file that you may write: --out report.html"))?;
+            .map_err(|error| error.with_hint("specify a writable file: --out report.html"))?;
     }
     match args.format.unwrap_or(format) {
         Output::Json => output::json(&report)?,

@@ -28,7 +28,7 @@ pub async fn list_backups(context: &Context) -> Result<Exit, Error> {
             &one.about,
             match good {
                 Some(good) if good.run == one.run => ", the last good one",
-                _ if choice.of_earlier_cluster(&one.about.origin.cluster).is_some() => ", of another cluster",
+                _ if choice.of_earlier_cluster(&one.about.origin.cluster).is_some() => ", from another cluster",
                 _ => "",
             },
         );
@@ -48,7 +48,7 @@ pub async fn list_backups(context: &Context) -> Result<Exit, Error> {
         .map(|backup| Listed { backup, last_good: good.is_some_and(|good| good.run == backup.run) })
         .collect();
     output::show(&listed, || match found.as_slice() {
-        [] => "The node has no backup that can be restored. To make one: belay backup\n".to_owned(),
+        [] => "The node has no backup that can be restored. To create one: belay backup\n".to_owned(),
         _ => found.iter().map(line).collect::<String>() + "To see what a restore would do: belay restore RUN\n",
     })
 }

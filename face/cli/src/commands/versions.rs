@@ -36,7 +36,7 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Er
                 Err(error @ belay_releases::ReleaseError::NoMirror { .. }) => return Err(error.into()),
                 Err(error) => {
                     // If the mirror does not answer once, do not wait for it again at every release.
-                    notes.push(format!("could not ask the mirror which releases it has: {error}"));
+                    notes.push(format!("could not query the mirror for its releases: {error}"));
                     break;
                 }
             }
@@ -68,17 +68,20 @@ fn print_hazards(tag: &K3sVersion, knowledge: &Knowledge) -> Result<Exit, Error>
     let release = knowledge.releases.look_up(tag);
     if !release.known {
         return Err(Error::refused(format!(
-            "{tag} is not in this build's tables of {}, so Belay does not know its faults",
+            "{tag} is not in this build's release data (as of {}), so its known issues cannot be listed",
             knowledge.releases.as_of
         ))
-        .with_hint("check the tag: `belay versions` lists the newest releases, and https://docs.k3s.io/release-notes has K3s' notes"));
+        .with_hint(
+            "check the tag: `belay versions` lists the latest releases; the K3s release notes are at \
+             https://docs.k3s.io/release-notes",
+        ));
     }
     match output::format() {
         OutputFormat::Json => output::json(&serde_json::json!({
             "tag": tag, "as-of": knowledge.releases.as_of, "hazards": release.hazards,
         }))?,
         OutputFormat::Text if release.hazards.is_empty() => {
-            output::print(&format!("Belay knows no faults of {tag}, as of {}.\n", knowledge.releases.as_of));
+            output::print(&format!("{tag} has no known issues as of {}.\n", knowledge.releases.as_of));
         }
         OutputFormat::Text => output::print(&belay_report::hazards_text(&release.hazards, output::style())),
     }
@@ -100,7 +103,8 @@ async fn print_ladder(from: &K3sVersion, args: &VersionsArgs, knowledge: &Knowle
     let found = ReleaseGraph::new(&knowledge.releases, &standing).route(&to);
     if args.to.is_none() && to == *from && !knowledge.releases.exists(from) {
         output::print_note(&format!(
-            "Belay's tables have no release after {from}. To ask K3s for one: belay versions --from {from} --to latest"
+            "Belay's release data has no release after {from}. To query the K3s channel server: \
+             belay versions --from {from} --to latest"
         ));
     }
     match (&found, output::format()) {
@@ -109,7 +113,7 @@ async fn print_ladder(from: &K3sVersion, args: &VersionsArgs, knowledge: &Knowle
             let hint = no
                 .nearest
                 .as_ref()
-                .map(|nearest| format!("draw the way to the nearest release with a safe one: --to {}", nearest.to));
+                .map(|nearest| format!("draw the path to the nearest safely reachable release: --to {}", nearest.to));
             return Err(hint.into_iter().fold(Error::refused(no), Error::with_hint));
         }
         (Ok(route), OutputFormat::Json) => output::json(route)?,

@@ -239,7 +239,7 @@ fn refuses_unknown_releases_and_accepts_every_spelling_of_a_tag() {
     let workspace = Workspace::new();
     let facts = workspace.facts(|_| ());
     let unknown = ["versions", "--hazards", "v1.36.99+k3s1"];
-    workspace.refuses(1, "v1.36.99+k3s1 is not in this build's tables", "belay versions", &unknown);
+    workspace.refuses(1, "v1.36.99+k3s1 is not in this build's release data", "belay versions", &unknown);
     for to in ["v1.36.3+k3s1", "1.36.3", "v1.36.3-k3s1"] {
         let said = workspace.belay(&["check", "--facts", &facts, "--to", to, "--output", "json"]);
         assert!(said.code == 0 && said.out.contains("\"to\": \"v1.36.3+k3s1\""), "{to}: {}{}", said.out, said.err);
@@ -334,9 +334,9 @@ fn errors_about_files_and_times_say_what_to_type_next() {
     for verb in ["rollback", "restore"] {
         let said = workspace.belay(&[verb, "x", "--discard-writes-since", "yesterday"]);
         assert!(said.code == 2 && said.err.contains("such as 2026-11-23T16:40:02Z"), "{}", said.err);
-        assert!(said.err.contains("without it lists what would be lost"), "{}", said.err);
+        assert!(said.err.contains("without this option to see the writes that would be discarded"), "{}", said.err);
     }
-    assert!(workspace.belay(&["apply", "--help"]).out.contains("Carry out a reviewed plan"));
+    assert!(workspace.belay(&["apply", "--help"]).out.contains("Apply a reviewed plan"));
 }
 
 #[test]

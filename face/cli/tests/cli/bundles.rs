@@ -84,7 +84,7 @@ impl Workspace {
 fn a_bundle_with_a_trusted_key_adds_a_risk_until_it_is_removed() {
     let workspace = Workspace::new();
     let bundle = workspace.bundle(3, "2026-11-25", "ours-filer");
-    workspace.update(&bundle, &[]).has(0, "knowledge of 2026-11-25 (serial 3) is installed");
+    workspace.update(&bundle, &[]).has(0, "knowledge bundle of 2026-11-25 (serial 3) is installed");
     workspace.belay(&["knowledge", "show"]).has(0, "which may only add");
     let shown = workspace.belay(&["knowledge", "show", "--output", "json"]).json();
     assert_eq!(shown["bundles"][0]["serial"], 3);

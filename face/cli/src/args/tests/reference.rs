@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{command_with_help, parse};
+use crate::args::help::{MAIN, OTHERS};
 
 fn manual() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/manual")
@@ -29,27 +30,34 @@ fn add_options(page: &mut String, command: &clap::Command, are_global: bool) {
     page.extend((!rows.is_empty()).then(|| format!("\n{rows}")));
 }
 
-fn add_commands(page: &mut String, parent: &clap::Command, words: &str) {
-    for command in parent.get_subcommands().filter(|it| !it.is_hide_set()) {
-        let words = format!("{words} {}", command.get_name());
-        *page += &format!("\n## {words}\n\n{}\n", command.get_long_about().or(command.get_about()).unwrap());
-        [false, true].into_iter().for_each(|are_global| add_options(page, command, are_global));
-        add_commands(page, command, &words);
+fn add_command(page: &mut String, command: &clap::Command, parent: &str) {
+    let words = format!("{parent} {}", command.get_name());
+    *page += &format!("\n### {words}\n\n{}\n", command.get_long_about().or(command.get_about()).unwrap());
+    [false, true].into_iter().for_each(|are_global| add_options(page, command, are_global));
+    for subcommand in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        add_command(page, subcommand, &words);
     }
 }
 
 #[test]
 fn the_reference_is_the_help_of_all_commands() {
-    let mut page = "# Reference\n\nEvery command and option, as `belay help` has them. [Scripts](scripts.md) has the exit codes.\n\n\
-                    ## Options of every command\n"
+    let mut page = "# Reference\n\nAll commands and options, in the groups and order of `belay --help`. \
+                    For exit codes, see [Scripts](scripts.md).\n\n## Global options\n"
         .to_owned();
-    add_options(&mut page, &command_with_help(), true);
-    add_commands(&mut page, &command_with_help(), "belay");
+    let belay = command_with_help();
+    add_options(&mut page, &belay, true);
+    // A test in help.rs checks that the groups contain every command once.
+    for (title, names) in MAIN.into_iter().chain(OTHERS) {
+        page += &format!("\n## {title}\n");
+        for name in names {
+            add_command(&mut page, belay.find_subcommand(name).unwrap(), "belay");
+        }
+    }
     let file = manual().join("reference.md");
     if std::env::var_os("BELAY_WRITE_REFERENCE").is_some() {
         fs::write(&file, &page).unwrap();
     }
-    assert!(fs::read_to_string(file).unwrap() == page, "type: BELAY_WRITE_REFERENCE=1 ./dev test rust");
+    assert!(fs::read_to_string(file).unwrap() == page, "run: BELAY_WRITE_REFERENCE=1 ./dev test rust");
 }
 
 #[test]

@@ -10,8 +10,9 @@ pub async fn approve(context: &Context, args: &ApproveArgs, dry_run: bool) -> Re
     let ApproveArgs { plan, key, until, witness } = args.clone();
     let asked = Approve { plan, key, until, witness: witness.witness, dry_run };
     if let Some(accepted) = approve::accept_follow_ups(context, &asked)? {
-        let is = if dry_run { "would be" } else { "is" };
-        let says = format!("This {is} accepted for run {}:\n  {}\n", accepted.run, accepted.worse.join("\n  "));
+        let is = if dry_run { "would be" } else { "are" };
+        let says =
+            format!("These regressions {is} accepted for run {}:\n  {}\n", accepted.run, accepted.worse.join("\n  "));
         return output::show(&accepted, || says);
     }
     let approved = approve::approve(context, &asked).await?;
@@ -28,7 +29,8 @@ fn text(Approved { terms, file, for_policy, plan, .. }: &Approved, named: &str, 
     let binaries: String = terms.binaries.iter().map(|digest| format!("  {digest}\n")).collect();
     let (nodes, to, until) = (belay_report::names(&terms.nodes), &terms.to, terms.until);
     format!(
-        "{}\nThe upgrade of {nodes} to {to} {is} approved for one run, until {until:.0}, with:\n{binaries}The approval {is} {}. {next}\n",
+        "{}\nThe upgrade of {nodes} to {to} {is} approved for one run, until {until:.0}, with these binaries:\n\
+         {binaries}The approval {is} in {}. {next}\n",
         belay_report::cluster_plan_text(plan, output::style()),
         file.display()
     )

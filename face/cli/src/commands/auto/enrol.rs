@@ -30,8 +30,8 @@ pub async fn enrol(context: &Context, args: &EnrolArgs, dry_run: bool) -> Result
     let is_well = nodes.iter().all(|node| node.ok);
     let last = match (args.remove, is_well) {
         _ if dry_run => "",
-        (true, _) => "The key is gone, and passes enrol no more nodes.\n",
-        (false, false) => "When that is mended, type again: belay auto enrol\n",
+        (true, _) => "The key was removed. New nodes are no longer enrolled automatically.\n",
+        (false, false) => "Fix the errors above, then run again: belay auto enrol\n",
         (false, true) if context.state.auto().wants_passes() => "Next: belay auto status\n",
         (false, true) => "Next: belay auto enable, or belay upgrade\n",
     };

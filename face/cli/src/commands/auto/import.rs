@@ -19,7 +19,7 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
     let Imported { spec, mut notes } =
         import_plans(&plans, &nodes).map_err(|why| Error::refused(why).with_hint(BY_HAND))?;
     UpgradePolicy::of_spec(&spec, jiff::tz::db()).map_err(|wrong| {
-        let why = format!("the Plans amount to no valid policy: {wrong}");
+        let why = format!("the Plans do not convert to a valid policy: {wrong}");
         let idle = notes.iter().filter(|note| note.contains("upgrades nothing")).cloned().collect::<Vec<_>>();
         Error::refused(why).with_hints(idle).with_hint(BY_HAND)
     })?;
@@ -35,10 +35,17 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
     let takes_over = args.take_over && !dry_run;
     if takes_over {
         disable_plans(&api, &plans, &nodes).await?;
-        notes.push(format!("Belay has disabled {names} on {on}. The Plans can leave Git now; until then they still select nodes that join."));
-        notes.push("Nothing upgrades K3s until the policy is in /etc/belay/policy.yaml or in the cluster, and you type: belay auto enable".to_owned());
+        notes.push(format!(
+            "Belay has disabled {names} on {on}. You can now remove the Plans from Git; until you do, they still \
+             select new nodes."
+        ));
+        notes.push(
+            "K3s is not upgraded until the policy is in /etc/belay/policy.yaml or in the cluster, and you run: \
+             belay auto enable"
+                .to_owned(),
+        );
         if nodes.len() > 1 {
-            notes.push("If this server has no login to the other nodes, first type: belay auto enrol".to_owned());
+            notes.push("If this server has no SSH access to the other nodes, first run: belay auto enrol".to_owned());
         }
     } else {
         notes.push(format!("--take-over would disable {names} on {on}."));
@@ -56,7 +63,7 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
 }
 
 async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result<(), Error> {
-    let failed = |error| Error::refused(error).with_hint("type the same command again");
+    let failed = |error| Error::refused(error).with_hint("run the same command again");
     for node in nodes {
         api.disable_plans_on(node, plans).await.map_err(failed)?;
     }
@@ -68,15 +75,18 @@ fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), Error> {
     let Some(plan) = plans.iter().find(|plan| plan.upgrades_k3s() && !plan.at_work_on().is_empty()) else {
         return Ok(());
     };
-    Err(Error::refused(format!("{plan} is at work on {}", plan.at_work_on().join(", ")))
-        .with_hint(format!("type the same command when its Job has ended: k3s kubectl -n {} get jobs", plan.namespace))
-        .with_hint("if the Job has failed for good: import without --take-over, and delete the Plans"))
+    Err(Error::refused(format!("{plan} is in progress on {}", plan.at_work_on().join(", ")))
+        .with_hint(format!(
+            "run the command again when its Job has finished: k3s kubectl -n {} get jobs",
+            plan.namespace
+        ))
+        .with_hint("if the Job has failed permanently: import without --take-over, and delete the Plans"))
 }
 
 fn write_new_file(file: &Path, text: &str) -> Result<(), Error> {
     if file.exists() && !(file.is_file() && std::fs::read(file).is_ok_and(|old| old == text.as_bytes())) {
-        return Err(Error::refused(format!("{} exists, with another text", file.display()))
-            .with_hint("remove it, or leave out -o"));
+        return Err(Error::refused(format!("{} already exists with different content", file.display()))
+            .with_hint("remove it, or omit -o"));
     }
     let write = || {
         let file = std::path::absolute(file)?;

@@ -31,12 +31,14 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Err
         section(&format!("Policy, from {}", source.name()), text.split_once("spec:\n").map_or("", |(_, spec)| spec));
     }
     match last_pass {
-        Some(pass) => section(&format!("Last pass, {}", date_and_time(pass.at)), &format!("  {}", pass.outlook)),
-        None => section("Last pass", "  none yet\n"),
+        Some(pass) => {
+            section(&format!("Last reconciliation, {}", date_and_time(pass.at)), &format!("  {}", pass.outlook))
+        }
+        None => section("Last reconciliation", "  none yet\n"),
     }
-    section(if switch.enabled { "Now" } else { "What a pass would find now" }, &format!("  {now}"));
+    section(if switch.enabled { "Now" } else { "Now, if the policy were enabled" }, &format!("  {now}"));
     if switch.enabled && now.state == State::Due {
-        output::print("  A pass starts at every quarter of an hour. To make one now: belay tend\n");
+        output::print("  The policy is reconciled every 15 minutes. To reconcile it now: belay tend\n");
     }
     Ok(exit)
 }
@@ -45,10 +47,10 @@ pub fn show_switch(switch: &Switch) -> Result<Exit, Error> {
     let pause = switch.paused_until.filter(|until| *until > Clock::of_this_machine().wall());
     match (output::format(), switch.enabled, pause) {
         (OutputFormat::Json, ..) => output::json(switch)?,
-        (_, false, _) => output::print(
-            "Automatic upgrades are off, and so are regular backups. To switch them on: belay auto enable\n",
-        ),
-        (_, true, None) => output::print("The policy is on.\n"),
+        (_, false, _) => {
+            output::print("Automatic upgrades and scheduled backups are disabled. To enable them: belay auto enable\n")
+        }
+        (_, true, None) => output::print("The policy is enabled.\n"),
         (_, true, Some(until)) => output::print(&format!(
             "Automatic upgrades are paused until {}. To end the pause: belay auto unpause\n",
             date_and_time(until)

@@ -11,7 +11,7 @@ pub async fn export(context: &Context, args: &ConfigExportArgs) -> Result<Exit, 
     let done = export_config(context, &args.dir, &args.nodes.clone().into()).await?;
     output::show(&done, || {
         let mut text = String::new();
-        for (verb, names) in [("wrote", &done.written), ("removed", &done.removed), ("left out", &done.left_out)] {
+        for (verb, names) in [("wrote", &done.written), ("removed", &done.removed), ("skipped", &done.left_out)] {
             text.extend(names.iter().map(|name| format!("{verb} {name}\n")));
         }
         let changed = count(done.written.len() + done.removed.len(), "file has", "files have");

@@ -64,7 +64,9 @@ impl Proposal {
         for (file, edits) in by_file {
             let patch = match texts.as_ref().and_then(|texts| texts.get(file)) {
                 Some(text) => config_patch(file, text, &edits).map_err(|error| error.to_string()),
-                None => Err(format!("this machine does not have {file} as it was when the facts were read")),
+                None => {
+                    Err(format!("{file} is not on this machine, or the configuration has changed since it was read"))
+                }
             };
             match patch {
                 Ok(text) => {
@@ -91,7 +93,7 @@ impl Proposal {
         if !self.apply.is_empty() {
             output::print(&style.paragraph(
                 Mark::Known,
-                &format!("{}: to apply the proposal, type these commands there as root:", self.fix.node),
+                &format!("{}: to apply the proposal, run these commands on the node as root:", self.fix.node),
             ));
             for command in &self.apply {
                 output::print(&format!("    {}\n", style.plain(command)));
@@ -109,14 +111,15 @@ impl Proposal {
         let resolved_dir = resolve_links(&dir);
         if k3s_directories.chain([Path::new(RANCHER)]).any(|own| resolved_dir.starts_with(resolve_links(own))) {
             let why = format!("{} is in K3s' own directory, and Belay does not write proposals there", out.display());
-            return Err(Error::refused(why).with_hint("name another directory: --out DIR"));
+            return Err(Error::refused(why).with_hint("specify another directory: --out DIR"));
         }
         let write_error = |path: &Path, error: &std::io::Error| {
             let hint = match error.kind() {
                 ErrorKind::AlreadyExists => {
-                    "it may have been edited, so Belay does not overwrite it: move it away, or name another directory: --out DIR"
+                    "it may have been edited, so Belay does not overwrite it: move it, or specify another directory: \
+                     --out DIR"
                 }
-                _ => "name a directory that you may write: --out DIR",
+                _ => "specify a writable directory: --out DIR",
             };
             Error::refused(format!("could not write {}: {error}", path.display())).with_hint(hint)
         };
@@ -141,9 +144,9 @@ impl Proposal {
             let (from, to) = (quoted(&dir.join(&file.name).to_string_lossy()), quoted(&file.target));
             let backup = quoted(&format!("{}.before-belay", file.target));
             if file.is_patch() {
-                commands.push(format!("cp -a -n {to} {backup} && patch {to} < {from}   # back: mv {backup} {to}"));
+                commands.push(format!("cp -a -n {to} {backup} && patch {to} < {from}   # undo: mv {backup} {to}"));
             } else {
-                commands.push(format!("install -D -m 600 {from} {to}   # back: rm {to}"));
+                commands.push(format!("install -D -m 600 {from} {to}   # undo: rm {to}"));
             }
         }
         let unit = node.unit.as_ref();

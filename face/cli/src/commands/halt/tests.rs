@@ -78,7 +78,7 @@ fn halt_refuses_a_run_without_an_active_process_here() {
     // The same process number, but a later process.
     let gone = error_with_holder(&|holder: &mut Coordinator| holder.started += 1);
     assert!(
-        gone.message.contains("no process works on run") && gone.hints.join(" ").contains("belay resume"),
+        gone.message.contains("no process is executing run") && gone.hints.join(" ").contains("belay resume"),
         "{gone:?}"
     );
     let elsewhere =

@@ -56,7 +56,7 @@ impl Trail {
 pub(super) fn audit_sentence(audit: Audited, records: u64) -> (Mark, String) {
     match audit {
         Audited::NoLines => {
-            (Mark::Known, "The audit trail has no line about it, so a rewrite would not show.".to_owned())
+            (Mark::Known, "The audit trail has no entries for it, so a rewrite cannot be detected.".to_owned())
         }
         Audited::Confirmed { record } if record == records => {
             (Mark::Yes, "The audit trail confirms all its records.".to_owned())
@@ -65,8 +65,8 @@ pub(super) fn audit_sentence(audit: Audited, records: u64) -> (Mark, String) {
             (Mark::Known, format!("The audit trail confirms it only up to record {record}."))
         }
         Audited::Rewritten { record } => {
-            (Mark::No, format!("It was rewritten: the audit trail has another hash for record {record}."))
+            (Mark::No, format!("It was rewritten: the audit trail has a different hash for record {record}."))
         }
-        Audited::Shortened { record } => (Mark::No, format!("It was shortened: the audit trail has {record} records.")),
+        Audited::Shortened { record } => (Mark::No, format!("It was truncated: the audit trail has {record} records.")),
     }
 }

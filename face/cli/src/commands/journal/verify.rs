@@ -96,7 +96,7 @@ pub async fn verify(context: &Context, args: &JournalSource, export: Option<&Pat
                 Ok(Some(found)) => compare(&coordinator, dir, name, (&found, trail.examine(&found, node)?))?,
                 Ok(None) if trail.compare(&[], Side::Node, node).contradicts() => {
                     let gone = format!(
-                        "The journal on {} is gone, although the audit trail has its records",
+                        "The journal on {} is missing, although the audit trail has its records",
                         node.unwrap_or("the node")
                     );
                     Compared { disagreements: vec![gone], ..Compared::default() }
@@ -181,7 +181,7 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, Error> {
         verified.run = node_records.first().map(|first| first.run.clone());
         let foreign_record = records.iter().find(|record| NodeAccount::from_record(&record.body).is_none());
         let wrong_record = foreign_record
-            .map(|record| (record.seq, "it is not a record of a node"))
+            .map(|record| (record.seq, "it is not a node record"))
             .or_else(|| first_out_of_order(&node_records));
         return Ok(match wrong_record {
             Some((seq, why)) => verified.with_damage(seq, why.to_owned()),
@@ -223,7 +223,7 @@ fn first_out_of_order(records: &[NodeAccount]) -> Option<(u64, &'static str)> {
                 return Some((seq, "it belongs to another run"));
             }
             if account.generation < before.generation {
-                return Some((seq, "its generation is older than that of the record before it"));
+                return Some((seq, "its generation is older than the previous record's"));
             }
         }
         before = Some(account);
@@ -254,7 +254,7 @@ fn print_result(all: &All) {
                 &format!("Belay could not compare it with the node's journal: {why}."),
             ));
         } else if found.node.is_some() && all.coordinator.whole && found.is_whole() {
-            output::print(&style.paragraph(belay_report::Mark::Yes, "The journals of Belay and of the node agree."));
+            output::print(&style.paragraph(belay_report::Mark::Yes, "Belay's journal and the node's journal agree."));
         }
     }
 }
@@ -264,17 +264,17 @@ pub(super) fn journal_text(found: &Verified) -> String {
     let style = output::style();
     let name = &found.journal;
     if let (Some(record), Some(why)) = (found.damaged, &found.why) {
-        let text = format!("{name}: record {record} is damaged: {why}. Good records before it: {}.", found.records);
+        let text = format!("{name}: record {record} is damaged: {why}. Intact records before it: {}.", found.records);
         return style.paragraph(belay_report::Mark::No, &text);
     }
     let records = belay_report::count(usize::try_from(found.records).unwrap_or(usize::MAX), "record", "records");
     let mut text = format!("{name}: {records}, none damaged.");
     if let Some(last) = &found.last {
-        text.push_str(&format!(" The hash of the last is {}.", last.chars().take(16).collect::<String>()));
+        text.push_str(&format!(" The last record's hash is {}.", last.chars().take(16).collect::<String>()));
     }
     if found.torn > 0 {
         text.push_str(&format!(
-            " {} bytes of an incomplete record follow, which a kill or a power cut left; nothing relied on it.",
+            " {} bytes of an incomplete record follow, left by a crash or power loss; nothing relied on it.",
             found.torn
         ));
     }

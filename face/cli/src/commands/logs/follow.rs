@@ -57,7 +57,7 @@ pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<Exit, E
                     .for_each(|line| print_line(output::format(), several.then_some(&node.name), line)),
                 Err(_) if was_silent => {}
                 Err(error) if node.last.is_empty() => return Err(error.into()),
-                Err(error) => output::print_note(&format!("{error}; Belay goes on trying")),
+                Err(error) => output::print_note(&format!("{error}; retrying")),
             }
         }
         tokio::time::sleep(INTERVAL).await;
