@@ -1,9 +1,9 @@
 #!/bin/sh
-# Installs or upgrades Belay, as root. It verifies the package first, and leaves K3s as it is.
+# Installs or upgrades Belay, as root. It verifies the package first, and does not change K3s.
 #
-#   INSTALL_BELAY_VERSION  such as v0.2.0; by default that of this script
-#   INSTALL_BELAY_MIRROR   an address or a directory that has a folder for each version
-#   INSTALL_BELAY_KEY      the public minisign key of a release that you have built yourself
+#   INSTALL_BELAY_VERSION  such as v0.2.0; by default the version of this script
+#   INSTALL_BELAY_MIRROR   a URL or a directory with a subdirectory for each version
+#   INSTALL_BELAY_KEY      the minisign public key of a release that you have built yourself
 #   INSTALL_BELAY_METHOD   deb, rpm or tar; by default what this system uses
 set -eu
 
@@ -21,10 +21,10 @@ read_settings() {
 	version=${INSTALL_BELAY_VERSION:-$own_version} mirror=${INSTALL_BELAY_MIRROR:-$own_mirror} key=${INSTALL_BELAY_KEY:-$own_key}
 	version=${version#[vV]}
 	if [ -z "$version" ] || [ -z "$mirror" ] || [ -z "$key" ]; then
-		die "this install.sh is not that of a release" "take that of a release, or set INSTALL_BELAY_VERSION, _MIRROR and _KEY"
+		die "this install.sh is not from a release" "use the one from a release, or set INSTALL_BELAY_VERSION, _MIRROR and _KEY"
 	fi
-	case $version in *[!0-9A-Za-z.-]* | [!0-9]*) die "'$version' is no version" "name one such as INSTALL_BELAY_VERSION=v0.2.0" ;; esac
-	[ "$(uname -s)" = Linux ] || die "Belay runs on Linux" "run this on the K3s server"
+	case $version in *[!0-9A-Za-z.-]* | [!0-9]*) die "'$version' is not a valid version" "specify one, such as INSTALL_BELAY_VERSION=v0.2.0" ;; esac
+	[ "$(uname -s)" = Linux ] || die "Belay runs only on Linux" "run this on the K3s server"
 	[ "$(id -u)" = 0 ] || die "only root can install Belay" "run this with sudo"
 }
 
@@ -34,7 +34,7 @@ choose_package() {
 	x86_64/64 | x86_64/) deb=amd64 rpm=x86_64 tar=x86_64 ;;
 	aarch64/32 | armv[78]*) deb=armhf rpm=armv7hl tar=armv7 ;;
 	aarch64/*) deb=arm64 rpm=aarch64 tar=aarch64 ;;
-	*) die "Belay has no package for $(uname -m)" "build it from its source" ;;
+	*) die "Belay has no package for $(uname -m)" "build it from source" ;;
 	esac
 	usual=tar
 	if [ -w /usr/bin ] && [ -w /usr/local ] && [ ! -e /opt/belay ]; then
@@ -54,7 +54,7 @@ ensure_no_open_run() {
 	if [ -e /etc/systemd/system/belay-guard.service ] ||
 		belay report --list --output json 2>/dev/null | tr -d ' \n' |
 		grep -Eq '"result":"(goes-on|left","about":."goal":"(upgrade|restore|reboot|backup))"'; then
-		die "a run is open, and needs the Belay that began it" "let it end; \`belay status\` says how"
+		die "a run is unfinished and needs the Belay version that started it" "finish it first; \`belay status\` shows how"
 	fi
 }
 
@@ -63,7 +63,7 @@ fetch() { # FILE
 	case $from in
 	http://* | https://*) if has curl; then curl -fsSL --retry 3 -o "$work/$1" "$from"; else wget -q -O "$work/$1" "$from"; fi ;;
 	*) cp -- "${from#file://}" "$work/$1" ;;
-	esac || die "could not get $1 of v$version" "check the network, INSTALL_BELAY_VERSION and INSTALL_BELAY_MIRROR"
+	esac || die "could not download $1 of v$version" "check the network, INSTALL_BELAY_VERSION and INSTALL_BELAY_MIRROR"
 }
 
 digest() { sha256sum <"$1" | cut -d ' ' -f 1; }
@@ -81,19 +81,19 @@ fetch_and_verify() {
 	fetch sha256sums.txt
 	fetch sha256sums.txt.minisig
 	if has minisign; then
-		minisign -Vq -P "$key" -m "$sums" || die "the signature of the checksums is wrong" "$distrust"
+		minisign -Vq -P "$key" -m "$sums" || die "the signature of the checksums is invalid" "$distrust"
 	elif openssl pkeyutl -help 2>&1 | grep -q rawin; then
-		verify_by_openssl "$sums" || die "the signature of the checksums is wrong" "$distrust"
+		verify_by_openssl "$sums" || die "the signature of the checksums is invalid" "$distrust"
 	elif [ "v$version $key" = "$own_version $own_key" ]; then
-		echo "Neither minisign nor OpenSSL 3 is here, so this script's own checksum stands in for the signature."
-		[ "$(digest "$sums")" = "$own_sums" ] || die "the checksums are not those of this release" "$distrust"
+		echo "Neither minisign nor OpenSSL 3 is installed, so the checksum built into this script is used instead of the signature."
+		[ "$(digest "$sums")" = "$own_sums" ] || die "the checksums do not match this release" "$distrust"
 	else
-		die "nothing here can verify a signature" "install minisign, or take the install.sh of v$version"
+		die "cannot verify the signature without minisign or OpenSSL 3" "install minisign, or use the install.sh of v$version"
 	fi
-	echo "Getting $package"
+	echo "Downloading $package"
 	fetch "$package"
 	# The name has the version, so an older release cannot pose as this one.
-	grep -qxF "$(digest "$work/$package")  $package" "$sums" || die "$package differs from its checksum" "$distrust"
+	grep -qxF "$(digest "$work/$package")  $package" "$sums" || die "$package does not match its checksum" "$distrust"
 }
 
 # On a new machine, automatic updates often hold dpkg's lock. apt-get could wait too, but refuses if another package is broken.
@@ -101,8 +101,8 @@ install_deb() {
 	attempts=0
 	until said=$(LC_ALL=C dpkg --install "$work/$package" 2>&1); do
 		case $said in *'locked by another process'*) ;; *) die "$said" "fix that, or set INSTALL_BELAY_METHOD=tar" ;; esac
-		[ $attempts -gt 0 ] || echo "Another program is installing packages. Waiting for it, up to 15 minutes."
-		[ $((attempts += 1)) -le 450 ] || die "dpkg is still locked" "run this again when apt and unattended-upgrades have ended"
+		[ $attempts -gt 0 ] || echo "Another process is installing packages. Waiting for it, up to 15 minutes."
+		[ $((attempts += 1)) -le 450 ] || die "dpkg is still locked" "run this again when apt and unattended-upgrades have finished"
 		sleep 2
 		ensure_no_open_run
 	done
@@ -120,7 +120,7 @@ install_tar() {
 	tar -xzf "$work/$package" -C /opt/belay.new
 	if ! "$new/belay" --version >/dev/null; then
 		rm -rf /opt/belay.new
-		die "Belay does not start here; it needs glibc 2.28 or newer" "install it on another machine, and use --node"
+		die "Belay does not start on this machine; it needs glibc 2.28 or newer" "install it on another machine, and use --node"
 	fi
 	sync
 	for file in $(cd "$new" && find . -type f ! -path ./belay) ./belay; do
@@ -144,9 +144,9 @@ main() {
 	ensure_no_open_run
 	"install_$method"
 	installed=$("$bin/belay" --version)
-	echo "$installed is in $bin. Next: belay status"
+	echo "$installed is installed in $bin. Next: belay status"
 	first=$(command -v belay || true)
-	cmp -s "$first" "$bin/belay" || echo "warning: \`belay\` still means another program: ${first:-none}" >&2
+	cmp -s "$first" "$bin/belay" || echo "warning: \`belay\` in PATH resolves to a different binary: ${first:-none}" >&2
 }
 
 main </dev/null

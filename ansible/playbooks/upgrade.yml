@@ -1,6 +1,6 @@
 ---
 # Ansible skips a play without hosts, and ends with exit code 0.
-- name: Look for the servers
+- name: Validate the inventory
   hosts: localhost
   gather_facts: false
   tasks:
@@ -9,7 +9,7 @@
         that: groups[server_group | default('server')] | default([]) | length > 0
         fail_msg: >-
           The inventory has no host in a group `{{ server_group | default('server') }}`.
-          Name your groups: -e server_group=master -e agent_group=node
+          Specify your groups: -e server_group=master -e agent_group=node
         quiet: true
 
 - name: Upgrade K3s with Belay

@@ -1,4 +1,4 @@
-# `promtool test rules alerts_test.yaml` tries the alerts. Time begins at 0 there.
+# `promtool test rules alerts_test.yaml` tests the alerts. Time starts at 0 in these tests.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -21,27 +21,27 @@ tests:
         alertname: K3sUpgradeWentBack
         exp_alerts:
           - exp_labels: {instance: back, run: r1, from: v1, to: v2, state: restored, severity: warning}
-            exp_annotations: {summary: "The run to v2 went back on back, which runs v1 again", description: "See why: belay report r1"}
+            exp_annotations: {summary: "The run to v2 was rolled back on back, which runs v1 again", description: "See why: belay report r1"}
       - eval_time: 20m
         alertname: K3sUpgradeNeedsHuman
         exp_alerts:
           - exp_labels: {instance: ill, run: r1, from: v1, to: v2, state: needs-human, severity: critical}
-            exp_annotations: {summary: "The upgrade of ill to v2 needs a human", description: "See what to do: belay report r1"}
+            exp_annotations: {summary: "The upgrade of ill to v2 needs manual intervention", description: "See what to do: belay report r1"}
       - {eval_time: 20m, alertname: K3sUpgradeStandsStill, exp_alerts: []}
       - eval_time: 40m
         alertname: K3sUpgradeStandsStill
         exp_alerts:
           - exp_labels: {instance: still, run: r1, from: v1, to: v2, state: running, severity: warning}
             exp_annotations:
-              summary: Nobody has worked on the upgrade of still for half an hour
-              description: "Go on with it: belay resume r1"
+              summary: The upgrade of still has made no progress for 30 minutes
+              description: "Resume it: belay resume r1"
       - {eval_time: 20m, alertname: K3sWorseSinceUpgrade, exp_alerts: []}
       - eval_time: 40m
         alertname: K3sWorseSinceUpgrade
         exp_alerts:
           - exp_labels: {instance: good, severity: warning}
             exp_annotations:
-              summary: 2 things are worse on good than before the last upgrade
+              summary: "Regressions on good since the last upgrade: 2"
               description: "List them: belay check --since"
       - {eval_time: 20m, alertname: K3sRestarted, exp_alerts: []}
       - eval_time: 40m
@@ -49,8 +49,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: good, severity: warning}
             exp_annotations:
-              summary: K3s on good has ended by itself
-              description: "Read its last words: journalctl -u k3s -p err"
+              summary: K3s on good exited unexpectedly
+              description: "Check its last errors: journalctl -u k3s -p err"
       - {eval_time: 20m, alertname: K3sUpgradePolicyStalled, exp_alerts: []}
       - eval_time: 40m
         alertname: K3sUpgradePolicyStalled
@@ -71,7 +71,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: shop-2, severity: warning}
             exp_annotations:
-              summary: shop-2 runs an older K3s than another cluster ran 14 days ago
+              summary: shop-2 runs an older K3s version than another cluster ran 14 days ago
               description: "See why: belay auto status"
   - interval: 1m
     input_series:
@@ -85,9 +85,9 @@ tests:
         exp_alerts:
           - exp_labels: {instance: farm, severity: warning}
             exp_annotations:
-              summary: The regular backup of farm has failed or is overdue
+              summary: The scheduled backup of farm has failed or is overdue
               description: "See why: belay status"
           - exp_labels: {instance: shop, severity: warning}
             exp_annotations:
-              summary: The regular backup of shop has failed or is overdue
+              summary: The scheduled backup of shop has failed or is overdue
               description: "See why: belay status"

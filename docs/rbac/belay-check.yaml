@@ -1,5 +1,5 @@
-# What `belay check` reads of the Kubernetes API, and nothing else. A test holds it against the code
-# (edge/cluster/tests/api/rights.rs). NODE stands for the name of the node that is checked; README.md says how to use it:
+# The minimal Kubernetes API permissions that `belay check` needs. A test compares them with the code
+# (edge/cluster/tests/api/rights.rs). Replace NODE with the name of the node to check; see README.md for details:
 #
 #   sed 's/NODE/n1/' belay-check.yaml | kubectl apply -f -
 apiVersion: v1
@@ -24,7 +24,7 @@ rules:
   - apiGroups: [""]
     resources: ["nodes", "pods", "persistentvolumes"]
     verbs: ["list"]
-  # Its UID is the identity of the cluster's data.
+  # The namespace's UID identifies the cluster's data.
   - apiGroups: [""]
     resources: ["namespaces"]
     resourceNames: ["kube-system"]
@@ -41,19 +41,19 @@ rules:
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list"]
-  # Values for K3s' own charts: names are kept, no value is.
+  # Overrides for the charts packaged with K3s. Belay stores their names, but no values.
   - apiGroups: ["helm.cattle.io"]
     resources: ["helmchartconfigs"]
     verbs: ["list"]
-  # Whether a chart names its version. No value is kept.
+  # To check whether a chart pins its version. Belay stores no values.
   - apiGroups: ["helm.cattle.io"]
     resources: ["helmcharts"]
     verbs: ["list"]
-  # Those that install charts, and have not done so.
+  # To find chart installation Jobs that have not completed.
   - apiGroups: ["batch"]
     resources: ["jobs"]
     verbs: ["list"]
-  # Plans of the system-upgrade-controller, values for charts, and the Gateway API, where they are defined.
+  # To check whether the CRDs for system-upgrade-controller Plans, HelmChartConfigs and the Gateway API exist.
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
     resourceNames:
@@ -76,7 +76,7 @@ subjects:
     name: belay-check
     namespace: belay
 ---
-# Two single objects: not every service, and above all not every secret.
+# Access to two named objects only, not to all Services or Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -87,7 +87,7 @@ rules:
     resources: ["services"]
     resourceNames: ["kube-dns"]
     verbs: ["get"]
-  # Whether the cluster keeps a hash of the node's password. Only that it is there is asked for; the hash is not read.
+  # To check whether the cluster stores a hash of the node's password. Belay only checks that it exists, and does not read the hash.
   - apiGroups: [""]
     resources: ["secrets"]
     resourceNames: ["NODE.node-password.k3s"]

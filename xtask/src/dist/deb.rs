@@ -115,15 +115,15 @@ fn control((version, machine): (&str, &str), kib: usize, depends: &str) -> Strin
         ("Suggests", "openssh-client"),
         ("Section", "admin"),
         ("Priority", "optional"),
-        ("Description", "Upgrades K3s so that it is never left worse than it was found"),
+        ("Description", "Upgrades K3s clusters with health checks and automatic rollback"),
     ];
     for (name, value) in fields {
         // Writing to a String does not fail.
         let _ = writeln!(text, "{name}: {value}");
     }
     text.push_str(
-        " Belay proves, before the first change, that the way forward and the way back\n work; it moves one step at a \
-         time behind gates; it survives a kill at any\n instant; and it goes back by itself when a gate says no.\n",
+        " Belay runs preflight checks and verifies a backup before it upgrades K3s.\n It upgrades step by step, can \
+         resume after a crash or power loss, and rolls\n back automatically when a health check fails.\n",
     );
     text
 }

@@ -20,9 +20,11 @@ pub(super) fn write(out: &Path, version: &str, machine: Machine, epoch: u64) -> 
     let own = ["-type", "f", "-printf", r"/%P\n", "-o", "-path", "*/belay*", "-printf", r"%%dir /%P\n"];
     let files = said(Command::new("find").arg(".").args(own).current_dir(&root))?;
     let text = format!(
-        "Name: belay\nVersion: {version}\nRelease: 1\nLicense: Apache-2.0\nSummary: Upgrades K3s behind health gates\n\
+        "Name: belay\nVersion: {version}\nRelease: 1\nLicense: Apache-2.0\n\
+         Summary: Upgrades K3s clusters with health checks and automatic rollback\n\
          AutoReqProv: no\nRequires: glibc >= {}.{}\n\
-         %description\nBelay proves the way back before it upgrades K3s, and takes it when a gate says no.\n\
+         %description\nBelay runs preflight checks and verifies a backup before it upgrades K3s.\n\
+         It rolls back automatically when a health check fails.\n\
          %files\n%defattr(-,root,root,-)\n{files}",
         GLIBC.0, GLIBC.1
     );

@@ -1,5 +1,5 @@
 ---
-- name: Note the version and the login of each host
+- name: Record the target version and SSH settings of each host
   ansible.builtin.set_fact:
     belay_version: "{{ k3s_version | default('') }}"
     belay_login: "{{ belay_settings | dict2items | selectattr('value') | items2dict }}"
@@ -12,28 +12,28 @@
       ansible_ssh_extra_args: "{{ ansible_ssh_extra_args | default('') }}"
       ansible_ssh_private_key_file: "{{ ansible_ssh_private_key_file | default(ansible_private_key_file) | default('') }}"
 
-- name: Upgrade the cluster as a whole
+- name: Upgrade the cluster
   run_once: true # noqa: run-once[task]
   block:
-    - name: Check that the play has all nodes
+    - name: Check that the play includes all nodes
       ansible.builtin.assert:
         that:
           - belay_servers | length > 0
           - belay_nodes | difference(ansible_play_hosts) | length == 0
         fail_msg: >-
-          Belay upgrades the whole cluster, so it needs a group `server`, and no --limit.
-          To leave a node out: -e '{"belay_options": ["--without=NODE"]}'
+          Belay upgrades the entire cluster, so it needs a `server` group and does not support --limit.
+          To exclude a node: -e '{"belay_options": ["--without=NODE"]}'
         quiet: true
 
-    - name: Check that all nodes want one version
+    - name: Check that all nodes have the same k3s_version
       ansible.builtin.assert:
         that:
           - belay_version != ''
           - belay_nodes | map('extract', hostvars, 'belay_version') | unique | length == 1
-        fail_msg: Set one k3s_version for all hosts of the inventory, such as v1.36.5+k3s1.
+        fail_msg: Set the same k3s_version for all hosts in the inventory, such as v1.36.5+k3s1.
         quiet: true
 
-    - name: Work where Belay runs
+    - name: Delegate to the machine that runs Belay
       ansible.builtin.import_tasks: upgrade.yml
       delegate_to: "{{ belay_machine }}"
       vars:

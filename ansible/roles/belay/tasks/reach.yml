@@ -1,13 +1,13 @@
 ---
 # Only Ansible can fill in templates, group_vars and vaults. So Belay gets the logins as Ansible has resolved them.
-- name: Make a folder for the logins
+- name: Create a directory for the SSH settings
   ansible.builtin.file:
     path: "{{ belay_folder }}"
     state: directory
     mode: "0700"
   changed_when: false
 
-- name: Write the logins
+- name: Write the inventory and SSH configuration
   ansible.builtin.template:
     src: "{{ item }}.j2"
     dest: "{{ belay_folder }}/{{ item }}"

@@ -3,7 +3,7 @@
   ansible.builtin.import_tasks: install.yml
   when: belay_is_alone and belay_package != ''
 
-- name: Look for Belay
+- name: Get the Belay version
   ansible.builtin.command:
     argv: ["{{ belay_program }}", --version]
   register: belay_found
@@ -11,7 +11,7 @@
   changed_when: false
   failed_when: false
 
-- name: Check that Belay is there
+- name: Check that Belay is installed
   ansible.builtin.assert:
     that: belay_found.rc == 0 or (ansible_check_mode and belay_copied.changed)
     fail_msg: >-
@@ -19,7 +19,7 @@
       Next: {{ 'add -e belay_package=FILE.deb' if belay_is_alone else 'install its package on this control machine' }}
     quiet: true
 
-- name: Let Belay work
+- name: Run Belay
   when: belay_found.rc == 0
   check_mode: false
   vars:
@@ -32,7 +32,7 @@
       - --inventory={{ belay_folder }}/inventory.json
     belay_said: "{{ belay_run.stdout | from_json if (belay_run.stdout | default('')) is match('[{]') else {} }}"
   block:
-    - name: Make a folder for a dry run
+    - name: Create a temporary directory for the dry run
       ansible.builtin.tempfile:
         path: /var/tmp
         state: directory
@@ -40,7 +40,7 @@
       when: ansible_check_mode
       changed_when: false
 
-    - name: Tell Belay how to reach the nodes
+    - name: Configure SSH access to the nodes
       ansible.builtin.import_tasks: reach.yml
       when: not belay_is_alone
 
@@ -55,7 +55,7 @@
       changed_when: belay_run.rc | default(1) in [0, 3, 4] and 'nothing-to-do' not in belay_said
       failed_when: false
 
-    - name: Show why the upgrade did not hold
+    - name: Show why the upgrade failed
       ansible.builtin.fail:
         msg: "{{ lookup('ansible.builtin.template', 'failure.j2').splitlines() | select }}"
       when: belay_run.rc | default(1) != 0
@@ -64,7 +64,7 @@
       ansible.builtin.debug:
         msg: "{{ belay_said.verdict | default(belay_said['nothing-to-do']) | default('Belay would upgrade to ' ~ belay_version) }}"
   always:
-    - name: Remove the folder of the dry run
+    - name: Remove the temporary directory of the dry run
       ansible.builtin.file:
         path: "{{ belay_scratch.path }}"
         state: absent
