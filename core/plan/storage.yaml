@@ -24,7 +24,7 @@
 
 # Rook removes this budget while an OSD is down, and makes it again when all data are clean.
 - name: ceph-budget
-  what: Rook's budgets for OSDs
+  what: Rook OSD disruption budgets
   api-version: policy/v1
   kind: PodDisruptionBudget
   healthy: metadata.name == 'rook-ceph-osd'

@@ -100,7 +100,10 @@ impl RebootSurvey {
         for (budget, here) in counts.into_iter().filter(|(budget, _)| !budget.ends_with("/rook-ceph-osd")) {
             let allowed = pods.allowed.get(&budget).filter(|allowed| **allowed < here);
             refusing.extend(allowed.map(|allowed| {
-                format!("the budget {budget}, which allows the loss of {allowed} of its {here} pods on the node")
+                format!(
+                    "PodDisruptionBudget {budget}, which allows disrupting only {allowed} of its {here} pods on the \
+                     node"
+                )
             }));
         }
         refusing
@@ -134,7 +137,7 @@ impl RebootSurvey {
                     .pods_of(node)
                     .is_some_and(|it| it.pods.iter().filter(mounts).any(|pod| Stay::of(pod).is_none()));
             let user = user.or(moves.then_some("a pod that the drain moves"))?;
-            Some(format!("the last healthy replica of Longhorn's volume {name}, which {user} uses"))
+            Some(format!("the last healthy replica of Longhorn volume {name}, which {user} uses"))
         };
         self.volumes.iter().filter_map(last).collect()
     }

@@ -230,7 +230,7 @@ fn why_kept(workload: &str, image: &ImageName, cluster: &ClusterFacts, node: &No
         let is_pinned = node.config.last("helm-job-image").is_some()
             || node.config.effective("helm-controller-arg").iter().any(|it| it.contains("job-image"));
         return (is_pinned || !node.has_helm_controller())
-            .then(|| "as the options of the Helm controller say".to_owned());
+            .then(|| "because of the Helm controller's options".to_owned());
     }
     match AddOn::of_workload(workload) {
         Some(add_on) => add_on.why_kept(cluster, node),

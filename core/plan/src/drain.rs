@@ -35,11 +35,11 @@ pub struct Drain {
 /// Why a drain leaves a pod where it is. Its containers keep running while K3s restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Stay<'a> {
-    #[display("it belongs to its node")]
+    #[display("it is tied to its node")]
     OfNode,
-    #[display("no controller would create it again")]
+    #[display("no controller would recreate it")]
     NoController,
-    #[display("it ends by itself")]
+    #[display("it runs to completion")]
     Job,
     #[display("{_0}")]
     Bound(&'a str),
@@ -122,7 +122,7 @@ impl Moving {
     #[must_use]
     pub fn clash(&self, others: &[&Self], ready: &BTreeMap<String, u32>) -> Option<String> {
         if let Some(budget) = others.iter().flat_map(|other| &other.budgets).find(|it| self.budgets.contains(*it)) {
-            return Some(format!("the budget {budget} protects pods on both"));
+            return Some(format!("PodDisruptionBudget {budget} protects pods on both"));
         }
         let takes_all = |(workload, here): &(&String, &u32)| {
             let elsewhere: u32 = others.iter().filter_map(|other| other.replicas.get(*workload)).sum();
@@ -131,7 +131,7 @@ impl Moving {
         self.replicas
             .iter()
             .find(takes_all)
-            .map(|(workload, _)| format!("together they have all replicas of {workload}"))
+            .map(|(workload, _)| format!("together they run all replicas of {workload}"))
     }
 }
 
@@ -147,12 +147,12 @@ pub fn workload_of(pod: &NodePod) -> String {
 pub fn refusing_budget(pods: &NodePods, pod: &NodePod) -> Option<String> {
     if pod.budgets.len() > 1 {
         return Some(format!(
-            "the budgets {} all select it, and the API evicts no such pod",
+            "PodDisruptionBudgets {} all select it, and the API refuses to evict such a pod",
             pod.budgets.join(" and ")
         ));
     }
     let budget =
         pods.blocking_budgets.iter().find(|it| it.namespace == pod.namespace && pod.budgets.contains(&it.name))?;
     let (name, asks, healthy, expected) = (&budget.name, &budget.asks, budget.healthy, budget.expected);
-    Some(format!("the budget {name} allows no eviction ({asks}, {healthy} of {expected} healthy)"))
+    Some(format!("PodDisruptionBudget {name} allows no eviction ({asks}, {healthy} of {expected} healthy)"))
 }

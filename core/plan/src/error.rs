@@ -8,19 +8,19 @@ use crate::{Changed, ClusterLint, FORMAT, Lint};
 pub enum PlanError {
     #[error("the plan could not be read: {0}")]
     Yaml(String),
-    #[error("the plan is of format `{0}`, but this version of Belay reads `{FORMAT}`")]
+    #[error("the plan has format `{0}`, but this version of Belay reads `{FORMAT}`")]
     Format(String),
-    #[error("the plan was made by a later Belay: this version, {own}, does not know {}", .0.join(", "), own = env!("CARGO_PKG_VERSION"))]
+    #[error("the plan was created by a newer Belay: this version, {own}, does not support {}", .0.join(", "), own = env!("CARGO_PKG_VERSION"))]
     LaterVersion(Vec<String>),
-    #[error("the plan was edited after it was made: its digest says {said}, its content gives {is}")]
+    #[error("the plan was edited after it was created: its recorded digest is {said}, but its content hashes to {is}")]
     Edited { said: Digest, is: Digest },
-    #[error("the plan breaks a rule for plans: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
+    #[error("the plan is invalid: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Lint(Vec<Lint>),
-    #[error("the plan breaks a rule for plans: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
+    #[error("the plan is invalid: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     ClusterLint(Vec<ClusterLint>),
-    #[error("the plan is stale: {}", .0.iter().map(|c| format!("{} was {} and is {}", c.what, c.was, c.is)).collect::<Vec<_>>().join("; "))]
+    #[error("the plan is stale: {}", .0.iter().map(|c| format!("{} was {} and is now {}", c.what, c.was, c.is)).collect::<Vec<_>>().join("; "))]
     Stale(Vec<Changed>),
-    #[error("findings block the plan now: {}", crate::refusal::list_findings(.0))]
+    #[error("the plan is now blocked by preflight checks: {}", crate::refusal::list_findings(.0))]
     Blocked(Vec<Finding>),
     #[error("the facts are incomplete: the API, the unit, the binary or the datastore could not be read")]
     Facts,

@@ -112,7 +112,7 @@ impl GoingBack {
         self.ensure_no_newer_agents(&server.name, &earlier.copy.version)?;
         if let Some(why) = why_unreadable(&server, &earlier.copy) {
             ensure_same_name_and_addresses(&server, &earlier.server)?;
-            self.warnings.push(format!("{why}; Belay sets aside the remaining data as files"));
+            self.warnings.push(format!("{why}; Belay moves the remaining files aside and keeps them"));
             self.warnings.extend(changed_address_note(&server, &earlier.server));
         }
         let agents = self.binary_plans()?;

@@ -25,14 +25,14 @@ pub enum Lint {
     NoDeadline(String),
     /// The plan stops K3s without a guard, so the node could not go back if the coordinator disappeared. Plans of early
     /// versions have no guard.
-    #[error("on {node}, there is no arm-guard before stop, so the node could not go back by itself")]
+    #[error("on {node}, there is no arm-guard before stop, so the node could not roll back automatically")]
     Unguarded { node: String },
     /// The guard could act while the coordinator only waits for a step.
     #[error("step {step} has a lease of {lease}; the deadlines of the steps after it need {shortest}")]
     ShortLease { step: String, lease: Span, shortest: Span },
-    #[error("step {0} does not say how long to soak, or its deadline is shorter")]
+    #[error("step {0} has no soak duration, or its deadline is shorter than the soak")]
     SoakWithoutLength(String),
-    #[error("step {0} has no gates")]
+    #[error("step {0} has no health checks")]
     GateAsksNothing(String),
     /// The id is unsafe or does not match the digest. It becomes part of file names on the coordinator and on nodes.
     #[error("its id `{0}` is not a date and four hex digits of its digest")]
@@ -44,7 +44,7 @@ pub enum Lint {
     #[error("its goal and its field `restore` contradict each other")]
     RestoresNothing,
     /// A plan with this goal, or between these versions, cannot have this class of way back.
-    #[error("its way back cannot be of class {0}")]
+    #[error("`{0}` in its field `way-back` is not valid for its goal or its versions")]
     WrongClass(WayClass),
 }
 

@@ -67,7 +67,7 @@ impl Material {
         compare("the set of nodes", self.nodes.join(", "), now.nodes.join(", "));
         for was in &self.touched {
             let Some(is) = now.touched.iter().find(|node| node.name == was.name) else {
-                compare(&format!("node {}", was.name), "there".to_owned(), "not reached".to_owned());
+                compare(&format!("node {}", was.name), "present".to_owned(), "unreachable".to_owned());
                 continue;
             };
             let node = &was.name;
@@ -85,7 +85,7 @@ impl Material {
             compare(&format!("the configuration on {node}"), config(was.config_digest), config(is.config_digest));
             compare(&format!("the data directory on {node}"), was.data_dir.clone(), is.data_dir.clone());
             compare(&format!("the datastore on {node}"), format!("{:?}", was.datastore), format!("{:?}", is.datastore));
-            let file = |database: &Option<String>| database.clone().unwrap_or_else(|| "K3s' own".to_owned());
+            let file = |database: &Option<String>| database.clone().unwrap_or_else(|| "the K3s default".to_owned());
             compare(&format!("the database on {node}"), file(&was.database), file(&is.database));
         }
         changes

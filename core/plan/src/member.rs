@@ -73,15 +73,15 @@ impl Measures {
     /// Across minors the old version need not read what the new one has stored (ADR 0009), so the plan names the backup too.
     pub(crate) fn way_back_of_external(&self, node: &NodeFacts, from: &K3sVersion, to: &K3sVersion) -> WayBack {
         let (data, restore) = match kind_of(node) {
-            Some(DatastoreKind::External) => ("the etcd of other servers", "`belay restore` on one of them"),
-            Some(DatastoreKind::ExternalEtcd) => ("an external etcd", "you restore the snapshot by hand, which"),
-            _ => ("an external database", "`belay restore`"),
+            Some(DatastoreKind::External) => ("etcd on other servers", "run `belay restore` on one of them"),
+            Some(DatastoreKind::ExternalEtcd) => ("an external etcd", "restore the snapshot manually"),
+            _ => ("an external database", "run `belay restore`"),
         };
         let (old, new) = (from.minor_name(), to.minor_name());
         let loses = if from.minor < to.minor {
             format!(
-                "nothing by the old binary. If {old} cannot read what {new} has stored, {restore} brings the backup back, \
-                 and loses all that was written since"
+                "nothing, as only the binary is rolled back. If {old} cannot read what {new} has stored, {restore}, \
+                 which discards all writes since the backup"
             )
         } else {
             "nothing".to_owned()
@@ -90,7 +90,7 @@ impl Measures {
             class: WayClass::External,
             estimate: whole_seconds(Span::seconds(3) + self.last_start() + USUAL_GATES_TIME),
             point_of_no_return: None,
-            why: format!("the data are in {data}, so only the binary goes back"),
+            why: format!("the data is stored in {data}, so only the binary is rolled back"),
             loses,
         }
     }
@@ -100,16 +100,19 @@ impl Measures {
         let is_last = class == WayClass::LastMember;
         let why = match etcd.filter(|_| is_last) {
             Some((old, new)) => format!(
-                "the last of {servers} servers with etcd {old}: when it starts etcd {new}, the files of all servers move to \
-                 {new}, and {old} does not start on them any more. Until then the old binary goes back"
+                "the last of {servers} servers with etcd {old}: when it starts etcd {new}, the etcd data on all \
+                 servers is migrated to {new}, and {old} can no longer start on it. Until then the binary can be \
+                 rolled back"
             ),
             None if is_last => format!(
-                "the last of {servers} servers, and Belay cannot tell whether the release has a new minor version of etcd. If \
-                 it has, the files of all servers move when this one starts, and the old etcd does not start on them any \
-                 more. Until then the old binary goes back"
+                "the last of {servers} servers, and Belay cannot tell whether the release has a new etcd minor \
+                 version. If it does, the etcd data on all servers is migrated when this server starts, and the old \
+                 etcd can no longer start on it. Until then the binary can be rolled back"
             ),
-            None if servers == 1 => "other servers work on its etcd, so only the binary goes back".to_owned(),
-            None => format!("one of {servers} servers: the others have the same data, so only the binary goes back"),
+            None if servers == 1 => "other servers use its etcd, so only the binary is rolled back".to_owned(),
+            None => {
+                format!("one of {servers} servers: the others have the same data, so only the binary is rolled back")
+            }
         };
         WayBack {
             class,

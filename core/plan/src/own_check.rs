@@ -56,8 +56,8 @@ pub enum Question {
 impl fmt::Display for Question {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Http { url, status: Some(status) } => write!(f, "{url} answers {status}"),
-            Self::Http { url, status: None } => write!(f, "{url} answers"),
+            Self::Http { url, status: Some(status) } => write!(f, "{url} returns {status}"),
+            Self::Http { url, status: None } => write!(f, "{url} responds"),
             Self::Command(words) => write!(f, "{}", shown_command(words)),
             Self::Job(manifest) => write!(f, "a Job of {} lines completes", manifest.lines().count()),
             Self::Object { kind, namespace, name, expr, .. } if name.is_empty() => {

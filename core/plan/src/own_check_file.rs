@@ -68,7 +68,7 @@ pub fn read_own_checks(text: &str) -> Result<Vec<WrittenCheck>, LineError> {
     let checks = read_yaml::<CheckFile>(text, &["checks", "namespace"])?.checks.unwrap_or_default();
     if let Some(first_too_many) = checks.get(MAX_CHECKS) {
         let line = first_too_many.referenced.line();
-        return Err(LineError { line, why: format!("a file has at most {MAX_CHECKS} checks") });
+        return Err(LineError { line, why: format!("a file can have at most {MAX_CHECKS} checks") });
     }
     let mut names = BTreeSet::new();
     checks
@@ -121,13 +121,13 @@ impl Entry {
             None => WITHIN,
             Some(text) => match text.value.parse::<Span>() {
                 Ok(within) if within >= Span::seconds(1) && within <= LONGEST => within,
-                Ok(_) => return fail(text.referenced.line(), "`within` is between 1s and 15m".to_owned()),
+                Ok(_) => return fail(text.referenced.line(), "`within` must be between 1s and 15m".to_owned()),
                 Err(why) => return fail(text.referenced.line(), why),
             },
         };
         if let Some(clone) = self.clone.as_ref().filter(|_| !matches!(ask, Question::Command(_))) {
-            let why =
-                "only a `command` takes `clone`: a rehearsal asks every `object`, and has no pods for `http` or `job`";
+            let why = "only a `command` takes `clone`: a rehearsal runs every `object` check, and has no pods for \
+                `http` or `job`";
             return fail(clone.referenced.line(), why.to_owned());
         }
         Ok(OwnCheck { name, ask, within, clone: self.clone.is_some_and(|clone| clone.value) })
@@ -139,10 +139,10 @@ fn web_question(line: u64, url: String, status: Option<u16>) -> Result<Question,
         url.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) && url.len() > scheme.len()
     });
     if !is_web {
-        return Err(LineError { line, why: format!("`{url}` is not an address that begins with http:// or https://") });
+        return Err(LineError { line, why: format!("`{url}` is not a URL that starts with http:// or https://") });
     }
     if status.is_some_and(|status| !(100..600).contains(&status)) {
-        return Err(LineError { line, why: "`status` is a number from 100 to 599".to_owned() });
+        return Err(LineError { line, why: "`status` must be a number from 100 to 599".to_owned() });
     }
     Ok(Question::Http { url, status })
 }
@@ -198,11 +198,11 @@ mod tests {
             ("within: 5m", "clone: true", 4, "only a `command` takes `clone`"),
             ("name: typed", "name: shop", 8, "also called"),
             ("    expr: ", "    when: ", 7, "when"),
-            ("[/srv/shop/smoke-test]", "[]", 3, "empty command"),
+            ("[/srv/shop/smoke-test]", "[]", 3, "the command is empty"),
             ("job: order-job.yaml", "within: 5m", 4, ""),
-            ("'a b'", "'a b", 9, "open quote"),
+            ("'a b'", "'a b", 9, "unclosed quote"),
             ("'a b'", "a | grep b", 9, "[sh, -c, "),
-            ("status: 200", "status: 2xx", 2, "whole number"),
+            ("status: 200", "status: 2xx", 2, "expected an integer"),
             ("status: 200", "status: ", 2, "`status` needs a value"),
         ] {
             let (found, says) = at(from, to);

@@ -63,7 +63,7 @@ pub enum ClusterLint {
     #[error("{0}: {1}")]
     Node(String, Lint),
     /// The groups do not have every node exactly once.
-    #[error("its order does not name every node once")]
+    #[error("its order does not list every node exactly once")]
     Order,
     /// An agent would be newer than its server for a while, which Kubernetes does not allow.
     #[error("its order makes the agent {0} newer than a server")]

@@ -157,7 +157,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Re
             class: WayClass::Untouched,
             estimate: Span::ZERO,
             point_of_no_return: None,
-            why: "a backup is an online copy: K3s goes on as it is".to_owned(),
+            why: "a backup is an online copy: K3s keeps running".to_owned(),
             loses: "nothing".to_owned(),
         },
         expect: Expect {
@@ -331,10 +331,13 @@ impl Measures {
             return WayBack::binary(from, to, &request.parts, whole_seconds(back));
         }
         let why = if from.minor == to.minor {
-            "one server: the copy of the stopped server is exact, whatever the new build writes".to_owned()
+            "single server: the rollback copy is taken while K3s is stopped, so it is exact whatever the new version \
+             writes"
+                .to_owned()
         } else {
             format!(
-                "one server: the copy of the stopped server is exact, and {} may store objects that {} need not read",
+                "single server: the rollback copy is taken while K3s is stopped, so it is exact, and {} may store \
+                 objects that {} cannot read",
                 to.minor_name(),
                 from.minor_name()
             )
@@ -343,8 +346,8 @@ impl Measures {
         let etcd = request.parts.iter().find(|part| has_etcd && part.name == "etcd").and_then(Part::moved);
         let why = match etcd {
             Some((old, new)) => format!(
-                "{why}. etcd goes from {old} to {new}: its files are migrated within seconds, and the old one then \
-                 refuses them, so without the copy only a snapshot would lead back"
+                "{why}. etcd changes from {old} to {new}: its data is migrated within seconds and the old etcd then \
+                 rejects it, so without the copy a rollback would need a snapshot"
             ),
             None => why,
         };

@@ -19,12 +19,12 @@ pub fn why_unreadable(node: &NodeFacts, found: &Restorable) -> Option<String> {
         return Some("the k3s binary is missing or does not start".to_owned());
     }
     if node.helper.half_exchanged {
-        return Some("a run was abandoned while it exchanged `server/`".to_owned());
+        return Some("a run was abandoned while it was replacing `server/`".to_owned());
     }
     if node.datastore.as_ref().is_some_and(|datastore| !takes_part(node, datastore.exact_kind(), found.datastore)) {
-        return Some("the present datastore is of another kind than the one in the backup".to_owned());
+        return Some("the current datastore type differs from the one in the backup".to_owned());
     }
-    datastore_damage(node).map(|damage| format!("the present datastore {damage}"))
+    datastore_damage(node).map(|damage| format!("the current datastore {damage}"))
 }
 
 /// Whether a server with the `present` kind of datastore can take part in the restore of the `earlier` kind.
@@ -48,10 +48,11 @@ pub(crate) fn ensure_database_takes(node: &NodeFacts, copy: &Restorable) -> Resu
         Some(external) => {
             // A database that answers may have lost its table.
             let silent = external.problem.clone().filter(|_| external.version.is_none());
-            let lacks = (!external.lacks.is_empty()).then(|| format!("its login lacks {}", external.lacks.join(", ")));
+            let lacks =
+                (!external.lacks.is_empty()).then(|| format!("the database user lacks {}", external.lacks.join(", ")));
             let is_used_up = external.ids_left.is_some_and(|left| left < 2 * REVISION_MARGIN);
-            let used_up =
-                is_used_up.then(|| "its ids are used up; start K3s once with KINE_SCHEMA_MIGRATION=1".to_owned());
+            let used_up = is_used_up
+                .then(|| "it has almost run out of row ids; start K3s once with KINE_SCHEMA_MIGRATION=1".to_owned());
             let why = external.missing_client.clone().or(silent).or(lacks).or(used_up);
             why.map_or(Ok(()), |why| Err(Refusal::Database { node: name, address: external.address.clone(), why }))
         }
@@ -155,8 +156,8 @@ pub(crate) fn ensure_address(node: &NodeFacts, address: &String, by: &str) -> Re
     let is_loopback = address.parse::<core::net::IpAddr>().is_ok_and(|it| it.is_loopback());
     let Some(own) = own.filter(|own| !is_loopback && !own.contains(address)) else { return Ok(()) };
     let why = match by {
-        "etcd" => "etcd finds its server under this address".to_owned(),
-        flag => format!("`{flag}` in its configuration names this address"),
+        "etcd" => "its etcd member is registered at this address".to_owned(),
+        flag => format!("`{flag}` in its configuration specifies this address"),
     };
     Err(Refusal::OtherAddress { node: node.name.clone(), own, needs: address.clone(), why })
 }
@@ -167,7 +168,8 @@ pub(crate) fn changed_address_note(node: &NodeFacts, earlier: &Earlier) -> Optio
     let lost = earlier.addresses.iter().all(|address| !own.contains(address));
     let address = earlier.addresses.first().filter(|_| lost)?;
     Some(format!(
-        "agents and kubeconfigs reach this server at {address}, but this machine has {}. Give it that address, or change them",
+        "agents and kubeconfigs reach this server at {address}, but this machine has {}. Assign it that address, or \
+         update them",
         own.join(", ")
     ))
 }

@@ -120,7 +120,7 @@ fn unknown_effects(
         (Some(pods), _) => unknown.extend(pods.unread.iter().map(|part| match part {
             PodPart::Volumes => format!("which volumes bind pods to {name}: they could not be read"),
             PodPart::Budgets => "which disruption budgets would refuse an eviction: they could not be read".to_owned(),
-            PodPart::Leases => "which programs are leaders: the leases could not be read".to_owned(),
+            PodPart::Leases => "which pods are elected leaders: the leases could not be read".to_owned(),
         })),
         (None, Some(ObjectFacts::Read(_))) => unknown.push(format!(
             "what runs on {name}: its pods could not be read from the API. The list of workloads comes from \

@@ -169,8 +169,10 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
             class,
             estimate: Span::ZERO,
             point_of_no_return: Some(if request.update { StepKind::Update } else { StepKind::Reboot }.to_string()),
-            why: format!("none: Belay cannot undo {undoable}. A node that does not come back well needs a human"),
-            loses: "the pods on a node stop until it is back".to_owned(),
+            why: format!(
+                "none: Belay cannot undo {undoable}. A node that is not healthy afterwards needs manual intervention"
+            ),
+            loses: "the pods on a node are down until it is up again".to_owned(),
         },
         expect: Expect {
             api_gap: if is_the_api { usual.api_gap + USUAL_BOOT } else { Span::ZERO },

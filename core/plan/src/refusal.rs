@@ -14,7 +14,7 @@ pub enum Refusal {
     Artifact { tag: K3sVersion, arch: String, node: String },
     #[error("nothing to do: {node} already runs {tag}")]
     NothingToDo { node: String, tag: K3sVersion },
-    #[error("nothing to do: no node asks for a reboot. To reboot them all the same, add --all")]
+    #[error("nothing to do: no node requires a reboot. To reboot them anyway, add --all")]
     NobodyAsks,
     #[error("no hook in {} updates the system on {}", belay_facts::HookFacts::DIRECTORY, .0.join(", "))]
     NoUpdateHook(Vec<String>),
@@ -22,46 +22,55 @@ pub enum Refusal {
     NotEnabled { node: String, unit: String },
     #[error("no clone can start, because {0} is mounted noexec")]
     NoExec(String),
-    #[error("the facts describe {0} nodes, and this can be done on a cluster of one node only")]
+    #[error("the facts describe {0} nodes, but this only works on a single-node cluster")]
     Nodes(usize),
     #[error("the cluster has {0} servers that do not all share one datastore, and Belay cannot upgrade such a cluster")]
     Servers(usize),
-    #[error("no way back of class binary from {from} to {to}: {}", .against.join("; "))]
+    #[error("rollback mode `binary-only` is not possible for an upgrade from {from} to {to}: {}", .against.join("; "))]
     Binary { from: K3sVersion, to: K3sVersion, against: Vec<String> },
-    #[error("the datastore of {node} is now of another kind than in the {what} of run {run}")]
+    #[error(
+        "the datastore type of {node} differs from the one in the {} of run {run}",
+        if *.what == belay_facts::CopyKind::Kept { "rollback copy" } else { "backup" }
+    )]
     Datastore { node: String, what: belay_facts::CopyKind, run: String },
-    #[error("no server answers, and each has to say whether it can do without another one")]
+    #[error("no server responds, so Belay cannot check whether the cluster tolerates stopping one")]
     NoServerAnswers,
-    #[error("no API answers, and Belay cannot judge a rollback without one")]
+    #[error("no API server responds, and Belay cannot check a rollback without one")]
     NoApiOnDatabase { run: String, binary: String },
-    #[error("etcd of all servers {} moved on with {new}, and that of {old} does not start on its files any more", if *.is_sure { "has" } else { "may have" })]
+    #[error(
+        "the etcd data on all servers {} been migrated by {new}, and the etcd in {old} cannot start on migrated data",
+        if *.is_sure { "has" } else { "may have" }
+    )]
     EtcdMoved { run: String, old: K3sVersion, new: K3sVersion, is_sure: bool },
     /// It would forget what it has promised to the others.
-    #[error("this server is one of several that share one etcd, so its data cannot go back alone")]
+    #[error("this server is one of several that share one etcd, so its data cannot be rolled back on its own")]
     OneOfSeveral { run: String },
-    #[error("{} would be newer than the server, which would go back to {to}: Kubernetes does not allow that", .agents.join(", "))]
+    #[error("{} would be newer than the server, which would be rolled back to {to}: Kubernetes does not allow that", .agents.join(", "))]
     NewerAgents { agents: Vec<String>, to: K3sVersion },
     #[error(
-        "this machine is called {now}, but the server in the backup is called {then}: with another name it would become another node"
+        "this machine is named {now}, but the server in the backup is named {then}: with a different name it would \
+         register as a different node"
     )]
     OtherName { now: String, then: String },
     #[error("{node} has the addresses {}, and the server in the backup needs {needs}: {why}", .own.join(", "))]
     OtherAddress { node: String, own: Vec<String>, needs: String, why: String },
-    #[error("{node} is a machine of the kind {is}, and the binary in the backup is for {needs}")]
+    #[error("{node} has the architecture {is}, but the binary in the backup is for {needs}")]
     OtherArchitecture { node: String, is: String, needs: String },
-    #[error("{node} has only the control plane: the cluster's data are on the servers with etcd")]
+    #[error("{node} runs only the control plane: the cluster's data is on the etcd servers")]
     NoData { node: String, with_etcd: String },
-    #[error("Belay does not restore an etcd that is not K3s' own")]
+    #[error("Belay does not restore an external etcd")]
     ExternalEtcd { snapshot: String },
-    #[error("the backup is of an external database, and the configuration of K3s on {0} names none of that kind")]
+    #[error(
+        "the backup is of an external database, but the K3s configuration on {0} specifies no database of that type"
+    )]
     NoDatabase(String),
     #[error("{node} cannot restore the database {address}: {why}")]
     Database { node: String, address: String, why: String },
-    #[error("K3s still runs on {}, and would go on with the restored database", .0.join(", "))]
+    #[error("K3s is still running on {}, and would keep running against the restored database", .0.join(", "))]
     StillRuns(Vec<String>),
     #[error("{0} joined the cluster after this backup was made")]
     JoinedLater(String),
-    #[error("{} would go on as the old cluster while the others are restored", .0.join(", "))]
+    #[error("{} would keep running as the old cluster while the others are restored", .0.join(", "))]
     Split(Vec<String>),
 }
 
@@ -69,9 +78,10 @@ pub enum Refusal {
 #[must_use]
 pub fn etcd_restore_commands(snapshot: &str) -> String {
     format!(
-        "stop K3s on all servers, and etcd on all members. Copy {snapshot} to each member, and type there: `etcdutl snapshot restore \
-         snapshot.db --bump-revision 1000000000 --mark-compacted --data-dir NEW --name NAME --initial-advertise-peer-urls URL \
-         --initial-cluster NAME=URL,…`. Start etcd on the directory NEW, and then K3s in the version of the backup"
+        "stop K3s on all servers, and etcd on all members. Copy {snapshot} to each member, and run there: `etcdutl \
+         snapshot restore snapshot.db --bump-revision 1000000000 --mark-compacted --data-dir NEW --name NAME \
+         --initial-advertise-peer-urls URL --initial-cluster NAME=URL,…`. Start etcd on the directory NEW, then start \
+         the K3s version that the backup was taken with"
     )
 }
 
@@ -90,61 +100,65 @@ impl Refusal {
         let stop_for_good = |nodes: &[String]| {
             let (on, without) = (nodes.join(", "), nodes.join(" --without "));
             format!(
-                "stop K3s for good on {on}: systemctl disable --now k3s. Then type the same command with --without {without}"
+                "stop K3s permanently on {on}: systemctl disable --now k3s. Then run the command again \
+                 with --without {without}"
             )
         };
         Some(match self {
             Self::Blocked(_) => "fix the findings, or accept a risk by name: --accept 'RULE=REASON@DATE'".to_owned(),
-            Self::Hook { node, .. } => format!("mend the hook on {node}, then type the same command again"),
+            Self::Hook { node, .. } => format!("fix the hook on {node}, then run the command again"),
             Self::NoUpdateHook(_) => format!(
                 "copy update-apt or update-dnf there from /usr/share/belay/hooks, as root: install -D -t {} update-apt",
                 belay_facts::HookFacts::DIRECTORY
             ),
-            Self::NotEnabled { node, unit } => format!("on {node}, type: systemctl enable {unit}"),
+            Self::NotEnabled { node, unit } => format!("on {node}, run: systemctl enable {unit}"),
             Self::Facts => "list what Belay could not read: belay check".to_owned(),
             Self::NoExec(_) => "see how to allow it: belay explain belay-state-no-exec".to_owned(),
             Self::NothingToDo { .. } => "list the releases: belay versions".to_owned(),
             Self::Binary { to, .. } => {
                 format!(
-                    "leave out `--way-back binary`, so that Belay can go back with a copy of the data: belay plan --to {to}"
+                    "omit `--rollback-mode binary-only`, so that a rollback restores the datastore: \
+                     belay plan --to {to}"
                 )
             }
             Self::NoServerAnswers => {
-                "see in the log why K3s does not start, on each server: journalctl -u k3s".to_owned()
+                "on each server, check the log for why K3s does not start: journalctl -u k3s".to_owned()
             }
             Self::NoApiOnDatabase { run, binary } => format!(
-                "see why in the log: journalctl -u k3s. If the release is the cause, this loses nothing, on each server: \
-                 install /var/lib/belay/node/backups/{run}/files{binary} {binary} && systemctl restart k3s"
+                "check the log: journalctl -u k3s. If the release is the cause, run this on each server (no data is \
+                 lost): install /var/lib/belay/node/backups/{run}/files{binary} {binary} && systemctl restart k3s"
             ),
             Self::EtcdMoved { run, .. } | Self::OneOfSeveral { run } => {
                 format!("restore all servers as they were before the run: belay restore {run}")
             }
             Self::NewerAgents { to, .. } => {
-                format!("install {to} on the agents first, then type the same command again")
+                format!("install {to} on the agents first, then run the command again")
             }
             Self::OtherName { then, .. } => {
-                format!("type hostnamectl set-hostname {then}, then the same command again")
+                format!("run hostnamectl set-hostname {then}, then run the command again")
             }
             Self::OtherAddress { node, needs, .. } => {
-                format!("give {node} the address {needs}, then the same command again")
+                format!("assign {node} the address {needs}, then run the command again")
             }
             Self::OtherArchitecture { node, .. } => format!("restore the others without it: --without {node}"),
             Self::JoinedLater(node) => stop_for_good(std::slice::from_ref(node)),
             Self::Split(nodes) => stop_for_good(nodes),
             Self::NoData { with_etcd, .. } => {
-                format!("type the same command on one of them, or add: --node root@{with_etcd}")
+                format!("run the same command on one of them, or add: --node root@{with_etcd}")
             }
             Self::ExternalEtcd { snapshot } => etcd_restore_commands(snapshot),
             Self::NoDatabase(node) => format!(
-                "install K3s on {node} with the backup's token and with `datastore-endpoint`, then type the same command again"
+                "install K3s on {node} with the backup's token and with `datastore-endpoint`, then run the command \
+                 again"
             ),
-            Self::Database { .. } => "mend that, then type the same command again".to_owned(),
+            Self::Database { .. } => "fix that, then run the command again".to_owned(),
             Self::StillRuns(nodes) => {
-                format!("stop it on {}: systemctl stop k3s. Then type the same command again", nodes.join(", "))
+                format!("stop it on {}: systemctl stop k3s. Then run the command again", nodes.join(", "))
             }
             Self::Datastore { node, .. } => format!(
-                "to return to that kind, stop K3s on {node}, undo the change of `cluster-init` or `datastore-endpoint`, move \
-                 /var/lib/rancher/k3s/server/db elsewhere, and run the command again. To list later backups: belay restore"
+                "to return to that datastore type, stop K3s on {node}, undo the change of `cluster-init` or \
+                 `datastore-endpoint`, move /var/lib/rancher/k3s/server/db elsewhere, and run the command again. To \
+                 list later backups: belay restore"
             ),
             Self::NobodyAsks | Self::Artifact { .. } | Self::Nodes(_) | Self::Servers(_) => return None,
         })

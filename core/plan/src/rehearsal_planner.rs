@@ -73,8 +73,8 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodeP
             class: WayClass::Keep,
             estimate: restart,
             point_of_no_return: None,
-            why: "the clone is one server, however many the cluster has".to_owned(),
-            loses: "nothing: the live K3s goes on as it is".to_owned(),
+            why: "the clone is a single server, however many the cluster has".to_owned(),
+            loses: "nothing: the live K3s is not affected".to_owned(),
         },
         expect: Expect {
             api_gap: Span::ZERO,

@@ -155,8 +155,8 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
 /// The earlier binary, which is on the node already.
 fn binary_of(source: &RestoreSource, node: &NodeFacts) -> Artifact {
     let trust = match source.what {
-        CopyKind::Kept => format!("the binary that run {} exchanged, by its digest", source.run),
-        CopyKind::Backup => format!("from the backup of run {}, by the digest in its manifest", source.run),
+        CopyKind::Kept => format!("the binary that run {} replaced, verified by its digest", source.run),
+        CopyKind::Backup => format!("from the backup of run {}, verified by the digest in its manifest", source.run),
     };
     Artifact {
         name: "k3s".to_owned(),
@@ -173,13 +173,15 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
         let (step, why) = if kind.is_sql_server() {
             (
                 StepKind::ExchangeRows,
-                "until every server has stopped and no kine is connected, K3s starts again as it was. Then the database \
-                 exchanges all rows at once, and keeps the present ones in a table of their own",
+                "until every server has stopped and no kine is connected, a rollback just restarts K3s unchanged. \
+                 After that, all rows in the database are replaced at once, and the current rows are kept in a \
+                 separate table",
             )
         } else {
             (
                 StepKind::Restore,
-                "until every server has stopped, K3s starts again as it was. Then each sets its present data aside as files",
+                "until every server has stopped, a rollback just restarts K3s unchanged. After that, each server \
+                 replaces its current data and keeps the old files",
             )
         };
         return WayBack {
@@ -195,14 +197,16 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
             class: WayClass::Keep,
             estimate: whole_seconds(measures.api_gap() + USUAL_GATES_TIME),
             point_of_no_return: None,
-            why: "one server: the copy of the stopped server is exact, so the present comes back as it was".to_owned(),
+            why: "single server: the rollback copy is taken while K3s is stopped, so a rollback restores the current \
+                state exactly"
+                .to_owned(),
             loses: "what the restored version wrote; the report lists it".to_owned(),
         },
         Some(unread) => WayBack {
             class: WayClass::Aside,
             estimate: Span::ZERO,
             point_of_no_return: Some("restore".to_owned()),
-            why: format!("none is needed: {}. What is left of it is set aside as files", unread.why),
+            why: format!("none is needed: {}. The files that remain are moved aside and kept", unread.why),
             loses: "nothing that could be read".to_owned(),
         },
     }

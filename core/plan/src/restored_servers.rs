@@ -175,19 +175,21 @@ impl GoingBack {
         let lost = Vec::from_iter(std::collections::BTreeSet::from_iter(lost)).join(", ");
         if !lost.is_empty() && members.share_database {
             self.warnings.push(format!(
-                "{lost} will not take part. Keep K3s stopped there until the restore has ended, and start it with {}",
+                "{lost} will not take part. Keep K3s stopped there until the restore has finished, then start it with \
+                 {}",
                 earlier.copy.version
             ));
         } else if !lost.is_empty() {
             self.warnings.push(format!(
-                "{lost} will not take part, and cannot serve with its old data. To join it to the restored cluster, stop K3s \
-                 there, move /var/lib/rancher/k3s/server/db away, and start it with `server: https://{}:6443` in its configuration",
+                "{lost} will not take part, and cannot run with its old data. To join it to the restored cluster, stop \
+                 K3s there, move /var/lib/rancher/k3s/server/db elsewhere, and start it with `server: https://{}:6443` \
+                 in its configuration",
                 names.first().map_or("", String::as_str)
             ));
         }
         if !plans.iter().flat_map(NodePlan::steps).any(|step| step.kind == StepKind::Backup) {
             self.warnings.push(format!(
-                "the cluster does not serve on {}, so Belay cannot back it up",
+                "the cluster is not available on {}, so Belay cannot back it up",
                 names.first().map_or("", String::as_str)
             ));
         }

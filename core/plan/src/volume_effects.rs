@@ -55,10 +55,10 @@ impl fmt::Display for VolumeEffect {
         let place = node.as_ref().map_or_else(|| path.clone(), |node| format!("{path} on {node}"));
         let name = claim.as_ref().map_or_else(|| format!("volume {volume}"), |claim| format!("claim {claim}"));
         match &self.effect {
-            Effect::WithoutFiles => write!(f, "{name} comes back without its files: {place} is missing or empty"),
-            Effect::LosesClaim => write!(f, "{place} loses its {name}; the files stay"),
+            Effect::WithoutFiles => write!(f, "{name} is restored without its files: {place} is missing or empty"),
+            Effect::LosesClaim => write!(f, "{place} loses its {name}; the files are kept"),
             Effect::Unknown { why } => {
-                write!(f, "{name} comes back, and Belay could not check its files in {place}: {why}")
+                write!(f, "{name} is restored, but Belay could not check its files in {place}: {why}")
             }
         }
     }

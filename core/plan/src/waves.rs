@@ -36,7 +36,7 @@ impl FromStr for AtOnce {
             Some(share) => share.trim().parse().ok().filter(|share| (1..=100).contains(share)).map(Self::Percent),
             None => text.trim().parse().ok().map(Self::Nodes),
         };
-        read.ok_or_else(|| "write a number of agents such as 3, or a share from 1% to 100%".to_owned())
+        read.ok_or_else(|| "specify a number of agents such as 3, or a percentage from 1% to 100%".to_owned())
     }
 }
 

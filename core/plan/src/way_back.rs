@@ -29,17 +29,17 @@ impl WayBack {
         let mut against = Vec::new();
         let kubernetes = (from.minor_name(), to.minor_name());
         if kubernetes.0 != kubernetes.1 {
-            against.push(format!("Kubernetes goes from {} to {}", kubernetes.0, kubernetes.1));
+            against.push(format!("Kubernetes changes from {} to {}", kubernetes.0, kubernetes.1));
         }
         let mut same = vec![format!("Kubernetes {}", kubernetes.1)];
         for name in PARTS {
             let part = parts.iter().find(|part| part.name == name);
             match part.map_or((None, None), |part| (part.from.as_ref(), part.to.as_ref())) {
                 (Some(old), Some(new)) if old == new => same.push(format!("{name} {new}")),
-                (Some(old), Some(new)) => against.push(format!("{name} goes from {old} to {new}")),
-                (None, Some(_)) => against.push(format!("which {name} {from} has is not known")),
-                (Some(_), None) => against.push(format!("which {name} {to} has is not known")),
-                (None, None) => against.push(format!("which {name} {from} and {to} have is not known")),
+                (Some(old), Some(new)) => against.push(format!("{name} changes from {old} to {new}")),
+                (None, Some(_)) => against.push(format!("the {name} version in {from} is unknown")),
+                (Some(_), None) => against.push(format!("the {name} version in {to} is unknown")),
+                (None, None) => against.push(format!("the {name} versions in {from} and {to} are unknown")),
             }
         }
         if !against.is_empty() {
@@ -50,11 +50,12 @@ impl WayBack {
             estimate,
             point_of_no_return: None,
             why: format!(
-                "asked for; {} are in both releases, so the data stay. The stopped copy is made all the same, and is put \
-                 back (class keep) if a gate then says no",
+                "requested; both releases have {}, so a rollback keeps the data. A rollback copy is still taken, and \
+                 is restored if a health check fails after the binary was rolled back",
                 same.join(", ")
             ),
-            loses: "nothing; what was written after the swap, listed in the report, only if the stopped copy follows"
+            loses: "nothing, unless the rollback copy has to be restored: then all writes since the binary was \
+                replaced, which the report lists"
                 .to_owned(),
         })
     }

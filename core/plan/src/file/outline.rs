@@ -72,7 +72,7 @@ fn keep_known_parts(step: &mut Value, unknown: &mut Vec<String>) -> bool {
             gates.retain(|gate| {
                 let known = GateName::deserialize(gate).is_ok();
                 if !known {
-                    unknown.push(format!("the gate {} of the step {id}", plain_text(gate)));
+                    unknown.push(format!("the health check {} of the step {id}", plain_text(gate)));
                 }
                 known
             });

@@ -59,7 +59,7 @@ impl Judge<'_> {
         let to = self.to;
         let balancers = self.node.config.last("servicelb-namespace").unwrap_or("kube-system");
         if workload.strip_prefix("Job kube-system/").is_some_and(|job| job.starts_with("helm-install-")) {
-            let why = "it needs the API and fails while the API is away; K3s then runs it again";
+            let why = "it needs the API and fails while the API is down; K3s then runs it again";
             return Some((Fate::MayRestart, why.to_owned()));
         }
         let is_balancer = |name: &str| name.strip_prefix(balancers).is_some_and(|name| name.starts_with("/svclb-"));
@@ -88,7 +88,7 @@ impl Judge<'_> {
         let shortest = leases.iter().filter(|lease| lease.seconds > 0).min_by_key(|lease| lease.seconds)?;
         (patience(shortest) <= self.gap.as_millis()).then(|| {
             let why = format!(
-                "it is a leader with the lease {} of {} s, and such programs exit if they cannot renew it for {} s",
+                "it is a leader with the lease {} of {} s, and leaders exit if they cannot renew it for {} s",
                 shortest.lease,
                 shortest.seconds,
                 patience(shortest) / 1000

@@ -27,8 +27,8 @@ pub enum Hold {
 impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Node => f.write_str("it belongs to its node"),
-            Self::NothingMakesItAgain => f.write_str("no controller would create it again"),
+            Self::Node => f.write_str("it is tied to its node"),
+            Self::NothingMakesItAgain => f.write_str("no controller would recreate it"),
             Self::NoOtherReplica => f.write_str("no other replica is ready on another node"),
             Self::Volume { claim, path, .. } if path.is_empty() => f.write_str(claim),
             Self::Volume { claim, path, .. } => write!(f, "{claim} in {path}"),

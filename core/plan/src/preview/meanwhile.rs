@@ -6,15 +6,18 @@ use crate::{AddOns, Fate};
 pub(super) fn sentences(facts: &Facts, shared: Option<&(Fate, String)>, add_ons: Option<&AddOns>) -> Vec<String> {
     let running = match shared {
         None if add_ons.is_some_and(|add_ons| !add_ons.stay_up()) => {
-            "Containers and services keep working. An add-on that K3s replaces may be away until its new pod is ready."
+            "Containers and services keep working. An add-on that K3s replaces may be unavailable until its new pod is \
+             ready."
         }
         None => "Containers, services, ingress and DNS keep working.",
-        Some(_) => "Containers that restart are away until they are ready again. Everything else goes on.",
+        Some(_) => "Containers that restart are unavailable until they are ready again. Everything else keeps running.",
     };
     let mut all = vec![
         running.to_owned(),
-        "Nothing is scheduled, scaled or healed: a container that ends meanwhile starts again when K3s is back.".to_owned(),
-        "kubectl, logs, exec, metrics, operators, autoscalers and webhooks get no answer; jobs that are due begin late."
+        "Nothing is scheduled, scaled or healed: a container that exits in the meantime restarts when K3s is up \
+         again.".to_owned(),
+        "kubectl, logs, exec, metrics, operators, autoscalers and webhooks get no response from the API; jobs that are \
+         due start late."
             .to_owned(),
     ];
     if let Some(ObjectFacts::Read(inventory)) = &facts.objects {
@@ -36,13 +39,13 @@ pub(super) fn sentences(facts: &Facts, shared: Option<&(Fate, String)>, add_ons:
     let pods = facts.cluster.iter().filter_map(|cluster| cluster.pods.as_ref()).flat_map(|pods| &pods.pods);
     let leases: Vec<&HeldLease> = pods.flat_map(|pod| &pod.leases).collect();
     if let Some(shortest) = leases.iter().map(|lease| lease.seconds).filter(|seconds| *seconds > 0).min() {
-        let subject = if leases.len() == 1 { "lease of a leader" } else { "leases of leaders" };
+        let subject = if leases.len() == 1 { "leader lease" } else { "leader leases" };
         all.push(format!(
-            "{} {subject} cannot be renewed, the shortest of {shortest} s. Most leaders exit after two thirds of that \
-             time, and start again.",
+            "{} {subject} cannot be renewed; the shortest lasts {shortest} s. Most leaders exit after two thirds of \
+             that time and restart.",
             leases.len()
         ));
     }
-    all.push("If Belay goes back, the API is away a second time, for about as long.".to_owned());
+    all.push("If Belay rolls back, the API is down a second time, for about as long.".to_owned());
     all
 }

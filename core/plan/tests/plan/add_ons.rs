@@ -147,7 +147,7 @@ fn nothing_waits_for_an_add_on_that_is_pinned_skipped_disabled_or_the_users_own(
             "your own workload",
             "skipped by coredns.yaml.skip",
             "pinned by image.tag in its HelmChartConfig",
-            "disabled, so this one is your own"
+            "disabled in K3s, so you manage it"
         ]
     );
 }

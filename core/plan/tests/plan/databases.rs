@@ -22,7 +22,7 @@ fn each_server_has_a_backup_and_goes_back_by_its_binary() {
         for server in &plan.nodes[..servers] {
             assert_eq!((server.way_back.class, &server.way_back.point_of_no_return), (WayClass::External, &None));
             assert!(has(server, StepKind::ProveBackup) && !has(server, StepKind::Keep));
-            assert!(server.way_back.loses.contains("`belay restore` brings the backup back"), "{:?}", server.way_back);
+            assert!(server.way_back.loses.contains("run `belay restore`, which discards"), "{:?}", server.way_back);
             assert_eq!(server.expect.api_gap == Span::ZERO, servers == 2);
         }
     }
@@ -57,8 +57,8 @@ fn a_restore_needs_the_database_but_not_its_table() {
     };
     assert_eq!(refusal(|it| it.problem = Some("there is no table".into())), "");
     assert!(refusal(|it| (it.version, it.problem) = (None, Some("no route".into()))).ends_with("no route"));
-    assert!(refusal(|it| it.lacks = vec!["DROP".into()]).ends_with("its login lacks DROP"));
-    assert!(refusal(|it| it.ids_left = Some(1_000_000)).contains("its ids are used up"));
+    assert!(refusal(|it| it.lacks = vec!["DROP".into()]).ends_with("the database user lacks DROP"));
+    assert!(refusal(|it| it.ids_left = Some(1_000_000)).contains("it has almost run out of row ids"));
 }
 
 #[test]

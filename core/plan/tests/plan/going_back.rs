@@ -83,7 +83,7 @@ fn a_lost_server_comes_back_only_under_its_name_and_address() {
         change(&mut earlier.server);
         back.plan_server(&earlier).map(|_| back.warnings)
     };
-    assert!(on_empty_machine(&|_| {}).unwrap()[0].contains("the present datastore is missing"));
+    assert!(on_empty_machine(&|_| {}).unwrap()[0].contains("the current datastore is missing"));
     assert!(matches!(on_empty_machine(&|then| then.name = "shop".into()), Err(Refusal::OtherName { .. })));
     let elsewhere = on_empty_machine(&|then| then.needs = vec![("192.0.2.9".into(), "node-ip".into())]);
     assert!(matches!(elsewhere, Err(Refusal::OtherAddress { needs, .. }) if needs == "192.0.2.9"));
@@ -134,7 +134,7 @@ fn a_server_that_cannot_be_the_member_in_the_backup_is_refused() {
     );
     assert!(matches!(refusal(|back| back.facts.nodes[1].arch = "arm64".into()), Refusal::OtherArchitecture { .. }));
     let moved = refusal(|back| back.facts.nodes[1].around.as_mut().unwrap().addresses = Some(vec!["192.0.2.9".into()]));
-    assert_eq!(moved.hint().unwrap(), "give n2 the address 192.0.2.2, then the same command again");
+    assert_eq!(moved.hint().unwrap(), "assign n2 the address 192.0.2.2, then run the command again");
 }
 
 #[test]

@@ -103,12 +103,12 @@ fn the_plan_says_what_moves_what_stays_and_what_blocks() {
     assert_eq!(
         list(foreseen.stays),
         "Deployment kube-system/coredns (the cluster needs its DNS); \
-         Deployment shop/till (it selects this node by name); Pod shop/one (no controller would create it again); \
+         Deployment shop/till (it selects this node by name); Pod shop/one (no controller would recreate it); \
          StatefulSet shop/db (its volume is on this node)"
     );
     assert_eq!(
         list(foreseen.blocks),
-        "Deployment shop/web: the budget web allows no eviction (minAvailable 2, 2 of 2 healthy)"
+        "Deployment shop/web: PodDisruptionBudget web allows no eviction (minAvailable 2, 2 of 2 healthy)"
     );
 }
 

@@ -65,13 +65,13 @@ fn unknown_parts_are_named_and_the_others_are_read() {
     let known = outline.plan.unwrap();
     assert_eq!(
         outline.unknown,
-        ["the step n1.defrag", "the gate ingress of the step n1.gate", "the field `pause-between`"]
+        ["the step n1.defrag", "the health check ingress of the step n1.gate", "the field `pause-between`"]
     );
     assert_eq!(known.work.steps, made().work.steps);
     assert_eq!((&known.from, &known.to, &known.cluster), (&made().from, &made().to, &made().cluster));
     let error = refusal(&text);
     assert!(
-        error.contains("a later Belay")
+        error.contains("a newer Belay")
             && error.contains("the step n1.defrag")
             && error.contains(env!("CARGO_PKG_VERSION"))
     );

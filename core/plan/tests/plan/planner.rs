@@ -230,12 +230,12 @@ fn a_refusal_of_class_binary_names_every_part_that_differs_or_is_unknown() {
         other => panic!("{other:?}"),
     };
     let minors = refused(PlanRequest { to: "v1.36.3+k3s1".parse().unwrap(), ..binary() });
-    assert_eq!(minors, "Kubernetes goes from 1.35 to 1.36");
+    assert_eq!(minors, "Kubernetes changes from 1.35 to 1.36");
     let parts = vec![part("etcd", Some("3.5"), Some("3.6")), part("kine", None, Some("0.16"))];
     assert_eq!(
         refused(PlanRequest { parts, ..binary() }),
-        "etcd goes from 3.5 to 3.6; which kine v1.35.4+k3s1 has is not known; \
-         which containerd v1.35.4+k3s1 and v1.35.5+k3s1 have is not known"
+        "etcd changes from 3.5 to 3.6; the kine version in v1.35.4+k3s1 is unknown; \
+         the containerd versions in v1.35.4+k3s1 and v1.35.5+k3s1 are unknown"
     );
 }
 
@@ -258,7 +258,7 @@ fn the_way_back_explains_what_another_minor_of_etcd_means() {
     let why = |facts: &Facts, request| plan(facts, &[], &request).unwrap().way_back.why;
     assert!(!why(&facts, etcd("3.6", "3.7")).contains("etcd"), "this server has SQLite");
     facts.nodes[0].datastore.as_mut().unwrap().kind = DatastoreKind::Etcd;
-    assert!(why(&facts, etcd("3.6", "3.7")).contains("etcd goes from 3.6 to 3.7"));
+    assert!(why(&facts, etcd("3.6", "3.7")).contains("etcd changes from 3.6 to 3.7"));
     assert!(!why(&facts, etcd("3.6", "3.6")).contains("etcd"));
 }
 

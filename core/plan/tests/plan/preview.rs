@@ -176,7 +176,7 @@ fn measurements_replace_the_estimate() {
         measured
             .meanwhile
             .iter()
-            .any(|text| text.contains("2 leases of leaders cannot be renewed, the shortest of 15 s")),
+            .any(|text| text.contains("2 leader leases cannot be renewed; the shortest lasts 15 s")),
         "{:?}",
         measured.meanwhile
     );

@@ -50,8 +50,8 @@ fn drains_wait_for_each_other_if_they_share_a_budget_or_all_replicas() {
     };
     let (web, ready) = (moving("Deployment web", &[]), [("Deployment shop/web".to_owned(), 3)].into());
     assert_eq!(web.clash(&[&web, &moving("Deployment db", &[])], &ready), None);
-    assert_eq!(web.clash(&[&web, &web], &ready).unwrap(), "together they have all replicas of Deployment shop/web");
+    assert_eq!(web.clash(&[&web, &web], &ready).unwrap(), "together they run all replicas of Deployment shop/web");
     let (kept, everywhere) = (moving("Deployment web", &["web"]), moving("DaemonSet logs", &["logs"]));
-    assert_eq!(kept.clash(&[&kept], &ready).unwrap(), "the budget shop/web protects pods on both");
+    assert_eq!(kept.clash(&[&kept], &ready).unwrap(), "PodDisruptionBudget shop/web protects pods on both");
     assert_eq!(everywhere.clash(&[&everywhere], &ready), None, "such a pod stays");
 }
