@@ -1,4 +1,4 @@
--- Tells Argo CD how an UpgradePolicy is. README.md says where this script belongs.
+-- Reports the health of an UpgradePolicy to Argo CD. docs/manual/policy.md describes how to install this script.
 local status = obj.status or {}
 
 if status.observedGeneration == obj.metadata.generation then
@@ -10,4 +10,4 @@ if status.observedGeneration == obj.metadata.generation then
   end
 end
 
-return { status = "Progressing", message = "Belay has not read this policy yet. It looks every 15 minutes." }
+return { status = "Progressing", message = "Belay has not read this policy yet. It reconciles every 15 minutes." }

@@ -24,10 +24,11 @@ impl RegularBackups {
         let every = every.filter(|it| (HOUR..=31 * DAY).contains(&it.as_seconds()));
         let kept = |key, number: Option<i32>, usual| {
             let number = u16::try_from(number.unwrap_or(usual)).ok().filter(|it| *it <= MAX_KEPT);
-            number.ok_or_else(|| Field::Backups(key).wrong(format!("write a number from 0 to {MAX_KEPT}")))
+            number.ok_or_else(|| Field::Backups(key).wrong(format!("specify a number from 0 to {MAX_KEPT}")))
         };
         Ok(Self {
-            every: every.ok_or_else(|| Field::Backups("every").wrong("write a time from 1h to 31d, such as 1d"))?,
+            every: every
+                .ok_or_else(|| Field::Backups("every").wrong("specify a duration from 1h to 31d, such as 1d"))?,
             retention: Retention::Periods {
                 daily: kept("keepDaily", spec.keep_daily, 7)?,
                 weekly: kept("keepWeekly", spec.keep_weekly, 4)?,
@@ -79,8 +80,8 @@ impl BackupMemory {
     #[must_use]
     pub fn trouble(&self, now: Timestamp) -> Option<String> {
         let overdue =
-            || format!("the regular backup is overdue: there was none since {:.0}", self.last.unwrap_or(self.since));
-        let failed = self.failure.as_ref().map(|why| format!("the regular backup has failed: {why}"));
+            || format!("the regular backup is overdue: none was taken since {:.0}", self.last.unwrap_or(self.since));
+        let failed = self.failure.as_ref().map(|why| format!("the regular backup failed: {why}"));
         failed.or_else(|| (now > self.overdue_at()).then(overdue))
     }
 }

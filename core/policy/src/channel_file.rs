@@ -102,15 +102,16 @@ impl ChannelFile {
         let to = &plan.to;
         let published = self.releases.iter().find(|it| it.release == *to);
         let published =
-            published.ok_or_else(|| format!("the way leads over {to}, which the channel file does not have"))?;
+            published.ok_or_else(|| format!("the upgrade path includes {to}, which is not in the channel file"))?;
         plan.nodes.iter().flat_map(|node| &node.artifacts).try_for_each(|it| match published.binaries.get(&it.arch) {
             Some(digest) if *digest == it.sha256 => Ok(()),
             Some(digest) => Err(format!(
-                "the mirror has another binary than the channel file: {} for {}, and not {digest}",
+                "the mirror's binary does not match the channel file: got {} for {}, expected {digest}",
                 it.sha256, it.arch
             )),
             None => Err(format!(
-                "the channel file has no binary of {to} for {}, because its cluster has no such node",
+                "the channel file has no binary of {to} for {}, because the publishing cluster has no node of that \
+                 architecture",
                 it.arch
             )),
         })

@@ -61,13 +61,13 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
         (memory.proposal, memory.refusal) = (None, None);
         return Decision::Rest(Outlook::new(
             State::UpToDate,
-            "the policy asks for backups, and for no upgrade".to_owned(),
+            "the policy specifies only backups, no upgrades".to_owned(),
         ));
     };
     if let Some(oldest) = running.first().filter(|oldest| **oldest >= release) {
         (memory.proposal, memory.refusal) = (None, None);
         let newer = if *oldest > release { format!(", which is newer than {release}") } else { String::new() };
-        let left_out = if policy.without.is_empty() { "" } else { "; left out: " };
+        let left_out = if policy.without.is_empty() { "" } else { "; excluded: " };
         let says = format!("up to date: the cluster runs {oldest}{newer}{left_out}{}", policy.without.join(", "));
         return Decision::Rest(Outlook::new(State::UpToDate, says).about(&release));
     }
@@ -75,10 +75,12 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
         return Decision::Rest(outlook);
     }
     if let Some((run, worse)) = history.worse_since_upgrade() {
-        let (id, says) =
-            (&run.id, format!("{release} waits, because a follow-up of run {} found something worse: {worse}", run.id));
+        let (id, says) = (
+            &run.id,
+            format!("{release} is on hold, because a follow-up of run {} found a regression: {worse}", run.id),
+        );
         let next = vec![
-            format!("see what is worse now: belay check --since {id}"),
+            format!("see the regressions: belay check --since {id}"),
             format!("accept it: belay auto approve {id}"),
         ];
         return Decision::Rest(Outlook {
@@ -123,13 +125,12 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
     let Some((proposal, file)) = memory.proposal.as_ref().zip(proposed_plan) else { return Decision::Work(work(None)) };
     let (id, to, mut says) = (&proposal.id, &proposal.to, waiting.says.clone());
     let next = vec![
-        format!("read the plan: belay plan show {file}"),
-        format!("read its risks: belay check --to {to}"),
+        format!("review the plan: belay plan show {file}"),
+        format!("review its risks: belay check --to {to}"),
         format!("approve it: belay auto approve {id}"),
     ];
     if !policy.approval {
-        says +=
-            &format!(". It needs an approval because Belay does not know what Kubernetes {} removes", to.minor_name());
+        says += &format!(". It needs approval because Belay does not know what Kubernetes {} removes", to.minor_name());
     }
     Decision::Rest(Outlook { state: State::NeedsApproval, says, run: Some(id.clone()), next, ..waiting })
 }
@@ -137,8 +138,8 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
 /// A run that failed before it stopped K3s gets another attempt. Until then the cluster must not look as if all were well.
 fn with_failed_attempt(waiting: Outlook, history: &History, release: &K3sVersion) -> Outlook {
     let Some((run, why)) = history.failed_attempt(release) else { return waiting };
-    let says = format!("run {} failed ({why}). Another attempt {}", run.id, waiting.says);
-    let next = vec![format!("read more: belay report {}", run.id)];
+    let says = format!("run {} failed ({why}). The retry is {}", run.id, waiting.says);
+    let next = vec![format!("see the details: belay report {}", run.id)];
     Outlook { state: State::Blocked, says, run: Some(run.id.clone()), next, ..waiting }
 }
 
@@ -146,13 +147,14 @@ impl Situation {
     /// `rung` is the release of the policy, or one on the way there.
     fn went_back(&self, rung: &K3sVersion) -> Option<Outlook> {
         let (run, given_up) = self.history.went_back(rung, &self.running)?;
-        let so =
-            if *given_up == self.release { "so Belay waits for another release" } else { "and the way leads over it" };
-        let outlook = Outlook::new(State::WentBack, format!("{given_up} went back (run {}), {so}", run.id));
-        let next = vec![
-            format!("read why: belay report {}", run.id),
-            format!("to try it again: belay upgrade --to {given_up}"),
-        ];
+        let so = if *given_up == self.release {
+            "so Belay is waiting for another release"
+        } else {
+            "and the upgrade path includes it"
+        };
+        let outlook = Outlook::new(State::WentBack, format!("{given_up} was rolled back (run {}), {so}", run.id));
+        let next =
+            vec![format!("see why: belay report {}", run.id), format!("to retry: belay upgrade --to {given_up}")];
         Some(Outlook { run: Some(run.id.clone()), next, ..outlook.about(&self.release) })
     }
 }
@@ -164,14 +166,14 @@ impl Work {
         // Only an accepted risk lets the next rung skip a minor.
         let is_new = self.situation.running.iter().all(|running| running.minor < rung.minor);
         let skips = is_new && releases.is_later_minor(rung.minor) && !self.needs_approval;
-        let why = "a policy never skips a minor on its way to one that Belay does not know";
-        let next = vec!["let the policy want the next minor first".to_owned()];
+        let why = "a policy never skips a minor version to reach one that is unknown to Belay";
+        let next = vec!["set the policy to the next minor version first".to_owned()];
         self.situation.went_back(rung).or_else(|| skips.then(|| self.blocked(why, next)))
     }
 
     #[must_use]
     pub fn blocked(&self, why: &str, next: Vec<String>) -> Outlook {
-        let says = format!("the upgrade to {} cannot begin: {why}", self.situation.release);
+        let says = format!("the upgrade to {} cannot start: {why}", self.situation.release);
         Outlook { next, ..Outlook::new(State::Blocked, says).about(&self.situation.release) }
     }
 
@@ -179,7 +181,7 @@ impl Work {
     #[must_use]
     pub fn waits_for_facts(&self, next: Vec<String>) -> Outlook {
         let says = format!(
-            "the upgrade to {} waits: some facts could not be read, and the next pass tries again",
+            "the upgrade to {} is waiting: some facts could not be read, and the next reconciliation will retry",
             self.situation.release
         );
         Outlook { next, ..Outlook::new(State::NoAnswer, says).about(&self.situation.release) }
@@ -197,8 +199,8 @@ impl Decision {
         };
         let release = &work.situation.release;
         let says = match work.permission {
-            Some(_) => format!("the upgrade to {release} may start now, so the next pass begins it"),
-            None => format!("the next pass writes a plan for {release}, for you to approve"),
+            Some(_) => format!("the upgrade to {release} is due and starts at the next reconciliation"),
+            None => format!("the next reconciliation creates a plan for {release}, for you to approve"),
         };
         Outlook {
             next_start: work.permission.as_ref().map(|it| it.at),

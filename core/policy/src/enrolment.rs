@@ -167,7 +167,9 @@ impl Enrolment {
     pub fn add_troubles(&self, outlook: Outlook) -> Outlook {
         let (causes, cures): (Vec<_>, Vec<_>) = self
             .lasting_troubles()
-            .map(|(name, trouble)| (format!("Belay's key does not reach {name}: {trouble}"), trouble.cure(name)))
+            .map(|(name, trouble)| {
+                (format!("Belay cannot log in to {name} with its key: {trouble}"), trouble.cure(name))
+            })
             .unzip();
         if causes.is_empty() {
             return outlook;
@@ -175,7 +177,7 @@ impl Enrolment {
         let is_calm = matches!(outlook.state, State::UpToDate | State::Waiting);
         Outlook {
             state: if is_calm { State::Blocked } else { outlook.state },
-            says: format!("{}. Besides: {}", causes.join("; "), outlook.says),
+            says: format!("{}. Also: {}", causes.join("; "), outlook.says),
             next: [cures, outlook.next].concat(),
             ..outlook
         }

@@ -36,7 +36,7 @@ pub fn read_policy_file(text: &str) -> Result<PolicySpec, LineError> {
     let file: PolicyFile = read_yaml(text, &MAY_BE_EMPTY)?;
     for (key, is, wanted) in [("apiVersion", file.api_version, API_VERSION), ("kind", file.kind, KIND)] {
         if !is.value.eq_ignore_ascii_case(wanted) {
-            let why = format!("Belay does not know `{}`; write `{key}: {wanted}`", is.value);
+            let why = format!("`{}` is not supported; use `{key}: {wanted}`", is.value);
             return Err(LineError { line: is.referenced.line(), why });
         }
     }

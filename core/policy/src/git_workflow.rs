@@ -26,7 +26,7 @@ impl NewerPlan {
     pub fn add_to(self, mut outlook: Outlook) -> Outlook {
         let Self { plan, release } = &self;
         let says = outlook.says.trim_end_matches('.');
-        outlook.says = format!("{says}. {plan} wants {release}, but it is disabled and upgrades nothing");
+        outlook.says = format!("{says}. {plan} specifies {release}, but it is disabled and upgrades nothing");
         outlook.next.push(format!("to upgrade, set `version: {release}` in the policy. Then remove the Plan from Git"));
         Outlook { newer_plan: Some(self), ..outlook }
     }
@@ -40,12 +40,12 @@ pub(crate) fn import_notes(plans: &[&SucPlan]) -> Vec<String> {
     };
     vec![
         format!(
-            "{tool} applies {plan} from Git, where you raise its version. A policy file on this server would stay at {release}. \
-             Keep the policy in Git instead, as an object:"
+            "{tool} applies {plan} from Git, where you update its version. A policy file on this server would stay at \
+             {release}. Keep the policy in Git instead, as an object:"
         ),
-        "  1. Commit the policy above beside the Plan, and its definition: belay auto crd > upgradepolicy-crd.yaml"
+        "  1. Commit the policy above next to the Plan, along with its CRD: belay auto crd > upgradepolicy-crd.yaml"
             .to_owned(),
-        "  2. From now on, raise spec.version there. Move any comment for Renovate to that line.".to_owned(),
-        "  3. Leave out -o. While /etc/belay/policy.yaml exists, Belay ignores the object.".to_owned(),
+        "  2. From now on, update spec.version there. Move any comment for Renovate to that line.".to_owned(),
+        "  3. Omit -o. While /etc/belay/policy.yaml exists, Belay ignores the object.".to_owned(),
     ]
 }

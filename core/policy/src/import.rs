@@ -22,20 +22,23 @@ const OF_THE_JOB: &str = "serviceAccountName tolerations imagePullSecrets jobAct
     upgrade.securityContext";
 /// What the policy does in the place of a field that it lacks.
 const INSTEAD: [(&str, &str); 9] = [
-    ("postCompleteDelay", "To watch each node that long before the next, set `soak`."),
+    ("postCompleteDelay", "To monitor each node for that long before the next, set `soak`."),
     ("postCompleteLabels", "Belay sets no labels; a hook can."),
     (
         "secrets prepare upgrade.command upgrade.args upgrade.envs upgrade.envFrom upgrade.volumes",
-        "If it runs a script of your own, do that in another way.",
+        "If it runs a custom script, run that script some other way.",
     ),
-    ("drain.podSelector", "Its drain also moves the pods that this spared."),
-    ("drain.deleteEmptydirData drain.deleteLocalData", "Its drain moves pods with an emptyDir, and they lose it."),
-    ("drain.force", "Its drain leaves pods without a controller."),
-    ("drain.ignoreDaemonSets", "Its drain leaves the pods of DaemonSets."),
-    ("drain.disableEviction", "Its drain always asks the budgets."),
+    ("drain.podSelector", "Belay's drain also evicts the pods that this selector excluded."),
+    (
+        "drain.deleteEmptydirData drain.deleteLocalData",
+        "Belay's drain evicts pods with an emptyDir, and its data is lost.",
+    ),
+    ("drain.force", "Belay's drain skips pods without a controller."),
+    ("drain.ignoreDaemonSets", "Belay's drain skips DaemonSet pods."),
+    ("drain.disableEviction", "Belay's drain always respects PodDisruptionBudgets."),
     (
         "drain.gracePeriod drain.skipWaitForDeleteTimeout",
-        "Its drain gives each pod its own time to end, and waits for that.",
+        "Belay's drain uses each pod's own grace period, and waits for the pod to terminate.",
     ),
 ];
 
@@ -192,19 +195,20 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     plans.sort_by_key(|plan| !plan.selects_a_server);
     let first = plans.first().ok_or("the cluster has no Plan with the image k3s-upgrade")?;
     if let Some((plan, variable)) = plans.iter().find_map(|plan| Some((plan, plan.variable()?))) {
-        return Err(format!("{plan} has the variable {variable} in place of a release, and nothing has filled it in"));
+        return Err(format!("{plan} has the variable {variable} in place of a release, and it was never substituted"));
     }
     let is_release = |tag: &str| matches!(Wanted::read(tag), Ok(Wanted::Release(_) | Wanted::Patch(_)));
     if let Some((plan, tag)) =
         plans.iter().find_map(|plan| Some((plan, plan.image().1.filter(|tag| !is_release(tag))?)))
     {
         return Err(format!(
-            "{plan} installs whatever its image has under the tag {tag}, which names no release. Remove the tag, so that its version or channel counts"
+            "{plan} installs whatever its image has under the tag {tag}, which is not a release. Remove the tag, so \
+             that its version or channel applies"
         ));
     }
-    let wanted = first.wanted().ok_or_else(|| format!("{first} names no release and no channel of K3s"))?;
+    let wanted = first.wanted().ok_or_else(|| format!("{first} specifies no K3s release or channel"))?;
     if let Some(other) = plans.iter().find(|plan| plan.wanted().as_ref() != Some(&wanted)) {
-        return Err(format!("{first} and {other} want different releases, and a policy has one for all nodes"));
+        return Err(format!("{first} and {other} specify different releases, but a policy has one for all nodes"));
     }
     let mut spec = PolicySpec { window: plans.iter().find_map(|plan| plan.window()), ..PolicySpec::default() };
     spec.drain = plans.iter().filter_map(|plan| plan.drain_time()).max().map(|time| time.to_string());
@@ -219,7 +223,8 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
         Wanted::Release(tag) | Wanted::Patch(tag) => spec.version = Some(tag.tag()),
         Wanted::Channel(name) => {
             (spec.channel, spec.minimum_age) = (Some(name), Some("7d".to_owned()));
-            notes.push("The Plans took each release at once. The policy waits 7 days (minimumAge).".to_owned());
+            notes
+                .push("The Plans installed each release immediately. The policy waits 7 days (minimumAge).".to_owned());
             let own_server = first.channel().filter(|(server, _)| !USUAL_SERVERS.contains(server));
             notes.extend(own_server.map(|(server, _)| {
                 format!("To keep your channel server, add to /etc/default/belay: BELAY_CHANNELS={server}")
@@ -228,7 +233,10 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     }
     notes.extend(differences(&plans, spec.window.as_ref(), nodes));
     notes.extend(others.iter().filter(|plan| !plan.nodes.is_empty()).map(|plan| {
-        format!("{plan} does not upgrade K3s and stays as it is. It blocks upgrades until the policy accepts belay-other-upgrade-tool.")
+        format!(
+            "{plan} does not upgrade K3s and is left unchanged. It blocks upgrades until the policy accepts \
+             belay-other-upgrade-tool."
+        )
     }));
     Ok(Imported { spec, notes })
 }
@@ -245,53 +253,53 @@ fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]
         if let [winner, losers @ ..] = &named[..]
             && !losers.is_empty()
         {
-            notes.push(format!(
-                "{plan} follows {winner}, and so does the policy. Neither heeds {}.",
-                losers.join(" or ")
-            ));
+            notes
+                .push(format!("{plan} follows {winner}, and so does the policy. Both ignore {}.", losers.join(" or ")));
         }
         if plan.window().as_ref() != window {
-            notes.push(format!("{plan} did not have this window. A policy has one for all nodes."));
+            notes.push(format!("{plan} did not have this maintenance window. A policy has one for all nodes."));
         }
         if plan.body.pointer("/spec/concurrency").and_then(Value::as_u64).is_some_and(|nodes| nodes > 1) {
-            notes.push(format!("{plan} took several nodes at once. A policy takes one at a time."));
+            notes.push(format!("{plan} upgraded several nodes at once. This policy upgrades one at a time."));
         }
         let (of_job, dropped): (Vec<String>, Vec<String>) =
             plan.dropped_keys().into_iter().partition(|key| is_among(key, OF_THE_JOB));
         if !of_job.is_empty() {
             notes.push(format!(
-                "{plan} has {} for its Jobs. A policy runs no Job, and heeds no taint.",
+                "{plan} has {} for its Jobs. A policy runs no Jobs and ignores taints.",
                 of_job.join(", ")
             ));
         }
         if plan.has("/spec/drain") && plan.drain_time() != plans.iter().filter_map(|it| it.drain_time()).max() {
-            notes.push(format!("{plan} had another drain.timeout. A policy has one for all nodes."));
+            notes.push(format!("{plan} had a different drain.timeout. A policy has one for all nodes."));
         }
         notes.extend(dropped.iter().map(|key| {
             let cure = INSTEAD
                 .iter()
                 .find(|(keys, _)| is_among(key, keys))
                 .map_or("Belay does not know this field.", |(_, cure)| cure);
-            format!("{plan} has spec.{key}, which a policy lacks. {cure}")
+            format!("{plan} has spec.{key}, which a policy does not support. {cure}")
         }));
         // After a take-over, every node has this label.
         if plans.iter().any(|plan| plan.held_back != plan.nodes) {
             notes.extend(
                 plan.held_back
                     .iter()
-                    .map(|node| format!("A label holds {node} back from {plan}. {}", upgrades_too(node))),
+                    .map(|node| format!("A label excludes {node} from {plan}. {}", upgrades_too(node))),
             );
         }
     }
     if plans.iter().any(|plan| plan.has("/spec/drain")) {
-        let how = "The policy drains every node, always with respect for budgets, and leaves pods that cannot move.";
+        let how =
+            "The policy drains every node, always respects PodDisruptionBudgets, and skips pods that cannot move.";
         notes.push(format!("{how} Remove `drain` to let all pods keep running while K3s restarts."));
     } else if plans.iter().any(|plan| plan.has("/spec/cordon")) {
         notes.push("Belay cordons only for a drain: containers keep running while K3s restarts.".to_owned());
     }
     if window.is_some_and(|window| read_time(&window.end_time).ok() < read_time(&window.start_time).ok()) {
         notes.push(
-            "The window goes past midnight, so check its days: they are now the days on which it opens.".to_owned(),
+            "The maintenance window spans midnight, so check its days: they are now the days on which it opens."
+                .to_owned(),
         );
     }
     let left_out = nodes.iter().filter(|node| !plans.iter().any(|plan| plan.nodes.contains(node)));

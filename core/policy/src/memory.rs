@@ -25,7 +25,7 @@ impl Switch {
     #[must_use]
     pub fn why_inactive(&self, now: Timestamp) -> Option<&'static str> {
         if !self.enabled {
-            return Some("the policy is switched off");
+            return Some("the policy is disabled");
         }
         self.paused_until.is_some_and(|end| now < end).then_some("the policy is paused")
     }

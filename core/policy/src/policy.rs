@@ -14,7 +14,7 @@ const USUAL_AGE: Span = Span::seconds(7 * DAY);
 const FILE_CHANNEL: &str = "file";
 const MAX_FREEZES: usize = 100;
 
-const DRAIN_FORM: &str = "write how long a drain may take, such as 5m, or leave the key out";
+const DRAIN_FORM: &str = "specify a drain timeout such as 5m, or omit the key";
 
 /// A valid policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,11 +71,11 @@ impl UpgradePolicy {
         let upgrades = backups.is_none() || spec.channel.is_some() || spec.version.is_some();
         let wanted = upgrades.then(|| read_wanted(spec)).transpose()?;
         if spec.backup_to.as_ref().is_some_and(|path| !path.starts_with('/')) {
-            return Err(Field::Spec("backupTo").wrong("write the whole path, such as /mnt/backup"));
+            return Err(Field::Spec("backupTo").wrong("specify an absolute path, such as /mnt/backup"));
         }
         if spec.freeze.len() > MAX_FREEZES {
             return Err(Field::Freeze(MAX_FREEZES)
-                .wrong(format!("a policy has at most {MAX_FREEZES} freezes; remove the past ones")));
+                .wrong(format!("a policy can have at most {MAX_FREEZES} freezes; remove the past ones")));
         }
         // A release in a channel file has had its time on another cluster.
         let usual_age =
@@ -157,21 +157,32 @@ fn read_wanted(spec: &PolicySpec) -> Result<Wanted, WrongField> {
             && name.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c))
     };
     match (&spec.channel, &spec.version) {
-        (Some(channel), None) => Wanted::read(channel).ok().filter(|wanted| matches!(wanted, Wanted::Channel(name) if is_name(name))).ok_or_else(|| {
-            Field::Spec("channel").wrong("write a name such as stable or v1.36; a release belongs in `version`, and the address of a channel server in /etc/default/belay")
-        }),
-        (None, Some(version)) => Wanted::read(version).ok().filter(|wanted| !matches!(wanted, Wanted::Channel(_))).ok_or_else(|| {
-            Field::Spec("version").wrong(format!("`{version}` is not a release; write one such as v1.36.5+k3s1, or use `channel`"))
-        }),
+        (Some(channel), None) => Wanted::read(channel)
+            .ok()
+            .filter(|wanted| matches!(wanted, Wanted::Channel(name) if is_name(name)))
+            .ok_or_else(|| {
+                Field::Spec("channel").wrong(
+                    "specify a name such as stable or v1.36; a release belongs in `version`, and the URL of a channel \
+                     server in /etc/default/belay",
+                )
+            }),
+        (None, Some(version)) => {
+            Wanted::read(version).ok().filter(|wanted| !matches!(wanted, Wanted::Channel(_))).ok_or_else(|| {
+                Field::Spec("version")
+                    .wrong(format!("`{version}` is not a release; specify one such as v1.36.5+k3s1, or use `channel`"))
+            })
+        }
         (Some(_), Some(_)) => Err(Field::Spec("version").wrong("the policy also has `channel`; remove one of them")),
-        (None, None) => Err(Field::Spec("channel").wrong("the policy names no release; add `channel: stable`, or a `version`")),
+        (None, None) => {
+            Err(Field::Spec("channel").wrong("the policy specifies no release; add `channel: stable`, or a `version`"))
+        }
     }
 }
 
 fn read_window(spec: &WindowSpec) -> Result<Window, WrongField> {
     let days = match &spec.days {
         None => Ok(whole_week()),
-        Some(days) if days.is_empty() => Err("the window never opens; name days such as [sat, sun]".to_owned()),
+        Some(days) if days.is_empty() => Err("the window never opens; specify days such as [sat, sun]".to_owned()),
         Some(days) => each_of(days).map(read_weekday).collect(),
     };
     let days = days.map_err(|why| Field::Window("days").wrong(why))?;
@@ -185,11 +196,10 @@ fn read_window(spec: &WindowSpec) -> Result<Window, WrongField> {
     let until_first_pass = since_midnight.next_multiple_of(period) - since_midnight;
     match if end < start || ends_with_day { DAY - apart } else { apart } {
         0 => Err(end_field
-            .wrong("the window never opens, because it ends when it starts; a whole day is \"00:00\" to \"24:00\"")),
-        seconds if seconds < until_first_pass + period => {
-            Err(end_field
-                .wrong("Belay looks every 15 minutes, so the window needs a whole quarter such as 02:00 to 02:15"))
-        }
+            .wrong("the window never opens, because it ends when it starts; a full day is \"00:00\" to \"24:00\"")),
+        seconds if seconds < until_first_pass + period => Err(end_field.wrong(
+            "Belay reconciles every 15 minutes, so the window must cover a full quarter hour such as 02:00 to 02:15",
+        )),
         _ => Ok(Window { days, start, end }),
     }
 }
@@ -200,7 +210,7 @@ fn read_zone(spec: &PolicySpec, zones: &TimeZoneDatabase) -> Result<TimeZone, Wr
     };
     zones.get(name.trim()).map_err(|_| {
         Field::Window("timeZone").wrong(format!(
-            "`{name}` is not a time zone; write one such as Europe/Berlin, from `timedatectl list-timezones`"
+            "`{name}` is not a time zone; use one such as Europe/Berlin, from `timedatectl list-timezones`"
         ))
     })
 }
@@ -208,7 +218,7 @@ fn read_zone(spec: &PolicySpec, zones: &TimeZoneDatabase) -> Result<TimeZone, Wr
 fn read_freeze(spec: &FreezeSpec) -> Result<Freeze, String> {
     let (from, to) = (read_date(&spec.from)?, read_date(&spec.to)?);
     if to < from {
-        return Err(format!("it ends on {to}, before it begins on {from}; correct the year, or exchange the days"));
+        return Err(format!("it ends on {to}, before it starts on {from}; correct the year, or swap the dates"));
     }
     // The reason becomes part of one line on a terminal.
     let why = spec.why.as_ref().map(|why| why.trim().replace(char::is_control, " "));

@@ -61,7 +61,7 @@ impl Outlook {
         let condition = if obstacles.contains(&Obstacle::NotApproved) { ", if it is approved by then" } else { "" };
         Self {
             next_start,
-            ..Self::new(State::Waiting, format!("waits: {}. Next: {when}{condition}", reasons.join("; ")))
+            ..Self::new(State::Waiting, format!("waiting: {}. Next: {when}{condition}", reasons.join("; ")))
         }
     }
 

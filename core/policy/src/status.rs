@@ -6,20 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Outlook, State};
 
-/// What Belay has made of the policy.
+/// The state of the policy, as last observed by Belay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 // Without this default, Flux calls a new object healthy before Belay has read it.
 #[schemars(extend("default" = { "observedGeneration": -1 }))]
 pub struct PolicyStatus {
-    /// The generation that Belay has read last; -1 if it has read none.
+    /// The generation that Belay last read; -1 if it has not read the policy yet.
     pub observed_generation: i64,
-    /// Ready, also while Belay waits; Reconciling in a run; Stalled if a run went back or cannot begin.
+    /// Ready, also while Belay is waiting; Reconciling during a run; Stalled if a run was rolled back or cannot start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     conditions: Vec<Condition>,
-    /// The release that the policy wants.
+    /// The target release of the policy.
     release: Option<String>,
-    /// The run, or the plan that waits for its approval.
+    /// The run, or the plan that is waiting for approval.
     run: Option<String>,
     /// When the upgrade starts if nothing changes.
     next_start: Option<String>,

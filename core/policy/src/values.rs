@@ -12,7 +12,7 @@ const LONGEST: Span = Span::seconds(366 * 24 * 60 * 60);
 pub fn read_duration(text: &str) -> Result<Span, String> {
     Some(text.parse()?)
         .filter(|span| *span <= LONGEST)
-        .ok_or_else(|| format!("`{text}` is too long; write at most 366 days"))
+        .ok_or_else(|| format!("`{text}` is too long; the maximum is 366 days"))
 }
 
 pub(crate) fn read_weekday(text: &str) -> Result<Weekday, String> {
@@ -24,7 +24,7 @@ pub(crate) fn read_weekday(text: &str) -> Result<Weekday, String> {
     whole_week()
         .into_iter()
         .find(is_meant)
-        .ok_or_else(|| format!("`{text}` is not a day; write mon, tue, wed, thu, fri, sat or sun"))
+        .ok_or_else(|| format!("`{text}` is not a day; use mon, tue, wed, thu, fri, sat or sun"))
 }
 
 pub(crate) fn whole_week() -> Vec<Weekday> {
@@ -35,7 +35,7 @@ pub(crate) fn read_time(text: &str) -> Result<Time, String> {
     let mut formats = ["%H:%M", "%H:%M:%S", "%H", "%I:%M %p", "%I %p"].into_iter();
     formats
         .find_map(|format| Time::strptime(format, text.trim()).ok())
-        .ok_or_else(|| format!("`{text}` is not a time of day; write one such as \"02:00\""))
+        .ok_or_else(|| format!("`{text}` is not a time of day; use a value such as \"02:00\""))
 }
 
 pub(crate) fn read_date(text: &str) -> Result<Date, String> {
@@ -43,5 +43,5 @@ pub(crate) fn read_date(text: &str) -> Result<Date, String> {
     let day = text.trim().trim_end_matches("T00:00:00Z");
     // With two digits for the year, a freeze would silently lie in the past.
     let date = Date::strptime("%Y-%m-%d", day).ok().filter(|date| date.year() >= 2000);
-    date.ok_or_else(|| format!("`{text}` is not a date; write one such as 2026-12-20"))
+    date.ok_or_else(|| format!("`{text}` is not a date; use a value such as 2026-12-20"))
 }

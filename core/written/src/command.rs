@@ -25,7 +25,7 @@ impl WrittenCommand {
                 (words, sign)
             }
             ListOrOne::One(line) => {
-                let words = split_words(&line).ok_or("the command has an open quote; close it")?;
+                let words = split_words(&line).ok_or("the command has an unclosed quote; close it")?;
                 let sign = shell_sign(line.trim(), words.iter().any(|word| SHELLS.contains(&program_name(word))));
                 (words, sign)
             }
@@ -35,7 +35,7 @@ impl WrittenCommand {
                 "the command has {sign}, which only a shell understands; write it as [sh, -c, 'THE COMMAND']"
             )),
             None if words.first().is_none_or(String::is_empty) => {
-                Err("this is an empty command; name a program".to_owned())
+                Err("the command is empty; specify what to run".to_owned())
             }
             None => Ok(words),
         }
@@ -89,7 +89,7 @@ fn shell_sign(line: &str, quotes_a_script: bool) -> Option<String> {
             (Some('\''), _) => {}
             (_, '\\') => drop(characters.next()),
             (Some(_), _) if quotes_a_script || !is_variable => {}
-            _ if is_variable => return Some("a variable or a command in it".to_owned()),
+            _ if is_variable => return Some("a variable or a command substitution".to_owned()),
             (_, _) if character.is_whitespace() => {
                 (first_of_word, is_path, is_address) = (None, false, false);
                 is_new_line |= has_words && character == '\n';

@@ -9,7 +9,7 @@ pub struct LineError {
 }
 
 const TOO_LARGE: &str =
-    "the file is too large: Belay reads 250,000 values in 64 levels, and counts each use of an alias";
+    "the file is too large: the limit is 250,000 values and 64 levels of nesting, counting each use of an alias";
 
 impl LineError {
     /// Says the parser's error in the user's words.
@@ -21,9 +21,9 @@ impl LineError {
         let typed = (1..).zip(text.lines()).find_map(|(number, typed)| (number == line).then_some(typed));
         let typed = typed.unwrap_or_default();
         let why = if typed.contains('\u{a0}') {
-            "the line has a no-break space; type its spaces again".to_owned()
+            "the line has a no-break space; replace it with a normal space".to_owned()
         } else if typed.starts_with("```") {
-            "this line is Markdown, and no part of the file; remove it".to_owned()
+            "this line is Markdown, not YAML; remove it".to_owned()
         } else if typed.trim_start_matches(' ').starts_with('\t') {
             "the line is indented with a tab; use spaces".to_owned()
         } else {
@@ -39,25 +39,25 @@ fn cause(error: &Error) -> String {
         Error::SerdeUnknownField { field, expected, .. } => {
             // Without a space behind its colon, a key and its value are one word.
             let key: String = field.chars().take_while(|c| *c != ':').take(40).collect();
-            let cure = if field.contains(':') { "put a space behind the colon, and " } else { "" };
-            format!("Belay does not know the key `{key}` here; {cure}write one of: {}", expected.join(", "))
+            let cure = if field.contains(':') { "put a space after the colon, and " } else { "" };
+            format!("Belay does not know the key `{key}` here; {cure}use one of: {}", expected.join(", "))
         }
         Error::SerdeMissingField { field, .. } => format!("the key `{field}` is missing; add it"),
         Error::DuplicateMappingKey { key, .. } => {
-            format!("the key `{}` stands twice; remove one", key.as_deref().unwrap_or_default())
+            format!("the key `{}` appears twice; remove one", key.as_deref().unwrap_or_default())
         }
-        Error::NullIntoString { .. } => "this entry needs a value; write one, or remove it".to_owned(),
-        Error::InvalidScalar { ty, .. } if ty.contains("bool") => "write true or false here".to_owned(),
-        Error::InvalidScalar { .. } => "write a whole number here, such as 200".to_owned(),
-        Error::SerdeInvalidType { expected, .. } if !expected.starts_with("struct") => format!("write {expected} here"),
+        Error::NullIntoString { .. } => "this entry needs a value; add one, or remove it".to_owned(),
+        Error::InvalidScalar { ty, .. } if ty.contains("bool") => "expected true or false".to_owned(),
+        Error::InvalidScalar { .. } => "expected an integer, such as 200".to_owned(),
+        Error::SerdeInvalidType { expected, .. } if !expected.starts_with("struct") => format!("expected {expected}"),
         Error::Unexpected { expected, .. } if expected.contains("sequence") => {
-            "write a list here: in [brackets], or each entry behind a `- `".to_owned()
+            "expected a list: in [brackets], or each entry after a `- `".to_owned()
         }
         Error::Unexpected { expected, .. } if !expected.contains("mapping") => {
-            "write one value here, in quotes if it has `: ` or begins with a bracket".to_owned()
+            "expected a single value, in quotes if it contains `: ` or starts with a bracket".to_owned()
         }
         Error::Unexpected { .. } | Error::SerdeInvalidType { .. } => {
-            "write keys with their values here, as `key: value`".to_owned()
+            "expected a mapping of the form `key: value`".to_owned()
         }
         Error::UnknownAnchor { .. } => "no `&name` comes before this `*name`; if it is text, put it in quotes".to_owned(),
         Error::Budget { .. }

@@ -54,11 +54,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
     type Value = MapOrOne<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.takes_list {
-            "a list, or one text in quotes"
-        } else {
-            "one text, or keys with their values"
-        })
+        f.write_str(if self.takes_list { "a list, or a quoted string" } else { "a string or a mapping" })
     }
 
     fn visit_bool<E>(self, value: bool) -> Result<Self::Value, E> {

@@ -63,7 +63,7 @@ impl<'de> Visitor<'de> for AnyValue {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("text, a list or keys with their values")
+        f.write_str("a string, a list or a mapping")
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {

@@ -16,9 +16,7 @@ pub fn read_yaml<T: DeserializeOwned>(text: &str, may_be_empty: &[&str]) -> Resu
     // A key that Belay does not know needs no value, so that error comes first.
     let is_unknown = read.as_ref().is_err_and(|error| error.why.starts_with("Belay does not know"));
     match first_empty_key(&tree, may_be_empty).filter(|_| !is_unknown) {
-        Some((key, line)) => {
-            Err(LineError { line, why: format!("`{key}` needs a value; write one, or remove the key") })
-        }
+        Some((key, line)) => Err(LineError { line, why: format!("`{key}` needs a value; add one, or remove the key") }),
         None => read,
     }
 }
@@ -40,7 +38,7 @@ pub fn read_tree(text: &str) -> Result<Tree, LineError> {
     only_document(text, options())
 }
 
-/// Like [`read_tree`], but of a key that stands twice the last one counts.
+/// Like [`read_tree`], but of a key that appears twice the last one counts.
 ///
 /// # Errors
 /// The same.
@@ -79,7 +77,7 @@ fn only_document(text: &str, mut options: Options) -> Result<Tree, LineError> {
     match (all.next(), all.next()) {
         (_, Some(second)) => Err(LineError {
             line: second.line,
-            why: "a second document begins here; remove the `---` before it, or move it to another file".to_owned(),
+            why: "a second document starts here; remove the `---` before it, or move it to another file".to_owned(),
         }),
         (first, None) => Ok(first.unwrap_or_default()),
     }
@@ -130,16 +128,16 @@ mod tests {
     fn each_error_has_its_line_and_a_cure_in_plain_words() {
         let bomb: String = (1..9).map(|n| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9))).collect();
         for (text, line, why) in [
-            ("name: a\n---\nname: b\n".to_owned(), 3, "a second document begins here"),
-            ("name: a\nname: b\n".to_owned(), 2, "the key `name` stands twice"),
+            ("name: a\n---\nname: b\n".to_owned(), 3, "a second document starts here"),
+            ("name: a\nname: b\n".to_owned(), 2, "the key `name` appears twice"),
             ("name: a\nport:\n# 80\n".to_owned(), 2, "`port` needs a value"),
             ("list:\n- name:\n".to_owned(), 2, "`name` needs a value"),
-            ("name: a\nnmae:\n".to_owned(), 2, "does not know the key `nmae` here; write one of: name, port"),
-            ("port: 2xx".to_owned(), 1, "write a whole number"),
-            ("on: maybe".to_owned(), 1, "write true or false"),
-            ("name: [a]".to_owned(), 1, "write one value"),
-            ("list: a".to_owned(), 1, "write a list"),
-            ("list: [a]".to_owned(), 1, "write keys with their values"),
+            ("name: a\nnmae:\n".to_owned(), 2, "does not know the key `nmae` here; use one of: name, port"),
+            ("port: 2xx".to_owned(), 1, "expected an integer"),
+            ("on: maybe".to_owned(), 1, "expected true or false"),
+            ("name: [a]".to_owned(), 1, "expected a single value"),
+            ("list: a".to_owned(), 1, "expected a list"),
+            ("list: [a]".to_owned(), 1, "expected a mapping"),
             ("list:\n\t- name: a".to_owned(), 2, "indented with a tab"),
             ("name: a: b".to_owned(), 1, "this is not valid YAML"),
             ("# nothing\n".to_owned(), 1, "the file is empty"),

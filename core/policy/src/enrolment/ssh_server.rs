@@ -44,7 +44,7 @@ impl SshServer {
                 limits: values("limit").map(printable).collect(),
                 had_key: message.lines().any(|line| line == "had-key"),
             }),
-            _ => Err(Trouble::PodFailed("it has reported no host key or no port".to_owned())),
+            _ => Err(Trouble::PodFailed("it reported no host key or no port".to_owned())),
         }
     }
 
@@ -53,7 +53,7 @@ impl SshServer {
     pub fn ensure_done(message: &str) -> Result<(), Trouble> {
         match message.lines().last() {
             Some("done") => Ok(()),
-            last => Err(Trouble::PodFailed(printable(last.unwrap_or("it has left no message")))),
+            last => Err(Trouble::PodFailed(printable(last.unwrap_or("it left no termination message")))),
         }
     }
 }

@@ -6,25 +6,25 @@ use serde::{Deserialize, Serialize};
 pub enum Trouble {
     #[error("the node is not ready, so no pod runs there")]
     NotReady,
-    #[error("the cluster knows no IP address of it")]
+    #[error("its Node object has no IP address")]
     NoAddress,
     #[error("{0}")]
     NoAnswer(String),
-    #[error("the cluster refuses the pod: {0}")]
+    #[error("the cluster rejected the pod: {0}")]
     PodRefused(String),
-    #[error("the node does not get the image {image}: {says}")]
+    #[error("the node cannot pull the image {image}: {says}")]
     NoImage { image: String, says: String },
-    #[error("the pod has failed: {0}")]
+    #[error("the pod failed: {0}")]
     PodFailed(String),
     #[error("its sshd has `{0}`")]
     Forbidden(String),
-    #[error("its sshd refuses the key{}", .0.iter().map(|limit| format!(", and has `{limit}`")).collect::<String>())]
+    #[error("its sshd rejects the key{}", .0.iter().map(|limit| format!(", and has `{limit}`")).collect::<String>())]
     Denied(Vec<String>),
     #[error("its host key has changed, although it is the same Node, so another machine may be answering")]
     HostKeyChanged,
-    #[error("another SSH server answers at its address than the node's own sshd")]
+    #[error("the SSH server at its address is not the node's own sshd")]
     OtherServer,
-    #[error("the machine at its address calls itself {0}")]
+    #[error("the machine at its address identifies itself as {0}")]
     OtherNode(String),
     #[error("{says}")]
     Login { says: String, next: Option<String> },
@@ -46,31 +46,36 @@ impl Trouble {
     #[must_use]
     pub fn cure(&self, node: &str) -> String {
         const OWN_LOGIN: &str =
-            "name a login of yours in an inventory, and that as BELAY_INVENTORY in /etc/default/belay";
+            "put your own SSH login in an inventory, and set BELAY_INVENTORY to that file in /etc/default/belay";
         match self {
-            Self::NotReady => format!("start {node}, and a pass enrols it; or add it to `without` in the policy"),
+            Self::NotReady => {
+                format!("start {node}, and the next reconciliation enrols it; or add it to `without` in the policy")
+            }
             Self::NoAddress => format!("see its addresses: k3s kubectl get node {node} -o wide"),
             Self::NoAnswer(_) => "try again: belay auto enrol".to_owned(),
-            Self::PodRefused(_) => "let that rule allow the pods belay-enrol-* in kube-system; or hand the line out \
-                                    yourself: belay auto enrol --print"
-                .to_owned(),
+            Self::PodRefused(_) => {
+                "exempt the pods belay-enrol-* in kube-system from that rule; or install the authorized_keys line \
+                 yourself: belay auto enrol --print"
+                    .to_owned()
+            }
             Self::NoImage { .. } => format!(
-                "bring that image to {node}, or name one that has sh and chroot as BELAY_ENROL_IMAGE in /etc/default/belay"
+                "import that image on {node}, or set BELAY_ENROL_IMAGE in /etc/default/belay to an image with sh and \
+                 chroot"
             ),
             Self::PodFailed(_) => {
-                format!("mend that on {node}, or hand the line out yourself: belay auto enrol --print")
+                format!("fix that on {node}, or install the authorized_keys line yourself: belay auto enrol --print")
             }
             Self::Forbidden(setting) if setting.starts_with("PermitRootLogin") => {
                 format!("set `PermitRootLogin prohibit-password` on {node}, and reload its sshd; or {OWN_LOGIN}")
             }
             Self::Forbidden(_) => format!("let root log in to {node} with a key from a file; or {OWN_LOGIN}"),
-            Self::Denied(_) => format!("read why on {node}: journalctl -u ssh -u sshd; or {OWN_LOGIN}"),
+            Self::Denied(_) => format!("check the log on {node}: journalctl -u ssh -u sshd; or {OWN_LOGIN}"),
             Self::HostKeyChanged => {
                 format!("find out why. If you have changed it yourself: belay auto enrol --new-host-key {node}")
             }
             Self::OtherServer | Self::OtherNode(_) => format!("correct `node-ip` on {node}; or {OWN_LOGIN}"),
             Self::Login { next, .. } => {
-                next.clone().unwrap_or_else(|| format!("see to it that this server reaches the SSH port of {node}"))
+                next.clone().unwrap_or_else(|| format!("make sure that this server can reach the SSH port of {node}"))
             }
         }
     }

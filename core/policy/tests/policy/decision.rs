@@ -41,10 +41,10 @@ fn says(policy: &str, candidate: &Candidate, now: &str) -> String {
 #[test]
 fn the_policy_of_the_manual_says_what_the_manual_shows() {
     let says = |now| says(policy_of_manual(), &seen_at(at("2026-12-22T06:00Z")), now);
-    assert_eq!(says("2026-12-25T07:00Z"), MANUAL.lines().find(|line| line.starts_with("waits:")).unwrap());
-    assert_eq!(says("2027-01-09T00:59:59Z"), "waits: outside the window. Next: Sat 2027-01-09 02:00");
+    assert_eq!(says("2026-12-25T07:00Z"), MANUAL.lines().find(|line| line.starts_with("waiting:")).unwrap());
+    assert_eq!(says("2027-01-09T00:59:59Z"), "waiting: outside the maintenance window. Next: Sat 2027-01-09 02:00");
     assert_eq!(says("2027-01-09T01:00Z"), "goes until Sat 2027-01-09 05:00");
-    assert_eq!(says("2027-01-09T04:00Z"), "waits: outside the window. Next: Sun 2027-01-10 02:00");
+    assert_eq!(says("2027-01-09T04:00Z"), "waiting: outside the maintenance window. Next: Sun 2027-01-10 02:00");
 }
 
 #[test]
@@ -52,11 +52,11 @@ fn each_window_has_one_run_and_without_one_each_day() {
     let ran = Candidate { last_start: Some(at("2027-01-09T01:05Z")), ..seen_at(at("2026-01-01T00:00Z")) };
     assert_eq!(
         says(policy_of_manual(), &ran, "2027-01-09T03:00Z"),
-        "waits: this window has had its run. Next: Sun 2027-01-10 02:00"
+        "waiting: a run already took place in this maintenance window. Next: Sun 2027-01-10 02:00"
     );
     assert_eq!(
         says(&file_with("channel: stable"), &ran, "2027-01-09T03:00Z"),
-        "waits: the last run began less than a day ago. Next: Sun 2027-01-10 01:15 UTC"
+        "waiting: the last run started less than a day ago. Next: Sun 2027-01-10 01:15 UTC"
     );
 }
 
@@ -67,7 +67,7 @@ fn a_window_that_the_clocks_skip_opens_a_week_later() {
     );
     assert_eq!(
         says(&policy, &seen_at(at("2027-01-01T00:00Z")), "2027-03-21T12:00Z"),
-        "waits: outside the window. Next: Sun 2027-04-04 02:00"
+        "waiting: outside the maintenance window. Next: Sun 2027-04-04 02:00"
     );
 }
 
@@ -76,7 +76,7 @@ fn a_freeze_without_end_has_no_next_start() {
     let policy = file_with("version: 1.36.5\nfreeze: [{from: 2027-01-01, to: 9999-12-31}]");
     assert_eq!(
         says(&policy, &seen_at(at("2027-01-01T00:00Z")), "2027-03-21T12:00Z"),
-        "waits: frozen until 9999-12-31. Next: never"
+        "waiting: frozen until 9999-12-31. Next: never"
     );
 }
 

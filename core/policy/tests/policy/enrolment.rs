@@ -90,7 +90,7 @@ fn a_message_without_its_end_is_a_failure() {
     assert_eq!(read(&full), Err(Trouble::PodFailed("cp: No space left on device".into())));
     assert_eq!(read("forbids PermitRootLogin no\n"), Err(Trouble::Forbidden("PermitRootLogin no".into())));
     let denied = Trouble::Denied(read(MESSAGE).unwrap().limits);
-    assert_eq!(denied.to_string(), "its sshd refuses the key, and has `AllowUsers anna`");
+    assert_eq!(denied.to_string(), "its sshd rejects the key, and has `AllowUsers anna`");
 }
 
 #[test]

@@ -71,10 +71,10 @@ fn the_window_of_the_servers_counts_and_each_difference_is_named() {
     for words in [
         "waits 7 days",
         "BELAY_CHANNELS=https://example.com/channels",
-        "up/agent did not have this window",
+        "up/agent did not have this maintenance window",
         "several nodes at once",
         "drain",
-        "past midnight",
+        "spans midnight",
         "selects till",
         "up/os does not upgrade K3s",
     ] {
@@ -164,5 +164,5 @@ fn each_newer_release_of_a_disabled_plan_is_news_once() {
         is_news
     });
     assert_eq!(news, [true, false, true]);
-    assert!(memory.told.unwrap().says.contains("Plan up/server wants v1.36.5+k3s1"));
+    assert!(memory.told.unwrap().says.contains("Plan up/server specifies v1.36.5+k3s1"));
 }

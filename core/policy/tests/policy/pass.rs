@@ -92,5 +92,5 @@ fn a_pause_holds_until_its_end_and_a_policy_that_is_off_for_ever() {
     let (before, end) = (at("2027-01-31T23:59Z"), at("2027-02-01T00:00Z"));
     let switch = Switch { enabled: true, paused_until: Some(end) };
     assert_eq!([before, end].map(|now| switch.why_inactive(now)), [Some("the policy is paused"), None]);
-    assert_eq!(Switch { enabled: false, ..switch }.why_inactive(end), Some("the policy is switched off"));
+    assert_eq!(Switch { enabled: false, ..switch }.why_inactive(end), Some("the policy is disabled"));
 }
