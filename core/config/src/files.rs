@@ -105,7 +105,7 @@ impl Merged {
                 }
                 let place = format!("{}:{}", part.source, part.line);
                 if name.ends_with("-arg") && part.in_force && part.value.has_map() {
-                    refused.push(format!("{place}: `{name}` has `name: value` where K3s wants `name=value`"));
+                    refused.push(format!("{place}: `{name}` has `name: value` where K3s expects `name=value`"));
                 }
                 if name.starts_with('-') && part.in_force {
                     refused.push(format!("{place}: `{name}` must be written without dashes"));
@@ -201,8 +201,8 @@ mod tests {
                 "config.yaml:2: `docker` is neither true nor false",
                 "config.yaml:3: `--disable` must be written without dashes",
                 "10.yaml:1: `embedded-registry` is neither true nor false",
-                "20.yaml:1: `kubelet-arg` has `name: value` where K3s wants `name=value`",
-                "20.yaml:3: `etcd-arg` has `name: value` where K3s wants `name=value`",
+                "20.yaml:1: `kubelet-arg` has `name: value` where K3s expects `name=value`",
+                "20.yaml:3: `etcd-arg` has `name: value` where K3s expects `name=value`",
             ]
         );
     }

@@ -65,7 +65,11 @@ pub fn prefer_reported_values(config: &mut ConfigFacts, reported: Vec<ConfigKey>
             continue;
         }
         let list = |values: &[String]| if values.is_empty() { "nothing".to_owned() } else { values.join(", ") };
-        config.told_otherwise.push(format!("{name}: read {}, K3s says {}", list(&from_files), list(&from_k3s)));
+        config.told_otherwise.push(format!(
+            "{name}: Belay read {}, K3s reports {}",
+            list(&from_files),
+            list(&from_k3s)
+        ));
         config.keys.retain(|key| key.key != name);
         config.keys.extend(reported.keys.iter().filter(|key| key.key == name).cloned());
     }
@@ -125,7 +129,7 @@ mod tests {
         );
         assert_eq!(
             config.told_otherwise,
-            ["node-ip: read $(hostname), K3s says 192.0.2.7", "node-name: read nothing, K3s says n1"]
+            ["node-ip: Belay read $(hostname), K3s reports 192.0.2.7", "node-name: Belay read nothing, K3s reports n1"]
         );
     }
 }

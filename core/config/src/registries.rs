@@ -34,7 +34,7 @@ pub fn refusal_of_registries(text: &str) -> Option<String> {
 fn misfit(value: &Value, shape: &Shape, path: &str) -> Option<String> {
     let expected = match (shape, value) {
         (_, Value::Null) | (Switch, Value::Bool(_)) => return None,
-        (Text, Value::List(_) | Value::Map(_)) => "a text; put it in quotes",
+        (Text, Value::List(_) | Value::Map(_)) => "a string; put it in quotes",
         (Text, _) => return None,
         (Switch, _) => "true or false, without quotes",
         (ListOfTexts, Value::List(all)) => return all.iter().find_map(|it| misfit(it, &Text, &format!("{path}[]"))),
@@ -64,8 +64,8 @@ mod tests {
         for (text, why) in [
             ("mirrors:\n  docker.io:\n    endpoint: https://s3cret\n", "`mirrors.docker.io.endpoint` must be a list"),
             ("mirrors:\n  a:\n  - s3cret\n", "`mirrors.a` must be lines"),
-            ("mirrors: {a: {endpoint: [{url: s3cret}]}}", "`mirrors.a.endpoint[]` must be a text"),
-            ("configs: {a: {auth: {password: {s3cret}}}}", "`configs.a.auth.password` must be a text"),
+            ("mirrors: {a: {endpoint: [{url: s3cret}]}}", "`mirrors.a.endpoint[]` must be a string"),
+            ("configs: {a: {auth: {password: {s3cret}}}}", "`configs.a.auth.password` must be a string"),
             ("configs: {a: {tls: {insecure_skip_verify: 'true'}}}", "without quotes"),
             ("x: &x {endpoint: s3cret}\nmirrors: {a: {<<: *x}}", "`mirrors.a.endpoint` must be a list"),
             ("- mirrors: {}", "line 1"),

@@ -5,7 +5,7 @@ use crate::{ClusterFacts, NodeFacts};
 /// An add-on that K3s runs as a workload in `kube-system`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct AddOn {
-    /// As K3s' option `disable` has it.
+    /// Its name in the K3s option `disable`.
     pub name: &'static str,
     /// The last part of the path of its image.
     pub image: &'static str,
@@ -57,7 +57,7 @@ impl AddOn {
     pub fn why_kept(&self, cluster: &ClusterFacts, server: &NodeFacts) -> Option<String> {
         let mut disabled = server.config.effective("disable").into_iter().flat_map(|items| items.split(','));
         if disabled.any(|item| item.trim() == self.name) {
-            return Some("disabled, so this one is your own".to_owned());
+            return Some("disabled in K3s, so you manage it".to_owned());
         }
         if *self == Self::TRAEFIK && !server.has_helm_controller() {
             return Some("the Helm controller is disabled".to_owned());

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{BackupOrigin, BackupReason};
 
-/// A proven backup on a node, or a copy of one.
+/// A verified backup on a node, or a copy of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownBackup {
     pub run: String,
     pub taken_at: Timestamp,
     pub origin: BackupOrigin,
-    /// A rollback may need it, or somebody has brought it here.
+    /// A rollback may need it, or it was imported.
     pub is_pinned: bool,
 }
 
@@ -34,9 +34,9 @@ pub enum Retention {
 
 #[derive(Debug, Default)]
 pub struct BackupChoice<'a> {
-    /// The last good backup of each cluster. That of the cluster which should run comes first.
+    /// The last good backup of each cluster. The backup of the cluster that should be running comes first.
     pub good: Vec<&'a KnownBackup>,
-    /// Those that may go.
+    /// The backups that can be removed.
     pub spare: Vec<&'a KnownBackup>,
 }
 

@@ -1,15 +1,16 @@
 use serde::{Deserialize, Serialize};
 
-/// Why a backup was taken, and of which cluster. It stands in the backup itself, so a copy has it too.
+/// Why a backup was taken, and of which cluster. It is stored in the backup itself, so a copy has it too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct BackupOrigin {
     pub reason: BackupReason,
     /// The UID of the namespace kube-system in it; empty if that is not known.
     pub cluster: String,
-    /// Its time in seconds since 1970, or more if an earlier backup had more. So a clock that jumps does not change which is the last.
+    /// Its time in seconds since 1970, raised if an earlier backup has a higher value. A clock jump therefore does not
+    /// change which backup is the latest.
     pub order: u64,
-    /// The last good backup before it was of another cluster, and nobody had said that this is meant.
+    /// The last good backup before it was of a different cluster, and the change had not been confirmed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unconfirmed: bool,
 }
@@ -17,7 +18,7 @@ pub struct BackupOrigin {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum BackupReason {
-    #[display("by hand")]
+    #[display("manual")]
     ByHand,
     /// By hand, to confirm that the cluster was installed anew.
     #[display("new cluster")]

@@ -40,13 +40,13 @@ pub struct ClusterFacts {
     /// The pods of the node that is checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<NodePods>,
-    /// What the gate `routes` cannot see as visitors do, each as a sentence. Only read for a plan.
+    /// What the health check `routes` cannot test the way clients see it, each as a sentence. Only read for a plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unwatched: Vec<String>,
     /// For each kind of storage that Belay waits for, the objects that are healthy. Only read for a plan of several nodes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub healthy_storage: BTreeMap<String, Vec<String>>,
-    /// What the run will meet on its nodes. Only read for a plan.
+    /// Obstacles that the run will encounter on its nodes. Only read for a plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hindrances: Vec<crate::Hindrance>,
 }
@@ -68,7 +68,7 @@ pub struct KubeNode {
     /// The address at which the other nodes reach it: its first `InternalIP`, else its `Hostname`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Its further addresses: that of the other family, and external ones.
+    /// Its other addresses: the one in the other IP family, and external ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_addresses: Vec<String>,
     pub kubelet: String,
@@ -76,7 +76,7 @@ pub struct KubeNode {
     #[serde(default)]
     pub runtime: String,
     /// `STAGE-HASH` of the keys with which this node's API server encrypts Secrets (K3s' annotation
-    /// `k3s.io/encryption-config-hash`). Empty on agents, and if encryption was never switched on.
+    /// `k3s.io/encryption-config-hash`). Empty on agents, and if encryption was never enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<String>,
     /// The settings with which K3s was started, as it reports them in its annotations `k3s.io/node-args` and
@@ -89,8 +89,8 @@ pub struct KubeNode {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tainted: bool,
     pub pressure: Vec<String>,
-    /// Whether the cluster has a hash of this node's password. If it has, it refuses the node when the node comes with
-    /// another password. Only read for the node that is checked.
+    /// Whether the cluster has a hash of this node's password. If it does, it rejects the node when the node presents a
+    /// different password. Only read for the node that is checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<bool>,
     /// The certificates that its kubelet serves to other machines; `None` if the kubelet was not reached. Empty for the
@@ -106,7 +106,7 @@ impl KubeNode {
     }
 }
 
-/// A Deployment, StatefulSet or DaemonSet, with the numbers that a gate compares.
+/// A Deployment, StatefulSet or DaemonSet, with the numbers that a health check compares.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Workload {
     pub kind: String,
@@ -125,9 +125,9 @@ pub struct Workload {
 pub struct Chart {
     /// With its namespace: `kube-system/traefik`.
     pub name: String,
-    /// It comes from a repository and names no exact version, so each job installs the newest one.
+    /// It comes from a repository and specifies no exact version, so each job installs the newest one.
     pub floats: bool,
-    /// The image of its last job. `None` if it has no job, or names an image of its own.
+    /// The image of its last job. `None` if it has no job, or specifies its own image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_image: Option<String>,
 }
@@ -139,15 +139,17 @@ pub struct ChartValues {
     pub chart: String,
     /// `ports`, `ports.web`, `ports.web.redirections`, …; sorted.
     pub keys: Vec<String>,
-    /// Those that the running chart reads, and whose default is another. `None` if Helm's record could not be read.
+    /// The values that the running chart reads and that differ from its defaults. `None` if Helm's record could not be
+    /// read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_effect: Option<Vec<String>>,
-    /// Those of them that the chart in the target's binary does not read. Only a plan and a rehearsal have that binary.
+    /// The values in effect that the chart in the target's binary does not read. Only a plan and a rehearsal have that
+    /// binary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<Vec<DroppedValue>>,
 }
 
-/// A value of the user that the running chart reads and the next one does not.
+/// A user-supplied value that the running chart reads and the next one does not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedValue {
     pub chart: String,
@@ -162,7 +164,7 @@ impl std::fmt::Display for DroppedValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.new_name {
             Some(name) => write!(f, "{}: {} becomes {name}", self.chart, self.key),
-            None => write!(f, "{}: {} has no new name that Belay knows", self.chart, self.key),
+            None => write!(f, "{}: {} has no known replacement", self.chart, self.key),
         }
     }
 }
@@ -172,7 +174,7 @@ impl std::fmt::Display for DroppedValue {
 pub struct ChartJob {
     /// With its namespace: `kube-system/helm-install-traefik`.
     pub name: String,
-    /// How often its container ended with an error.
+    /// How often its container exited with an error.
     pub failures: u32,
     /// Kubernetes does not retry it any more.
     pub given_up: bool,
@@ -221,9 +223,9 @@ pub struct DeprecatedApi {
 pub struct UpgradeTool {
     /// `system-upgrade-controller`, `rancher`, …
     pub name: String,
-    /// The object that gave it away, such as `Plan system-upgrade/server-plan`.
+    /// The object by which it was detected, such as `Plan system-upgrade/server-plan`.
     pub evidence: String,
-    /// The nodes on which it has begun and not finished.
+    /// The nodes on which it has started and not finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at_work_on: Vec<String>,
 }

@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 
-/// Identifies the process that drives a run. The system reuses process ids, so the boot and the start time belong to
-/// the identity.
+/// Identifies the process that drives a run. The system reuses process ids, so the boot id and the start time are part
+/// of the identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 #[display("{} on {} (process {})", self.user, self.host, self.pid)]
@@ -54,9 +54,9 @@ impl Life {
         match self {
             Self::Lives => "which is still running",
             Self::Paused => "which is paused (SIGSTOP or Ctrl-Z) and can continue",
-            Self::Gone => "which has ended",
+            Self::Gone => "which has exited",
             Self::Elsewhere => "which was started on another machine and may still be running there",
-            Self::Unknown => "about which nothing more is known",
+            Self::Unknown => "whose state is unknown",
         }
     }
 }

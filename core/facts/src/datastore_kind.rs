@@ -49,35 +49,35 @@ impl DatastoreKind {
     }
 }
 
-/// A database outside of K3s, as its own client tells of it on this node.
+/// A database outside of K3s, as reported by its client on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExternalFacts {
     /// `postgres`, `mysql` or `external-etcd`.
     pub kind: DatastoreKind,
-    /// Its hosts and its name, without the login.
+    /// Its hosts and its name, without credentials.
     pub address: String,
-    /// The version of the database server; `None` if it did not answer.
+    /// The version of the database server; `None` if it did not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// A sentence that names the client and its packages; `None` if the node has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_client: Option<String>,
-    /// Why the cluster's data could not be read; `None` if they could.
+    /// Why the cluster's data could not be read; `None` if it could.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// The rights that a restore needs and K3s' login does not have.
+    /// The permissions that a restore needs and that the K3s database user lacks.
     #[serde(default)]
     pub lacks: Vec<String>,
-    /// The addresses of the API servers that hold a lease in kine's table, also of those without a Node.
+    /// The addresses of the API servers that hold a lease in kine's table, including those without a Node.
     #[serde(default)]
     pub api_servers: Vec<String>,
-    /// How many more writes the table takes if its ids have 32 bits, as before March 2024; `None` if they have 64.
+    /// How many more writes the table can accept if its ids have 32 bits, as before March 2024; `None` if they have 64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ids_left: Option<u64>,
-    /// `KINE_SCHEMA_MIGRATION` in the environment of K3s; `None` if it asks for no migration.
+    /// `KINE_SCHEMA_MIGRATION` in the environment of K3s; `None` if it requests no migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema_migration: Option<u64>,
-    /// A new connection got a session that was there before, as it does from PgBouncer.
+    /// A new connection reused an existing session, as happens with PgBouncer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub behind_pooler: bool,
     /// The settings of the database server that kine does not support, as `NAME=VALUE`.

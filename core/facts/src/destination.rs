@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// How a node is reached over SSH: `[user@]host[:port]`, and the OpenSSH configuration and the private key to use
 /// instead of the user's own.
 ///
-/// A plan contains it, so that `apply`, `resume` and `rollback` all reach the same node. It holds no secret.
+/// A plan contains it, so that `apply`, `resume` and `rollback` all reach the same node. It contains no secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Written", try_from = "Written")]
 pub struct Destination {
@@ -34,7 +34,7 @@ struct Written {
     jump: Option<String>,
 }
 
-/// Why a text is not a valid destination.
+/// Why a string is not a valid destination.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not the address of a node: {why}; expected [user@]host[:port]")]
 pub struct DestinationError {

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct EncryptionFacts {
     /// Such as `aescbc`, `secretbox` and `identity`, in the order of the file. K3s writes with the first one;
-    /// `identity` means no encryption. Empty if encryption was never switched on.
+    /// `identity` means no encryption. Empty if encryption was never enabled.
     pub providers: Vec<String>,
     /// The stage of a key rotation according to the file: `start`, `prepare`, `rotate`, `reencrypt_request` or
-    /// `reencrypt_finished`. While K3s is encrypting Secrets again, only the annotation of its Node says so
+    /// `reencrypt_finished`. While K3s is re-encrypting Secrets, only the annotation on its Node shows this
     /// ([`crate::KubeNode::encryption`]). Empty if there is no state file.
     pub stage: String,
 }

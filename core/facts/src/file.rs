@@ -27,19 +27,20 @@ const REHEARSAL_DAYS: i64 = 7;
 pub struct Facts {
     pub belay: String,
     pub taken_at: jiff::Timestamp,
-    /// `None` if no API server answered.
+    /// `None` if no API server responded.
     pub cluster: Option<ClusterFacts>,
     pub nodes: Vec<NodeFacts>,
-    /// `None` if the user did not ask for them (`--objects`).
+    /// `None` if the user did not request them (`--objects`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<ObjectFacts>,
-    /// `None` if the user named no folder (`--manifests`).
+    /// `None` if the user specified no folder (`--manifests`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifests: Option<Vec<ManifestFolder>>,
-    /// `None` if the user did not ask for a comparison (`--since`). Rules about it are then skipped, else all others are.
+    /// `None` if the user did not request a comparison (`--since`). Rules about the comparison are then skipped;
+    /// otherwise only those rules run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Since>,
-    /// Rehearsals and drills of this cluster that this machine remembers, the oldest first.
+    /// Rehearsals and drills of this cluster that are recorded on this machine, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rehearsals: Vec<Rehearsal>,
     /// Facts of a node or of the cluster that could not be read, and why. Rules do not see the placeholder values of
@@ -55,7 +56,7 @@ pub enum FactsError {
     Json(#[from] serde_json::Error),
     #[error("the facts file has the format `{0}`, but this build of Belay reads `{FORMAT}`")]
     Format(String),
-    #[error("the cluster has {0} nodes, and Belay works with up to {MAX_NODES}")]
+    #[error("the cluster has {0} nodes, but Belay supports at most {MAX_NODES}")]
     Nodes(usize),
 }
 

@@ -6,7 +6,7 @@ use crate::Span;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Growth {
-    /// The present size minus that of the largest copy that is at least a day old; negative if the datastore has
+    /// The current size minus that of the largest copy that is at least a day old; negative if the datastore has
     /// shrunk.
     pub bytes: i64,
     /// The time since that copy was made, at least a day.

@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-/// Something that a run will meet at the turn of a node. Rules make findings of these.
+/// An obstacle that a run will encounter when it reaches a node. Rules turn these into findings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hindrance {

@@ -2,7 +2,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Digest, Span};
 
-/// A program in a node's [`HookFacts::DIRECTORY`].
+/// An executable in a node's [`HookFacts::DIRECTORY`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HookFacts {
@@ -13,7 +13,7 @@ pub struct HookFacts {
     /// Whether it updates the system. Only the step `update` calls such a hook.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub updates: bool,
-    /// Why it cannot run, with the cure.
+    /// Why it cannot run, and how to fix that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
 }

@@ -117,7 +117,7 @@ pub struct AdmissionWebhook {
     /// Such as `ValidatingWebhookConfiguration policy`.
     pub configuration: String,
     pub name: String,
-    /// The API server refuses requests when the webhook does not answer.
+    /// The API server refuses requests when the webhook does not respond.
     pub fails_closed: bool,
     /// Such as `system/webhook`; empty if the webhook is called by URL.
     pub service: String,
@@ -172,7 +172,7 @@ pub struct ReleaseApis {
 pub struct DisruptionBudget {
     pub namespace: String,
     pub name: String,
-    /// What it demands, such as `minAvailable 1`.
+    /// What it requires, such as `minAvailable 1`.
     pub asks: String,
     pub healthy: u64,
     pub expected: u64,
@@ -226,7 +226,7 @@ pub struct SelectedLabel {
     pub examples: Vec<String>,
 }
 
-/// An object that takes much room in the datastore.
+/// An object that takes up a lot of space in the datastore.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LargeObject {
     /// The key in the datastore, without `/registry/`.

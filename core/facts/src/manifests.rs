@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ManifestFolder {
-    /// As the user named it.
+    /// As the user specified it.
     pub dir: String,
     /// The number of files that were read, including those without an object.
     pub files: u64,
@@ -37,7 +37,7 @@ impl WrittenApi {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WrittenPlace {
-    /// The path, relative to where the user named the folder.
+    /// The path, relative to the directory from which the user specified the folder.
     pub file: String,
     /// The line of its `apiVersion`, 1-based.
     pub line: u32,

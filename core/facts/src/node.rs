@@ -13,7 +13,7 @@ mod merge;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeFacts {
-    /// The Kubernetes node name: `node-name` from the configuration, else the host name in lower case.
+    /// The Kubernetes node name: `node-name` from the configuration, otherwise the host name in lower case.
     pub name: String,
     pub role: NodeRole,
     pub boot_id: String,
@@ -26,9 +26,9 @@ pub struct NodeFacts {
     pub init: String,
     pub cgroup: Option<Cgroup>,
     pub memory: Option<MemoryFacts>,
-    /// `/var/lib/rancher/k3s` unless the configuration says otherwise. Symlinks are resolved.
+    /// `/var/lib/rancher/k3s` unless configured otherwise. Symlinks are resolved.
     pub data_dir: String,
-    /// The directory into which K3s unpacks its programs, if that is not `data_dir`.
+    /// The directory into which K3s unpacks its binaries, if that is not `data_dir`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program_dir: Option<String>,
     pub unit: Option<UnitFacts>,
@@ -45,14 +45,14 @@ pub struct NodeFacts {
     pub helper: HelperFacts,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub around: Option<Surroundings>,
-    /// Whether K3s' extracted programs are intact. Only read for a plan and with `--deep`, because it takes seconds on
-    /// a slow disk.
+    /// Whether the binaries that K3s extracted are intact. Only read for a plan and with `--deep`, because it takes
+    /// seconds on a slow disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub userland: Option<UserlandFacts>,
     /// How Secrets are encrypted in the datastore. Only read on servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptionFacts>,
-    /// The image of every pod's sandbox, as containerd's configuration names it: `rancher/mirrored-pause:3.6`. `None`
+    /// The image of every pod's sandbox, as set in containerd's configuration: `rancher/mirrored-pause:3.6`. `None`
     /// also if K3s uses another runtime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sandbox_image: Option<String>,
@@ -105,24 +105,24 @@ pub struct UnitFacts {
     pub exec: Vec<String>,
     /// The time that the last start took until K3s sent READY=1; `None` if the unit is not active.
     pub last_start: Option<Span>,
-    /// The time that K3s took to start during an earlier run of Belay, until the kubelet renewed its lease. Only kept
-    /// if systemd cannot tell when K3s is ready, which is the case with `log` and with any `Type=` except `notify`.
+    /// The time that K3s took to start during an earlier Belay run, until the kubelet renewed its lease. Only kept if
+    /// systemd cannot tell when K3s is ready, which is the case with `log` and with any `Type=` except `notify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up_after: Option<Span>,
     /// The unit's files changed after systemd read them. The next `daemon-reload` puts the changes into effect, whoever
     /// runs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_reload: Option<bool>,
-    /// Drop-ins in `/etc` and `/run` that were written after the unit's last start began.
+    /// Drop-ins in `/etc` and `/run` that were written after the unit last started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newer_drop_ins: Option<Vec<String>>,
-    /// The unit file or an environment file was written after the last start began. This alone proves no change:
-    /// install.sh always rewrites these files, and restarts K3s only if their content changed.
+    /// The unit file or an environment file was written after the last start. This alone does not mean that anything
+    /// changed: install.sh always rewrites these files, and restarts K3s only if their content changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_since: Option<bool>,
 }
 
-/// The file that the unit executes. It is K3s' wrapper, which extracts the actual programs.
+/// The file that the unit executes. It is K3s' wrapper, which extracts the actual binaries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinaryFacts {
     /// The path in the unit.
@@ -135,7 +135,7 @@ pub struct BinaryFacts {
     pub version: Option<K3sVersion>,
 }
 
-/// The running K3s process. Its program is `data/<hash>/bin/k3s`, which the wrapper extracts and executes
+/// The running K3s process. Its binary is `data/<hash>/bin/k3s`, which the wrapper extracts and executes
 /// (`cmd/k3s/main.go` of K3s).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessFacts {
@@ -154,7 +154,7 @@ pub struct ProcessFacts {
 }
 
 /// A link under `data/`: `current`, `previous` or one in `cni/`. K3s sets them when it extracts a version
-/// (`cmd/k3s/main.go` of K3s). If somebody puts an older binary back by hand, they still point to the newer version.
+/// (`cmd/k3s/main.go` of K3s). If an older binary is restored manually, they still point to the newer version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DataLink {
     /// Relative to `data/`.
@@ -176,12 +176,12 @@ pub struct ConfigFacts {
     /// Values with which K3s refuses to start, each with its place and the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<String>,
-    /// Words of the command line that K3s ignores, because it stops reading flags at the first word that is not one.
+    /// Command-line arguments that K3s ignores, because it stops parsing at the first argument that is not a flag.
     /// Secrets are masked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,
-    /// Flags for which K3s reports another value than Belay read from the files. Each entry has both values; `keys` has
-    /// the reported one.
+    /// Flags for which K3s reports a different value than Belay read from the files. Each entry has both values; `keys`
+    /// has the reported one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub told_otherwise: Vec<String>,
     /// Settings from files that are passed to single components, such as the kubelet's `--config`.
@@ -274,15 +274,15 @@ pub struct EtcdFacts {
     pub members: Vec<EtcdMember>,
     /// Active alarms: `NOSPACE`, `CORRUPT`.
     pub alarms: Vec<String>,
-    /// The answer of `/health`: `true` if there is a leader, no alarm, and a test read succeeded. `None` while etcd is
+    /// The result of `/health`: `true` if there is a leader, no alarm, and a test read succeeded. `None` while etcd is
     /// down.
     pub healthy: Option<bool>,
-    /// Whether this member knows a leader.
+    /// Whether this member sees a leader.
     pub leader: Option<bool>,
     /// Whether this member is the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leads: Option<bool>,
-    /// Whether this member only learns, and has no vote yet.
+    /// Whether this member is a learner, which cannot vote yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learns: Option<bool>,
     /// How many entries of the cluster's log this member has applied.
@@ -292,8 +292,8 @@ pub struct EtcdFacts {
     pub quota: Option<u64>,
     /// The bytes of the database that are in use.
     pub in_use: Option<u64>,
-    /// 99 of 100 syncs of etcd's log since it started took at most this long. The value is the upper limit of a bucket
-    /// of `etcd_disk_wal_fsync_duration_seconds`; if it is the highest limit, the syncs may have taken longer.
+    /// The 99th percentile of etcd's WAL fsync duration since it started. The value is the upper limit of a bucket of
+    /// `etcd_disk_wal_fsync_duration_seconds`; if it is the highest limit, the syncs may have taken longer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_99: Option<Span>,
 }
@@ -319,7 +319,7 @@ pub struct CertificateFacts {
     pub is_ca: bool,
     pub not_before: jiff::Timestamp,
     pub not_after: jiff::Timestamp,
-    /// Whole days from when the facts were read until `not_after`; negative if the certificate has expired.
+    /// Full days from when the facts were read until `not_after`; negative if the certificate has expired.
     pub days_left: i64,
 }
 
@@ -332,7 +332,7 @@ pub struct DiskFacts {
     pub total: u64,
     pub inodes_free: u64,
     pub read_only: bool,
-    /// Mounted with `noexec`: no program on it can be started.
+    /// Mounted with `noexec`: no binary on it can be executed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_exec: Option<bool>,
     /// The average time of a flush of its disk since boot (`/proc/diskstats`, Linux 5.5 and later); `None` if it is not
@@ -345,16 +345,16 @@ pub struct DiskFacts {
     pub reflink: bool,
 }
 
-/// The program that reads these facts on the node.
+/// The helper binary that reads these facts on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HelperFacts {
     pub version: String,
     /// The user id of the helper. If it is not 0, many facts are `None` because the helper could not read them.
     pub uid: u32,
-    /// An unfinished run of Belay that is recorded on the node.
+    /// An unfinished Belay run that is recorded on the node.
     pub open_run: Option<String>,
-    /// An exchange of `server/` was abandoned half way. Its marker prevents K3s from starting until a backup is
-    /// restored.
+    /// A run was abandoned while it was replacing `server/`. The start interlock prevents K3s from starting until a
+    /// backup is restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub half_exchanged: bool,
     /// The node has a file of approvers, and so stages only a binary that one of them has approved.
@@ -363,10 +363,10 @@ pub struct HelperFacts {
     /// Sorted by name, which is the order in which they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<crate::HookFacts>,
-    /// Why the system asks for a reboot, if it does.
+    /// Why the system requires a reboot, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asks_for_reboot: Option<String>,
-    /// Nobody can write to `/etc/systemd/system`, as on NixOS.
+    /// `/etc/systemd/system` is read-only, as on NixOS.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub units_read_only: bool,
     /// Why facts of this node are missing.

@@ -9,7 +9,7 @@ use crate::DisruptionBudget;
 #[serde(deny_unknown_fields)]
 pub struct NodePods {
     pub node: String,
-    /// Pods that have not ended, sorted by namespace and name.
+    /// Pods that have not terminated, sorted by namespace and name.
     pub pods: Vec<NodePod>,
     /// PodDisruptionBudgets that select one of these pods and allow no disruption now. Sorted.
     pub blocking_budgets: Vec<DisruptionBudget>,
@@ -30,13 +30,13 @@ pub enum PodPart {
     Leases,
 }
 
-/// A pod, with what decides how it fares while its node or the API is away.
+/// A pod, with the properties that determine what happens to it while its node or the API is down.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct NodePod {
     pub namespace: String,
     pub name: String,
-    /// Tells this pod from a later one with the same name.
+    /// Distinguishes this pod from a later one with the same name.
     pub uid: String,
     /// Restarts of all its containers since the pod was created.
     pub restarts: u32,
@@ -48,13 +48,14 @@ pub struct NodePod {
     /// The kubelet created it from a file on the node.
     #[serde(skip_serializing_if = "is_false")]
     pub is_static: bool,
-    /// Its `nodeSelector` names this node.
+    /// Its `nodeSelector` selects this node by name.
     #[serde(skip_serializing_if = "is_false")]
     pub is_pinned: bool,
-    /// Why no other node would take its successor. Only read for a drain or a reboot.
+    /// Why its replacement could not be scheduled on another node. Only read for a drain or a reboot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cannot_move: Option<String>,
-    /// The PersistentVolumes that it mounts over the network, and those in its own spec, each with its driver. Only read then too.
+    /// The PersistentVolumes that it mounts over the network, and those in its own spec, each with its driver. Only
+    /// read for a drain or a reboot.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub network_volumes: BTreeMap<String, String>,
     /// Directories and files of the node that it mounts.

@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Digest, K3sVersion, Span};
 
-/// What a rehearsal or a drill has shown on a clone of the cluster.
+/// The result of a rehearsal or a drill on a clone of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rehearsal {
     pub run: String,
@@ -13,31 +13,31 @@ pub struct Rehearsal {
     pub cluster: String,
     pub from: K3sVersion,
     pub to: K3sVersion,
-    /// The digest of the binary that it tried. `None` in a drill, and in the results of earlier versions.
+    /// The digest of the binary that it tested. `None` in a drill, and in the results of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binary: Option<Digest>,
-    /// Whether it tried only the way back.
+    /// Whether it tested only the rollback.
     pub drill: bool,
     /// One digest of the server's binary, unit and configuration. `None` if the clone was made from a copy of a backup.
     pub setup: Option<Digest>,
     /// `held`, `failed`, `not-tried` or `halted`.
     pub outcome: RehearsalOutcome,
-    /// Why it did not hold; empty if it did.
+    /// Why it did not pass; empty if it did.
     pub why: String,
-    /// How long the way back took, with its gates. `None` if it was not finished.
+    /// How long the rollback took, including its health checks. `None` if it did not finish.
     pub way_back: Option<Span>,
-    /// The installed version on the data of the backup. `None` if it did not get ready.
+    /// The installed version on the data of the backup. `None` if it did not become ready.
     pub old: Option<RehearsedStart>,
     /// The target on the same data.
     pub new: Option<RehearsedStart>,
-    /// The installed version after the way back.
+    /// The installed version after the rollback.
     pub back: Option<RehearsedStart>,
     pub objects: ComparedObjects,
-    /// Lines in which the target refuses a flag or a feature gate.
+    /// Log lines in which the target rejects a flag or a feature gate.
     pub refused: Vec<String>,
     /// Kinds of warnings and errors that only the target logged.
     pub warnings: Vec<String>,
-    /// What failed under the installed version already, so that it says nothing about the target.
+    /// What already failed with the installed version, and is therefore not attributed to the target.
     pub notes: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ pub struct RehearsedStart {
     pub memory: u64,
     /// Bytes in the datastore.
     pub datastore: u64,
-    /// Bytes in the data directory, with the unpacked programs.
+    /// Bytes in the data directory, with the unpacked binaries.
     pub disk: u64,
 }
 
@@ -84,9 +84,9 @@ pub struct ComparedObjects {
     pub deleted: Vec<String>,
     /// The versions of resources that it no longer serves.
     pub gone: Vec<GoneApi>,
-    /// What it created or changed while it started. The list ends after 200 objects.
+    /// What it created or changed while it started. The list is limited to 200 objects.
     pub written: Vec<String>,
-    /// The roles named `system:…` to which it gave new rights, each with these rights.
+    /// The roles named `system:…` to which it granted new permissions, each with those permissions.
     pub rights: Vec<String>,
     /// The webhooks that fail closed and match what it wrote, each with an example.
     pub webhooks: Vec<String>,
@@ -97,7 +97,7 @@ pub struct ComparedObjects {
 pub struct GoneApi {
     /// Such as `flowschemas.flowcontrol.apiserver.k8s.io v1beta3`.
     pub api: String,
-    /// The programs that have written objects in this version, by the names of their field managers.
+    /// The clients that have written objects in this version, by the names of their field managers.
     pub users: Vec<String>,
 }
 

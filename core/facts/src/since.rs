@@ -1,27 +1,27 @@
 use serde::{Deserialize, Serialize};
 
-/// How a cluster has fared since a run committed, compared with the time before it. Only `belay check --since` reads it. Parts
-/// that could not be read are `None`.
+/// How a cluster has behaved since a run committed, compared with the time before it. Only `belay check --since` reads
+/// it. Parts that could not be read are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Since {
     pub run: String,
     /// How long ago the run ended.
     pub minutes: u64,
-    /// Nodes on which K3s ended by itself, so that systemd started it again.
+    /// Nodes on which K3s exited unexpectedly and systemd restarted it.
     pub k3s_restarts: Option<Vec<K3sRestarts>>,
-    /// Workloads of which a container has restarted.
+    /// Workloads in which a container has restarted.
     pub pod_restarts: Option<Vec<PodRestarts>>,
     /// Errors that the old version never logged.
     pub errors: Option<Vec<NewErrorSince>>,
     pub latencies: Option<Vec<LatencySince>>,
-    /// Sites that answered before the run, and do not now. Each text has both answers.
+    /// Ingress routes that responded before the run and no longer do. Each entry has both responses.
     pub lost_sites: Option<Vec<String>>,
     /// Workloads with fewer ready pods than before the run, each with its numbers.
     pub lost_workloads: Option<Vec<String>>,
     /// Services of K3s' add-ons that were seen to be exposed more widely than before the run, each with what changed.
     pub wider_services: Vec<String>,
-    /// What nodes were short of while the run worked on them.
+    /// Resources that nodes were short of while the run was in progress on them.
     pub shortages: Vec<ShortageSince>,
 }
 
@@ -57,7 +57,7 @@ pub struct NewErrorSince {
     pub count: u64,
 }
 
-/// The time that all but the slowest 1 % of the requests stayed below.
+/// The 99th percentile of request latency.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LatencySince {

@@ -79,7 +79,7 @@ impl FromStr for Span {
             }
         };
         let read = Self::from_stored(text).or_else(in_words);
-        read.ok_or_else(|| format!("`{text}` is not a duration; write one such as 90s, 5m, 12h or 7d"))
+        read.ok_or_else(|| format!("`{text}` is not a duration; use a value such as 90s, 5m, 12h or 7d"))
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Surroundings {
     pub cgroup_controllers: Option<Vec<String>>,
     /// The size of a memory page in bytes: 4096, or 16384 or 65536 on some ARM kernels.
     pub page_size: Option<u64>,
-    /// The features of the processor by the kernel's names (`flags` in `/proc/cpuinfo`, `Features` on ARM), sorted.
+    /// The CPU features, as the kernel names them (`flags` in `/proc/cpuinfo`, `Features` on ARM), sorted.
     pub cpu_features: Option<Vec<String>>,
     /// Bytes of swap.
     pub swap: Option<u64>,
@@ -37,7 +37,7 @@ pub struct Surroundings {
     pub image_disk: Option<DiskFacts>,
     /// Names of the static pods in `agent/pod-manifests`.
     pub static_pods: Option<Vec<String>>,
-    /// Configuration files that switch on automatic updates of the system.
+    /// Configuration files that enable automatic system updates.
     pub auto_updates: Option<Vec<String>>,
     /// Other units that run K3s on this node.
     pub other_units: Option<Vec<String>>,
@@ -49,11 +49,11 @@ pub struct Surroundings {
     /// Errors that the kernel reported for the disk of the data directory since boot. With ext4, errors from before the
     /// boot are included.
     pub disk_errors: Option<Vec<String>>,
-    /// Whether `/etc/rancher/node/password` exists. If it does not, K3s creates a new password, with which the cluster
-    /// refuses the node.
+    /// Whether `/etc/rancher/node/password` exists. If it does not, K3s creates a new password, which the cluster
+    /// rejects.
     pub node_password: Option<bool>,
-    /// What K3s needs for its next start and does not find, each as a sentence: files that its configuration names, and
-    /// for an agent a token and a server that answers. Facts of earlier versions lack this list.
+    /// What K3s needs for its next start and does not find, each as a sentence: files that its configuration refers to,
+    /// and for an agent a token and a server that responds. Facts of earlier versions lack this list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_inputs: Option<Vec<String>>,
     /// `mirrors` from `registries.yaml`; empty if there is no such file.
@@ -74,10 +74,10 @@ pub struct Surroundings {
     /// writes includes one of these two directories, depending on its schema version
     /// (`pkg/agent/templates/templates.go` of K3s, since February 2026).
     pub containerd_drop_ins: Option<Vec<String>>,
-    /// Whether `agent/etc/containerd/config.toml` was written after containerd last started. K3s writes it before that,
-    /// so somebody else did.
+    /// Whether `agent/etc/containerd/config.toml` was written after containerd last started. K3s writes it before
+    /// containerd starts, so it was edited by something else.
     pub containerd_config_edited: Option<bool>,
-    /// Whether that file names NVIDIA's container runtime. K3s adds it if the machine has it.
+    /// Whether that file configures NVIDIA's container runtime. K3s adds it if the machine has it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nvidia_runtime: bool,
     /// Whether `/dev/kmsg` exists. The kubelet does not start without it, and some containers lack it.
@@ -89,15 +89,15 @@ pub struct Surroundings {
     pub next_boot: Option<NextBoot>,
 }
 
-/// What the files of a machine say of its next boot.
+/// What a machine's configuration files indicate about its next boot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NextBoot {
-    /// The kernel settings that a kubelet with `protect-kernel-defaults` will find wrong, each as a sentence.
+    /// The kernel settings that a kubelet with `protect-kernel-defaults` will reject, each as a sentence.
     pub wrong_sysctls: Vec<String>,
-    /// Mount points with K3s' data or program that no file mounts again.
+    /// Mount points that contain the K3s data or binary and are not configured to be mounted at boot.
     pub lost_mounts: Vec<String>,
-    /// Swap that is off now, and that `/etc/fstab` switches on.
+    /// Swap that is disabled now, but enabled in `/etc/fstab`.
     pub returning_swap: Vec<String>,
     /// The machine's own mounts of network shares, which a shutdown waits for.
     pub network_mounts: Vec<String>,
@@ -136,7 +136,7 @@ pub struct RegistryMirror {
     pub name: String,
     /// Addresses without credentials.
     pub endpoints: Vec<String>,
-    /// Keys that K3s does not know, such as `endpoints` instead of `endpoint`.
+    /// Keys that K3s does not recognise, such as `endpoints` instead of `endpoint`.
     #[serde(default)]
     pub unknown: Vec<String>,
 }

@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-/// The programs that K3s extracted from its binary, compared with the checksum lists that came with them. K3s itself
+/// The files that K3s extracted from its binary, compared with the checksum lists that came with them. K3s itself
 /// verifies them only while it extracts them, never at a later start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The form is `v<major>.<minor>.<patch>[-<alpha|beta|rc><N>]+k3s<M>` (`scripts/version.sh` of K3s), with the
 /// pre-release *before* the `+`. Development builds have a commit instead of `M` (`+k3s-706aea60[-dirty]`).
 ///
-/// The crate `semver` does not fit: it compares `k3s10` and `k3s2` as text, and the SemVer specification gives build
+/// The crate `semver` is not suitable: it compares `k3s10` and `k3s2` as text, and the SemVer specification gives build
 /// metadata no order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct K3sVersion {
@@ -31,7 +31,7 @@ pub enum Pre {
     Rc(u32),
 }
 
-/// Why a text is not a K3s version.
+/// Why a string is not a K3s version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{given}` is not a K3s version: {why} (expected something like v1.36.5+k3s1)")]
 pub struct VersionError {
@@ -62,7 +62,7 @@ impl FromStr for K3sVersion {
 
     fn from_str(given: &str) -> Result<Self, VersionError> {
         let fail = |why| VersionError { given: given.chars().take(80).collect(), why };
-        let rest = given.strip_prefix('v').ok_or_else(|| fail("it does not begin with `v`"))?;
+        let rest = given.strip_prefix('v').ok_or_else(|| fail("it does not start with `v`"))?;
         let (numbers, build) = rest.split_once("+k3s").ok_or_else(|| fail("it has no `+k3s` part"))?;
         let (numbers, pre) = match numbers.split_once('-') {
             Some((numbers, pre)) => (numbers, Some(parse_pre(pre).ok_or_else(|| fail("its pre-release is unknown"))?)),

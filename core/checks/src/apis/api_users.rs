@@ -166,7 +166,7 @@ impl<'a> EndingApis<'a> {
             let kind = name.strip_prefix(&version).and_then(|rest| rest.strip_prefix(' '));
             kind.is_some_and(|kind| resource_of_kind(kind) == asked.resource)
         };
-        let who = || "a client since the API server's start".to_owned();
+        let who = || "a client, since the API server started".to_owned();
         if let Some(name) = self.apis.keys().find(is_requested) {
             return self.api_user(name, ApiSource::Requests, who(), 0, Vec::new(), 1);
         }

@@ -43,7 +43,7 @@ fn evidence_in_files(finding: &Finding) -> BTreeSet<String> {
 pub enum BaselineError {
     #[error("this baseline could not be read as JSON: {0}")]
     Json(#[from] serde_json::Error),
-    #[error("this baseline is of format `{0}`, this build reads `{FORMAT}`")]
+    #[error("this baseline has format `{0}`, but this build reads `{FORMAT}`")]
     Format(String),
 }
 

@@ -65,9 +65,9 @@ fn remove_member(variable: &mut Json, path: &str) {
 /// What to do about a missing fact for which nobody has recorded a fix. `why` names the fact.
 pub(crate) fn how_to_find_out(why: &str) -> &'static str {
     if why.starts_with("not known: edge.") {
-        "Belay has not seen this fault. Its tables lack the release: `belay knowledge` shows their age."
+        "This problem is not confirmed: the release is not in Belay's tables. `belay knowledge` shows their age."
     } else {
-        "Belay has not seen this fault. Check again; `belay check --details` says what could not be read."
+        "This problem is not confirmed. Check again; `belay check --details` shows what could not be read."
     }
 }
 

@@ -145,10 +145,14 @@ impl Diff<'_> {
             (true, false, _) => (Fate::ChangedDefault, format!("{from} ignores it, but {to} applies it")),
             (true, true, _) => self.fate_of_known_flag("k3s", key),
             (false, _, "environment") => (Fate::Ignored, "K3s has no flag that reads this variable".to_owned()),
-            (false, _, "unit") => (Fate::Fatal, format!("{to} does not know it and refuses to start")),
+            (false, _, "unit") => (Fate::Fatal, format!("{to} does not recognise it and refuses to start")),
             // A server removes unknown keys of its files before it parses them. An agent does not.
-            (false, _, _) if agent => (Fate::Fatal, format!("the agent of {to} does not know it and refuses to start")),
-            (false, true, _) => (Fate::Gone, format!("{to} does not know it and ignores it, so its effect ends")),
+            (false, _, _) if agent => {
+                (Fate::Fatal, format!("the agent of {to} does not recognise it and refuses to start"))
+            }
+            (false, true, _) => {
+                (Fate::Gone, format!("{to} does not recognise it and ignores it, so it no longer has any effect"))
+            }
             (false, false, _) => (Fate::Ignored, format!("{from} ignores it, and so does {to}")),
         }
     }
@@ -169,9 +173,10 @@ impl Diff<'_> {
             };
         }
         match self.knowledge.removed.minor_without_flag(component, name) {
-            Some(until) if self.to.minor >= until => {
-                (Fate::Fatal, format!("the {component} of {minor} does not know it and exits, and K3s exits with it"))
-            }
+            Some(until) if self.to.minor >= until => (
+                Fate::Fatal,
+                format!("the {component} of {minor} does not recognise it and exits, and K3s exits with it"),
+            ),
             _ => self.fate_of_known_flag(component, name),
         }
     }
@@ -181,11 +186,17 @@ impl Diff<'_> {
         match self.knowledge.removed.minor_without_gate(name) {
             Some(until) if self.to.minor >= until => {
                 let minor = self.to.minor_name();
-                (Fate::Fatal, format!("{minor} does not know this gate: the component exits, and K3s exits with it"))
+                (
+                    Fate::Fatal,
+                    format!("{minor} does not recognise this feature gate: the component exits, and K3s exits with it"),
+                )
             }
             _ if locked.is_some_and(|locked| locked != is_on(value)) => {
                 let (minor, only) = (self.to.minor_name(), !is_on(value));
-                (Fate::Fatal, format!("{minor} locks this gate to {only}: the component exits, and K3s exits with it"))
+                (
+                    Fate::Fatal,
+                    format!("{minor} locks this feature gate to {only}: the component exits, and K3s exits with it"),
+                )
             }
             _ => (Fate::Unchanged, String::new()),
         }

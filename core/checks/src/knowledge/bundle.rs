@@ -85,7 +85,7 @@ impl Bundle {
         let toml = |source| KnowledgeError::Toml { file: FILE.to_owned(), source: Box::new(source) };
         let head: Head = toml::from_str(text).map_err(toml)?;
         if head.belay != FORMAT {
-            let why = format!("it is of format {:?}, and this build reads `{FORMAT}`", head.belay);
+            let why = format!("it has format {:?}, but this build reads `{FORMAT}`", head.belay);
             return Err(KnowledgeError::rule(FILE, why));
         }
         let file: BundleFile = toml::from_str(text).map_err(toml)?;

@@ -3,7 +3,7 @@ use jiff::civil::Date;
 /// A part of a bundle that Belay does not use, because its signer may not change it or because it does not fit this build.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Clash {
-    #[error("`{0}` is there already, and only the project's key may replace it")]
+    #[error("`{0}` already exists, and only the project's key may replace it")]
     Replaces(String),
     #[error("it withdraws `{0}`, and only the project's key may do that")]
     Withdraws(String),

@@ -177,7 +177,7 @@ impl Releases {
     /// Returns the reason if the ranges of a hazard do not fit these tables.
     pub(crate) fn hazard_error(&self, hazard: &Hazard) -> Option<String> {
         if hazard.ranges.is_empty() {
-            return Some("it names no range".to_owned());
+            return Some("it has no range".to_owned());
         }
         hazard.ranges.iter().find_map(|range| {
             let is_unknown = !self.knows(&range.from);
@@ -192,7 +192,7 @@ impl Releases {
         }
         let before = range.before.as_ref();
         let empty = before.is_some_and(|before| *before <= range.from || before.minor != range.from.minor);
-        empty.then(|| format!("the range from {} is empty or leaves its minor", range.from))
+        empty.then(|| format!("the range from {} is empty or spans more than one minor version", range.from))
     }
 
     fn minor_of(&self, tag: &K3sVersion) -> Option<&Minor> {

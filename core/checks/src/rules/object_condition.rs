@@ -25,8 +25,8 @@ impl ObjectCondition {
     pub fn holds(&self, object: &serde_json::Value) -> Result<(), String> {
         match self.0.value(&Situation::new(object.clone())) {
             Ok(Value::Bool(true)) => Ok(()),
-            Ok(Value::Bool(false)) => Err("the condition does not hold".to_owned()),
-            Ok(other) => Err(format!("the condition gives `{other:?}` instead of true or false")),
+            Ok(Value::Bool(false)) => Err("the condition is false".to_owned()),
+            Ok(other) => Err(format!("the condition returns `{other:?}` instead of true or false")),
             Err(ExecutionError::NoSuchKey(key)) => Err(format!("the object has no `{key}`")),
             Err(error) => Err(format!("the condition cannot be evaluated: {error}")),
         }
@@ -48,7 +48,7 @@ mod tests {
             "status": { "conditions": [{ "type": "Issuing", "status": "False" }, { "type": "Ready", "status": status }] } })
         };
         assert_eq!(condition.holds(&certificate("True")), Ok(()));
-        assert_eq!(condition.holds(&certificate("False")), Err("the condition does not hold".to_owned()));
+        assert_eq!(condition.holds(&certificate("False")), Err("the condition is false".to_owned()));
         let fresh = condition.holds(&json!({ "kind": "Certificate" })).unwrap_err();
         assert!(fresh.contains("status"), "{fresh}");
     }

@@ -62,7 +62,7 @@ impl Predicate {
         match self.value(situation) {
             Ok(Value::Bool(true)) => Answer::Yes,
             Ok(Value::Bool(false)) => Answer::No,
-            Ok(other) => Answer::Unknown(format!("the rule answered `{other:?}` instead of yes or no")),
+            Ok(other) => Answer::Unknown(format!("the rule returned `{other:?}` instead of true or false")),
             Err(ExecutionError::NoSuchKey(key)) => {
                 let missing: Vec<String> = self
                     .paths()

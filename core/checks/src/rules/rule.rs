@@ -154,7 +154,7 @@ impl Rule {
             return Err(KnowledgeError::rule(&file, format!("its id is `{}`, expected `belay-{name}`", raw.id)));
         }
         if raw.red.is_empty() || raw.green.is_empty() {
-            return Err(KnowledgeError::rule(&file, "it names no red and green facts"));
+            return Err(KnowledgeError::rule(&file, "it must list both red and green facts"));
         }
         Self::build(&file, raw, evidence)
     }
@@ -167,14 +167,14 @@ impl Rule {
     fn build(file: &str, raw: RuleFile, evidence: ReadEvidence) -> Result<Self, KnowledgeError> {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if raw.id.is_empty() || !raw.id.chars().all(is_allowed) {
-            let why = format!("the id {:?} may contain only small letters, digits and -", raw.id);
+            let why = format!("the id {:?} may contain only lowercase letters, digits and -", raw.id);
             return Err(KnowledgeError::rule(file, why));
         }
         if raw.concerns.is_empty() {
-            return Err(KnowledgeError::rule(file, "it concerns no operation"));
+            return Err(KnowledgeError::rule(file, "it applies to no operation"));
         }
         if raw.sources.is_empty() {
-            return Err(KnowledgeError::rule(file, "it names no source"));
+            return Err(KnowledgeError::rule(file, "it lists no source"));
         }
         let when = Predicate::compile(file, &raw.when)?;
         let evidence = raw.evidence.as_deref().map(|text| evidence(file, text)).transpose()?;

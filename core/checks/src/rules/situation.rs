@@ -111,7 +111,7 @@ pub(crate) fn value_in_words(value: &Value) -> Vec<String> {
         Value::UInt(value) => vec![value.to_string()],
         Value::Float(value) => vec![value.to_string()],
         Value::Null => Vec::new(),
-        other => vec![other.json().map_or_else(|_| "(no words)".to_owned(), |json| json.to_string())],
+        other => vec![other.json().map_or_else(|_| "(not printable)".to_owned(), |json| json.to_string())],
     }
 }
 

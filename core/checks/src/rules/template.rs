@@ -23,7 +23,7 @@ const PLACEHOLDER_WORDS: [(&str, &str); 18] = [
     ("edge.to.tag", "target"),
     ("edge.to.minor", "target's minor"),
     ("edge.to.latest", "release"),
-    ("edge.minors", "so many"),
+    ("edge.minors", "number of"),
     ("edge.to.bad.map(b, b.problem)", "what is wrong with it"),
     ("edge.to.bad.map(b, b.fixed)", "releases"),
     ("edge.from.bad.map(b, b.problem)", "what is wrong with it"),

@@ -25,14 +25,14 @@ impl fmt::Display for Obstacle {
                     units.find(|(_, seconds)| wanted.as_seconds().is_multiple_of(*seconds)).unwrap_or(("second", 1));
                 let (age, wanted) = (age.as_seconds() / seconds, wanted.as_seconds() / seconds);
                 let plural = if age == 1 { "" } else { "s" };
-                write!(f, "{release} was first seen {age} {unit}{plural} ago, the policy wants {wanted}")
+                write!(f, "{release} was first seen {age} {unit}{plural} ago, the policy requires {wanted}")
             }
             Self::Paused { until } => write!(f, "paused until {until}"),
-            Self::RanInThisWindow => f.write_str("this window has had its run"),
-            Self::RanWithinADay => f.write_str("the last run began less than a day ago"),
+            Self::RanInThisWindow => f.write_str("a run already took place in this maintenance window"),
+            Self::RanWithinADay => f.write_str("the last run started less than a day ago"),
             Self::Frozen(Freeze { to, why: Some(why), .. }) => write!(f, "frozen until {to} ({why})"),
             Self::Frozen(Freeze { to, .. }) => write!(f, "frozen until {to}"),
-            Self::OutsideWindow => f.write_str("outside the window"),
+            Self::OutsideWindow => f.write_str("outside the maintenance window"),
             Self::NotApproved => f.write_str("the plan is not approved"),
         }
     }

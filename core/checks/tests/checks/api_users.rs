@@ -39,7 +39,7 @@ fn users_from_all_sources_are_listed_worst_first_with_the_successor() {
         // The managed fields and the annotation are traces of the same user.
         (ApiSource::Apply, "kubectl apply", 0, 3),
         (ApiSource::Manager, "flux", 0, 1),
-        (ApiSource::Requests, "a client since the API server's start", 0, 1),
+        (ApiSource::Requests, "a client, since the API server started", 0, 1),
         (ApiSource::Template, "chart/templates/pdb.yaml", 3, 1),
     ];
     assert_eq!(listed, expected);

@@ -243,7 +243,7 @@ fn a_broken_bundle_says_what_is_wrong() {
         (format!("{HEAD}{RULE}{RULE}"), "ours-everywhere"),
         (format!("{HEAD}{}", RULE.replace("node.name != ''", "node.name !=")), "ours-everywhere"),
         (format!("{HEAD}{}", RULE.replace("node.name != ''", "moon.phase == 1")), "moon"),
-        (format!("{HEAD}{}", RULE.replace("ours-everywhere", "Ours \\u001b[2J")), "small letters"),
+        (format!("{HEAD}{}", RULE.replace("ours-everywhere", "Ours \\u001b[2J")), "lowercase letters"),
         (String::new(), "belay"),
     ];
     for (text, named) in cases {

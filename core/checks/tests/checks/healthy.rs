@@ -74,7 +74,7 @@ fn no_rule_gives_the_cure_of_a_fault_that_it_has_not_seen() {
     let unknown: Vec<_> = fixture.check().into_iter().filter(|it| it.verdict == Verdict::Unknown).collect();
     assert!(unknown.len() > 100);
     for finding in unknown.iter().filter(|it| knowledge().rule(&it.rule).unwrap().unknown().is_none()) {
-        assert!(finding.fix.starts_with("Belay has not seen this fault."), "{finding:?}");
+        assert!(finding.fix.starts_with("This problem is not confirmed"), "{finding:?}");
     }
 }
 

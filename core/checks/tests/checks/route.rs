@@ -66,15 +66,15 @@ fn without_etcd_its_rules_do_not_count() {
 fn an_impossible_target_is_refused_with_the_nearest_possible_one() {
     let etcd = Some(DatastoreKind::Etcd);
     for (from, to, why, nearest) in [
-        ("v1.36.5+k3s1", "v1.36.1+k3s1", "an upgrade cannot go back", None),
-        ("v1.36.3+k3s1", "v1.35.9+k3s1", "an upgrade cannot go back", Some("v1.36.5+k3s1")),
+        ("v1.36.5+k3s1", "v1.36.1+k3s1", "so this is not an upgrade", None),
+        ("v1.36.3+k3s1", "v1.35.9+k3s1", "so this is not an upgrade", Some("v1.36.5+k3s1")),
         ("v1.31.14+k3s1", "v1.32.2+k3s1", "CVE-2025-46599", Some("v1.32.13+k3s1")),
         ("v1.35.9+k3s1", "v1.36.9-rc1+k3s1", "is not in this build's release tables", Some("v1.36.5+k3s1")),
         ("v1.35.9+k3s1", "v1.36.4-rc1+k3s1", "is not in this build's release tables", Some("v1.36.5+k3s1")),
-        ("v1.37.0+k3s1", "v1.39.0+k3s1", "is 2 minors newer than v1.37.1+k3s1", Some("v1.37.1+k3s1")),
+        ("v1.37.0+k3s1", "v1.39.0+k3s1", "is 2 minor versions newer than v1.37.1+k3s1", Some("v1.37.1+k3s1")),
         ("v1.33.6+k3s1", "v1.33.7+k3s2", "no release v1.33.7+k3s2", Some("v1.33.13+k3s2")),
         // Kubernetes allows this upgrade, but etcd would go back from 3.6.12 to 3.6.7.
-        ("v1.33.13+k3s2", "v1.34.8+k3s1", "etcd cannot go back", Some("v1.34.12+k3s1")),
+        ("v1.33.13+k3s2", "v1.34.8+k3s1", "etcd cannot be downgraded", Some("v1.34.12+k3s1")),
         (
             "v1.33.10+k3s1",
             "v1.33.12+k3s1",
@@ -111,7 +111,7 @@ fn the_running_etcd_counts_if_the_tables_do_not_know_it() {
 fn each_avoided_release_has_a_reason() {
     let found = find("v1.33.6+k3s1", "v1.34.12+k3s1", Some(DatastoreKind::Etcd)).unwrap();
     let rung = &found.rungs[0];
-    assert!(rung.why.contains("3.5.26 may be followed by 3.6.14"), "{}", rung.why);
+    assert!(rung.why.contains("3.5.26 can be upgraded to 3.6.14"), "{}", rung.why);
     let avoided = |name: &str| rung.avoided.iter().find(|avoided| avoided.tag == tag(name)).map(|a| a.why.as_str());
     assert!(avoided("v1.33.11+k3s1").unwrap().contains("3.6 needs 3.5.26"), "{:?}", rung.avoided);
     assert!(avoided("v1.33.12+k3s1").unwrap().contains("does not know"), "{:?}", rung.avoided);

@@ -78,12 +78,13 @@ impl FixBuilder<'_> {
             let rule = self.rule_of_gate(name);
             let reason = |why: String| Reason { what: format!("{}: feature-gates: {name}", entry.key), why, rule };
             if is_on(on) {
-                let why = "Kubernetes now always has this feature, or has dropped it, so the gate is not needed";
+                let why =
+                    "Kubernetes now always has this feature, or has dropped it, so the feature gate is not needed";
                 sifted.reasons.push(reason(why.to_owned()));
             } else {
                 // The gate turns a feature off. Without it, the running version may turn the feature on.
                 keep.push(gate);
-                let why = format!("{why}; without this gate, the feature that it turns off may be active");
+                let why = format!("{why}; without this feature gate, the feature that it turns off may be active");
                 self.leave_to_user(entry, on, fate, reason(why));
             }
         }
@@ -128,7 +129,7 @@ impl FixBuilder<'_> {
         }
         let files: Vec<&&ConfigKey> = set.iter().filter(|entry| is_in_file(entry)).collect();
         if let Some(later) = files.iter().find(|entry| !self.drop_in_is_read_after(Some(&entry.source))) {
-            return Err(format!("{wanted}, in {}, which is read after any drop-in of Belay", later.source));
+            return Err(format!("{wanted}, in {}, which is read after any drop-in that Belay writes", later.source));
         }
         let effective = node.config.effective(key);
         if files.is_empty() || replacement.append {

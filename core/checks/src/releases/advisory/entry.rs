@@ -53,7 +53,7 @@ impl TryFrom<Written> for Advisory {
             }
             _ => {
                 return Err(format!(
-                    "the advisory {id:?} needs either `affected`, or `fixed` and perhaps `introduced`"
+                    "the advisory {id:?} needs either `affected`, or `fixed` and optionally `introduced`"
                 ));
             }
         };

@@ -194,7 +194,7 @@ impl Module {
             }
         }
         if ranges.is_empty() {
-            return Err(format!("it names no versions of {component}, and Belay cannot compare commits"));
+            return Err(format!("it lists no versions of {component}, and Belay cannot compare commits"));
         }
         Ok(Some(Self { component, major, ranges }))
     }

@@ -46,7 +46,8 @@ impl Build {
         let bad = if is_newer {
             None
         } else if !release.known {
-            let newest = release.latest.map(|latest| format!("; the newest of its minor there is {latest}"));
+            let newest =
+                release.latest.map(|latest| format!("; the newest listed release of that minor version is {latest}"));
             let newest = newest.unwrap_or_default();
             Some(format!("{tag} is not in this build's release tables of {}{newest}", releases.as_of))
         } else if !releases.exists(tag) {

@@ -154,7 +154,7 @@ impl<'a> ReleaseGraph<'a> {
             }
             (None, _) => {
                 let obstacle = self.obstacle(build, target);
-                let no_way = || format!("no upgrade leads from there to {}", target.tag);
+                let no_way = || format!("there is no upgrade path from there to {}", target.tag);
                 obstacle.map_or_else(no_way, |obstacle| format!("{}: {obstacle}", target.tag))
             }
         };
@@ -171,7 +171,7 @@ impl<'a> ReleaseGraph<'a> {
                 format!("safe upgrades end at {}, and {} cannot follow it: {why}", last.tag, target.tag)
             }
             (None, Some(why)) => why.to_string(),
-            (None, None) => format!("no series of safe upgrades leads to {}", target.tag),
+            (None, None) => format!("no sequence of safe upgrades reaches {}", target.tag),
         }
     }
 

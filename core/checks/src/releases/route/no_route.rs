@@ -6,7 +6,7 @@ use super::{Route, Standing};
 
 /// The error that no safe ladder leads to the target.
 #[derive(Clone, Debug, PartialEq, Serialize, thiserror::Error)]
-#[error("no safe way leads from {} to {to}: {why}", .from.tag)]
+#[error("no safe upgrade path from {} to {to}: {why}", .from.tag)]
 #[serde(rename_all = "kebab-case")]
 pub struct NoRoute {
     /// The date of the release tables.

@@ -64,20 +64,20 @@ impl fmt::Display for Obstacle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bad(why) => f.write_str(why),
-            Self::Backwards { from, to } => write!(f, "{to} is older than {from}, and an upgrade cannot go back"),
+            Self::Backwards { from, to } => write!(f, "{to} is older than {from}, so this is not an upgrade"),
             Self::Minors { from, to } => write!(
                 f,
-                "{to} is {} minors newer than {from}, and Kubernetes needs an upgrade to each minor",
+                "{to} is {} minor versions newer than {from}, and Kubernetes does not support skipping one",
                 to.minor.saturating_sub(from.minor)
             ),
             Self::EtcdUnknown { tag } => write!(f, "Belay does not know which etcd {tag} contains"),
             Self::EtcdBackwards { from, to } => {
-                write!(f, "its etcd {to} is older than {from}, and etcd cannot go back")
+                write!(f, "its etcd {to} is older than {from}, and etcd cannot be downgraded")
             }
             Self::EtcdStep { from, to, least } => {
                 match from {
-                    Some(from) => write!(f, "etcd {from} must not go to {to} directly")?,
-                    None => write!(f, "it brings etcd {to}, and Belay does not know the etcd before it")?,
+                    Some(from) => write!(f, "etcd {from} must not be upgraded to {to} directly")?,
+                    None => write!(f, "it contains etcd {to}, and the previous etcd version is unknown")?,
                 }
                 match least {
                     Some(least) => write!(f, ": 3.{} needs {least} or later before it", to.1),

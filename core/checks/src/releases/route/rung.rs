@@ -33,11 +33,13 @@ impl Rung {
         let minor = build.tag.minor_name();
         let mut why = match (target, build.tag.minor == below.tag.minor) {
             (true, _) => "the target".to_owned(),
-            (false, false) => format!("no minor can be skipped; this is the best release of {minor} on the way"),
+            (false, false) => {
+                format!("minor versions cannot be skipped; this is the best {minor} release on the upgrade path")
+            }
             (false, true) => format!("stays in {minor}"),
         };
         if let (Some(next), Some(etcd)) = (next_etcd, build.etcd) {
-            why.push_str(&format!("; its etcd {etcd} may be followed by {next}, the etcd before it may not"));
+            why.push_str(&format!("; its etcd {etcd} can be upgraded to {next}, but the previous etcd cannot"));
         }
         if build.is_newer {
             why.push_str("; it is newer than Belay's tables, so its hazards are unknown");
