@@ -7,7 +7,7 @@ use jiff::civil::Date;
 pub enum BundleError {
     #[error("{0}")]
     Fetch(#[source] ReleaseError),
-    #[error("{0} is plain http, where an attacker could hold back a newer bundle")]
+    #[error("{0} is plain http, where an attacker could withhold a newer bundle")]
     PlainHttp(String),
     #[error("{from} has no signature: there is no {from}.minisig")]
     Unsigned { from: String },
@@ -15,9 +15,9 @@ pub enum BundleError {
     TooLarge { from: String, limit: usize },
     #[error("{from} is not a text file")]
     NoText { from: String },
-    #[error("{from} is not a signature of minisign: {why}")]
+    #[error("{from} is not a minisign signature: {why}")]
     NoSignature { from: String, why: String },
-    #[error("{0} is not a public key of minisign: {1}")]
+    #[error("{0} is not a minisign public key: {1}")]
     NoKey(String, String),
     #[error("{from} is not signed by {keys}: {why}")]
     WrongSignature { from: String, keys: &'static str, why: String },
@@ -31,7 +31,7 @@ pub enum BundleError {
     Older { from: String, serial: u32, date: Date, there: u32, there_date: Date },
     #[error("{from} differs from the installed bundle, but has the same serial {serial}")]
     Twin { from: String, serial: u32 },
-    #[error("a bundle of another key ({there}) is installed, and this one would replace it")]
+    #[error("a bundle signed by another key ({there}) is installed, and this one would replace it")]
     OtherKey { there: String },
     #[error("{what} {path}: {source}")]
     File { what: &'static str, path: String, source: std::io::Error },
@@ -48,19 +48,19 @@ impl BundleError {
                 "offline? copy the bundle and its .minisig to this machine: belay knowledge update --bundle FILE"
             }
             Self::Fetch(ReleaseError::File { .. } | ReleaseError::Status { .. }) => {
-                "name the file of a bundle with its .minisig beside it, or its address: belay knowledge update --bundle FILE|URL"
+                "specify a bundle file with its .minisig next to it, or a URL: belay knowledge update --bundle FILE|URL"
             }
             Self::PlainHttp(_) => "use https, or fetch both files yourself: belay knowledge update --bundle FILE",
-            Self::Unsigned { .. } => "put the signature beside the bundle; to sign one yourself: minisign -S -m FILE",
+            Self::Unsigned { .. } => "put the signature next to the bundle; to sign one yourself: minisign -S -m FILE",
             Self::WrongSignature { .. } => {
-                "nothing was changed. If it is signed by a key that you trust, name that: --key FILE|RW..."
+                "nothing was changed. If it is signed by a key that you trust, specify that key: --key FILE|RW..."
             }
             Self::NoKey(..) => {
-                "a public key is one word that begins with RW, or the file that minisign -G wrote (minisign.pub)"
+                "a public key is a string that starts with RW, or the file that minisign -G wrote (minisign.pub)"
             }
             Self::Older { .. } | Self::Twin { .. } => "to install it anyway: --allow-older",
             Self::OtherKey { .. } => "to remove all installed bundles first: belay knowledge remove",
-            Self::Ahead { .. } => "is the clock of this machine right? See: date",
+            Self::Ahead { .. } => "check the clock of this machine: date",
             Self::Damaged { .. } => {
                 "install it again (belay knowledge update --bundle FILE|URL), or: belay knowledge remove"
             }

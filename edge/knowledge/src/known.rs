@@ -43,7 +43,7 @@ impl Known {
         let ages: Vec<String> = knowledge.ages(today).iter().map(ToString::to_string).collect();
         if !ages.is_empty() {
             let next = "to install a newer bundle: belay knowledge update --bundle FILE|URL";
-            notes.push(format!("{}, so Belay lacks problems found since then; {next}", ages.join(", and ")));
+            notes.push(format!("{}, so Belay cannot detect problems found since then; {next}", ages.join(", and ")));
         }
         Self { knowledge, notes }
     }

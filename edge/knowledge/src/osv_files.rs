@@ -43,14 +43,14 @@ impl OsvFiles {
         list.own_records = list.add_osv(&records);
         if notes.len() > MAX_NOTES {
             let more = notes.split_off(MAX_NOTES).len();
-            notes.push(format!("the same goes for {more} more in {}", place.display()));
+            notes.push(format!("the same applies to {more} more in {}", place.display()));
         }
         if entries > MAX_ENTRIES {
             let place = place.display();
             notes.push(format!("{place} has more than {MAX_ENTRIES} files and folders, and the rest is not used"));
         } else if list.own_records == 0 && !records.is_empty() {
             let place = place.display();
-            notes.push(format!("no advisory in {place} names a Go module of K3s, such as github.com/k3s-io/k3s"));
+            notes.push(format!("no advisory in {place} refers to a Go module in K3s, such as github.com/k3s-io/k3s"));
         }
         notes
     }
@@ -154,6 +154,6 @@ mod tests {
             assert!(ids == ["Y"] && notes.contains(name) && notes.contains(cause), "{cause}: {notes}");
         }
         let (_, notes) = read(&[("y.json", record("Y").replace("k3s-io", "other").into())]);
-        assert!(notes.contains("names a Go module of K3s"), "{notes}");
+        assert!(notes.contains("refers to a Go module in K3s"), "{notes}");
     }
 }

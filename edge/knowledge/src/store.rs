@@ -201,5 +201,5 @@ fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) ->
 
 /// A note about one part of an installed bundle that this build does not use.
 pub(crate) fn clash_note(clash: &Clash) -> String {
-    format!("left out of the installed knowledge bundle: {clash}")
+    format!("ignored in the installed knowledge bundle: {clash}")
 }

@@ -13,7 +13,7 @@ impl Link {
     /// If another command has a clone there, or the node does not answer.
     pub async fn into_clone(mut self) -> Result<Self, LinkError> {
         self.address_clone();
-        self.call(&Request::Held, "make room for a clone", REMOVAL, |_| {}).await?;
+        self.call(&Request::Held, "prepare for a clone", REMOVAL, |_| {}).await?;
         Ok(self)
     }
 

@@ -8,15 +8,15 @@ use crate::SshError;
 pub enum LinkError {
     #[error("the helper {path} could not be started: {source}")]
     Spawn { path: String, source: std::io::Error },
-    #[error("no belay-helper was found (looked at {looked})")]
+    #[error("no belay-helper was found (searched {looked})")]
     NoHelper { looked: String },
     #[error("the helper on {node} uses version {theirs} of the protocol, but this belay uses version {ours}")]
     Version { node: String, ours: u32, theirs: u32 },
-    #[error("the channel to {node} broke while it was asked to {what}: {source}")]
+    #[error("the connection to {node} was lost during a request to {what}: {source}")]
     Channel { node: String, what: String, source: FrameError },
-    #[error("{node} did not answer within {within} when it was asked to {what}")]
+    #[error("{node} did not respond within {within} to a request to {what}")]
     Silent { node: String, what: String, within: Span },
-    #[error("{node} gave an unexpected answer when it was asked to {what}")]
+    #[error("{node} returned an unexpected response to a request to {what}")]
     Confused { node: String, what: String },
     #[error("{path} could not be written: {source}")]
     Write { path: String, source: std::io::Error },
@@ -67,11 +67,9 @@ impl LinkError {
         match self {
             Self::NoHelper { .. } => {
                 let both = "cargo install --git URL belay belay-helper";
-                Some(format!(
-                    "put belay-helper beside belay (`{both}` builds both), or name it with BELAY_HELPER=/path"
-                ))
+                Some(format!("put belay-helper next to belay (`{both}` builds both), or set BELAY_HELPER=/path"))
             }
-            Self::Version { .. } => Some("install belay and belay-helper of the same release".to_owned()),
+            Self::Version { .. } => Some("install belay and belay-helper from the same release".to_owned()),
             Self::Fault(fault) => fault.hint.clone(),
             Self::Ssh(error) => error.hint(),
             _ => None,

@@ -73,7 +73,7 @@ impl Link {
     /// # Errors
     /// If the node cannot be reached, or its helper cannot be started.
     pub async fn open(node: &str, destination: Option<&Destination>) -> Result<Self, LinkError> {
-        log::debug!("opens a link to {node}");
+        log::debug!("connecting to {node}");
         #[cfg(feature = "mock-nodes")]
         if let Some(stream) = crate::mock::log_in(destination) {
             let (output, input) = tokio::io::split(stream?);
@@ -289,7 +289,7 @@ impl Link {
             }
         };
         // Requests and answers may hold secrets, so the log has neither.
-        log::debug!("asks {node} to {what}");
+        log::debug!("request to {node}: {what}");
         match tokio::time::timeout(within.duration(), exchange).await {
             Ok(answer) => {
                 log::debug!("{node}: {}", answer.as_ref().map_or_else(ToString::to_string, |_| "done".to_owned()));

@@ -63,7 +63,7 @@ impl Link {
     /// # Errors
     /// A fault if the backup is incomplete, or any other error if the node does not answer.
     pub async fn adopt_backup(&mut self, run: &str, manifests: &[Digest]) -> Result<Restorable, LinkError> {
-        let doing = "prove a backup";
+        let doing = "verify a backup";
         let request = Request::AdoptBackup { run: run.to_owned(), within: PROVE, manifests: manifests.to_vec() };
         match self.call(&request, doing, PROVE + LIST, |_| {}).await? {
             Reply::Restorables(found) => found.into_iter().next(),
@@ -77,7 +77,7 @@ impl Link {
     /// # Errors
     /// If the node does not answer.
     pub async fn lost_values(&mut self, run: &str) -> Result<LostValues, LinkError> {
-        let what = "send the objects that were set aside";
+        let what = "send the discarded objects";
         match self.call(&Request::LostValues { run: run.to_owned() }, what, COMPARE, |_| {}).await? {
             Reply::LostValues(values) => Ok(values),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),

@@ -161,7 +161,7 @@ impl Ssh {
         let mut child = self.run_helper("serve", Stdio::piped(), Stdio::piped()).await?;
         if let Some(output) = child.stdout().as_mut().filter(|_| !self.only_plans) {
             let skipped = tokio::time::timeout(ASK, skip_to_marker(output)).await;
-            let skipped = skipped.map_err(|_| self.no_answer(format!("no answer within {} s", ASK.as_secs())))?;
+            let skipped = skipped.map_err(|_| self.no_answer(format!("no response within {} s", ASK.as_secs())))?;
             skipped.map_err(|error| self.no_answer(error.to_string()))?;
         }
         Ok(child)
@@ -208,7 +208,7 @@ impl Ssh {
             match tokio::time::timeout(ASK, self.session.request_port_forward(ForwardType::Local, from, to)).await {
                 Ok(Ok(())) => return Ok(here),
                 Ok(Err(error)) => last = with_causes(&error),
-                Err(_) => return Err(fail(format!("no answer within {} s", ASK.as_secs()))),
+                Err(_) => return Err(fail(format!("no response within {} s", ASK.as_secs()))),
             }
         }
         Err(fail(last))
@@ -272,7 +272,7 @@ impl Ssh {
         };
         match tokio::time::timeout(within, ran).await {
             Ok(output) => output,
-            Err(_) => Err(self.no_answer(format!("no answer within {} s", within.as_secs()))),
+            Err(_) => Err(self.no_answer(format!("no response within {} s", within.as_secs()))),
         }
     }
 

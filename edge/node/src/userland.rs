@@ -12,7 +12,7 @@ impl Link {
     /// # Errors
     /// A fault if K3s does not run from extracted programs, or any other error if the node does not answer.
     pub async fn userland(&mut self) -> Result<UserlandFacts, LinkError> {
-        let what = "check the programs that K3s extracted";
+        let what = "check the binaries that K3s extracted";
         match self.call(&Request::Userland, what, READ, |_| {}).await? {
             Reply::Userland(userland) => Ok(userland),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),

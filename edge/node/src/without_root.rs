@@ -106,7 +106,7 @@ fn check_config(node: &mut NodeFacts, denied: &dyn Fn(&Path) -> bool, unread: &m
     for fact in
         FACTS_IN_DATA.map(|(fact, _)| fact).iter().chain(&["node.datastore", "node.certificates", "node.disks.data"])
     {
-        unread.add(fact, &format!("needs root: {denied_file} may name another data directory"));
+        unread.add(fact, &format!("needs root: {denied_file} may specify another data directory"));
     }
 }
 

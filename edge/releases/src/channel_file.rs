@@ -24,7 +24,7 @@ pub async fn read_channel_file(place: &str) -> Result<ChannelFile, ChannelFileEr
     let at = match place.trim().parse::<Origin>() {
         Ok(Origin::Web(url)) if url.scheme() == "https" => Location::Url(url.into()),
         Ok(Origin::Directory(path)) if path.is_absolute() => Location::Path(path),
-        _ => return Err(wrong("BELAY_CHANNEL_FILE must be a whole path, or an address with https")),
+        _ => return Err(wrong("BELAY_CHANNEL_FILE must be an absolute path or an https URL")),
     };
     let bytes = read_location(&at, ChannelFile::LONGEST + 1).await.map_err(|error| {
         let why = match &at {

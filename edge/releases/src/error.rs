@@ -9,31 +9,31 @@ pub enum ReleaseError {
     Unreachable(String, String),
     #[error("the mirror {path} could not be read: {source}")]
     NoMirror { path: String, source: std::io::Error },
-    #[error("{url} answered {status}")]
+    #[error("{url} returned HTTP {status}")]
     Status { url: String, status: u16 },
     #[error("{0} redirects from https to plain http, where an attacker could change the files")]
     Downgrade(String),
-    #[error("{0} is plain http, where an attacker could change both the binary and its sum")]
+    #[error("{0} is plain http, where an attacker could change both the binary and its checksum")]
     PlainHttp(String),
-    #[error("{origin} is not a list of SHA-256 sums: it begins with `{begins}`")]
+    #[error("{origin} is not a list of SHA-256 checksums: it starts with `{begins}`")]
     NoSums { origin: String, begins: String },
-    #[error("{origin} has no sum for `{name}`")]
+    #[error("{origin} has no checksum for `{name}`")]
     NotListed { origin: String, name: String },
-    #[error("{origin} of {tag} does not match its sum: expected {expected}, got {got} ({bytes} bytes)")]
+    #[error("{origin} of {tag} does not match its checksum: expected {expected}, got {got} ({bytes} bytes)")]
     WrongDigest { origin: String, tag: K3sVersion, expected: Digest, got: Digest, bytes: u64 },
-    #[error("{origin} is not the archive of {tag}: it does not match its sum in {sums}")]
+    #[error("{origin} is not the archive of {tag}: it does not match its checksum in {sums}")]
     WrongArchive { origin: String, tag: K3sVersion, sums: String },
     #[error("{origin} is not a list of images: {why}")]
     NoImageList { origin: String, why: String },
     #[error("{origin} is incomplete: {got} of {expected} bytes arrived")]
     Truncated { origin: String, expected: u64, got: u64 },
-    #[error("{origin} is larger than {limit} bytes; no such file of K3s is")]
+    #[error("{origin} is larger than {limit} bytes, which is too large for this K3s release file")]
     TooLarge { origin: String, limit: u64 },
-    #[error("the sums of {origin} name {listed} for `{name}`, which is not the pinned {pinned}")]
+    #[error("the checksums in {origin} list {listed} for `{name}`, which is not the pinned {pinned}")]
     NotPinned { origin: String, name: String, listed: Digest, pinned: Digest },
-    #[error("{witness} contradicts: {what}")]
+    #[error("{witness} contradicts the checksums: {what}")]
     Contradicted { witness: String, what: String },
-    #[error("your release key must have signed the sums, and {signature} does not show that: {why}")]
+    #[error("the checksums must be signed with your release key, but {signature} could not be verified: {why}")]
     Unsigned { signature: String, why: String },
     #[error("{from} is not a list of channels: {why}")]
     NoChannels { from: String, why: String },
@@ -70,49 +70,53 @@ impl ReleaseError {
     pub fn hint(&self) -> Option<String> {
         let text = match self {
             Self::Unreachable(..) => {
-                "offline? give a directory with <tag>/k3s and <tag>/sha256sum-amd64.txt: --mirror /path"
+                "offline? specify a directory with <tag>/k3s and <tag>/sha256sum-amd64.txt: --mirror /path"
             }
             Self::Status { status: 404, .. } => {
                 "is the tag right? `belay versions` lists the newest; K3s' own list is https://github.com/k3s-io/k3s/releases"
             }
             Self::PlainHttp(_) => {
-                "use https, or pin the binary by hand with --sha256 HEX, or accept the risk with --allow-plain-http"
+                "use https, or pin the binary with --sha256 HEX, or accept the risk with --allow-plain-http"
             }
             Self::Truncated { .. } | Self::Status { status: 408 | 429 | 500.., .. } => {
-                "nothing was changed. Type the command again, and the download goes on where it broke; or use another --mirror"
+                "nothing was changed. Run the command again to resume the download, or use another --mirror"
             }
             Self::WrongArchive { .. } => {
                 "the archive has the same name in every release: replace it with that of this release, or remove it from the \
                  mirror if the nodes reach a registry. Nothing was changed"
             }
             Self::NoImageList { .. } => {
-                "replace it with the k3s-images.txt of this release, which has one image in each line. Nothing was changed"
+                "replace it with the k3s-images.txt of this release, which has one image per line. Nothing was changed"
             }
             Self::WrongDigest { .. } | Self::NoSums { .. } => {
                 "the mirror is broken or was tampered with; nothing was changed. Try again, or use another --mirror"
             }
             Self::Contradicted { .. } => {
-                "somebody may have tampered with the release; nothing was changed. If you build K3s yourself, say so: --sha256 HEX, \
-                 --release-key KEY or --witness none. A policy has BELAY_RELEASE_KEY and BELAY_WITNESS in /etc/default/belay"
+                "the release may have been tampered with; nothing was changed. If you build K3s yourself, use --sha256 \
+                 HEX, --release-key KEY or --witness none. For a policy, set BELAY_RELEASE_KEY or BELAY_WITNESS in \
+                 /etc/default/belay"
             }
             Self::Unsigned { .. } => {
-                "check the sums against a source that you trust, and put their signature beside them: minisign -Sm sha256sum-ARCH.txt"
+                "verify the checksums against a source that you trust, and put their signature next to them: minisign \
+                 -Sm sha256sum-ARCH.txt"
             }
             Self::NotPinned { .. } => {
-                "check the pin against a source that you trust, and give --sha256 once for each kind of processor; nothing was \
-                 changed"
+                "check the pin against a source that you trust, and specify --sha256 once for each architecture; \
+                 nothing was changed"
             }
             Self::File { what: "could not read", source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
-                "is the tag right, and does the mirror have it? A directory holds <tag>/k3s and <tag>/sha256sum-amd64.txt for \
-                 each; `belay versions --mirror DIR` says which of the newest are there"
+                "is the tag right, and does the mirror have it? A mirror directory contains <tag>/k3s and \
+                 <tag>/sha256sum-amd64.txt for each release; `belay versions --mirror DIR` shows which of the newest \
+                 releases it has"
             }
             Self::NotListed { .. } => {
                 "the mirror has this release only for other architectures; use another one: --mirror URL|DIR"
             }
             Self::NoMirror { .. } => {
-                "name an existing directory, with <tag>/k3s and <tag>/sha256sum-amd64.txt for each release: --mirror DIR"
+                "specify an existing directory, with <tag>/k3s and <tag>/sha256sum-amd64.txt for each release: \
+                 --mirror DIR"
             }
-            Self::Channel(..) => "name the release itself, such as --to v1.36.5+k3s1",
+            Self::Channel(..) => "specify the release itself, such as --to v1.36.5+k3s1",
             _ => return None,
         };
         Some(text.to_owned())

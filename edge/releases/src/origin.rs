@@ -76,17 +76,19 @@ impl Origin {
     /// The sums of this mirror, as the subject of a sentence.
     pub fn own_sums(&self) -> &'static str {
         match self {
-            Self::Web(url) if url.scheme() == "http" => "the mirror's sums over plain http",
-            _ => "the mirror's sums",
+            Self::Web(url) if url.scheme() == "http" => "the mirror's checksums over plain http",
+            _ => "the mirror's checksums",
         }
     }
 
     /// Why a binary from here can be trusted if nobody else vouches for it.
     pub fn trust(&self) -> &'static str {
         match self {
-            Self::Directory(_) => "sums in the same directory",
-            Self::Web(url) if url.scheme() == "https" => "sums from the same origin over https; K3s signs nothing",
-            Self::Web(_) => "sums from the same origin over plain http",
+            Self::Directory(_) => "checksums in the same directory",
+            Self::Web(url) if url.scheme() == "https" => {
+                "checksums from the same origin over https; K3s does not sign its releases"
+            }
+            Self::Web(_) => "checksums from the same origin over plain http",
         }
     }
 }
@@ -111,7 +113,11 @@ impl FromStr for Origin {
                 other => Err(format!("`{other}` addresses are not supported; use https://… or a directory")),
             };
         }
-        if text.is_empty() { Err("an empty mirror".to_owned()) } else { Ok(Self::Directory(PathBuf::from(text))) }
+        if text.is_empty() {
+            Err("the mirror must not be empty".to_owned())
+        } else {
+            Ok(Self::Directory(PathBuf::from(text)))
+        }
     }
 }
 

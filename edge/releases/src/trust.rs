@@ -73,8 +73,8 @@ impl Trust {
         let mut files = sums::entries(listed.sums.unwrap_or_default(), "")?;
         files.retain(|(name, _)| is_used(name));
         let line = match ask_witness(witness, listed.tag, listed.arch, &files).await? {
-            Witnessed::Confirms => format!("the mirror's sums, confirmed by {}", witness.name()),
-            Witnessed::Silent => format!("{} alone; {} did not answer", origin.own_sums(), witness.name()),
+            Witnessed::Confirms => format!("the mirror's checksums, confirmed by {}", witness.name()),
+            Witnessed::Silent => format!("{} only; {} did not respond", origin.own_sums(), witness.name()),
         };
         Ok((line, None))
     }
@@ -109,7 +109,7 @@ pub async fn ask_witness(
     for (name, digest) in files {
         match sums::find(&text, name, "") {
             Ok(own) if own == *digest => {}
-            Ok(own) => return Err(contradicts(format!("`{name}` of {tag} is {own}, and not {digest}"))),
+            Ok(own) => return Err(contradicts(format!("`{name}` of {tag} is {own}, not {digest}"))),
             Err(_) => return Err(contradicts(format!("{tag} has no `{name}`"))),
         }
     }
@@ -141,11 +141,11 @@ async fn verify_signature(key: &str, listed: &Listed<'_>) -> Result<String, Rele
             .map_err(|_| unsigned(&"the mirror does not have this binary, and the cache has no signature"))?,
     };
     let decoded = Signature::decode(&signature.trim_start_matches('\u{feff}').replace("\r\n", "\n"));
-    let decoded = decoded.map_err(|_| unsigned(&"it is no signature of minisign"))?;
+    let decoded = decoded.map_err(|_| unsigned(&"it is not a minisign signature"))?;
     let key = PublicKey::from_base64(key).map_err(|error| unsigned(&error))?;
     key.verify(sums.as_bytes(), &decoded, true).map_err(|error| match error {
-        minisign_verify::Error::UnexpectedKeyId => unsigned(&"another key has made it"),
-        _ => unsigned(&"the sums have changed since it was made"),
+        minisign_verify::Error::UnexpectedKeyId => unsigned(&"it was made with another key"),
+        _ => unsigned(&"the checksums have changed since they were signed"),
     })?;
     match sums::find(&sums, file_name(arch).unwrap_or_default(), "") {
         Ok(signed) if signed == listed.binary => Ok(signature),

@@ -67,12 +67,12 @@ pub async fn run_with(
     let last = last_line(&output.lock().unwrap_or_else(PoisonError::into_inner));
     let said = if last.is_empty() { String::new() } else { format!(": {last}") };
     match ended {
-        Err(_) => Err(format!("it did not end within {} s{said}", within.as_secs())),
+        Err(_) => Err(format!("it did not finish within {} s{said}", within.as_secs())),
         Ok(Err(error)) => Err(error.to_string()),
         Ok(Ok(status)) if status.success() => Ok(format!("exit code 0{said}")),
         Ok(Ok(status)) => match status.code() {
             Some(code) => Err(format!("exit code {code}{said}")),
-            None => Err(format!("it was ended by a signal{said}")),
+            None => Err(format!("it was killed by a signal{said}")),
         },
     }
 }
@@ -109,7 +109,7 @@ mod tests {
         let minute = Duration::from_secs(60);
         assert_eq!(shell("echo first; echo all is well", minute).await, Ok("exit code 0: all is well".into()));
         assert_eq!(shell("echo no stock >&2; exit 7", minute).await, Err("exit code 7: no stock".into()));
-        assert_eq!(shell("kill -9 $$", minute).await, Err("it was ended by a signal".into()));
+        assert_eq!(shell("kill -9 $$", minute).await, Err("it was killed by a signal".into()));
         assert!(run(&["/nowhere/smoke-test".into()], "", minute).await.unwrap_err().contains("cannot be started"));
         assert_eq!(shell("test -z \"$(cat)\"", minute).await, Ok("exit code 0".into()), "it has no input to wait for");
         let echo = run(&["cat".into()], "two\nlines\n", minute).await;
@@ -122,7 +122,7 @@ mod tests {
         let pid = dir.path().join("pid");
         let script = format!("sleep 1000 & echo $! > {0}.new; mv {0}.new {0}; wait", pid.display());
         let within = Duration::from_secs(2);
-        assert_eq!(shell(&script, within).await, Err("it did not end within 2 s".into()));
+        assert_eq!(shell(&script, within).await, Err("it did not finish within 2 s".into()));
         let child = std::fs::read_to_string(&pid).unwrap();
         let stat = format!("/proc/{}/stat", child.trim());
         // The kernel ends it soon after the signal, and its parent reaps it later.

@@ -32,7 +32,7 @@ fn answer_timeout() -> Duration {
 fn no_answer(path: &Path, within: Duration) -> io::Error {
     io::Error::new(
         io::ErrorKind::TimedOut,
-        format!("{} does not answer (waited {} s)", path.display(), within.as_secs()),
+        format!("{} is not responding (waited {} s)", path.display(), within.as_secs()),
     )
 }
 

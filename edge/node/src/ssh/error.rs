@@ -14,13 +14,13 @@ pub enum SshError {
     HostKeyUnknown { to: Destination, says: String },
     #[error("{to} refused the login: {says}")]
     Denied { to: Destination, says: String },
-    #[error("{to} accepts the login, but does not run Belay's commands. It says: {says}")]
+    #[error("{to} accepts the login, but does not run Belay's commands. Its output: {says}")]
     NoShell { to: Destination, says: String },
     #[error("{to} could not be reached over SSH: {says}")]
     Unreachable { to: Destination, says: String },
     #[error("{to} could not be reached, because `ssh` is not installed on this machine")]
     NoSsh { to: Destination },
-    #[error("sudo on {to} did not give root rights without a password: {says}")]
+    #[error("sudo on {to} did not grant root permissions without a password: {says}")]
     Sudo { to: Destination, says: String },
     #[error("the helper {path} is built for {ours}, but {to} is {theirs}")]
     Arch { to: Destination, path: String, ours: &'static str, theirs: String },
@@ -28,9 +28,9 @@ pub enum SshError {
     Upload { to: Destination, path: String, says: String },
     #[error("no local port could be forwarded to the API server {server} of {to}: {says}")]
     Forward { to: Destination, server: String, says: String },
-    #[error("{to} did not answer over SSH: {says}")]
+    #[error("{to} did not respond over SSH: {says}")]
     Silent { to: Destination, says: String },
-    #[error("a command on {to} has failed: {says}")]
+    #[error("a command on {to} failed: {says}")]
     Script { to: Destination, says: String },
 }
 
@@ -62,7 +62,7 @@ impl SshError {
     #[must_use]
     pub fn hint(&self) -> Option<String> {
         const COMPARE: &str = "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` at the node's own console shows its \
-                               fingerprint; compare it while you log in once by hand: ";
+            fingerprint; compare it while you log in once manually: ";
         Some(match self {
             Self::HostKeyUnknown { to, .. } => format!("{COMPARE}{}", login_command(to)),
             Self::HostKeyChanged { to, .. } => format!(
@@ -77,10 +77,10 @@ impl SshError {
                 login_command(to)
             ),
             Self::Unreachable { to, .. } | Self::Silent { to, .. } | Self::Forward { to, .. } => {
-                format!("try it by hand: {} true", login_command(to))
+                format!("try it manually: {} true", login_command(to))
             }
             Self::NoShell { says, .. } if says.contains(PLANNER_GREETING) => {
-                "with a key that may only plan, the shell must print nothing at the login: check its .bashrc".into()
+                "with a plan-only key, the shell must print nothing at login: check its .bashrc".into()
             }
             Self::NoShell { to, says } => format!(
                 "log in as {}@{}, with --node for the server and --host for another node. Or run on the server: belay auto enrol",
@@ -98,7 +98,7 @@ impl SshError {
                 login_command(to)
             ),
             Self::Arch { theirs, .. } => {
-                format!("name a helper for {theirs} with BELAY_HELPER=/path, or run belay on the node")
+                format!("specify a helper for {theirs} with BELAY_HELPER=/path, or run belay on the node")
             }
 
             Self::HostKeyRevoked { .. } | Self::Upload { .. } | Self::Script { .. } => return None,

@@ -20,7 +20,7 @@ pub(super) fn after_marker(output: &str) -> Option<&str> {
 
 fn is_complete(skipped: &[u8]) -> io::Result<bool> {
     if skipped.len() > MAX_SKIPPED {
-        return Err(io::Error::other("its shell prints more than 64 KiB at the login"));
+        return Err(io::Error::other("its shell prints more than 64 KiB at login"));
     }
     Ok(skipped.ends_with(MARKER.as_bytes()))
 }

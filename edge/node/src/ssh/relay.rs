@@ -47,7 +47,7 @@ impl Ssh {
         if answer.await.is_some() {
             return None;
         }
-        log::debug!("{} forbids port forwards, so its helper carries the connections", self.to);
+        log::debug!("{} forbids port forwarding, so its helper relays the connections", self.to);
         let relay = Relay::new(input.try_clone().ok()?);
         let ports = Arc::<Mutex<Vec<u16>>>::default();
         let (receiver, opened) = (Arc::clone(&relay), Arc::clone(&ports));

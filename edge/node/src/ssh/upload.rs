@@ -35,7 +35,7 @@ impl Ssh {
         let path = match found.stdout.split_whitespace().collect::<Vec<_>>()[..] {
             [path, "ok"] => return Ok(path.to_owned()),
             [path] => path.to_owned(),
-            _ => return Err(fail(format!("none of {} takes it: {}", PREFIXES.join(", "), printable(&found.stderr)))),
+            _ => return Err(fail(format!("none of {} is usable: {}", PREFIXES.join(", "), printable(&found.stderr)))),
         };
         let result = self.run_as_root(INSTALL, &[&path, digest], Some(&helper), UPLOAD).await?;
         if result.code == 0 {

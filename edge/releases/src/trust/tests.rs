@@ -60,7 +60,7 @@ impl Places {
 async fn a_replaced_binary_with_a_matching_sum_is_refused_before_the_download() {
     let places = Places::new(b"replaced");
     let refusal = places.refusal(&places.witness()).await;
-    assert!(refusal.contains(&format!("is {}, and not {}", Digest::of(b"real"), Digest::of(b"replaced"))), "{refusal}");
+    assert!(refusal.contains(&format!("is {}, not {}", Digest::of(b"real"), Digest::of(b"replaced"))), "{refusal}");
     let pinned = Trust { pins: vec![Digest::of(b"replaced")], ..places.witness() };
     assert!(Trust::was_overruled(&places.fetch(&pinned).await.unwrap().trust));
     assert!(places.fetch(&places.witness()).await.is_err(), "the cache vouches for nothing");
@@ -84,13 +84,13 @@ async fn an_archive_or_a_release_that_the_witness_lacks_is_refused() {
 async fn a_witness_that_does_not_answer_refuses_nothing_and_the_plan_says_so() {
     let places = Places::new(b"real");
     std::fs::write(places.file("k3s", SUMS), "<html>Sign in</html>").unwrap();
-    assert!(places.fetch(&places.witness()).await.unwrap().trust.ends_with("did not answer"));
+    assert!(places.fetch(&places.witness()).await.unwrap().trust.ends_with("did not respond"));
     // This server closes every connection without an answer.
     let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let witness = Some(format!("http://{}", server.local_addr().unwrap()).parse().unwrap());
     std::thread::spawn(move || server.incoming().for_each(drop));
     let trust = places.fetch(&Trust { witness, ..Trust::default() }).await.unwrap().trust;
-    assert_eq!(trust, "the mirror's sums alone; 127.0.0.1 did not answer");
+    assert_eq!(trust, "the mirror's checksums only; 127.0.0.1 did not respond");
 }
 
 #[tokio::test]
@@ -100,10 +100,10 @@ async fn with_a_key_a_missing_or_wrong_signature_is_refused() {
     let trust = Trust { key: Some(pair.pk.to_base64()), ..places.witness() };
     assert!(places.refusal(&trust).await.ends_with("there is no such file"));
     places.sign(&new_pair());
-    assert!(places.refusal(&trust).await.ends_with("another key has made it"));
+    assert!(places.refusal(&trust).await.ends_with("it was made with another key"));
     places.sign(&pair);
     places.offer("mirror", b"replaced");
-    assert!(places.refusal(&trust).await.ends_with("the sums have changed since it was made"));
+    assert!(places.refusal(&trust).await.ends_with("the checksums have changed since they were signed"));
     places.offer("mirror", b"own build");
     assert!(Trust::was_overruled(&places.fetch(&trust).await.unwrap().trust));
 }
