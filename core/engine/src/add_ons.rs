@@ -61,7 +61,9 @@ impl AddOnGate {
         };
         let unfinished: Vec<String> = (reading.rollouts.iter().filter(is_add_on))
             .filter(|rollout| counts(&rollout.workload, before, &reading.workloads, &expected.unsettled))
-            .map(|it| format!("{} has {} of {} new pods ready", it.workload, it.done, it.wanted))
+            .map(|it| {
+                format!("{} has not finished its rollout ({} of {} new pods ready)", it.workload, it.done, it.wanted)
+            })
             .collect();
         if !unfinished.is_empty() {
             return GateResult::NotYet {
@@ -92,13 +94,14 @@ fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: 
     // A server with the other version applies its own manifests at each of its starts, so only the last one can be blamed.
     if let Some(it) = due().filter(runs).find(stays).filter(|_| is_last) {
         let evidence = Evidence { add_on: Some(it.add_on.name().to_owned()), ..Evidence::default() };
-        return GateResult::NotYet { says: it.left_open().says, evidence: json!(evidence) };
+        let says = format!("K3s did not update an add-on: {}", it.left_open().says);
+        return GateResult::NotYet { says, evidence: json!(evidence) };
     }
     if let Some(it) = due().next().filter(|_| !is_late) {
-        return GateResult::Working { says: format!("K3s has not replaced {}", it.add_on.workload), late: false };
+        return GateResult::Working { says: format!("waiting for K3s to update {}", it.add_on.workload), late: false };
     }
     let open: Vec<LeftOpen> = missing.iter().filter(runs).map(Missing::left_open).collect();
-    GateResult::yes_except("every rollout of an add-on has finished", &open)
+    GateResult::yes_except("all add-on rollouts have finished", &open)
 }
 
 impl Missing {
@@ -108,8 +111,8 @@ impl Missing {
         LeftOpen {
             what: OpenKind::AddOn,
             name: workload.clone(),
-            says: format!("{} runs {}, not {}", self.add_on.name(), self.runs.tag(), tag_of(to)),
-            next: format!("find out what keeps its image: k3s kubectl -n kube-system describe {object}"),
+            says: format!("{} runs version {} instead of {}", self.add_on.name(), self.runs.tag(), tag_of(to)),
+            next: format!("find out what pins its image: k3s kubectl -n kube-system describe {object}"),
         }
     }
 }
@@ -183,7 +186,7 @@ mod tests {
         let old = [Missing { add_on, runs: ImageName::parse("coredns:1").unwrap() }];
         assert!(matches!(judge_missing(&old, |_| false, false, false), GateResult::Working { .. }));
         let GateResult::Yes { evidence, .. } = judge_missing(&old, |_| false, false, true) else { panic!("no yes") };
-        assert_eq!(Evidence::shown_in(&evidence).left_open.unwrap()[0].says, "coredns runs 1, not 2");
+        assert_eq!(Evidence::shown_in(&evidence).left_open.unwrap()[0].says, "coredns runs version 1 instead of 2");
         assert!(matches!(judge_missing(&old, |_| false, true, true), GateResult::NotYet { .. }));
     }
 
@@ -205,12 +208,15 @@ mod tests {
             judge_missing(&traefik("t:1"), |_| true, true, false),
             GateResult::Working { late: false, .. }
         ));
-        assert_eq!(open(judge_missing(&traefik("t:1"), |name| name == "traefik", true, true)), "traefik runs 1, not 2");
+        assert_eq!(
+            open(judge_missing(&traefik("t:1"), |name| name == "traefik", true, true)),
+            "traefik runs version 1 instead of 2"
+        );
         assert_eq!(
             open(judge_missing(&traefik("t:1"), |_| false, false, false)),
-            "traefik runs 1, not 2",
+            "traefik runs version 1 instead of 2",
             "a server is still old"
         );
-        assert_eq!(open(judge_missing(&traefik("t:3"), |_| false, true, true)), "traefik runs 3, not 2");
+        assert_eq!(open(judge_missing(&traefik("t:3"), |_| false, true, true)), "traefik runs version 3 instead of 2");
     }
 }

@@ -104,10 +104,10 @@ impl<'a> ChartVerdict<'a> {
                     let quote = last_lines
                         .get(job)
                         .filter(|it| !it.is_empty())
-                        .map(|it| format!(". It said last: {}", shorten(it)));
+                        .map(|it| format!(". Last log line: {}", shorten(it)));
                     (
                         format!(
-                            "the job {job} has failed {failures} times, and did not before{}",
+                            "Helm job {job} has failed {failures} times; it was not failing before{}",
                             quote.unwrap_or_default()
                         ),
                         true,
@@ -121,11 +121,14 @@ impl<'a> ChartVerdict<'a> {
                 return GateResult::No { says, evidence: json!(evidence) };
             }
             let what = if reading.is_of_k3s(job) { OpenKind::AddOn } else { OpenKind::Chart };
-            let next = format!("read the log of that job: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
+            let next = format!("check the job's log: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
             open.push(LeftOpen { what, name: job.to_owned(), says, next });
         }
-        let says =
-            if reading.is_all { "no chart waits to be installed" } else { "K3s' own charts wait for the last server" };
+        let says = if reading.is_all {
+            "no chart installation is pending"
+        } else {
+            "the charts packaged with K3s are checked after the last server"
+        };
         waits.unwrap_or_else(|| GateResult::yes_except(says, &open))
     }
 }
@@ -156,7 +159,7 @@ mod tests {
         assert!(
             left_open(&reading, "coredns")
                 .unwrap_err()
-                .ends_with("3 times, and did not before. It said last: no such file")
+                .ends_with("3 times; it was not failing before. Last log line: no such file")
         );
         assert_eq!(left_open(&reading, "traefik"), Ok(1));
         reading.leave_own_charts_to_last_server();

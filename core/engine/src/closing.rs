@@ -11,7 +11,7 @@ use crate::{ClusterEnd, EndState, NodeStates, cluster_end, has_etcd_ahead};
 pub enum ClosingTask {
     #[display("update the channel file")]
     Withdraw,
-    #[display("roll back the servers with only etcd")]
+    #[display("roll back the etcd-only servers")]
     RollBackEtcd,
 }
 

@@ -257,10 +257,10 @@ fn why_stopped(plan: &NodePlan, state: &RunState) -> Option<String> {
         }
         // The others ask as soon as the node turns back, so nobody knows yet how that ends.
         (_, Some((_, cause))) if cause.step.is_some() => {
-            Some(format!("{node} did not keep {}: {}", plan.to, cause.why))
+            Some(format!("{node} did not complete the change to {}: {}", plan.to, cause.why))
         }
-        (_, Some(_)) => Some(format!("{node} did not keep {}", plan.to)),
-        (Some(end), None) => Some(format!("the run of {node} ended {end}")),
+        (_, Some(_)) => Some(format!("{node} did not complete the change to {}", plan.to)),
+        (Some(end), None) => Some(format!("the run on {node} ended with the result {end}")),
     }
 }
 

@@ -161,7 +161,7 @@ impl Driver {
                 let is_cause_of_turn = state.turn().is_some_and(|(_, cause)| cause.why == why);
                 if !is_cause_of_turn {
                     let says =
-                        format!("{why}: Belay first finishes what it has begun, because that leads to a safe end");
+                        format!("{why}: Belay first finishes the work in progress, to leave the node in a safe state");
                     return Act::Journal(Event::Note { says });
                 }
             }
@@ -171,7 +171,7 @@ impl Driver {
             if !state.may_be_down(plan) {
                 return Act::LeaveWithoutJournal;
             }
-            if let Some(turn) = self.turn_on_request(plan, state, "the journal of the run could not be written") {
+            if let Some(turn) = self.turn_on_request(plan, state, "the run's journal could not be written") {
                 return turn;
             }
         }
@@ -301,7 +301,7 @@ impl Driver {
                 self.enter(Phase::TellTurnAgain(reached, cause), act)
             }
             Err(fault) => {
-                let says = format!("the node could not be told that the run goes back: {}", fault.message);
+                let says = format!("the rollback could not be recorded on the node: {}", fault.message);
                 self.enter(Phase::MeasureTurn(reached, cause), Act::Journal(Event::Note { says }))
             }
         }

@@ -105,7 +105,7 @@ impl Proofs {
     fn of_baseline(plan: &NodePlan, baseline: BaselineProof) -> Result<Self, String> {
         let mut asked = plan.steps().filter(|step| step.kind == StepKind::Baseline).flat_map(|step| &step.gates);
         if let Some(gate) = asked.find(|gate| baseline.answers.iter().all(|answer| answer.name != **gate)) {
-            return Err(format!("it lacks the answer of gate {gate}"));
+            return Err(format!("it lacks the result of health check {gate}"));
         }
         if baseline.workloads.is_none() && !plan.goal.is_on_clone() {
             return Err("it lacks the workloads".to_owned());

@@ -17,10 +17,10 @@ pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
     let voters = own.members.iter().filter(|member| !member.learner).count();
     if let Some(learner) = own.members.iter().find(|member| member.learner) {
         let name = if learner.name.is_empty() { "a server that has not started yet" } else { &learner.name };
-        return Err(format!("{name} joins etcd, and has no vote yet"));
+        return Err(format!("{name} is joining etcd and is not a voting member yet"));
     }
     if voters == 1 {
-        return Ok("this is the only member of etcd, so the API stops until it is back".to_owned());
+        return Ok("this is the only etcd member, so the API is unavailable while it is down".to_owned());
     }
     let applied = peers.iter().filter_map(|(_, etcd)| etcd.as_ref().ok()?.applied).chain(own.applied).max();
     let problems: Vec<String> = peers
@@ -30,14 +30,17 @@ pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
     let well = peers.len() - problems.len() + usize::from(mutated(Mutant::CountOwnVote));
     let needed = if voters == 2 { 1 } else { voters / 2 + 1 };
     if well < needed {
-        let missing =
-            if problems.is_empty() { "nothing says how to reach the others".to_owned() } else { problems.join("; ") };
+        let missing = if problems.is_empty() {
+            "no login is configured for the other servers".to_owned()
+        } else {
+            problems.join("; ")
+        };
         return Err(format!("etcd needs {needed} healthy servers besides this one, and has {well}: {missing}"));
     }
     Ok(match voters {
-        2 => "the other server is well. Without this one it has no majority, so the API stops until this one is back"
+        2 => "the other server is healthy but has no quorum alone, so the API is unavailable while this server is down"
             .to_owned(),
-        _ => format!("{well} of {voters} servers of etcd are well without this one, and {needed} are enough"),
+        _ => format!("{well} of {voters} etcd members are healthy without this one; quorum needs {needed}"),
     })
 }
 
@@ -47,13 +50,13 @@ pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
 /// If there are others, and none of them is ready.
 pub fn keeps_api(others: &[(String, Option<String>)]) -> Result<String, String> {
     if let Some((name, _)) = others.iter().find(|(_, why)| why.is_none()) {
-        return Ok(format!("the API of {name} is ready, and goes on without this one"));
+        return Ok(format!("the API server on {name} is ready and keeps serving while this server is down"));
     }
     let problems: Vec<String> =
         others.iter().filter_map(|(name, why)| Some(format!("{name}: {}", why.as_ref()?))).collect();
     match problems.as_slice() {
-        [] => Ok("no other server has the API, so it stops until this one is back".to_owned()),
-        _ => Err(format!("no other API is ready: {}", problems.join("; "))),
+        [] => Ok("this is the only API server, so the API is unavailable while it is down".to_owned()),
+        _ => Err(format!("no other API server is ready: {}", problems.join("; "))),
     }
 }
 
@@ -61,13 +64,13 @@ pub fn keeps_api(others: &[(String, Option<String>)]) -> Result<String, String> 
 fn problem(own: &EtcdFacts, etcd: Result<&EtcdFacts, &String>, applied: Option<u64>) -> Option<String> {
     let etcd = match etcd {
         Ok(etcd) => etcd,
-        Err(why) => return Some(format!("does not answer: {why}")),
+        Err(why) => return Some(format!("is not responding: {why}")),
     };
     let behind = applied.zip(etcd.applied).map_or(0, |(newest, own)| newest.saturating_sub(own));
     match () {
-        () if etcd.cluster != own.cluster => Some("is in another cluster of etcd".to_owned()),
-        () if etcd.learns == Some(true) => Some("has no vote yet".to_owned()),
-        () if !etcd.alarms.is_empty() => Some(format!("has the alarm {}", etcd.alarms.join(", "))),
+        () if etcd.cluster != own.cluster => Some("is in a different etcd cluster".to_owned()),
+        () if etcd.learns == Some(true) => Some("is not a voting member yet".to_owned()),
+        () if !etcd.alarms.is_empty() => Some(format!("has the etcd alarm {}", etcd.alarms.join(", "))),
         () if etcd.healthy != Some(true) || etcd.leader == Some(false) => Some("is not healthy".to_owned()),
         () if behind > SMALL_LAG => Some(format!("is {behind} entries behind")),
         () => None,
@@ -127,9 +130,9 @@ mod tests {
         /// What the refusal says, and what is wrong with the server.
         type Weakness = (&'static str, fn(&mut EtcdFacts));
         let weaknesses: [Weakness; 6] = [
-            ("n2 is in another cluster of etcd", |etcd| etcd.cluster = Some("c2".into())),
-            ("n2 has no vote yet", |etcd| etcd.learns = Some(true)),
-            ("n2 has the alarm NOSPACE", |etcd| etcd.alarms.push("NOSPACE".into())),
+            ("n2 is in a different etcd cluster", |etcd| etcd.cluster = Some("c2".into())),
+            ("n2 is not a voting member yet", |etcd| etcd.learns = Some(true)),
+            ("n2 has the etcd alarm NOSPACE", |etcd| etcd.alarms.push("NOSPACE".into())),
             ("n2 is not healthy", |etcd| etcd.healthy = None),
             ("n2 is not healthy", |etcd| etcd.leader = Some(false)),
             ("n2 is 1500 entries behind", |etcd| etcd.applied = Some(3500)),
@@ -141,7 +144,7 @@ mod tests {
         let silent = [("n2".to_owned(), Err("no route".to_owned())), ("n3".to_owned(), Ok(etcd(3)))];
         let why = keeps_quorum(&etcd(3), &silent).unwrap_err();
         assert!(
-            why.ends_with("etcd needs 2 healthy servers besides this one, and has 1: n2 does not answer: no route"),
+            why.ends_with("etcd needs 2 healthy servers besides this one, and has 1: n2 is not responding: no route"),
             "{why}"
         );
     }
@@ -149,9 +152,9 @@ mod tests {
     #[test]
     fn one_api_stays_up_if_there_are_two() {
         let (down, up) = (("n2".to_owned(), Some("no route".to_owned())), ("n3".to_owned(), None));
-        assert_eq!(keeps_api(std::slice::from_ref(&down)).unwrap_err(), "no other API is ready: n2: no route");
+        assert_eq!(keeps_api(std::slice::from_ref(&down)).unwrap_err(), "no other API server is ready: n2: no route");
         assert!(keeps_api(&[down, up]).unwrap().contains("n3"));
-        assert!(keeps_api(&[]).unwrap().contains("stops until this one is back"));
+        assert!(keeps_api(&[]).unwrap().contains("is unavailable while it is down"));
     }
 
     #[test]
@@ -159,6 +162,6 @@ mod tests {
         let mut own = etcd(4);
         own.members[3].learner = true;
         let peers: Vec<Peer> = (2..=3).map(|number| (format!("n{number}"), Ok(etcd(4)))).collect();
-        assert_eq!(keeps_quorum(&own, &peers).unwrap_err(), "n4-1a joins etcd, and has no vote yet");
+        assert_eq!(keeps_quorum(&own, &peers).unwrap_err(), "n4-1a is joining etcd and is not a voting member yet");
     }
 }

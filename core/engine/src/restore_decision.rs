@@ -17,7 +17,7 @@ impl RestoreDecision {
     pub fn decide(&mut self, is_bound: bool, halt: Option<&str>, next: impl FnOnce(Option<&str>) -> Act) -> Act {
         let act = next(match self {
             Self::Open if !is_bound => halt,
-            Self::Keep if !is_bound => halt.or(Some("another server keeps its data")),
+            Self::Keep if !is_bound => halt.or(Some("another server is not being restored")),
             _ => None,
         });
         *self = match (*self, &act) {

@@ -67,7 +67,7 @@ pub enum StepState {
 
 /// A record that cannot follow the ones before it. The journal is incomplete or belongs to another run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("record {record} ({event}) cannot follow what came before: {why}")]
+#[error("record {record} ({event}) is inconsistent with the earlier records: {why}")]
 pub struct IllegalEvent {
     pub record: usize,
     pub event: String,
@@ -100,7 +100,7 @@ impl RunState {
             return Err("it belongs to another run");
         }
         if record.generation < self.generation {
-            return Err("its generation is older than one before it");
+            return Err("its generation is older than that of an earlier record");
         }
         if self.skips_record(plan, record) {
             return Ok(());
@@ -123,10 +123,10 @@ impl RunState {
         match &record.event {
             Event::Open { plan: digest, .. } => {
                 if self.opened {
-                    return Err("the run was opened before");
+                    return Err("the run was already opened");
                 }
                 if *digest != plan.digest {
-                    return Err("it was opened with another plan");
+                    return Err("it was opened with a different plan");
                 }
                 self.opened = true;
             }
@@ -136,7 +136,7 @@ impl RunState {
                     return Err("its attempt number is not the next one");
                 }
                 if matches!(self.step(step), StepState::Done { .. }) {
-                    return Err("the step is done");
+                    return Err("the step is already done");
                 }
                 self.begun.insert(step.clone());
                 if !mutated(Mutant::ReuseAttempt) || *attempt == 1 {
@@ -188,10 +188,10 @@ impl RunState {
                 let is_second = *reached == Reached::SwappedBack;
                 match &self.turn {
                     Some((from, _)) if !is_second || !plan.has_second_way_back_from(*from) => {
-                        return Err("the run has already turned back");
+                        return Err("the rollback has already started");
                     }
                     None if is_second => {
-                        return Err("the run has not turned back yet, so there can be no second way back");
+                        return Err("a second rollback cannot start before the first");
                     }
                     _ => self.turn = Some((*reached, cause.clone())),
                 }
@@ -255,8 +255,8 @@ impl RunState {
         match back {
             None => {
                 let why = match plan.goal {
-                    Goal::Upgrade | Goal::Restore | Goal::Reboot => "every gate said yes through the soak",
-                    Goal::Backup => "the backup was proven",
+                    Goal::Upgrade | Goal::Restore | Goal::Reboot => "all health checks passed throughout the soak",
+                    Goal::Backup => "the backup was verified",
                     Goal::Rehearse | Goal::Drill => return self.turn_as_planned(plan),
                 };
                 Command::End { state: EndState::Committed, why: why.to_owned() }
@@ -264,7 +264,7 @@ impl RunState {
             // A boot has started the new version after the turn.
             Some((reached, _)) if !plan.can_go_back_from(*reached) => Command::End {
                 state: EndState::NeedsHuman,
-                why: "the new version has run, so this server cannot go back".into(),
+                why: "the new version has already run, so this server cannot be rolled back".into(),
             },
             Some((reached, cause)) if *reached == Reached::Prepared || plan.way_back.class == WayClass::Aside => {
                 Command::End { state: EndState::Unchanged, why: cause.why.clone() }
@@ -293,7 +293,7 @@ impl RunState {
         if attempt <= MAX_TRIES {
             return Command::Do { step, attempt };
         }
-        let why = format!("{} was begun {MAX_TRIES} times and its outcome is still unknown", step.id);
+        let why = format!("{} was started {MAX_TRIES} times and its outcome is still unknown", step.id);
         if self.turn.is_some() {
             let second = self.turn_to_stopped_copy(plan, &step, &why, None);
             return second.unwrap_or(Command::End { state: EndState::NeedsHuman, why });

@@ -82,16 +82,18 @@ impl Status {
             .or_else(|| self.advice_on_another_cluster())
             .or_else(on_nodes))
         .or_else(|| {
-            self.backup_trouble.as_ref().map(|_| ("Regular backups do not work.".into(), "belay auto status".into()))
+            self.backup_trouble
+                .as_ref()
+                .map(|_| ("Scheduled backups are not working.".into(), "belay auto status".into()))
         })
-        .or_else(|| waits_for_user.map(|_| ("The policy waits for you.".into(), "belay auto status".into())))
-        .or_else(|| failed_drill.map(|_| ("The last drill did not hold.".into(), self.belay("drill"))));
+        .or_else(|| waits_for_user.map(|_| ("The policy is waiting for you.".into(), "belay auto status".into())))
+        .or_else(|| failed_drill.map(|_| ("The last drill failed.".into(), self.belay("drill"))));
         if let Some((verdict, next)) = trouble {
             return Advice { well: false, verdict, next };
         }
         if let Some(open) = self.left_open.first() {
             // The user has accepted it, or has been told by the run.
-            let verdict = "All nodes are ready, but the last change of K3s left something open.".to_owned();
+            let verdict = "All nodes are ready, but the last K3s change left something open.".to_owned();
             let next = open.next.clone();
             return Advice { well: true, verdict, next };
         }
@@ -99,7 +101,7 @@ impl Status {
         let differ = versions.next().is_some_and(|first| versions.any(|it| it != first));
         let (verdict, command) = match &self.backup {
             // Only the report knows whether the user was on the way forward or back.
-            _ if differ && self.run.is_some() => ("All nodes are ready, with different versions.", "report"),
+            _ if differ && self.run.is_some() => ("All nodes are ready, but run different versions.", "report"),
             None => ("All nodes are ready. There is no backup yet.", "backup"),
             Some(_) => ("All nodes are ready.", "check stable"),
         };
@@ -114,10 +116,11 @@ impl Status {
         let (run, confirm) =
             (&self.backup.as_ref().filter(|_| self.another_cluster)?.run, self.belay("backup --new-cluster"));
         let says = format!(
-            "K3s runs another cluster than before, so its data may be lost. The last backup of the earlier one is {run}."
+            "K3s is running a different cluster than before, so data may have been lost. The last backup of the \
+             previous cluster is {run}."
         );
         Some((
-            format!("{says} If you have installed K3s anew on purpose, type: {confirm}"),
+            format!("{says} If you reinstalled K3s on purpose, run: {confirm}"),
             self.belay(&format!("restore {run}")),
         ))
     }
@@ -130,19 +133,19 @@ impl Status {
         let (log, start) = (format!("{there}journalctl -u {unit} -e"), format!("{there}systemctl start {unit}"));
         let (says, next) = match node.state {
             NodeState::Unknown if is_asked => {
-                ("is an agent. Only a server knows the cluster", "belay status --node root@SERVER".into())
+                ("is an agent. Only a server can report the cluster's status", "belay status --node root@SERVER".into())
             }
             NodeState::Ready | NodeState::Unknown => return None,
-            NodeState::HeldDown => ("has half exchanged data, so Belay holds K3s down", restore),
+            NodeState::HeldDown => ("has partially replaced data, so Belay prevents K3s from starting", restore),
             // A restore takes all servers back, though the others may have all data.
             NodeState::DatastoreDamaged if self.nodes.iter().filter(|it| it.is_server).count() > 1 => {
-                ("has a damaged datastore. Ask another server first", "belay status --node root@SERVER".into())
+                ("has a damaged datastore. Check another server first", "belay status --node root@SERVER".into())
             }
             NodeState::DatastoreDamaged => ("has a damaged datastore", restore),
             NodeState::DatabaseAway => ("cannot read its database", self.belay("check")),
             NodeState::DatabaseDamaged => ("finds no data in its database", restore),
-            NodeState::Stopped => ("does not run K3s", start),
-            NodeState::NoApi => ("has an API that does not answer", log),
+            NodeState::Stopped => ("is not running K3s", start),
+            NodeState::NoApi => ("has an API server that is not responding", log),
             NodeState::NotReady if is_asked => ("is not ready", log),
             NodeState::NotReady => ("is not ready", format!("{there}k3s kubectl describe node {name}")),
         };
@@ -151,10 +154,12 @@ impl Status {
 
     fn advice_on_run(&self, RunStatus { run, open, by, needs_human, .. }: &RunStatus) -> Option<(String, String)> {
         let (says, next) = match ((*open)?, by) {
-            (Life::Lives, _) => ("is at work", format!("belay watch {run}")),
-            _ if *needs_human => ("needs a human", format!("belay report {run}")),
+            (Life::Lives, _) => ("is in progress", format!("belay watch {run}")),
+            _ if *needs_human => ("needs manual intervention", format!("belay report {run}")),
             (Life::Paused, Some(by)) => ("is paused", format!("kill -CONT {}", by.pid)),
-            (Life::Elsewhere, Some(by)) => ("belongs to another machine", format!("on {}: belay status", by.host)),
+            (Life::Elsewhere, Some(by)) => {
+                ("is controlled from another machine", format!("on {}: belay status", by.host))
+            }
             _ => ("was interrupted", self.belay(&format!("resume {run}"))),
         };
         Some((format!("Run {run} {says}."), next))

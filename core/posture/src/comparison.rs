@@ -129,7 +129,7 @@ impl fmt::Display for Change {
         }
         match self.effect {
             Effect::Accepted => f.write_str("; accepted"),
-            Effect::Configured => f.write_str("; your configuration asks for it"),
+            Effect::Configured => f.write_str("; set by your configuration"),
             Effect::GoesBack | Effect::Shown => Ok(()),
         }
     }
@@ -155,14 +155,14 @@ impl Comparison {
         names.into_iter().map(|name| format!("--accept '{name}=REASON@DATE'")).collect::<Vec<_>>().join(" ")
     }
 
-    /// Such as `1 worse, 2 better, 41 as before`.
+    /// Such as `1 worse, 2 better, 41 unchanged`.
     #[must_use]
     pub fn summary(&self) -> String {
         let counts = [
             (self.worse.len(), "worse"),
             (self.better.len(), "better"),
-            (self.different.len(), "different"),
-            (self.same, "as before"),
+            (self.different.len(), "changed"),
+            (self.same, "unchanged"),
             (self.unknown.len(), "not read"),
         ];
         let parts = counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}"));

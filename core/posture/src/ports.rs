@@ -61,7 +61,7 @@ impl Ports {
             addresses.entry((open.protocol, open.port)).or_default().push(open.address);
         }
         let place = |all: Vec<IpAddr>| match all.iter().any(IpAddr::is_unspecified) {
-            true => "every address".to_owned(),
+            true => "all addresses".to_owned(),
             false => all.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", "),
         };
         addresses.into_iter().map(|(port, all)| (port, place(all))).collect()
@@ -99,10 +99,10 @@ pub(crate) fn compare_ports(before: &Reading, now: &Reading, accepted: &[String]
         let (opened, number) = (format!("port {} is open on {place}", spelled(port)), port.1);
         let moved = closed.iter().rposition(|gone| gone.0 == port.0 && old.may_be_random(*gone));
         if let Some(earlier) = old_places.get(&port) {
-            let says = (earlier != place).then(|| format!("{opened}, before on {earlier}"));
+            let says = (earlier != place).then(|| format!("{opened}, previously on {earlier}"));
             comparison.different.extend(says.map(|says| change(number, says)));
         } else if new.usual.contains(&number) || read_only == Some(number) {
-            comparison.different.push(change(number, format!("{opened}, as is usual for this K3s")));
+            comparison.different.push(change(number, format!("{opened}, which is normal for this K3s version")));
         } else if new.configured.contains(&number) {
             comparison.worse.push(Change { effect: Effect::Configured, ..change(number, opened) });
         } else if let Some(at) = moved.filter(|_| new.may_be_random(port)) {
@@ -111,7 +111,10 @@ pub(crate) fn compare_ports(before: &Reading, now: &Reading, accepted: &[String]
         } else if new.sifted {
             comparison.worse.push(new_port(number, opened, accepted));
         } else {
-            comparison.worse.push(change(number, format!("{opened}; the API did not tell if a workload needs it")));
+            comparison.worse.push(change(
+                number,
+                format!("{opened}; Belay could not determine from the API whether a workload needs it"),
+            ));
         }
     }
     for port in closed {

@@ -62,7 +62,7 @@ impl Exposure {
             ("type", if self.kind.is_empty() { "none".to_owned() } else { self.kind.clone() }),
             ("ports", list(&self.ports, "none")),
             ("external addresses", list(&self.addresses, "none")),
-            ("source ranges", list(&self.source_ranges, "everybody")),
+            ("source ranges", list(&self.source_ranges, "any")),
         ]
     }
 }
@@ -93,7 +93,7 @@ pub fn compare_services(before: &Reading, now: Option<&Services>, accepted: &[St
                 .worse
                 .push(change("is exposed more widely").for_gate(format!("{ACCEPT_PREFIX}{SERVICE}{name}"), accepted));
         } else if old.is_wider_than(new) {
-            comparison.better.push(change("is exposed less"));
+            comparison.better.push(change("is less exposed"));
         } else {
             comparison.different.push(change("has changed"));
         }

@@ -48,7 +48,7 @@ pub fn compare(old: &Census, new: &Census, revisions: Revisions, webhooks: &[Web
 pub fn not_restored(old: &Census, back: &Census, revisions: Revisions) -> Vec<String> {
     let wrong = back.objects().filter_map(|(resource, name, object)| {
         if object.revision > revisions.kept && object.revision < revisions.put_back {
-            return Some(format!("{resource} {name} is as the abandoned version wrote it"));
+            return Some(format!("{resource} {name} still has changes from the rolled-back version"));
         }
         (object.revision < old.object(resource, name)?.revision).then(|| format!("{resource} {name} has lost a write"))
     });
@@ -64,7 +64,7 @@ fn unserved<'a>(old: &'a Census, now: &'a Census) -> impl Iterator<Item = (usize
         let why = match now.kinds.get(resource) {
             Some(kind) => kind.objects.as_ref().err()?.as_str(),
             None if resource.is_transient() => return None,
-            None => "this kind is not served any more",
+            None => "this kind is no longer served",
         };
         (count > 0).then(|| (count, format!("{resource} ({count} stored): {why}")))
     })

@@ -97,7 +97,7 @@ fn outcome(plan: &NodePlan, state: &RunState, end: EndState, why: &str) -> (Rehe
             let starved = plan.inverse(Reached::Started).iter().any(is_starved);
             (
                 if starved { RehearsalOutcome::NotTried } else { RehearsalOutcome::Failed },
-                format!("the way back failed at {why}"),
+                format!("the rollback failed at {why}"),
             )
         }
         (false, _) => (RehearsalOutcome::Halted, why.to_owned()),

@@ -15,8 +15,8 @@ pub fn explain_lateness(fault: Fault, deadline: Span, ran: Span, waited: Span) -
     }
     let (ran, waited) = (ran.as_seconds(), waited.as_seconds());
     let message = format!(
-        "{STARVED}: it was not ready after {deadline}, and its threads ran for {ran} s and waited {waited} s for a processor. \
-         Rehearse at a quieter time, or with --backup on another machine"
+        "{STARVED}: it was not ready after {deadline}, and its threads ran for {ran} s and waited {waited} s for a \
+         CPU. Rehearse at a quieter time, or with --backup on another machine"
     );
     Fault { message, ..fault }
 }

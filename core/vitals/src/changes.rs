@@ -126,10 +126,10 @@ impl Changes {
         let compared = [
             latency("API, slowest 1 %", &before.api, &now.api),
             latency("datastore, slowest 1 %", &before.datastore, &now.datastore),
-            errors("errors of the API", before.api_errors, now.api_errors),
-            errors("errors of the datastore", before.datastore_errors, now.datastore_errors),
-            errors("errors of the scheduler", before.scheduling_errors, now.scheduling_errors),
-            errors("retries of controllers", before.retries, now.retries),
+            errors("API errors", before.api_errors, now.api_errors),
+            errors("datastore errors", before.datastore_errors, now.datastore_errors),
+            errors("scheduler errors", before.scheduling_errors, now.scheduling_errors),
+            errors("controller retries", before.retries, now.retries),
             memory,
         ];
         Self { compared: compared.into_iter().flatten().collect(), new_errors }

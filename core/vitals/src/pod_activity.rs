@@ -49,8 +49,8 @@ impl Stuck {
     pub fn describe(&self, pod: &str) -> String {
         match self {
             Self::CannotPull { image, answer } => format!("pod {pod} cannot pull {image}: {answer}"),
-            Self::NoNode { why } => format!("pod {pod} fits on no node: {why}"),
-            Self::Crashes { exit_code } => format!("pod {pod} ends again and again with exit code {exit_code}"),
+            Self::NoNode { why } => format!("pod {pod} cannot be scheduled: {why}"),
+            Self::Crashes { exit_code } => format!("pod {pod} keeps crashing with exit code {exit_code}"),
             Self::NoContainer { why } => format!("pod {pod} cannot start: {why}"),
         }
     }
@@ -60,10 +60,12 @@ impl Stuck {
     pub fn advice(&self, pod: &str) -> String {
         match self {
             Self::CannotPull { image, .. } => {
-                format!("make sure that every node can pull the image. Try there: k3s crictl pull {image}")
+                format!(
+                    "make sure that every node can pull the image. To test it, run on the node: k3s crictl pull {image}"
+                )
             }
             Self::NoNode { .. } => {
-                format!("give pod {pod} room: uncordon a node, or free the resources that it requests")
+                format!("make room for pod {pod}: uncordon a node, or free the resources that it requests")
             }
             Self::Crashes { .. } | Self::NoContainer { .. } => {
                 format!("compare your settings for the workload of pod {pod} with the release notes of the new version")

@@ -26,7 +26,7 @@ pub fn find_gone<'a>(before: &'a [Workload], now: &[Workload]) -> impl Iterator<
 #[must_use]
 pub fn find_worse(is_agent: bool, before: &[Workload], now: &[Workload]) -> Vec<String> {
     if !is_agent && before.len() > 1 && find_gone(before, now).count() == before.len() {
-        return vec![format!("all {} workloads from before are gone", before.len())];
+        return vec![format!("all {} workloads that existed before are gone", before.len())];
     }
     let fewer = |was: &Workload| {
         let is = find_again(was, now)?;
@@ -68,7 +68,7 @@ mod tests {
     fn several_workloads_that_are_all_gone_are_lost_and_not_deleted() {
         let before = ["a", "b", "c", "d", "e"].map(|name| workload(name, 1, 1));
         for now in [&[][..], &[workload("new", 1, 1)]] {
-            assert_eq!(find_worse(false, &before, now), ["all 5 workloads from before are gone"]);
+            assert_eq!(find_worse(false, &before, now), ["all 5 workloads that existed before are gone"]);
         }
         assert!(
             find_worse(false, &before, &before[4..]).is_empty(),

@@ -145,7 +145,7 @@ impl ChartGate {
             *first = job.failures;
         }
         let fails = job.given_up || job.failures.saturating_sub(*first) >= if is_late { 1 } else { FAILURES };
-        let says = format!("the job {} is not done yet", job.name);
+        let says = format!("Helm job {} has not finished", job.name);
         let works = ["CrashLoopBackOff", "ContainerCreating"].iter().any(|it| job.waits.starts_with(it))
             || job.waits.is_empty();
         Some(match reading.before.iter().find(|earlier| earlier.name == job.name) {
@@ -161,10 +161,8 @@ impl ChartGate {
         let waited = self.waited_for_charts(now);
         if let Some(status) = chart.bad_record.as_ref().filter(|_| !chart.has_old_job) {
             let error = if chart.error.is_empty() { String::new() } else { format!(": {}", shorten(&chart.error)) };
-            let says = format!(
-                "the job of the chart {} has ended, but Helm records the release as {status}{error}",
-                chart.name
-            );
+            let says =
+                format!("Helm's job for the chart {} finished, but the release status is {status}{error}", chart.name);
             let since = *self.bad_records.entry(chart.job.clone()).or_insert(now);
             if now.saturating_sub(since) < RECORD_PATIENCE {
                 return Some(Progress::Works(says));
@@ -181,7 +179,7 @@ impl ChartGate {
         }
         let deleted = self.repeated.get(&chart.job).map(Vec::as_slice).unwrap_or_default();
         let has_ended = chart.ended_job.as_ref().is_some_and(|uid| !deleted.contains(uid) || waited >= GONE_WITHIN);
-        let says = format!("K3s has not begun to install the chart {}", chart.name);
+        let says = format!("K3s has not started installing the chart {}", chart.name);
         Some(match has_ended && !chart.has_old_job && !is_held_back {
             true if deleted.len() < REPEATS && waited < 2 * JOB_PATIENCE => Progress::Skipped(chart),
             true => Progress::Wrong(describe_skipped(chart)),
@@ -206,8 +204,8 @@ impl ChartGate {
 
 #[must_use]
 pub fn describe_skipped(chart: &ChartState) -> String {
-    let record = chart.bad_record.as_ref().map(|status| format!("Helm records the release as {status}"));
-    format!("the job {} has ended, but {}", chart.job, record.or_else(|| chart.unapplied.clone()).unwrap_or_default())
+    let record = chart.bad_record.as_ref().map(|status| format!("the release status is {status}"));
+    format!("Helm job {} finished, but {}", chart.job, record.or_else(|| chart.unapplied.clone()).unwrap_or_default())
 }
 
 #[cfg(test)]

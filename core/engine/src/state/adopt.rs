@@ -27,7 +27,7 @@ pub struct NodeTale {
 }
 
 /// The text in the records of steps that the node took alone.
-const BY_ITSELF: &str = "the node did this alone, at a boot or because its coordinator was gone";
+const BY_ITSELF: &str = "the node did this automatically, at boot or after losing contact with Belay";
 
 impl NodeTale {
     /// How far the run has gone on the node.
@@ -75,19 +75,18 @@ impl RunState {
             if reached > own && tale.ended.is_none() {
                 return Some(turn(
                     reached,
-                    "another coordinator continued this run, and this journal does not have its steps",
+                    "another Belay process continued this run, and its steps are missing from this journal",
                 ));
             }
             // If its disk was full, the node could not remember the turn, but the stopped copy may have been put back all
             // the same.
             let back = tale.turned || tale.put_back;
-            let reason = "the node was told to go back before this coordinator was killed";
+            let reason = "the rollback had started on the node before the Belay process was killed";
             return (back && reached > Reached::Prepared).then(|| turn(reached, reason));
         };
         let knows_second_turn = tale.turned && tale.class == plan.class_from(Reached::SwappedBack);
         let turned_again = plan.has_second_way_back_from(*from) && (knows_second_turn || tale.put_back);
-        let reason =
-            "the stopped copy was put back, or the node was told to do so, before this coordinator resumed the run";
+        let reason = "restoring the rollback copy had been requested or completed before the run was resumed";
         turned_again.then(|| turn(Reached::SwappedBack, reason))
     }
 

@@ -37,7 +37,8 @@ impl RunState {
     /// hooks, and a resume does not repeat the steps for them.
     #[must_use]
     pub fn reason_against_reboot(&self) -> Option<&'static str> {
-        self.has_left_turn
-            .then_some("the run had ended before the node got the request, and that end undid the preparation")
+        self.has_left_turn.then_some(
+            "the run ended before the node received the reboot request, which undid the preparation for the reboot",
+        )
     }
 }

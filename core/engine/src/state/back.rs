@@ -9,7 +9,7 @@ use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, TurnCause};
 impl RunState {
     /// Turns a run on a clone back after its last step.
     pub(super) fn turn_as_planned(&self, plan: &NodePlan) -> Command {
-        let cause = TurnCause { step: None, asked: true, why: "the way back is tried too".to_owned(), fault: None };
+        let cause = TurnCause { step: None, asked: true, why: "the rollback is tested too".to_owned(), fault: None };
         Command::Turn { reached: self.reached(plan), cause }
     }
 

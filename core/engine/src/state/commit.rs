@@ -13,7 +13,7 @@ impl RunState {
         if fault.kind.is_worth_retrying() && self.tries(&step.id) < MAX_TRIES {
             return self.begin_step(plan, step);
         }
-        let why = format!("{}: {}; every gate has said yes, so nothing is taken back", step.id, fault.message);
+        let why = format!("{}: {}; all health checks passed, so nothing is rolled back", step.id, fault.message);
         Command::End { state: EndState::NeedsHuman, why }
     }
 }

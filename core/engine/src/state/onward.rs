@@ -20,17 +20,19 @@ impl RunState {
             return self.begin_step(plan, step);
         }
         let outlook = match (plan.way_back.class, is_gate) {
-            _ if plan.goal == Goal::Reboot => "Belay cannot undo a reboot, so no other node begins",
+            _ if plan.goal == Goal::Reboot => "Belay cannot undo a reboot, so no further node is rebooted",
             _ if step.kind == StepKind::ExchangeRows => {
-                "the database has all of the old rows or all of the new ones, and every server stays down"
+                "the database contains either all old rows or all new rows, and all servers stay down"
             }
             (WayClass::LastMember, _) => {
-                "the other servers go on, and this one cannot go back, because its old etcd does not start any more"
+                "the other servers keep running; this one cannot be rolled back, because its previous etcd version \
+                 no longer starts"
             }
             (_, true) => {
-                "the restored server runs, and Belay cannot go back, because only files are left of the previous server"
+                "the restored server is running, and Belay cannot roll back, because only the previous server's \
+                 files remain"
             }
-            (_, false) => "Belay cannot go back, because only files are left of the previous server",
+            (_, false) => "Belay cannot roll back, because only the previous server's files remain",
         };
         Command::End { state: EndState::NeedsHuman, why: format!("{}: {}; {outlook}", step.id, fault.message) }
     }

@@ -33,11 +33,11 @@ fn between(before: &[&str], now: &[&str]) -> Comparison {
 fn a_new_port_takes_a_release_back_unless_it_is_accepted() {
     let (before, now) = (with(&["[::]:6443"]), with(&["[::]:6443", "[::]:10255"]));
     let comparison = compare(&before, &now, &["belay-posture-port-10256".to_owned()]);
-    assert_eq!(comparison.cause().unwrap(), "port 10255/tcp is open on every address");
+    assert_eq!(comparison.cause().unwrap(), "port 10255/tcp is open on all addresses");
     assert_eq!(comparison.accept_options(), "--accept 'belay-posture-port-10255=REASON@DATE'");
     for name in ["belay-posture-port-10255", "belay-posture-ports"] {
         let accepted = compare(&before, &now, &[name.to_owned()]);
-        assert_eq!(accepted.worse[0].to_string(), "port 10255/tcp is open on every address; accepted");
+        assert_eq!(accepted.worse[0].to_string(), "port 10255/tcp is open on all addresses; accepted");
     }
     assert_eq!(compare(&now, &before, &[]).better[0].says, "port 10255/tcp is closed");
 }
@@ -45,7 +45,7 @@ fn a_new_port_takes_a_release_back_unless_it_is_accepted() {
 #[test]
 fn ports_of_workloads_are_no_change() {
     let comparison = between(&["[::]:31000"], &["[::]:8080", "[::]:32000", "10.42.1.5:80", "[fd42::5]:80"]);
-    assert_eq!(comparison.summary().split(", ").next(), Some("1 as before"));
+    assert_eq!(comparison.summary().split(", ").next(), Some("1 unchanged"));
     assert!(between(&[], &["10.42.2.5:80"]).cause().is_some());
 }
 
@@ -61,7 +61,7 @@ fn a_port_that_is_usual_or_configured_or_was_about_to_open_takes_nothing_back() 
     before.values.insert("kubelet.read-only-port".to_owned(), "10255".to_owned());
     let comparison = compare(&before, &with(&["[::]:10250", "[::]:10255", "192.0.2.7:2381"]), &[]);
     assert_eq!((comparison.cause(), comparison.different.len()), (None, 2));
-    assert_eq!(comparison.worse[0].to_string(), "port 2381/tcp is open on 192.0.2.7; your configuration asks for it");
+    assert_eq!(comparison.worse[0].to_string(), "port 2381/tcp is open on 192.0.2.7; set by your configuration");
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn a_wider_service_takes_the_release_back_and_a_narrower_one_does_not() {
 #[test]
 fn the_cause_names_what_changed_and_can_be_accepted_and_an_unread_service_is_none() {
     let (before, now) = (reading("LoadBalancer;80;;10.0.0.0/8"), reading("LoadBalancer;80"));
-    let says = "the Service kube-system/traefik is exposed more widely (source ranges: 10.0.0.0/8 → everybody)";
+    let says = "the Service kube-system/traefik is exposed more widely (source ranges: 10.0.0.0/8 → any)";
     assert_eq!(compare(&before, &now, &[]).cause().as_deref(), Some(says));
     assert_eq!(compare(&before, &now, &["belay-posture-service-traefik".to_owned()]).cause(), None);
     assert_eq!(compare(&Reading::default(), &now, &[]).cause(), None);

@@ -42,7 +42,7 @@ fn objects_that_only_the_old_version_serves_are_counted_and_named() {
     assert_eq!((found.served, found.stored, found.deleted.len()), (1, 4, 0));
     assert_eq!(
         found.unserved,
-        ["psps.policy (1 stored): this kind is not served any more", "widgets.x.io (2 stored): cannot decode"]
+        ["psps.policy (1 stored): this kind is no longer served", "widgets.x.io (2 stored): cannot decode"]
     );
     assert_eq!(json!(found.gone), json!([{ "api": "psps.policy v1", "users": ["helm"] }]));
 }
@@ -81,7 +81,11 @@ fn a_way_back_must_bring_every_object_and_nothing_of_the_abandoned_version() {
     let ill = census(&[("secrets", "a/c", 99), ("secrets", "a/d", 201)]);
     assert_eq!(
         not_restored(&old, &ill, REVISIONS),
-        ["secrets a/b is missing", "secrets a/c has lost a write", "secrets a/d is as the abandoned version wrote it"]
+        [
+            "secrets a/b is missing",
+            "secrets a/c has lost a write",
+            "secrets a/d still has changes from the rolled-back version"
+        ]
     );
 }
 

@@ -23,7 +23,7 @@ fn after_the_guard_has_ended_the_run_only_the_gates_are_asked() {
     let Some(Command::Turn { reached, cause }) = state.ask_back(&plan, "Ctrl-C") else { panic!() };
     apply(&mut state, Event::Turn { reached, cause });
     let tale = NodeTale { ended: Some("unchanged".into()), guard: Some("the guard".into()), ..NodeTale::default() };
-    assert_eq!(state.adopted_turn(&plan, &tale), None, "the run has already turned back");
+    assert_eq!(state.adopted_turn(&plan, &tale), None, "the rollback has already started");
     let undo = state.undo_to_adopt(&plan, true).unwrap();
     for event in state.adopted_steps(&plan, &undo, &serde_json::Value::Null, true) {
         apply(&mut state, event);
