@@ -33,7 +33,7 @@ impl Api {
             None => version_from_repository(chart).map(str::to_owned),
         };
         let differs = match wanted.filter(|wanted| !is_same_version(wanted, &record.version)) {
-            Some(wanted) => Some(format!("Helm has version {} of the chart, not {wanted}", record.version)),
+            Some(wanted) => Some(format!("the Helm release has chart version {} instead of {wanted}", record.version)),
             None if path_on_servers(chart).is_some() => self.missing_value(chart, &record).await?,
             None => None,
         };
@@ -65,7 +65,7 @@ impl Api {
         let set = chart.data.pointer("/spec/set").map(ChartSettings::of).unwrap_or_default();
         Ok(own.zip(of_user).and_then(|(own, of_user)| {
             let key = own.first_missing_in(&record.settings, &of_user.overruled_by(set))?;
-            Some(format!("Helm has another value for {key} than the HelmChart"))
+            Some(format!("the value of {key} in the Helm release differs from the HelmChart"))
         }))
     }
 }

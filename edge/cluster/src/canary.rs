@@ -62,9 +62,9 @@ impl Api {
             let reason = tokio::time::timeout(REASON, self.kubelet_reason(&name)).await.ok().flatten();
             let last = reason.map_or_else(
                 || outcome.message.clone(),
-                |reason| format!("{}; the kubelet says: {reason}", outcome.message),
+                |reason| format!("{}; the kubelet reports: {reason}", outcome.message),
             );
-            outcome.message = format!("not done within {}: {last}", belay_facts::Span::from(within));
+            outcome.message = format!("timed out after {}: {last}", belay_facts::Span::from(within));
         }
         outcome
     }
@@ -85,7 +85,7 @@ impl Api {
     async fn watch_canary(&self, name: &str, node: &str, image: &str, outcome: &mut CanaryOutcome) {
         let pods = self.pods_of_kube_system();
         let asking = format!("creating the Pod kube-system/{name}");
-        "the API has not answered the request to create it".clone_into(&mut outcome.message);
+        "the API has not responded to the request to create it".clone_into(&mut outcome.message);
         // Try again after a refusal: in a cluster that has just started, the default service account may not exist yet.
         for resources in canary_pod::resources().iter().cycle() {
             let manifest = match canary_pod::manifest(name, node, image, resources) {

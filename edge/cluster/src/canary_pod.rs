@@ -115,7 +115,7 @@ pub(crate) fn progress(pod: &Pod) -> Progress {
 fn end_of_container(container: Option<&ContainerStatus>) -> Option<String> {
     let ended = container?.state.as_ref()?.terminated.as_ref()?;
     let reason = explanation(ended.reason.as_ref(), ended.message.as_ref());
-    Some(format!("the container ended with {}: {reason}", ended.exit_code))
+    Some(format!("the container exited with code {}: {reason}", ended.exit_code))
 }
 
 fn explanation(reason: Option<&String>, message: Option<&String>) -> String {
@@ -170,7 +170,7 @@ mod tests {
             "containerStatuses": [{ "name": "canary", "image": "", "imageID": "", "ready": false, "restartCount": 0,
                 "state": { "terminated": { "exitCode": 128, "reason": "StartError" } } }] }));
         assert!(progress.failed && !progress.running);
-        assert_eq!(progress.message, "the container ended with 128: StartError");
+        assert_eq!(progress.message, "the container exited with code 128: StartError");
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl Api {
 
     async fn discovered_kinds(&self) -> Result<Kinds, ClusterError> {
         let discovery =
-            self.ask("asking which kinds there are", Discovery::new(self.client.clone()).run_aggregated()).await?;
+            self.ask("discovering the API resources", Discovery::new(self.client.clone()).run_aggregated()).await?;
         let mut kinds = Kinds::new();
         // Pods serve these groups, such as that of metrics-server, and a clone has none.
         let services = kube::Api::<APIService>::all(self.client.clone());

@@ -53,7 +53,7 @@ impl Api {
         let mut lifted = Vec::new();
         for node in self.list(Read::Nodes, &self.node_objects()).await? {
             if let Some(cordon) = cordon_of(&node).filter(&is_over) {
-                self.set_cordon(&format!("lifting the cordon of {}", cordon.node), &node, None).await?;
+                self.set_cordon(&format!("uncordoning {}", cordon.node), &node, None).await?;
                 lifted.push(cordon);
             }
         }

@@ -49,13 +49,13 @@ impl Api {
                 break result;
             }
             match seen {
-                Err(error) if error.is_absent() => break Err(Trouble::PodFailed("somebody has deleted it".to_owned())),
+                Err(error) if error.is_absent() => break Err(Trouble::PodFailed("it was deleted".to_owned())),
                 _ if began.elapsed() < WITHIN => tokio::time::sleep(POLL_INTERVAL).await,
                 Err(error) => break Err(Trouble::NoAnswer(error.to_string())),
                 Ok(_) => {
                     let events = format!("k3s kubectl -n kube-system events --for pod/{name}");
                     break Err(Trouble::PodFailed(format!(
-                        "it has not ended in {} s; see `{events}`",
+                        "it did not finish within {} s; see `{events}`",
                         WITHIN.as_secs()
                     )));
                 }

@@ -16,23 +16,23 @@ pub enum ClusterError {
     Credentials { what: &'static str, why: String },
     #[error("`{address}` is not the address of an API server: {why}")]
     Address { address: String, why: String },
-    #[error("{asking}: no connection to the API at {address}: {why}")]
+    #[error("{asking}: cannot connect to the API at {address}: {why}")]
     Unreachable { asking: String, address: String, why: String },
     /// The server's certificate does not belong to the cluster, so no credentials were sent. `clock` is set if the
     /// certificate has expired or is not valid yet. The reason may then also be a wrong clock.
-    #[error("{asking}: the server at {address} did not prove that it belongs to this cluster: {why}")]
+    #[error("{asking}: the server at {address} could not be verified as part of this cluster: {why}")]
     Untrusted { asking: String, address: String, why: String, clock: bool },
-    #[error("{asking}: no answer from the API within {within}")]
+    #[error("{asking}: no response from the API within {within}")]
     Timeout { asking: String, within: Span },
     /// Status 401: the server does not accept the credentials. Status 403: the user lacks a right for this request.
     /// `right` names it in the form that `kubectl auth can-i` takes.
     #[error("{asking}: {}", denied(*status, right.as_deref(), message))]
     Denied { asking: String, status: u16, message: String, right: Option<String> },
-    #[error("{asking}: no such object")]
+    #[error("{asking}: not found")]
     Absent { asking: String },
     #[error("{asking}: HTTP {status}: {message}")]
     Status { asking: String, status: u16, message: String },
-    #[error("{asking}: the answer cannot be read: {why}")]
+    #[error("{asking}: the response cannot be read: {why}")]
     Unreadable { asking: String, why: String },
 }
 
@@ -44,14 +44,15 @@ impl ClusterError {
             Self::Credentials { .. } => "run `k3s certificate check` on the node",
             Self::Unreachable { .. } => "run `systemctl status k3s` on the node",
             Self::Untrusted { clock: true, .. } => {
-                "compare `date` on the node with the real time; then `k3s certificate check`"
+                "compare `date` on the node with the actual time, then run `k3s certificate check`"
             }
             Self::Untrusted { .. } => "compare server/tls/server-ca.crt with `curl -k https://ADDRESS/cacerts`",
             Self::Denied { status: FORBIDDEN, .. } => {
-                "grant exactly the rights that a check needs: `kubectl apply -f belay-check.yaml`, see docs/manual/rbac.md"
+                "grant the permissions that `belay check` needs: `kubectl apply -f belay-check.yaml`, see \
+                 docs/manual/rbac.md"
             }
             Self::Denied { .. } => "run `k3s certificate check`; the client certificate may have expired",
-            Self::Address { .. } => "look at https-listen-port and bind-address in /etc/rancher/k3s/config.yaml",
+            Self::Address { .. } => "check https-listen-port and bind-address in /etc/rancher/k3s/config.yaml",
             Self::Timeout { .. } | Self::Absent { .. } | Self::Status { .. } | Self::Unreadable { .. } => return None,
         };
         Some(hint.to_owned())
@@ -123,9 +124,9 @@ impl ClusterError {
 
 fn denied(status: u16, right: Option<&str>, message: &str) -> String {
     match (status, right) {
-        (FORBIDDEN, Some(right)) => format!("the right `{right}` is missing (HTTP {status}): {message}"),
-        (FORBIDDEN, None) => format!("the API does not allow it (HTTP {status}): {message}"),
-        _ => format!("the API refuses these credentials (HTTP {status}): {message}"),
+        (FORBIDDEN, Some(right)) => format!("the permission `{right}` is missing (HTTP {status}): {message}"),
+        (FORBIDDEN, None) => format!("the request is forbidden (HTTP {status}): {message}"),
+        _ => format!("the API rejected the credentials (HTTP {status}): {message}"),
     }
 }
 

@@ -44,7 +44,7 @@ impl Api {
     pub(crate) async fn helm_revisions(&self) -> Result<Vec<Revision>, ClusterError> {
         let (secrets, of_helm) =
             (kube::Api::<Secret>::all(self.client.clone()), ListParams::default().labels("owner=helm"));
-        let records = self.ask("listing Helm's records", secrets.list_metadata(&of_helm)).await?;
+        let records = self.ask("listing the Helm release Secrets", secrets.list_metadata(&of_helm)).await?;
         Ok(records.into_iter().filter_map(|it| Revision::of(it.metadata)).collect())
     }
 

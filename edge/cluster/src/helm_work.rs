@@ -39,11 +39,11 @@ fn work(pods: &[Pod], revisions: &[Revision], now: Timestamp) -> Option<String> 
     let in_pod = pods
         .iter()
         .find(works)
-        .map(|pod| format!("Helm works in pod {}/{}", pod.namespace().unwrap_or_default(), pod.name_any()));
+        .map(|pod| format!("Helm is running in pod {}/{}", pod.namespace().unwrap_or_default(), pod.name_any()));
     let pending = revisions
         .iter()
         .find(|it| it.status.starts_with("pending-") && is_within(&it.secret.creation_timestamp, WORKS_FOR));
-    in_pod.or(pending.map(|it| format!("Helm records the release {}/{} as {}", it.namespace, it.release, it.status)))
+    in_pod.or(pending.map(|it| format!("Helm release {}/{} has the status {}", it.namespace, it.release, it.status)))
 }
 
 #[cfg(test)]
@@ -65,8 +65,8 @@ mod tests {
         let mut pending = [Revision { status: "pending-upgrade".into(), ..Revision::default() }];
         pending[0].secret.creation_timestamp = Some(Time(began));
         let running = pod(json!({ "running": { "startedAt": began } }));
-        assert_eq!(work(&running, &[], began).as_deref(), Some("Helm works in pod a/job"));
-        assert!(work(&[], &pending, began).unwrap().ends_with("as pending-upgrade"));
+        assert_eq!(work(&running, &[], began).as_deref(), Some("Helm is running in pod a/job"));
+        assert!(work(&[], &pending, began).unwrap().ends_with("has the status pending-upgrade"));
         assert_eq!(work(&pod(json!({ "waiting": { "reason": "CrashLoopBackOff" } })), &[], began), None);
         assert_eq!(work(&running, &pending, began + WORKS_FOR), None);
     }

@@ -45,7 +45,7 @@ impl Kubeconfig {
         let contents: Contents = belay_written::read_foreign_yaml(&text).map_err(|error| {
             reader.error(
                 format!("it is not valid YAML, or does not have the form of a kubeconfig: {error}"),
-                "see what is wrong with it: kubectl config view --kubeconfig FILE",
+                "inspect it: kubectl config view --kubeconfig FILE",
             )
         })?;
         let (cluster, user) = reader.current_context(&contents)?;
@@ -133,17 +133,17 @@ impl Reader<'_> {
             self.error(why, "choose one: kubectl config get-contexts --kubeconfig FILE, then use-context NAME")
         };
         let name = contents.current_context.as_deref().filter(|name| !name.is_empty());
-        let name = name.ok_or_else(|| missing("it names no current context".to_owned()))?;
+        let name = name.ok_or_else(|| missing("it has no current context".to_owned()))?;
         let context = contents.contexts.iter().find(|context| context.name == name).and_then(|it| it.context.as_ref());
-        let context = context.ok_or_else(|| missing(format!("its current context `{name}` is not in it")))?;
+        let context = context.ok_or_else(|| missing(format!("its current context `{name}` is not defined")))?;
         let (cluster_name, user_name) = (&context.cluster, context.user.as_deref().unwrap_or_default());
         let cluster =
             contents.clusters.iter().find(|cluster| cluster.name == *cluster_name).and_then(|it| it.cluster.as_ref());
         let cluster = cluster
-            .ok_or_else(|| missing(format!("the cluster `{cluster_name}` of its current context is not in it")))?;
+            .ok_or_else(|| missing(format!("the cluster `{cluster_name}` of its current context is not defined")))?;
         let user = contents.auth_infos.iter().find(|user| user.name == user_name).and_then(|it| it.auth_info.as_ref());
         let user =
-            user.ok_or_else(|| missing(format!("the user `{user_name}` of its current context is not in it")))?;
+            user.ok_or_else(|| missing(format!("the user `{user_name}` of its current context is not defined")))?;
         Ok((cluster, user))
     }
 
@@ -152,7 +152,7 @@ impl Reader<'_> {
             return Err(self.error("its server is behind a proxy (proxy-url), which belay does not support", DIRECT));
         }
         if cluster.tls_server_name.is_some() {
-            let why = "it expects another name in the server's certificate than in its address (tls-server-name)";
+            let why = "it overrides the name expected in the server's certificate (tls-server-name)";
             return Err(self.error(why, DIRECT));
         }
         let uri: Option<Uri> = cluster.server.as_ref().and_then(|it| it.parse().ok());
@@ -167,7 +167,7 @@ impl Reader<'_> {
 
     fn server_ca(&self, cluster: &Cluster) -> Result<String, KubeconfigError> {
         if cluster.insecure_skip_tls_verify == Some(true) {
-            let why = "it trusts any server (insecure-skip-tls-verify), which belay refuses to do";
+            let why = "it disables TLS verification (insecure-skip-tls-verify), which belay does not allow";
             return Err(self.error(why, MAKE));
         }
         let found = self.pem(
@@ -182,7 +182,7 @@ impl Reader<'_> {
 
     fn login(&self, user: &AuthInfo) -> Result<Login, KubeconfigError> {
         let unsupported = [
-            (user.exec.is_some(), "runs a program (exec)"),
+            (user.exec.is_some(), "uses a credential plugin (exec)"),
             (user.auth_provider.is_some(), "uses an auth-provider"),
             (user.username.is_some(), "has a password (username)"),
             (user.impersonate.is_some(), "impersonates another user (as)"),
@@ -237,6 +237,7 @@ impl Reader<'_> {
 }
 
 /// The hint for a kubeconfig that has to be written anew.
-const MAKE: &str = "docs/manual/rbac.md says how to write one: server, certificate-authority-data and a token";
+const MAKE: &str = "see docs/manual/rbac.md for how to write one, with server, certificate-authority-data and a token";
 /// The hint for a wrong server address.
-const DIRECT: &str = "name the K3s server as its certificate does: kubectl config set-cluster NAME --server https://HOST:6443 --kubeconfig FILE";
+const DIRECT: &str = "use a name or address from the K3s server's certificate: \
+                      kubectl config set-cluster NAME --server https://HOST:6443 --kubeconfig FILE";

@@ -17,10 +17,10 @@ impl Api {
             let api = self.clone();
             asking.spawn(async move {
                 let path = format!("/api/v1/nodes/{node}/proxy/healthz");
-                let why = match tokio::time::timeout(WITHIN, api.get("asking the kubelet", &path, 64 * 1024)).await {
+                let why = match tokio::time::timeout(WITHIN, api.get("querying the kubelet", &path, 64 * 1024)).await {
                     Ok(Ok((status, _))) => (!status.is_success()).then(|| format!("status {}", status.as_u16())),
                     Ok(Err(error)) => Some(error.to_string()),
-                    Err(_) => Some(format!("no answer within {} s", WITHIN.as_secs())),
+                    Err(_) => Some(format!("no response within {} s", WITHIN.as_secs())),
                 };
                 (node, why)
             });

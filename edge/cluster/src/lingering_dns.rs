@@ -30,7 +30,7 @@ impl Api {
         image: &str,
         owner: &SpareOwner,
     ) -> Result<Option<&'static str>, ClusterError> {
-        let (pods, asking) = (self.pods_of_kube_system(), "exchanging the pod of CoreDNS");
+        let (pods, asking) = (self.pods_of_kube_system(), "replacing the CoreDNS pod");
         let serving = self.dns_pods().await?;
         let own: Vec<&Pod> = serving.iter().filter(|pod| !canary_pod::is_of_belay(pod)).collect();
         let ([present], false) = (own.as_slice(), serving.iter().any(is_former)) else { return Ok(None) };
@@ -40,7 +40,7 @@ impl Api {
         // An admission policy may refuse the pod, and Kubernetes before 1.30 drops the hook.
         let trial = PostParams { dry_run: true, ..PostParams::default() };
         if !lingers(&self.ask(asking, pods.create(&trial, &twin)).await?) {
-            return Ok(Some("this Kubernetes cannot delay the end of a pod"));
+            return Ok(Some("this Kubernetes version cannot delay a pod's termination"));
         }
         if !self.has_room_beside(present).await? {
             return Ok(Some("a node has no room for two more CoreDNS pods"));
@@ -84,7 +84,7 @@ impl Api {
     /// Reads past the cache, which may not yet have what the last call has changed.
     async fn dns_pods(&self) -> Result<Vec<Pod>, ClusterError> {
         let serving = ListParams::default().labels(&format!("{SERVES}=kube-dns"));
-        let listed = self.ask("listing the pods of CoreDNS", self.pods_of_kube_system().list(&serving)).await?;
+        let listed = self.ask("listing the CoreDNS pods", self.pods_of_kube_system().list(&serving)).await?;
         Ok(listed.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && !has_ended(pod)).collect())
     }
 

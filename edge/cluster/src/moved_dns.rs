@@ -49,7 +49,7 @@ impl Api {
         labels.insert(SERVES.to_owned(), Value::Null);
         let patch = Patch::Merge(json!({ "metadata": { "labels": labels } }));
         for name in self.serving_dns_pods().await?.iter().filter(|pod| node_of(pod) == node).map(Pod::name_any) {
-            let asking = format!("taking the Pod kube-system/{name} out of the Service");
+            let asking = format!("removing the Pod kube-system/{name} from the Service");
             self.ask_for(&asking, self.pods_of_kube_system().patch(&name, &PatchParams::default(), &patch)).await?;
             tokio::time::sleep(DRAIN).await;
             self.remove_canary(&name).await?;

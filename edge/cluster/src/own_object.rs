@@ -38,7 +38,7 @@ impl Api {
         kind: &str,
         namespace: &str,
     ) -> Result<Option<BTreeMap<String, Value>>, ClusterError> {
-        let asking = format!("listing the kind {kind}");
+        let asking = format!("listing the {kind} objects");
         let Some((resource, capabilities)) = self.find_kind(&asking, api_version, kind).await? else { return Ok(None) };
         let objects = match (capabilities.scope, namespace) {
             (Scope::Cluster, _) | (_, "") => kube::Api::<DynamicObject>::all_with(self.client.clone(), &resource),

@@ -62,14 +62,14 @@ impl<'a> Placement<'a> {
             .collect();
         let neighbours = LazyCell::new(|| Neighbours::new(pod, spec, &self.nodes, self.drained, self.namespaces));
         let filters: [Filter<'_>; 7] = [
-            ("no other node is ready and open", &|node, _| {
+            ("no other node is ready and schedulable", &|node, _| {
                 node.name_any() != self.drained && node_terms::is_open(node, spec)
             }),
             ("its volume is on this node", &|node, _| volumes.iter().all(|volume| node_terms::reaches(node, volume))),
-            ("it selects no other node", &|node, _| node_terms::is_selected(node, spec)),
+            ("its node selector or affinity matches no other node", &|node, _| node_terms::is_selected(node, spec)),
             ("it does not tolerate the taints of the other nodes", &|node, _| node_terms::is_tolerated(node, spec)),
-            ("its host port is taken on the other nodes", &|_, there| has_free_ports(spec, there)),
-            ("its rules about other pods allow no other node", &|node, _| neighbours.allow(node)),
+            ("its host port is in use on the other nodes", &|_, there| has_free_ports(spec, there)),
+            ("its pod affinity or spread constraints allow no other node", &|node, _| neighbours.allow(node)),
             ("no other node has room for it", &|node, there| has_room(node, there, pod)),
         ];
         let mut fitting: Vec<_> = self.nodes.iter().enumerate().collect();

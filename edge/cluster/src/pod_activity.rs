@@ -58,7 +58,7 @@ impl Api {
             kube::Api::<Event>::all(self.client.clone()),
             ListParams::default().fields(&format!("involvedObject.kind=Pod,{fields}")),
         );
-        self.ask("listing the events of pods", events.list(&of_pods)).await.map(|list| list.items).unwrap_or_default()
+        self.ask("listing the pod events", events.list(&of_pods)).await.map(|list| list.items).unwrap_or_default()
     }
 }
 

@@ -54,15 +54,16 @@ impl Published {
         let mut says = Vec::new();
         let controllers = || self.doors.iter().filter(|door| door.is_controller);
         if controllers().next().is_none() && !self.places.is_empty() {
-            says.push(format!("{}: no Service of an ingress controller has a web port", listed(&self.places)));
+            says.push(format!("{}: no ingress controller Service has an HTTP or HTTPS port", listed(&self.places)));
         } else if let Some(rest @ [_, ..]) = self.places.get(MAX_PLACES..) {
-            says.push(format!("{}: Belay asks for the first {MAX_PLACES} hosts and paths", listed(rest)));
+            says.push(format!("{}: Belay probes only the first {MAX_PLACES} hosts and paths", listed(rest)));
         }
         if !self.patterns.is_empty() {
             says.push(format!("{}: the host is a pattern", first_of(self.patterns.clone())));
         }
         if controllers().any(|door| matches!(door.entrance, Entrance::Inside(_))) && !self.places.is_empty() {
-            let way = "the tunnel or host port in front of them; Belay asks the controller inside the cluster";
+            let way =
+                "the tunnel or host port in front of them; Belay probes the ingress controller from inside the cluster";
             says.push(format!("{}: {way}", listed(&self.places)));
         }
         let of_balancers = self.doors.iter().flat_map(|door| match &door.entrance {
@@ -73,7 +74,7 @@ impl Published {
             of_balancers.map(ToString::to_string).filter(|it| !of_nodes.contains(it)).collect();
         if !floating.is_empty() {
             let addresses = first_of(floating.into_iter().collect());
-            says.push(format!("whether {addresses} is announced in your network: Belay asks from the node"));
+            says.push(format!("whether {addresses} is announced in your network: Belay probes from the node"));
         }
         says
     }

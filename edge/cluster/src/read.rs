@@ -57,9 +57,9 @@ impl Read {
     /// What the read attempts, for errors.
     pub(crate) const fn asking(self) -> &'static str {
         match self {
-            Self::Version => "asking /version",
-            Self::Readyz => "asking /readyz",
-            Self::Metrics => "asking /metrics",
+            Self::Version => "requesting /version",
+            Self::Readyz => "requesting /readyz",
+            Self::Metrics => "requesting /metrics",
             Self::KubeSystem => "reading the namespace kube-system",
             Self::Nodes => "listing the nodes",
             Self::Pods => "listing the pods of the node",

@@ -44,7 +44,7 @@ impl Api {
     /// Takes the pod out of the Service, and waits until no node sends it questions. Returns whether it was in the Service.
     pub async fn retire_spare_dns(&self, name: &str) -> Result<bool, ClusterError> {
         let (pods, asking) =
-            (self.pods_of_kube_system(), format!("taking the Pod kube-system/{name} out of the Service"));
+            (self.pods_of_kube_system(), format!("removing the Pod kube-system/{name} from the Service"));
         let pod = self.ask_for(&asking, pods.get(name)).await?;
         if !pod.is_some_and(|pod| pod.labels().contains_key(SERVES)) {
             return Ok(false);

@@ -41,7 +41,7 @@ impl Api {
             return Err("it was being deleted".to_owned());
         }
         if object.api_version == "apiextensions.k8s.io/v1beta1" {
-            return Err("it is stored in a version that the API does not take".to_owned());
+            return Err("it is stored in a version that the API does not accept".to_owned());
         }
         Ok(without_traces(match serde_json::from_slice(&stored) {
             Ok(json) => json,
@@ -57,7 +57,7 @@ impl Api {
             (status, answer) = self.dry_run(resource, object, "default").await?;
         }
         let manifest = serde_json::from_slice::<Value>(&answer).ok().filter(|_| status.is_success());
-        let mut manifest = manifest.ok_or_else(|| format!("the API does not take it ({status})"))?;
+        let mut manifest = manifest.ok_or_else(|| format!("the API rejected it ({status})"))?;
         manifest.pointer_mut("/metadata/namespace").into_iter().for_each(|it| *it = json!(namespace));
         Ok(manifest)
     }
@@ -80,7 +80,7 @@ impl Api {
                 .header(header::CONTENT_TYPE, "application/vnd.kubernetes.protobuf")
                 .header(header::ACCEPT, "application/json");
             let body = Body::from(object.protobuf_in(namespace).unwrap_or_default());
-            self.send("translating it", request.body(body), MAX_ANSWER).await.map_err(|error| error.to_string())
+            self.send("converting it", request.body(body), MAX_ANSWER).await.map_err(|error| error.to_string())
         };
         match send(Method::PUT, format!("{all}/{}", escaped(object.meta().name))).await? {
             (status, _) if !status.is_success() => send(Method::POST, all).await,

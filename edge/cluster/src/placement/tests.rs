@@ -43,7 +43,7 @@ fn each_pod_that_cannot_move_has_its_reason() {
     let asks = |what: &str, much| json!([{ "name": "a", "resources": { "requests": { what: much } } }]);
     let apart = json!([{ "topologyKey": "host", "labelSelector": { "matchLabels": { "app": "web" } }, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule" }]);
     for (spec, words) in [
-        (required("nodeAffinity", term("host", "In", "n1")), ["selects no other"; 2]),
+        (required("nodeAffinity", term("host", "In", "n1")), ["matches no other"; 2]),
         (required("nodeAffinity", term("host", "NotIn", "n2")), ["taints"; 2]),
         (
             json!({ "nodeSelector": { "zone": "south" }, "tolerations": [{ "key": "gpu", "operator": "Exists" }] }),
@@ -56,9 +56,9 @@ fn each_pod_that_cannot_move_has_its_reason() {
             json!({ "containers": [{ "name": "a", "ports": [{ "containerPort": 1, "hostPort": 53 }] }] }),
             ["moves", "port"],
         ),
-        (required("podAntiAffinity", apart.clone()), ["moves", "other pods"]),
+        (required("podAntiAffinity", apart.clone()), ["moves", "pod affinity or spread"]),
         (required("podAffinity", apart.clone()), ["moves"; 2]),
-        (json!({ "topologySpreadConstraints": apart }), ["moves", "other pods"]),
+        (json!({ "topologySpreadConstraints": apart }), ["moves", "pod affinity or spread"]),
     ] {
         let found = placed(spec.clone(), &json!({}));
         assert!(found.iter().zip(words).all(|(found, word)| found.contains(word)), "{spec}: {found:?}");

@@ -112,13 +112,13 @@ fn what_belay_cannot_watch_is_named() {
     let controller = |balancer| [service("traefik", json!([{ "port": 80 }]), balancer)];
     let on_node = || controller(json!([{ "ip": "192.0.2.1" }]));
     assert_eq!(unwatched(shop(&on_node())), "");
-    assert_eq!(unwatched(shop(&[])), "shop.example/: no Service of an ingress controller has a web port");
+    assert_eq!(unwatched(shop(&[])), "shop.example/: no ingress controller Service has an HTTP or HTTPS port");
     assert!(unwatched(shop(&controller(json!([])))).starts_with("shop.example/: the tunnel or host port"));
     assert!(unwatched(shop(&controller(json!([{ "ip": "192.0.2.99" }])))).contains("whether 192.0.2.99 is announced"));
     let of_rule = |rule: &str| unwatched(Published::new(&on_node(), &traefik(rule)));
     assert_eq!(of_rule("HostRegexp(`.+`)"), "IngressRoute shop/r: the host is a pattern");
     let many: Vec<String> = (100..201).map(|number| format!("Host(`h{number}`)")).collect();
-    assert_eq!(of_rule(&many.join("||")), "h200/: Belay asks for the first 100 hosts and paths");
+    assert_eq!(of_rule(&many.join("||")), "h200/: Belay probes only the first 100 hosts and paths");
 }
 
 proptest! {

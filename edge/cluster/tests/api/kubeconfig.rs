@@ -150,7 +150,7 @@ fn unsupported_and_unsafe_settings_are_refused_with_the_reason() {
         (good.clone(), format!("client-key-data: {SECRET}"), "client-key-data is not PEM in base64"),
         (good.clone(), "tokenFile: none".to_owned(), "could not be read"),
         (good.clone(), format!("username: u, password: {SECRET}"), "has a password"),
-        (good.clone(), "exec: {command: aws}".to_owned(), "runs a program"),
+        (good.clone(), "exec: {command: aws}".to_owned(), "uses a credential plugin"),
         (good.clone(), format!("{token}, as: admin"), "impersonates another user"),
     ] {
         desk.assert_refused(&desk.write_with(&cluster, &user), reason, "");

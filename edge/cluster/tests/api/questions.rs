@@ -224,7 +224,7 @@ async fn without_a_kubelet_the_canary_is_deleted_without_grace() {
     let (_server, api) = cluster.serve().await;
     let outcome = api.canary_pod("r1", "n1", "pause:3.6", Duration::from_millis(300)).await;
     assert!(!outcome.scheduled && !outcome.answered && outcome.gone, "{outcome:?}");
-    assert!(outcome.message.starts_with("not done within 300ms"), "{outcome:?}");
+    assert!(outcome.message.starts_with("timed out after 300ms"), "{outcome:?}");
     assert!(!cluster.has(&path));
     assert_eq!(cluster.writes().iter().filter(|write| write.starts_with("DELETE")).count(), 3);
 }
@@ -249,7 +249,7 @@ async fn cleanup_names_removed_objects_and_leaves_other_runs_alone() {
     cluster.answer_with("/apis/k3s.cattle.io/v1/etcdsnapshotfiles", 500, "broken");
     let interrupted = api.cleanup("r1").await;
     assert_eq!(interrupted.removed, ["ConfigMap kube-system/belay-r1-gate"]);
-    assert!(interrupted.stopped.unwrap().to_string().contains("the records of etcd's snapshots"));
+    assert!(interrupted.stopped.unwrap().to_string().contains("the etcd snapshot records"));
     assert!(cluster.has(&format!("{PODS}/belay-canary-r2")));
 }
 

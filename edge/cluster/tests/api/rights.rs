@@ -62,7 +62,7 @@ async fn a_missing_right_affects_only_the_facts_that_need_it() {
             assert_eq!((gathered.unread.len(), facts.pods.unwrap().unread.len()), (0, 1), "{read:?}");
         } else {
             let why: BTreeSet<&str> = gathered.unread.iter().map(|unread| unread.why.as_str()).collect();
-            let expected = format!("the right `{right}` is missing (HTTP 403)");
+            let expected = format!("the permission `{right}` is missing (HTTP 403)");
             assert!(why.len() == 1 && why.iter().all(|why| why.contains(&expected)), "{read:?}: {why:?}");
             assert!(
                 gathered.unread.iter().all(|unread| unread.fix.as_deref().unwrap().contains("docs/manual/rbac.md"))
