@@ -8,6 +8,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use belay_cluster::ClusterError;
 use belay_engine::{Event, Expectation, Fault, FaultKind, GateAnswer, GateResult, Verdict, WaitingIsPointless};
 use belay_facts::Span;
 use belay_plan::{GateName, Step};
@@ -163,7 +164,7 @@ async fn ask_until_settled(
             }
         }
         if let Some(why) = recorder.forward_halt_reason() {
-            let message = format!("gate {gate} was not waited for: {why}");
+            let message = format!("stopped waiting for health check {gate}: {why}");
             return Err(Fault::refused(message));
         }
         tokio::time::sleep(retry_delay(asked.elapsed())).await;
@@ -174,12 +175,27 @@ async fn ask_until_settled(
 async fn ensure_node_stays_up(session: &mut Session, gate: GateName) -> Result<(), Fault> {
     match session.under_way().await {
         Ok(seen) if seen.shuts_down => {
-            let message = format!("{} shuts down; gate {gate} is asked again after the boot", session.node());
+            let message =
+                format!("{} is shutting down; health check {gate} is repeated after it boots", session.node());
             Err(Fault::new(FaultKind::Channel, message))
         }
         Err(_) if session.helper.link.is_broken() => Err(connection_lost(session, gate)),
         _ => Ok(()),
     }
+}
+
+/// The "not yet" of a gate that could not read `what` it judges. A report shows this without the name of the gate.
+fn unchecked(what: &str, error: impl std::fmt::Display) -> GateResult {
+    GateResult::not_yet(format!("{what} could not be checked: {error}"))
+}
+
+/// The same for the first gates, whose failed request usually means that the API is down.
+fn api_failure(error: &ClusterError) -> GateResult {
+    let what = match error {
+        ClusterError::Unreachable { .. } | ClusterError::Timeout { .. } => "The Kubernetes API is not responding",
+        _ => "A request to the Kubernetes API failed",
+    };
+    GateResult::not_yet(format!("{what}: {error}"))
 }
 
 /// How long to wait before the question is repeated, by the time since it was first asked.
@@ -190,7 +206,7 @@ fn retry_delay(since_first: Duration) -> Duration {
 /// The fault of a gate that could not reach the node. This is no verdict: the gate is asked again over a new
 /// connection.
 fn connection_lost(session: &Session, gate: GateName) -> Fault {
-    let message = format!("the connection to {} was lost while gate {gate} was asked", session.lost_node());
+    let message = format!("the connection to {} was lost during health check {gate}", session.lost_node());
     Fault::new(FaultKind::Channel, message)
 }
 

@@ -27,7 +27,7 @@ impl LeftRun {
         let held = link.held().await.ok()??;
         let holding = Holding::of_node(held);
         let request = Request::Remember { run: holding.run.clone() };
-        let answer = link.call(&request, "tell what it remembers of the run", WITHIN, |_| {}).await;
+        let answer = link.call(&request, "report its records of the run", WITHIN, |_| {}).await;
         let guard = match answer {
             Ok(Reply::Remembered { guard: Some(guard), .. }) => guard.did,
             _ => None,
@@ -36,7 +36,10 @@ impl LeftRun {
         match (guard, holding.life) {
             (_, Life::Lives | Life::Paused) => None,
             (Some(did), _) => Some(Self {
-                says: format!("`belay` fell silent in run {}, so {host} acted alone: {did}", holding.run),
+                says: format!(
+                    "`belay` stopped responding during run {}, so the rollback watchdog on {host} took over: {did}",
+                    holding.run
+                ),
                 next: holding.hint(),
                 run: holding.run,
                 alone: true,
@@ -55,7 +58,8 @@ impl LeftRun {
     }
 
     fn nobody_works_on(holding: Holding) -> Self {
-        let says = format!("run {} has not ended, and nobody works on it ({})", holding.run, holding.last);
+        let says =
+            format!("run {} is unfinished, and no Belay process is working on it ({})", holding.run, holding.last);
         Self { says, next: holding.hint(), run: holding.run, alone: false }
     }
 }

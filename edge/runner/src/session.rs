@@ -114,7 +114,7 @@ impl Session {
             (ClusterAccess::of_clone(before), None, Vec::new())
         } else if is_agent {
             if with_api.is_empty() {
-                let why = "it upgrades an agent, and nothing says how to reach its server".to_owned();
+                let why = "it upgrades an agent, but no login is configured for its server".to_owned();
                 return Err(RunError::Plan { run: plan.id.clone(), why });
             }
             (ClusterAccess::of_agent(before, with_api).await?, None, Vec::new())
@@ -189,7 +189,7 @@ impl Session {
         if self.is_on_clone() {
             return Err(LinkError::Channel {
                 node: self.node().to_owned(),
-                what: "go on".to_owned(),
+                what: "continue".to_owned(),
                 source: FrameError::Closed,
             });
         }

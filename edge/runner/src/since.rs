@@ -115,7 +115,7 @@ pub async fn publish_worse(run: &str, nodes: &[ServerNode], worse: Option<u64>) 
     for node in nodes {
         if let Ok(mut link) = Link::open(&node.name, node.destination.as_ref()).await {
             let request = Request::Tell { run: run.to_owned(), api_gap: None, worse };
-            let _ = link.call(&request, "publish what is worse", OBSERVE, |_| {}).await;
+            let _ = link.call(&request, "publish the number of regressions", OBSERVE, |_| {}).await;
         }
     }
 }
@@ -216,7 +216,7 @@ async fn ask_node(
     passed: Span,
 ) -> Result<(K3sLife, String), LinkError> {
     let mut link = Link::open(name, destination).await?;
-    let what = "tell what the unit does";
+    let what = "report the state of the K3s service";
     let confused = || LinkError::Confused { node: name.to_owned(), what: what.to_owned() };
     let touched = plan.material.touched.first().ok_or_else(confused)?;
     let (unit, data_dir) = (touched.unit.clone(), touched.data_dir.clone());

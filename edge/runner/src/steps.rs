@@ -111,14 +111,16 @@ async fn take_boxed<P: Serialize, F: Future<Output = Taken<P>>>(take: impl FnOnc
 /// Finds out whether a step was done whose outcome is unknown. This changes nothing.
 pub async fn probe(session: &mut Session, step: &Step) -> Result<Finding, Fault> {
     let Some(op) = node_request(session, step, 0) else {
-        return Ok((ProbeState::NotDone, Value::Null, "asking again is harmless".to_owned()));
+        return Ok((ProbeState::NotDone, Value::Null, "the step is safe to repeat".to_owned()));
     };
     match session.request_step(step, Way::Probe, op, |_| {}).await.map_err(|error| link_fault(&error))? {
         Reply::Probe(StepProbe::Done { proof }) => Ok(match missing_here(session, step.kind) {
             Some(what) => (ProbeState::Partial, Value::Null, what.to_owned()),
-            None => (ProbeState::Done, proof, "the effect is there".to_owned()),
+            None => (ProbeState::Done, proof, "the step has taken effect".to_owned()),
         }),
-        Reply::Probe(StepProbe::NotDone) => Ok((ProbeState::NotDone, Value::Null, "nothing of it is there".to_owned())),
+        Reply::Probe(StepProbe::NotDone) => {
+            Ok((ProbeState::NotDone, Value::Null, "the step has had no effect".to_owned()))
+        }
         Reply::Probe(StepProbe::Partial { what }) => Ok((ProbeState::Partial, Value::Null, what)),
         other => Err(unexpected_reply(session, step, &other)),
     }

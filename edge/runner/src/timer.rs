@@ -20,8 +20,8 @@ const SYSTEMD: &str = "/run/systemd/system";
 /// How often `belay tend` is called.
 pub const PERIOD: Span = belay_checks::PASS_PERIOD;
 const AFTER_BOOT: Span = Span::seconds(10);
-const HEAD: &str = "# Written by Belay; removed when there is nothing more to look after.\n\
-                    [Unit]\nDescription=Belay looks after the upgrades of K3s\n";
+const HEAD: &str = "# Written by Belay; removed when no scheduled work remains.\n\
+                    [Unit]\nDescription=Belay scheduled runs for K3s upgrades\n";
 
 /// Switches the timer on, as far as that was not done yet. `first` is how soon the first call may be needed. Returns false if
 /// this machine has no systemd, or the user is not root.
@@ -63,11 +63,11 @@ fn write_units(state: &Path, first: Span, period: Span) -> Result<bool, RunError
         std::env::var("BELAY_HELPER").map(|path| format!("Environment={}\n", quoted(&format!("BELAY_HELPER={path}"))));
     let service = format!(
         "{HEAD}Wants=network-online.target\nAfter=network-online.target\n\
-         # A limit would count the calls of the timer too.\nStartLimitIntervalSec=0\n\n\
+         # A start limit would also count starts by the timer.\nStartLimitIntervalSec=0\n\n\
          [Service]\nType=oneshot\nUser=root\n\
-         # Exit code 1: nobody could be told, for example because the router is still starting.\n\
+         # Exit code 1: a notification failed, for example because the router is still starting.\n\
          Restart=on-failure\nRestartSec=60\nRestartPreventExitStatus=2 3 4\n\
-         # A run that is stopped needs its helper and some time to go back.\nKillMode=mixed\nTimeoutStopSec=30min\n\
+         # A run that is stopped needs its helper and time to roll back.\nKillMode=mixed\nTimeoutStopSec=30min\n\
          {}ExecStart={} --state {} tend\n",
         helper.unwrap_or_default(),
         // The kernel adds this if a package has replaced the program meanwhile.

@@ -71,7 +71,7 @@ pub async fn gather_when_up(
             && kubeconfig.is_none()
             && api_may_be_busy(&gathered.facts)
         {
-            report("the API has left a question open; asking again");
+            report("an API request failed; retrying");
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
@@ -145,7 +145,7 @@ async fn startup_progress(link: &mut Link, facts: &Facts) -> Option<(StartupWork
     let node = facts.asked_node()?;
     let unit = node.unit.as_ref()?.name.clone();
     let request = Request::StartupWork { unit, data_dir: node.data_dir.clone() };
-    let Ok(Reply::StartupWork(seen)) = link.call(&request, "tell what K3s has under way", TIMEOUT, |_| {}).await else {
+    let Ok(Reply::StartupWork(seen)) = link.call(&request, "report K3s startup progress", TIMEOUT, |_| {}).await else {
         return None;
     };
     let since = seen.since.filter(|since| *since < LONGEST_START && !seen.shuts_down)?;

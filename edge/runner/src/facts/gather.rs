@@ -77,7 +77,7 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
             None
         }
         Err(_) => {
-            let why = format!("the API did not tell its facts within {CLUSTER_TIMEOUT}");
+            let why = format!("the API did not return the cluster's facts within {CLUSTER_TIMEOUT}");
             notes.push(why.clone());
             unread.push(Unread::new(CLUSTER_FACTS, why, None));
             None
@@ -139,7 +139,8 @@ fn add_certificates(from_api: &mut belay_cluster::Gathered, here: &str, now: Tim
     }
     if !silent.is_empty() {
         notes.push(format!(
-            "the certificates of {}: their kubelets could not be reached from here, or presented none of this cluster",
+            "the certificates of {}: their kubelets could not be reached from here, or presented no certificate from \
+             this cluster",
             silent.join(", ")
         ));
     }
@@ -176,9 +177,13 @@ async fn ask_api(
             (address, server_ca, Login::Certificate { certificate, key })
         }
     };
-    let with_file = kubeconfig.map_or_else(String::new, |file| format!(", asked with {},", file.path().display()));
+    let with_file = kubeconfig.map_or_else(String::new, |file| format!(", queried with {},", file.path().display()));
     let failed = |why: String, fix: Option<String>| {
-        Unread::new(CLUSTER_FACTS, format!("the API at {server}{with_file} did not tell its facts: {why}"), fix)
+        Unread::new(
+            CLUSTER_FACTS,
+            format!("the API at {server}{with_file} did not return the cluster's facts: {why}"),
+            fix,
+        )
     };
     // Connect to the server in a kubeconfig directly, unless its address is a loopback one. That leads to the node.
     let endpoint = match kubeconfig {
@@ -203,13 +208,14 @@ fn api_hint(error: &ClusterError, kubeconfig: Option<&Kubeconfig>) -> Option<Str
     let Some(file) = kubeconfig.map(|kubeconfig| kubeconfig.path().display()) else { return error.hint() };
     match error {
         ClusterError::Denied { status: 401, .. } => Some(format!(
-            "Write a new token into {file}: docs/manual/rbac.md. `kubectl --kubeconfig {file} auth whoami` says whether it is valid."
+            "Write a new token into {file}: docs/manual/rbac.md. `kubectl --kubeconfig {file} auth whoami` shows \
+             whether it is valid."
         )),
         ClusterError::Untrusted { clock: false, .. } => Some(format!(
             "Write the CA of this cluster into {file} (certificate-authority-data), and a name or address that is in its server's certificate."
         )),
         ClusterError::Unreachable { .. } | ClusterError::Timeout { .. } => {
-            Some(format!("See whether its server can be reached from here: kubectl --kubeconfig {file} version"))
+            Some(format!("Check that its server is reachable from here: kubectl --kubeconfig {file} version"))
         }
         error => error.hint(),
     }
@@ -220,8 +226,8 @@ fn without_credentials(inspected: &Inspected, error: &LinkError) -> Unread {
     if inspected.node.helper.uid == 0 || inspected.node.role != NodeRole::Server {
         return Unread::new(CLUSTER_FACTS, error.to_string(), error.hint());
     }
-    let why = format!("needs root: the API is asked with the administrator's certificate, and {error}");
-    let fix = format!("{AS_ROOT} Or let somebody else ask: `belay check --kubeconfig FILE` (docs/manual/rbac.md).");
+    let why = format!("needs root: the API is queried with the administrator's certificate, and {error}");
+    let fix = format!("{AS_ROOT} Or use other credentials: `belay check --kubeconfig FILE` (docs/manual/rbac.md).");
     Unread::new(CLUSTER_FACTS, why, Some(fix))
 }
 

@@ -5,19 +5,19 @@ use belay_engine::AddOnReading;
 use belay_plan::CHART_JOBS;
 use belay_steps::Evidence;
 
-use super::{Expectation, GateResult, charts, servers};
+use super::{Expectation, GateResult, charts, servers, unchecked};
 use crate::session::Session;
 
 /// For an earlier version it asks this gate and `charts` as one, because each may have to wait for the other.
 pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     if !expected.is_earlier {
-        return judge(session, expected).await.unwrap_or_else(GateResult::not_yet);
+        return judge(session, expected).await.unwrap_or_else(|error| unchecked("The add-ons", error));
     }
     let of_charts = match charts::ask(session, expected).await {
         GateResult::Yes { evidence, .. } => Evidence::shown_in(&evidence).left_open,
         waits => return waits,
     };
-    match judge(session, expected).await.unwrap_or_else(GateResult::not_yet) {
+    match judge(session, expected).await.unwrap_or_else(|error| unchecked("The add-ons", error)) {
         GateResult::Yes { says, evidence } => GateResult::yes_except(
             &says,
             &[Evidence::shown_in(&evidence).left_open, of_charts].map(Option::unwrap_or_default).concat(),

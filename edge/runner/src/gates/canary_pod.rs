@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 
 /// Is a new pod scheduled, does it become ready, and does it answer? Only this proves that the node can still do its
@@ -11,19 +11,21 @@ use crate::session::Session;
 pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let canary = match session.begin_canary(expected.start_begun.is_some()).await {
         Ok(Some(canary)) => canary,
-        Ok(None) => return GateResult::not_yet("no image is on the node for a canary"),
-        Err(error) => return GateResult::not_yet(error),
+        Ok(None) => {
+            return GateResult::not_yet("No canary pod could be started, because the node has no suitable image");
+        }
+        Err(error) => return unchecked("Pod startup", error),
     };
     let outcome = canary.started().await;
     let evidence = json!({ "image": canary.image, "outcome": outcome });
     if outcome.answered {
-        return GateResult::Yes { says: "A new pod was scheduled, became ready and answered".to_owned(), evidence };
+        return GateResult::Yes { says: "A canary pod was scheduled, became ready and responded".to_owned(), evidence };
     }
     let reached = match (outcome.scheduled, outcome.running, outcome.ready) {
         (false, _, _) => "was not scheduled",
-        (_, false, _) => "was scheduled and did not run",
-        (_, _, false) => "ran and did not become ready",
-        _ => "became ready and did not answer",
+        (_, false, _) => "was scheduled but did not start",
+        (_, _, false) => "started but did not become ready",
+        _ => "became ready but did not respond",
     };
-    GateResult::NotYet { says: format!("A new pod {reached}: {}", outcome.message), evidence }
+    GateResult::NotYet { says: format!("A new pod (the canary) {reached}: {}", outcome.message), evidence }
 }

@@ -29,21 +29,23 @@ pub async fn record_failed_gate(
     if let Some((pod, why)) = &stuck {
         answer.says = format!("{}; {}", answer.says.trim_end_matches('.'), why.describe(pod));
     }
+    if !answer.says.ends_with(['.', '!', '?']) {
+        answer.says.push('.');
+    }
     recorder.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
 
     let (unit, containerd) = session.last_log_lines(5).await;
-    let stop = if answer.says.ends_with(['.', '!', '?']) { "" } else { "." };
-    let mut message = format!("gate {}: {}{stop}", answer.name, answer.says);
+    let mut message = format!("health check {}: {}", answer.name, answer.says);
     let evidence = Evidence::shown_in(&answer.evidence);
     if answer.name == Kubelet
         && evidence.lease_renewed == Some(false)
         && let Some(line) = containerd.last()
     {
-        message.push_str(&format!(" The last line of containerd's log: {}", shorten(line)));
+        message.push_str(&format!(" Last line of the containerd log: {}", shorten(line)));
     } else if matches!(answer.name, Invocation | Readyz)
         && let Some(line) = unit.last()
     {
-        message.push_str(&format!(" The last line of its log: {}", shorten(line)));
+        message.push_str(&format!(" Last line of the K3s log: {}", shorten(line)));
     }
     if matches!(answer.name, Dns | Workloads | AddOns | CanaryPod | Charts) {
         let pressure = node_pressure(session).await;
@@ -53,16 +55,16 @@ pub async fn record_failed_gate(
         (_, Some((pod, why))) => Some(why.advice(&pod)),
         (Charts | AddOns, None) => evidence.add_on.map(|name| {
             let mend = if answer.name == Charts {
-                "choose another release, mend your values for the chart"
+                "choose another release, fix your values for the chart"
             } else {
-                "remove what sets its image"
+                "remove whatever overrides its image"
             };
-            format!("{mend}, or go on without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
+            format!("{mend}, or continue without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
         }),
         (GateName::Posture, None) => {
             evidence.posture.map(|it| format!("choose another release, or accept the change: {}", it.accept_options()))
         }
-        (Checks, None) => Some("mend the application, or leave the check out: --skip-check NAME".to_owned()),
+        (Checks, None) => Some("fix the application, or skip the check: --skip-check NAME".to_owned()),
         _ => None,
     };
     let kind = if answer.verdict == Verdict::No { FaultKind::GateNo } else { FaultKind::Inconclusive };
@@ -100,7 +102,8 @@ fn pressure_sentence(node: &str, pressure: &[String]) -> String {
         return String::new();
     }
     format!(
-        " {node} is under {}: its kubelet evicts pods and takes no new ones until a few minutes after it has room again.",
+        " {node} is under {}: its kubelet evicts pods and admits no new ones until a few minutes after the pressure \
+         ends.",
         pressure.join(" and ")
     )
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use belay_cluster::ClusterError;
 use belay_engine::{ChartReading, describe_skipped};
 
-use super::{Expectation, GateResult, servers};
+use super::{Expectation, GateResult, servers, unchecked};
 use crate::records::recorder::Recorder;
 use crate::session::Session;
 
@@ -14,7 +14,7 @@ use crate::session::Session;
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let answer = ask_cluster(session, expected).await.unwrap_or_else(GateResult::not_yet);
+    let answer = ask_cluster(session, expected).await.unwrap_or_else(|error| unchecked("The Helm charts", error));
     session.cluster.since_start.add_ons.chart_work = match &answer {
         GateResult::Working { says, .. } | GateResult::NotYet { says, .. } => Some(says.clone()),
         GateResult::Yes { .. } | GateResult::No { .. } => None,
@@ -58,7 +58,7 @@ async fn ask_cluster(session: &mut Session, expected: &Expectation) -> Result<Ga
 /// the new job applies what the HelmChart names then.
 pub(super) async fn repeat_skipped_job(session: &mut Session, recorder: &mut Recorder) {
     let Some(chart) = session.cluster.since_start.to_repeat.take() else { return };
-    let says = format!("{}. Belay deletes the job, and so has K3s run it again", describe_skipped(&chart));
+    let says = format!("{}. Belay deletes the job so that K3s runs it again", describe_skipped(&chart));
     if recorder.note(says).is_err() || recorder.journal_error().is_some() {
         return;
     }

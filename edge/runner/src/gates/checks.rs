@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::own_checks::repeated::{RepeatedChecks, Together};
 use crate::session::Session;
 
@@ -14,15 +14,18 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
                 &api,
                 session.rehearsing.kubeconfig(),
             )),
-            Err(error) => return GateResult::not_yet(error),
+            Err(error) => return unchecked("The applications", error),
         },
     };
     let names: Vec<&str> = expected.own_checks.iter().map(|check| check.name.as_str()).collect();
     match checks.together() {
-        Together::Yes => {
-            GateResult::Yes { says: format!("yes: {}", names.join(", ")), evidence: json!({ "checks": names }) }
+        Together::Yes => GateResult::Yes {
+            says: format!("Application checks passed: {}", names.join(", ")),
+            evidence: json!({ "checks": names }),
+        },
+        Together::Waiting(says) => GateResult::Working { says: format!("application checks: {says}"), late: false },
+        Together::No(says) => {
+            GateResult::No { says: format!("Application check failed: {says}"), evidence: json!({ "checks": names }) }
         }
-        Together::Waiting(says) => GateResult::Working { says: format!("own checks: {says}"), late: false },
-        Together::No(says) => GateResult::No { says, evidence: json!({ "checks": names }) },
     }
 }

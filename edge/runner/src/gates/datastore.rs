@@ -1,7 +1,7 @@
 use belay_facts::{DatastoreKind, EtcdFacts};
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 
 /// Can the API read back what it has written, and is etcd healthy?
@@ -12,17 +12,17 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
                 Some(answer) => return answer,
                 None => seen.etcd,
             },
-            Err(error) => return GateResult::not_yet(error),
+            Err(error) => return unchecked("The datastore", error),
         },
         _ => None,
     };
     if let Err(error) = session.delete_webhooks_of_clone().await {
-        return GateResult::not_yet(error);
+        return unchecked("The datastore", error);
     }
     let run = session.name_in_cluster();
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return unchecked("The datastore", error),
     };
     match api.write_and_read(&run).await {
         Ok(written) => {
@@ -31,23 +31,22 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
                 members.insert("etcd".to_owned(), json!(etcd));
             }
             if written.read_back && written.gone {
-                return GateResult::Yes { says: "A write came back when it was read".to_owned(), evidence };
+                return GateResult::Yes { says: "A test write to the datastore was read back".to_owned(), evidence };
             }
-            let what =
-                if written.read_back { "could not be removed again" } else { "did not come back when it was read" };
-            GateResult::NotYet { says: format!("A write {what}"), evidence }
+            let what = if written.read_back { "could not be deleted" } else { "could not be read back" };
+            GateResult::NotYet { says: format!("A test object written to the datastore {what}"), evidence }
         }
-        Err(error) => GateResult::not_yet(error),
+        Err(error) => unchecked("The datastore", error),
     }
 }
 
 /// The answer if something is wrong with etcd. Corrupt data do not recover, so they are a no at once. All else may
 /// pass: K3s itself clears the alarm NOSPACE, for example.
 fn etcd_problem(etcd: Option<&EtcdFacts>) -> Option<GateResult> {
-    let Some(etcd) = etcd else { return Some(GateResult::not_yet("etcd's database could not be read")) };
+    let Some(etcd) = etcd else { return Some(GateResult::not_yet("The etcd database could not be read")) };
     let evidence = json!({ "etcd": etcd });
     let says = if etcd.alarms.iter().any(|alarm| alarm == "CORRUPT") {
-        return Some(GateResult::No { says: "etcd says that its data are corrupt".to_owned(), evidence });
+        return Some(GateResult::No { says: "etcd reports that its data is corrupt".to_owned(), evidence });
     } else if let Some(alarm) = etcd.alarms.first() {
         format!("etcd has raised the alarm {alarm}")
     } else if let Some(learner) = etcd.members.iter().find(|member| member.learner) {
@@ -55,8 +54,8 @@ fn etcd_problem(etcd: Option<&EtcdFacts>) -> Option<GateResult> {
     } else {
         match etcd.healthy {
             Some(true) => return None,
-            Some(false) => "etcd says of itself that it is not healthy".to_owned(),
-            None => "etcd does not answer on 127.0.0.1:2381".to_owned(),
+            Some(false) => "etcd reports that it is unhealthy".to_owned(),
+            None => "etcd is not responding on 127.0.0.1:2381".to_owned(),
         }
     };
     Some(GateResult::NotYet { says, evidence })

@@ -39,10 +39,10 @@ pub async fn wait_for_applications(
             return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
         } else if gate == GateName::AddOns {
             proof.unfinished = Some(answer.says.clone());
-            let next = "look at the add-ons: k3s kubectl -n kube-system get pods".to_owned();
+            let next = "check the add-ons: k3s kubectl -n kube-system get pods".to_owned();
             open.push(LeftOpen { what: OpenKind::AddOn, name: LeftOpen::ROLLOUTS.to_owned(), says: answer.says, next });
         } else {
-            recorder.note(format!("the old version is back, but {}", answer.says))?;
+            recorder.note(format!("the previous version is running again, but a problem remains: {}", answer.says))?;
         }
     }
     open.extend(exposed_services(session, expected).await);
@@ -50,7 +50,7 @@ pub async fn wait_for_applications(
         open.extend(unstarted_workloads(session, recorder).await?);
     }
     for LeftOpen { says, .. } in &open {
-        recorder.note(format!("the old version is back, but {says}"))?;
+        recorder.note(format!("the previous version is running again, but a problem remains: {says}"))?;
     }
     proof.left_open = has_add_ons.then_some(open).or(proof.left_open.take());
     Ok(())
@@ -58,7 +58,7 @@ pub async fn wait_for_applications(
 
 async fn exposed_services(session: &mut Session, expected: &Expectation) -> Vec<LeftOpen> {
     let exposed = |Change { control, says, .. }| {
-        let next = "close that Service: set the new names of your values too, in the HelmChartConfig of its chart";
+        let next = "restrict that Service: in its chart's HelmChartConfig, also set your values under their new names";
         LeftOpen { what: OpenKind::Control, name: control, says, next: next.to_owned() }
     };
     match wider_services(session, expected).await {

@@ -1,22 +1,24 @@
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, api_failure};
 use crate::session::Session;
 
 /// Is it still the same cluster? This gate comes first: after an interrupted restore K3s starts an empty cluster, which
 /// is ready and healthy in every other way.
 pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let Some(before) = session.cluster.before.cluster.clone() else {
-        return GateResult::not_yet("the facts before the run name no cluster");
+        return GateResult::not_yet(
+            "The cluster's identity cannot be verified, because it was not recorded before the run",
+        );
     };
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return api_failure(&error),
     };
     let now = match api.identity().await {
         Ok(now) => now,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return api_failure(&error),
     };
     let mut nodes_before: Vec<String> = before.nodes.iter().map(|node| node.name.clone()).collect();
     nodes_before.sort();
@@ -25,8 +27,10 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let etcd_before = etcd_id(datastore_before.and_then(|datastore| datastore.etcd.as_ref()));
     let etcd_now = match etcd_before {
         Some(_) if session.has_etcd() => match session.observe().await {
-            Ok(seen) => etcd_id(seen.etcd.as_ref()).ok_or_else(|| "etcd's id could not be read".to_owned()).map(Some),
-            Err(error) => Err(format!("etcd's id could not be read: {error}")),
+            Ok(seen) => {
+                etcd_id(seen.etcd.as_ref()).ok_or_else(|| "The etcd cluster ID could not be read".to_owned()).map(Some)
+            }
+            Err(error) => Err(format!("The etcd cluster ID could not be read: {error}")),
         },
         _ => Ok(None),
     };
@@ -37,11 +41,14 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
         "nodes": { "were": nodes_before, "are": now.nodes },
     });
     if session.cluster.ca_digest() != before.ca {
-        let says = "It is another cluster: its CA is not the one from before".to_owned();
+        let says = "K3s is running a different cluster than before: the cluster CA has changed".to_owned();
         return GateResult::No { says, evidence };
     }
     if now.id != before.id {
-        let says = format!("It is another cluster: the UID of kube-system was {} and is {}", before.id, now.id);
+        let says = format!(
+            "K3s is running a different cluster than before: the UID of kube-system changed from {} to {}",
+            before.id, now.id
+        );
         return GateResult::No { says, evidence };
     }
     // After the CA and the UID, because another cluster must be stopped at once.
@@ -52,12 +59,13 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     if let (Some(was), Some(is)) = (&etcd_before, &etcd_now)
         && was != is
     {
-        let says = format!("It is another cluster: etcd's id was {was} and is {is}");
+        let says =
+            format!("K3s is running a different cluster than before: the etcd cluster ID changed from {was} to {is}");
         return GateResult::No { says, evidence };
     }
     if now.nodes != nodes_before {
-        let says = format!("The set of nodes was {nodes_before:?} and is {:?}", now.nodes);
+        let says = format!("The cluster's nodes changed from {nodes_before:?} to {:?}", now.nodes);
         return GateResult::NotYet { says, evidence };
     }
-    GateResult::Yes { says: "The same kube-system, CA and nodes as before".to_owned(), evidence }
+    GateResult::Yes { says: "The kube-system UID, the CA and the nodes are unchanged".to_owned(), evidence }
 }

@@ -1,7 +1,7 @@
 use belay_facts::Span;
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 
 /// How long the lease of a node lasts. Before the stop, a lease that was renewed within this time proves that the
@@ -17,19 +17,19 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let node = session.node().to_owned();
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return unchecked("The kubelet", error),
     };
     let (lease, version) = match (api.lease_renewed(&node).await, api.kubelet_version(&node).await) {
         (Ok(lease), Ok(version)) => (lease, version),
-        (Err(error), _) | (_, Err(error)) => return GateResult::not_yet(error),
+        (Err(error), _) | (_, Err(error)) => return unchecked("The kubelet", error),
     };
     let here = Moment { wall: session.clock.wall(), since_boot: session.clock.since_boot() };
     let Ok(seen) = session.observe().await else {
-        return GateResult::not_yet(format!("{node} did not tell what its unit does"));
+        return GateResult::not_yet(format!("The state of the K3s service on {node} could not be read"));
     };
     // The lease has the time of the node's clock. The node may be another machine, so compare everything by its clock.
     let Some(now) = timestamp(seen.wall) else {
-        return GateResult::not_yet(format!("the clock of {node} could not be read"));
+        return GateResult::not_yet(format!("The clock on {node} could not be read"));
     };
     let begun = if expected.rebooted {
         now.checked_sub(signed(seen.uptime)).ok()
@@ -52,16 +52,19 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     });
     if renewed && reported {
         return GateResult::Yes {
-            says: format!("The lease of {node} was renewed and it reports {expected_version}"),
+            says: format!("The kubelet on {node} renewed its lease and reports {expected_version}"),
             evidence,
         };
     }
     let says = if renewed {
-        format!("{node} reports {} instead of {expected_version}", version.as_deref().unwrap_or("no version"))
+        format!(
+            "The kubelet on {node} reports {} instead of {expected_version}",
+            version.as_deref().unwrap_or("no version")
+        )
     } else {
-        let socket = if containerd == Some(false) { "; containerd does not answer on its socket" } else { "" };
-        let since = if begun.is_some() { "since the start" } else { "for 40 s" };
-        format!("The lease of {node} was not renewed {since}{socket}")
+        let socket = if containerd == Some(false) { "; containerd is not responding on its socket" } else { "" };
+        let since = if begun.is_some() { "since K3s started" } else { "for 40 s" };
+        format!("The kubelet on {node} has not renewed its node lease {since}{socket}")
     };
     GateResult::NotYet { says, evidence }
 }

@@ -11,7 +11,7 @@ use belay_steps::Evidence;
 use belay_wire::{Reply, Request};
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
@@ -22,29 +22,29 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let asked = if expected.goes_back { Ok(Vec::new()) } else { session.reach_kubelets(before).await };
     let kubelets = match asked {
         Ok(kubelets) => kubelets,
-        Err(why) => return GateResult::not_yet(why),
+        Err(why) => return unchecked("Network connectivity", why),
     };
     if expected.start_begun.is_none() {
         return match reach_all(session, None).await {
             Ok((mut reached, _)) => {
                 reached.extend(kubelets.into_iter().filter(|(_, why)| why.is_none()).map(|(name, _)| name));
-                let says = format!("{} reaches {} of the cluster's addresses", session.node(), reached.len());
+                let says = format!("{} can reach {} of the cluster's network targets", session.node(), reached.len());
                 GateResult::Yes { says, evidence: json!(Evidence { reached: Some(reached), ..Evidence::default() }) }
             }
-            Err(why) => GateResult::not_yet(why),
+            Err(why) => unchecked("Network connectivity", why),
         };
     }
     let mut missing = match missing_targets(session, &expected.reached).await {
         Ok(missing) => missing,
-        Err(why) => return GateResult::not_yet(why),
+        Err(why) => return unchecked("Network connectivity", why),
     };
     let known = kubelets.into_iter().filter(|(name, _)| expected.reached.contains(name));
     missing.extend(known.filter_map(|(name, why)| Some(format!("{name} ({})", why?))));
     if missing.is_empty() {
-        let says = format!("{} reaches everything that it reached before", session.node());
+        let says = format!("{} can reach everything that it could reach before", session.node());
         return GateResult::Yes { says, evidence: json!({}) };
     }
-    let says = format!("{} does not reach {}, and did before", session.node(), missing.join(", "));
+    let says = format!("Node {} can no longer reach {}", session.node(), missing.join(", "));
     GateResult::NotYet { says, evidence: json!({ "missing": missing }) }
 }
 
@@ -99,7 +99,7 @@ async fn reach_all(
     let reply = session.ask_helper(&request, "connect to pods and services", CONNECT_TIMEOUT + Span::seconds(15)).await;
     let why = match reply {
         Ok(Reply::Connected { why }) if why.len() == addresses.len() => why,
-        Ok(_) => return Err("the helper answered something else".to_owned()),
+        Ok(_) => return Err("unexpected response from the helper".to_owned()),
         Err(error) => return Err(error.to_string()),
     };
     let mut why = why.into_iter();

@@ -5,7 +5,7 @@ use belay_rehearsal::{compare, not_restored};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::Expectation;
+use super::{Expectation, unchecked};
 use crate::gates::GateResult;
 use crate::session::Session;
 use crate::session::clone::Phase;
@@ -20,7 +20,7 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let begun = Instant::now();
     let census = match async { session.cluster.api().await?.census().await }.await {
         Ok(census) => census,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return unchecked("The stored objects", error),
     };
     let clone = &mut session.rehearsing;
     clone.start().read_ms = Span::from(begun.elapsed()).as_millis();
@@ -42,6 +42,10 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
         (clone.seen.objects.stored, clone.old) = (objects as u64, census);
         clone.seen.notes.extend(problems);
     } else if !problems.is_empty() {
+        let says = match clone.phase {
+            Phase::Back => format!("The rollback did not restore all objects: {says}"),
+            Phase::Old | Phase::New => format!("The new version does not serve all stored objects: {says}"),
+        };
         return GateResult::No { says, evidence: json!({ "problems": problems }) };
     }
     GateResult::Yes {

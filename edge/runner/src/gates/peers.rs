@@ -2,7 +2,7 @@ use belay_engine::Peer;
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 
 /// Is this server still one of several? A server can come up alone, ready and healthy, in a cluster of its own. Then the
@@ -13,30 +13,38 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     }
     let own = match session.own_etcd().await {
         Ok(own) => own,
-        Err(why) => return GateResult::not_yet(why),
+        Err(why) => return unchecked("Cluster membership", why),
     };
     let peers = session.ask_members().await;
     let names: Vec<&String> = peers.iter().map(|(name, _)| name).collect();
     let evidence = json!({ "etcd": own.cluster, "servers": names });
     match other_cluster(&own, &peers) {
         Some(says) => return GateResult::No { says, evidence },
-        None if own.healthy != Some(true) => return GateResult::not_yet("etcd on this server is not healthy yet"),
+        None if own.healthy != Some(true) => return GateResult::not_yet("etcd on this server is not healthy"),
         None => {}
     }
     // A server that was cut off or is down is no reason to take this one back. Nobody else is stopped meanwhile.
     let (silent, well): (Vec<&Peer>, Vec<&Peer>) = peers.iter().partition(|(_, etcd)| etcd.is_err());
     if let ([(name, Err(why)), ..], []) = (silent.as_slice(), well.as_slice()) {
-        return GateResult::not_yet(format!("{name} does not answer: {why}"));
+        return GateResult::not_yet(format!("No other etcd member is reachable; {name} is not responding: {why}"));
     }
     let silent: Vec<&str> = silent.iter().map(|(name, _)| name.as_str()).collect();
     match unheard_nodes(session, &silent).await {
         Ok(unheard) if unheard.is_empty() => {}
-        Ok(unheard) => return GateResult::not_yet(format!("not heard of since the start: {}", unheard.join(", "))),
-        Err(why) => return GateResult::not_yet(why),
+        Ok(unheard) => {
+            return GateResult::not_yet(format!(
+                "This server has seen no heartbeat from {} since K3s started",
+                unheard.join(", ")
+            ));
+        }
+        Err(why) => return unchecked("Cluster membership", why),
     }
-    let others = if silent.is_empty() { String::new() } else { format!(", but {} did not answer", silent.join(", ")) };
+    let others = if silent.is_empty() { String::new() } else { format!(", but {} did not respond", silent.join(", ")) };
     GateResult::Yes {
-        says: format!("{} servers share one etcd, and the other nodes are heard of{others}", well.len() + 1),
+        says: format!(
+            "{} servers are in the same etcd cluster, and the other nodes send heartbeats{others}",
+            well.len() + 1
+        ),
         evidence,
     }
 }
@@ -49,13 +57,16 @@ async fn ask_without_etcd(session: &mut Session) -> GateResult {
         nodes.filter(|it| it.ready && it.is_server() && it.name != session.node()).map(|it| it.name.clone()).collect();
     match unheard_nodes(session, &[]).await {
         Ok(unheard) => match others.iter().find(|name| !unheard.contains(name)) {
-            Some(name) => GateResult::Yes { says: format!("This server sees what {name} writes"), evidence: json!({}) },
+            Some(name) => GateResult::Yes { says: format!("This server sees writes from {name}"), evidence: json!({}) },
             None if others.is_empty() => {
                 GateResult::Yes { says: "No other server is up".to_owned(), evidence: json!({}) }
             }
-            None => GateResult::not_yet(format!("not heard of since the start: {}", others.join(", "))),
+            None => GateResult::not_yet(format!(
+                "This server has seen no heartbeat from {} since K3s started",
+                others.join(", ")
+            )),
         },
-        Err(why) => GateResult::not_yet(why),
+        Err(why) => unchecked("Cluster membership", why),
     }
 }
 
@@ -67,8 +78,9 @@ fn other_cluster(own: &EtcdFacts, peers: &[Peer]) -> Option<String> {
         .map(|(name, _)| name.as_str())
         .collect();
     let own = own.cluster.as_ref()?;
-    (!others.is_empty())
-        .then(|| format!("this server is in the etcd cluster {own}, and {} in another one", others.join(", ")))
+    (!others.is_empty()).then(|| {
+        format!("This server is not in the same etcd cluster as {} (its etcd cluster ID is {own})", others.join(", "))
+    })
 }
 
 /// The nodes that were ready before the run, and whose kubelets have not renewed their leases since K3s started here.
@@ -78,7 +90,7 @@ async fn unheard_nodes(session: &mut Session, silent: &[&str]) -> Result<Vec<Str
     let now = api.leases_renewed().await.map_err(|error| error.to_string())?;
     let Some(then) = &session.peers.leases else {
         session.peers.leases = Some(now);
-        return Err("waiting for news of the other nodes".to_owned());
+        return Err("waiting for heartbeats from the other nodes".to_owned());
     };
     let own = session.helper.link.node();
     let known = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
@@ -103,6 +115,6 @@ mod tests {
         let peers = |cluster| vec![("n2".to_owned(), Ok(etcd(cluster))), ("n3".to_owned(), Err("away".to_owned()))];
         assert_eq!(other_cluster(&etcd("c1"), &peers("c1")), None);
         let says = other_cluster(&etcd("c9"), &peers("c1")).unwrap();
-        assert_eq!(says, "this server is in the etcd cluster c9, and n2 in another one");
+        assert_eq!(says, "This server is not in the same etcd cluster as n2 (its etcd cluster ID is c9)");
     }
 }

@@ -5,7 +5,7 @@ use belay_posture::{Change, compare, compare_services};
 use belay_steps::Evidence;
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::facts::retry::retry;
 use crate::session::Session;
 
@@ -18,10 +18,10 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     loop {
         let now = match session.read_posture().await {
             Ok(now) => now,
-            Err(error) => return GateResult::not_yet(error),
+            Err(error) => return unchecked("The security settings", error),
         };
         let Some(before) = &expected.posture else {
-            let says = format!("{} settings are noted for the comparison", now.values.len());
+            let says = format!("Recorded {} security settings for comparison", now.values.len());
             return GateResult::Yes { says, evidence: json!(Evidence { reading: Some(now), ..Evidence::default() }) };
         };
         let comparison = compare(before, &now, &expected.accepted);
@@ -31,9 +31,14 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
             Some(_) if !is_confirmed => is_confirmed = true,
             // A rehearsal takes no `--accept`, and a failed one would block an upgrade that does. Its report tells the cause.
             Some(cause) if session.is_on_clone() => {
-                return GateResult::Yes { says: format!("An upgrade would go back: {cause}"), evidence };
+                return GateResult::Yes { says: format!("An upgrade would be rolled back: {cause}"), evidence };
             }
-            Some(cause) => return GateResult::No { says: format!("With {}, {cause}", expected.version), evidence },
+            Some(cause) => {
+                return GateResult::No {
+                    says: format!("K3s {} weakens security: {cause}", expected.version),
+                    evidence,
+                };
+            }
         }
         tokio::time::sleep(SECOND_LOOK).await;
     }

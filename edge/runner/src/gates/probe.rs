@@ -14,8 +14,13 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let steady = if belay_cluster::few_probes() { STEADY_OF_FEW } else { STEADY };
     let evidence = json!({ "good-in-a-row": good });
     if good >= steady {
-        GateResult::Yes { says: format!("The last {steady} probes were answered well"), evidence }
+        GateResult::Yes { says: format!("The last {steady} API probes succeeded"), evidence }
     } else {
-        GateResult::NotYet { says: format!("{good} good probes in a row, {steady} are needed"), evidence }
+        GateResult::NotYet {
+            says: format!(
+                "The Kubernetes API is not stable: {good} consecutive probes succeeded, and {steady} are required"
+            ),
+            evidence,
+        }
     }
 }

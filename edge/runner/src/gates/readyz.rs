@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, api_failure};
 use crate::session::Session;
 
 /// Does `/readyz?verbose` of this server say ok? The session asks as the administrator, because K3s refuses anonymous
@@ -8,16 +8,17 @@ use crate::session::Session;
 pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return api_failure(&error),
     };
     match api.readyz().await {
         Ok(readiness) if readiness.ok => {
-            GateResult::Yes { says: "/readyz says ok".to_owned(), evidence: json!(readiness) }
+            GateResult::Yes { says: "The API server is ready (/readyz)".to_owned(), evidence: json!(readiness) }
         }
         Ok(readiness) => {
-            let says = format!("/readyz fails: {}", readiness.failing.join(", "));
+            let says =
+                format!("The API server is not ready (failing /readyz checks: {})", readiness.failing.join(", "));
             GateResult::NotYet { says, evidence: json!(readiness) }
         }
-        Err(error) => GateResult::not_yet(error),
+        Err(error) => api_failure(&error),
     }
 }

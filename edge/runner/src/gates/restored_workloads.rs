@@ -31,7 +31,7 @@ pub async fn unstarted_workloads(session: &mut Session, recorder: &Recorder) -> 
             if pods.iter().all(|pod| pod.stuck.is_some()) {
                 limit = if pods.is_empty() { Duration::ZERO } else { WAIT_FOR_STUCK };
             }
-            recorder.set_activity(&format!("waiting for the pods that came back: {} not ready", pods.len()));
+            recorder.set_activity(&format!("waiting for the restored pods: {} not ready", pods.len()));
         }
         if progressed.elapsed() >= limit || recorder.halt_reason().is_some() {
             return Ok(pods.map_or_else(|error| vec![unknown(&error)], |pods| by_workload(&pods)));
@@ -76,7 +76,7 @@ fn unknown(error: &dyn std::fmt::Display) -> LeftOpen {
     LeftOpen {
         what: OpenKind::Workload,
         name: LeftOpen::ALL_WORKLOADS.to_owned(),
-        says: format!("Belay could not check the workloads that came back: {error}"),
+        says: format!("Belay could not check the restored workloads: {error}"),
         next: "check them: k3s kubectl get pods -A".to_owned(),
     }
 }

@@ -13,7 +13,7 @@ use belay_steps::{Evidence, KnownSite};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 use crate::sites::doors::{nearest_addresses, site_client};
 
@@ -22,29 +22,36 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
         return find_answering_sites(session).await;
     }
     if expected.sites.is_empty() {
-        return GateResult::Yes { says: "no site answered before".to_owned(), evidence: json!({}) };
+        return GateResult::Yes {
+            says: "no Ingress route was responding before the run".to_owned(),
+            evidence: json!({}),
+        };
     }
     if session.cluster.sites.is_none()
         && let Err(error) = session.watch_sites(expected.sites.clone()).await
     {
-        return GateResult::not_yet(error);
+        return unchecked("Ingress routes", error);
     }
     let first_asked = *session.cluster.since_start.sites_asked.get_or_insert_with(Instant::now);
-    let Some(watch) = &session.cluster.sites else { return GateResult::not_yet("no site is watched") };
+    let Some(watch) = &session.cluster.sites else {
+        return GateResult::not_yet("Ingress routes could not be checked, because monitoring did not start");
+    };
     let seen = watch.seen();
     if seen.iter().any(|seen| seen.last.as_ref().is_none_or(|(at, _)| *at < first_asked)) {
-        return GateResult::Working { says: format!("asking {} sites", seen.len()), late: false };
+        return GateResult::Working { says: format!("probing {} Ingress routes", seen.len()), late: false };
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
     let failing: Vec<WatchedSite> = reports.iter().filter(counts).filter(|site| site.is_worse()).cloned().collect();
     if failing.is_empty() {
         return GateResult::Yes {
-            says: format!("{} sites answer as before", expected.sites.len()),
+            says: format!("{} Ingress routes respond as before", expected.sites.len()),
             evidence: json!({}),
         };
     }
-    let says = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
+    let changes = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
+    let routes = if failing.len() == 1 { "An Ingress route" } else { "Ingress routes" };
+    let says = format!("{routes} stopped working: {changes}");
     GateResult::NotYet { says, evidence: json!(Evidence { lost: Some(failing), ..Evidence::default() }) }
 }
 
@@ -70,17 +77,17 @@ pub async fn silent_sites(session: &mut Session, expected: &Expectation) -> Vec<
 async fn find_answering_sites(session: &mut Session) -> GateResult {
     let api = match session.cluster.api().await {
         Ok(api) => api,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return unchecked("Ingress routes", error),
     };
     let published = match api.published().await {
         Ok(published) => published,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return unchecked("Ingress routes", error),
     };
     let candidates = candidates(session, &published);
     if candidates.is_empty() {
         let says = match published.places.len() {
-            0 => "the cluster publishes no site",
-            _ => "no site is watched, because no Service of an ingress controller has a web port",
+            0 => "the cluster has no Ingress routes",
+            _ => "no Ingress route is monitored, because no ingress controller Service has an HTTP or HTTPS port",
         };
         return GateResult::Yes {
             says: says.to_owned(),
@@ -94,10 +101,10 @@ async fn find_answering_sites(session: &mut Session) -> GateResult {
             let evidence = json!(Evidence { sites: Some(known.clone()), details, ..Evidence::default() });
             match session.watch_sites(known).await {
                 Ok(()) => GateResult::Yes { says, evidence },
-                Err(error) => GateResult::not_yet(error),
+                Err(error) => unchecked("Ingress routes", error),
             }
         }
-        Err(error) => GateResult::not_yet(error),
+        Err(error) => unchecked("Ingress routes", error),
     }
 }
 
@@ -109,11 +116,15 @@ fn describe_baseline(candidates: &[Candidate], known: &[KnownSite]) -> String {
     let answering: BTreeSet<&Place> = candidates.iter().filter(answers).map(|candidate| &candidate.place).collect();
     let named = candidates.iter().map(|candidate| &candidate.place).filter(|place| !place.host.is_empty());
     let silent: BTreeSet<String> = named.filter(|place| !answering.contains(place)).map(Place::to_string).collect();
-    let well = format!("{} {}", known.len(), if known.len() == 1 { "site answers" } else { "sites answer" });
+    let well = format!(
+        "{} {}",
+        known.len(),
+        if known.len() == 1 { "Ingress route responds" } else { "Ingress routes respond" }
+    );
     if silent.is_empty() {
         return well;
     }
-    format!("{well}; not watched, because they do not answer now: {}", Vec::from_iter(silent).join(", "))
+    format!("{well}; not monitored, because they are not responding now: {}", Vec::from_iter(silent).join(", "))
 }
 
 /// The places of every door, at each of its addresses that this node asks.
@@ -201,8 +212,8 @@ mod tests {
         };
         let candidates = [("farm", 80), ("farm", 443), ("old", 80), ("old", 443)].map(at);
         let known = [KnownSite { site: candidates[0].site("http"), answer: SiteAnswer::default() }];
-        assert_eq!(describe_baseline(&candidates[..2], &known), "1 site answers");
-        assert!(describe_baseline(&candidates, &known).ends_with("because they do not answer now: old/"));
+        assert_eq!(describe_baseline(&candidates[..2], &known), "1 Ingress route responds");
+        assert!(describe_baseline(&candidates, &known).ends_with("because they are not responding now: old/"));
     }
 
     #[test]

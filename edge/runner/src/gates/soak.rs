@@ -54,7 +54,10 @@ pub async fn soak(
             && !late_noted
         {
             late_noted = true;
-            let says = format!("after {} s of soak {says}: look after it", began.elapsed().as_secs());
+            let says = format!(
+                "after {} s of soak: {says}; the run no longer waits for it, so check it yourself",
+                began.elapsed().as_secs()
+            );
             recorder.note(says)?;
         }
         let working = working.filter(|working| !working.late);
@@ -74,7 +77,7 @@ pub async fn soak(
                 Ok(true) => {}
                 Err(_) if refusals < MAX_REFUSALS => refusals += 1,
                 Err(error) => {
-                    let message = format!("the new CoreDNS could not be asked alone: {error}");
+                    let message = format!("the new CoreDNS could not be tested without the spare DNS pod: {error}");
                     return Err(Fault::new(FaultKind::Inconclusive, message).into());
                 }
             }
@@ -85,7 +88,7 @@ pub async fn soak(
         }
         let doing = match working {
             Some(working) if passed >= length => format!("soaking: {}", working.says),
-            _ => "soaking: every gate is asked again and again".to_owned(),
+            _ => "soaking: repeating all health checks".to_owned(),
         };
         recorder.set_progress(&doing, passed.as_millis().min(length.as_millis()), length.as_millis());
         let left = length.duration().saturating_sub(began.elapsed());

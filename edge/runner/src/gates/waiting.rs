@@ -87,7 +87,7 @@ impl Waiting {
         self.patience.report_progress(now, "containerd answers", u64::from(seen.containerd == Some(true)));
         self.patience.report_runtime_work(now, seen.containerd_time);
         for process in &seen.frozen {
-            self.patience.report_blocker(now, &format!("{process} is stopped by a signal and does nothing"));
+            self.patience.report_blocker(now, &format!("{process} is suspended by a signal"));
         }
         self.current_work = seen.work.into_iter().next();
     }
@@ -119,8 +119,10 @@ impl Waiting {
     /// What the gate waits for, for the screen: a clause, how much is done, and how much there is.
     pub fn activity(&self, gate: GateName, says: &str) -> (String, u64, u64) {
         match &self.current_work {
-            Some(work) => (format!("gate {gate} waits: K3s is {}", work_progress(work)), work.done, work.total),
-            None => (format!("gate {gate}: {says}"), 0, 0),
+            Some(work) => {
+                (format!("health check {gate} is waiting: K3s is {}", work_progress(work)), work.done, work.total)
+            }
+            None => (format!("health check {gate}: {says}"), 0, 0),
         }
     }
 }

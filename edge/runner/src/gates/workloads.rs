@@ -3,7 +3,7 @@ use belay_facts::Workload;
 use belay_vitals::{find_gone, find_worse, full_name};
 use serde_json::json;
 
-use super::{Expectation, GateResult};
+use super::{Expectation, GateResult, unchecked};
 use crate::session::Session;
 
 /// Does every workload have as many ready replicas as before the stop? For an agent only its own pods count, because
@@ -11,7 +11,7 @@ use crate::session::Session;
 pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let now = match list(session).await {
         Ok(now) => now,
-        Err(error) => return GateResult::not_yet(error),
+        Err(error) => return unchecked("The workloads", error),
     };
     // A way back must not fail because a volume is still being rebuilt.
     let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
@@ -19,18 +19,18 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let worse = find_worse(session.lacks_api(), &before, &now);
     if !worse.is_empty() {
         return GateResult::NotYet {
-            says: worse.join("; "),
+            says: format!("Workloads are less healthy than before: {}", worse.join("; ")),
             evidence: json!({ "before": expected.workloads, "now": now }),
         };
     }
     let gone: Vec<String> = find_gone(&expected.workloads, &now).map(full_name).collect();
     let mut says = match now.len() {
-        0 => "there are no workloads that could be worse".to_owned(),
-        1 => "the one workload is no worse than before".to_owned(),
-        several => format!("{several} workloads are no worse than before"),
+        0 => "there are no workloads to compare".to_owned(),
+        1 => "the only workload is as healthy as before".to_owned(),
+        several => format!("{several} workloads are as healthy as before"),
     };
     if !gone.is_empty() {
-        let what = if session.lacks_api() { "not on this node any more" } else { "deleted since" };
+        let what = if session.lacks_api() { "no longer on this node" } else { "deleted since" };
         says.push_str(&format!("; {what}: {}", gone.join(", ")));
     }
     GateResult::Yes { says, evidence: json!({ "workloads": now.len(), "gone": gone }) }

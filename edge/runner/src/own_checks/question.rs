@@ -15,7 +15,7 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks a check once. A command gets `kubeconfig` in its environment, if there is one.
 pub async fn ask(check: &OwnCheck, api: Option<&Api>, kubeconfig: Option<&Path>) -> OwnAnswer {
-    let without_api = || "the API of the cluster cannot be reached".to_owned();
+    let without_api = || "the Kubernetes API cannot be reached".to_owned();
     match &check.ask {
         Question::Http { url, status } => ask_web(url, *status, HTTP_TIMEOUT.min(check.within.duration())).await,
         Question::Command(words) => program::run_with(words, kubeconfig, "", check.within.duration()).await,
@@ -31,14 +31,14 @@ pub async fn ask(check: &OwnCheck, api: Option<&Api>, kubeconfig: Option<&Path>)
             for (name, object) in &objects {
                 condition.holds(object).map_err(|why| format!("{kind} {name}: {why}"))?;
             }
-            Ok(format!("the condition holds for all {}", objects.len()))
+            Ok(format!("the condition is true for all {} objects", objects.len()))
         }
         Question::Object { api_version, kind, namespace, name, expr } => {
             let api = api.ok_or_else(without_api)?;
             let object = api.object(api_version, kind, namespace, name).await.map_err(|error| error.to_string())?;
             let object = object.ok_or_else(|| format!("there is no {kind} {name}"))?;
             ObjectCondition::compile(expr)?.holds(&object)?;
-            Ok("the condition holds".to_owned())
+            Ok("the condition is true".to_owned())
         }
     }
 }
@@ -54,8 +54,8 @@ async fn ask_web(url: &str, expected: Option<u16>, within: Duration) -> OwnAnswe
     let answer = client.get(url).send().await.map_err(|error| error_with_causes(&error.without_url()))?;
     let status = answer.status().as_u16();
     match expected {
-        Some(expected) if status != expected => Err(format!("it answers {status} instead of {expected}")),
-        None if !(200..400).contains(&status) => Err(format!("it answers {status}")),
-        _ => Ok(format!("it answers {status}")),
+        Some(expected) if status != expected => Err(format!("it returned HTTP {status} instead of {expected}")),
+        None if !(200..400).contains(&status) => Err(format!("it returned HTTP {status}")),
+        _ => Ok(format!("it returned HTTP {status}")),
     }
 }

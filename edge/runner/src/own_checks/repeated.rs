@@ -90,7 +90,7 @@ fn judge(checks: &[OwnCheck], seen: &[Seen], now: Instant) -> Together {
                 lost.push(format!("{}: {why}", check.name));
             }
             (Some(Err(why)), _) => waiting.push(format!("{}: {why}", check.name)),
-            (None, _) => waiting.push(format!("{} has not answered yet", check.name)),
+            (None, _) => waiting.push(format!("{} has no result yet", check.name)),
             (Some(Ok(_)), _) => {}
         }
     }
@@ -124,7 +124,7 @@ mod tests {
         let at = |seconds| begin + Duration::from_secs(seconds);
         let mut seen = [Seen::default(), Seen::default()];
         seen[0].add(at(0), Ok("fine".into()));
-        assert_eq!(judge(&checks, &seen, at(1)), Together::Waiting("stock has not answered yet".into()));
+        assert_eq!(judge(&checks, &seen, at(1)), Together::Waiting("stock has no result yet".into()));
         seen[1].add(at(1), Err("exit code 1".into()));
         assert_eq!(judge(&checks, &seen, at(2)), Together::Waiting("stock: exit code 1".into()));
         seen[1].add(at(20), Err("exit code 2".into()));

@@ -74,7 +74,7 @@ impl AutoDir {
     }
 
     pub fn make_directory(&self) -> Result<(), RunError> {
-        durable::create_dir(&self.0, 0o700).map_err(file_error("could not make", &self.0))
+        durable::create_dir(&self.0, 0o700).map_err(file_error("could not create", &self.0))
     }
 
     /// When a pass last started or stored something.

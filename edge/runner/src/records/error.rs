@@ -17,9 +17,9 @@ pub enum RunError {
     Link(#[from] LinkError),
     #[error("{0}")]
     Cluster(#[from] ClusterError),
-    #[error("the journal of the run: {0}")]
+    #[error("the run's journal: {0}")]
     Journal(#[from] JournalError),
-    #[error("the records in the journal of run {run} cannot follow each other: {source}")]
+    #[error("the journal of run {run} is inconsistent: {source}")]
     IllegalRecord { run: String, source: IllegalEvent },
     #[error("{0}")]
     Proof(#[from] belay_steps::stored::UnreadableProof),
@@ -27,12 +27,13 @@ pub enum RunError {
     File { what: &'static str, path: String, source: std::io::Error },
     #[error("{} is damaged: {source}", path.display())]
     Damaged { path: std::path::PathBuf, source: serde_json::Error },
-    #[error("belay.timer serves a policy with another --state")]
+    #[error("belay.timer is in use by a policy with a different --state")]
     TimerTaken,
     #[error("`systemctl {args}` failed: {why}")]
     Systemctl { args: String, why: String },
     #[error(
-        "the kubeconfig {file} is of another cluster than {node}: it does not have the CA in the node's server-ca.crt"
+        "the kubeconfig {file} is for a different cluster than {node}: it does not contain the CA from the node's \
+         server-ca.crt"
     )]
     OtherCluster { file: String, node: String },
 
@@ -40,31 +41,31 @@ pub enum RunError {
     NoRun { run: String, last: Option<String> },
     #[error("{0}")]
     OpenRun(Box<Holding>),
-    #[error("no run was ever made here")]
+    #[error("there are no runs on this machine")]
     NoRuns,
-    #[error("run {run} has ended ({state}), so it cannot go on")]
+    #[error("run {run} has ended ({state}), so it cannot be resumed")]
     Ended { run: String, state: String },
     #[error("run {run} {later}")]
     LaterVersion { run: String, later: LaterVersion },
     #[error("the plan of run {run} could not be read: {why}")]
     Plan { run: String, why: String },
-    #[error("node {node} went away {times} times in a row while run {run} was under way; the last time: {last}")]
+    #[error("the connection to node {node} was lost {times} times in a row during run {run}; last error: {last}")]
     Lost { run: String, node: String, times: u32, last: String },
-    #[error("the clone is lost: {why}")]
+    #[error("the connection to the clone was lost: {why}")]
     CloneLost { why: String },
     #[error("{node} waited for another node of run {run}, which was left open")]
     Waited { run: String, node: String },
-    #[error("K3s on {node} is still starting, {since} after it began: its API does not answer yet")]
+    #[error("K3s on {node} is still starting after {since}: its API is not responding yet")]
     Starting { node: String, since: Span },
-    #[error("this machine shuts down: run {run} was left as it is, and goes on after the boot")]
+    #[error("this machine is shutting down: run {run} stays open and continues after the next boot")]
     ShutsDown { run: String },
-    #[error("{node} reboots now, and run {run} goes on by itself after the boot")]
+    #[error("{node} is rebooting; run {run} continues automatically after the boot")]
     Reboots { run: String, node: String },
-    #[error("{} will be gone after the boot, so the run could not go on", .0.display())]
+    #[error("{} does not survive a reboot, so the run could not continue afterwards", .0.display())]
     Fleeting(std::path::PathBuf),
-    #[error("run {run} has lost its node to another process, and this one has left the node alone: {why}")]
+    #[error("another process has taken over the node in run {run}, so this process made no further changes: {why}")]
     Superseded { run: String, why: String },
-    #[error("the journal of run {run} cannot be written any more: {source}. {instead}")]
+    #[error("the journal of run {run} can no longer be written: {source}. {instead}")]
     Unwritten { run: String, source: JournalError, instead: String },
 }
 
@@ -74,40 +75,51 @@ impl RunError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Link(error) => error.hint(),
-            Self::Damaged { path, .. } => Some(format!("look at the disk (dmesg), then remove the file: rm {}", path.display())),
+            Self::Damaged { path, .. } => {
+                Some(format!("check the disk (dmesg), then remove the file: rm {}", path.display()))
+            }
             Self::OtherCluster { .. } => Some(
-                "name a kubeconfig of this cluster (docs/manual/rbac.md), or none to use the administrator's credentials"
+                "specify a kubeconfig for this cluster (docs/manual/rbac.md), or omit it to use the administrator's \
+                 credentials"
                     .to_owned(),
             ),
-            Self::NoRun { last: Some(last), .. } => Some(format!("the last run here is {last}; all of them: belay report --list")),
+            Self::NoRun { last: Some(last), .. } => {
+                Some(format!("the last run here is {last}; to list all runs: belay report --list"))
+            }
             Self::NoRun { last: None, .. } | Self::NoRuns => Some(first_run_hint(rustix::process::geteuid().is_root())),
             Self::OpenRun(holding) => Some(holding.hint()),
             Self::LaterVersion { run, later } => Some(later.hint(run)),
             Self::Superseded { run, .. } => Some(format!(
-                "follow the run: belay watch {run}; if nothing carries it out any more, go on with it: belay resume {run}"
+                "follow the run: belay watch {run}; if no process is running it any more, resume it: belay resume {run}"
             )),
             Self::Unwritten { run, .. } => Some(format!(
-                "repair the disk (dmesg, df, mount), then `belay resume {run}`: the node has its own journal of what was done"
+                "repair the disk (dmesg, df, mount), then run `belay resume {run}`; the node has its own journal of \
+                 what was done"
             )),
             Self::Journal(JournalError::Locked(_)) => Some(
-                "another process carries this run out; follow it with `belay watch`, stop it with `belay halt`"
+                "another process is executing this run; follow it with `belay watch`, or stop it with `belay halt`"
                     .to_owned(),
             ),
-            Self::Ended { run, .. } => {
-                Some(format!("see how it ended: belay report {run}; the next one: belay plan --to TAG -o plan.yaml"))
-            }
-            Self::Starting { .. } => {
-                Some("try again in a minute; to see what K3s waits for: journalctl -u k3s -f, or the file that its option `log` names".to_owned())
-            }
+            Self::Ended { run, .. } => Some(format!(
+                "see how it ended: belay report {run}; to plan a new run: belay plan --to TAG -o plan.yaml"
+            )),
+            Self::Starting { .. } => Some(
+                "try again in a minute; to see what K3s is waiting for: journalctl -u k3s -f, or the file set by its \
+                 `log` option"
+                    .to_owned(),
+            ),
             Self::ShutsDown { run, .. } => Some(format!(
-                "after the boot: `belay resume {run}`; without it the node decides by itself, as after a power cut"
+                "after the boot, run `belay resume {run}`; otherwise the node recovers automatically, as after a \
+                 power failure"
             )),
             Self::Reboots { run, .. } => Some(format!("after the boot, follow it: belay watch {run}")),
-            Self::Fleeting(_) => Some("install Belay in /usr/local/bin, and keep its state in /var/lib/belay".to_owned()),
-            Self::Waited { run, .. } => Some(format!("`belay resume {run}`")),
-            Self::Lost { run, .. } => Some(format!("when the node is back: `belay resume {run}`")),
+            Self::Fleeting(_) => {
+                Some("install Belay in /usr/local/bin, and keep its state in /var/lib/belay".to_owned())
+            }
+            Self::Waited { run, .. } => Some(format!("run `belay resume {run}`")),
+            Self::Lost { run, .. } => Some(format!("when the node is reachable again, run `belay resume {run}`")),
             Self::IllegalRecord { .. } | Self::Proof(_) | Self::Journal(_) => {
-                Some("Belay has stopped here; keep the directory of the run and ask for help with it".to_owned())
+                Some("Belay has stopped here; keep the run's directory and ask for help".to_owned())
             }
             _ => None,
         }
@@ -116,11 +128,11 @@ impl RunError {
 
 /// What to type if this user has no runs. Each user has a directory of runs, and most runs are root's.
 fn first_run_hint(root: bool) -> String {
-    let here = "make the first one: belay upgrade --to TAG";
+    let here = "start the first run: belay upgrade --to TAG";
     if root {
         here.to_owned()
     } else {
-        format!("those of root are in /var/lib/belay: sudo belay report --list; or {here}")
+        format!("root's runs are in /var/lib/belay: sudo belay report --list; or {here}")
     }
 }
 
@@ -132,6 +144,6 @@ mod tests {
     fn a_user_without_runs_is_told_where_those_of_root_are() {
         let hint = first_run_hint(false);
         assert!(hint.contains("sudo belay report --list") && hint.contains("belay upgrade --to TAG"));
-        assert_eq!(first_run_hint(true), "make the first one: belay upgrade --to TAG");
+        assert_eq!(first_run_hint(true), "start the first run: belay upgrade --to TAG");
     }
 }

@@ -22,7 +22,7 @@ pub struct Holding {
     pub run: String,
     pub by: Option<Coordinator>,
     pub life: Life,
-    /// A clause about the last known event: `n1.keep begun`.
+    /// A clause about the last known event: `n1.keep started`.
     pub last: String,
     /// Set if a later version of Belay has done something in the run that this one does not know.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ impl Holding {
     /// What to type next.
     #[must_use]
     pub fn hint(&self) -> String {
-        format!("{}. `belay status` shows what is going on", self.way_on())
+        format!("{}. `belay status` shows the current state", self.way_on())
     }
 
     fn way_on(&self) -> String {
@@ -56,22 +56,24 @@ impl Holding {
         match (self.life, &self.by) {
             (Life::Lives, _) => {
                 format!(
-                    "`belay watch {run}` follows it, `belay halt {run}` stops it safely; when it has ended, try again"
+                    "follow it with `belay watch {run}` or stop it safely with `belay halt {run}`; try again when it \
+                     has ended"
                 )
             }
             (Life::Paused, Some(by)) => format!(
-                "`kill -CONT {0}` lets it go on, then `belay halt {run}` stops it; or take over: `kill -9 {0}`, then \
-                 `belay resume {run}` or `belay rollback {run}`",
+                "unpause it with `kill -CONT {0}`, then stop it with `belay halt {run}`; or take over: `kill -9 \
+                 {0}`, then `belay resume {run}` or `belay rollback {run}`",
                 by.pid
             ),
             (Life::Elsewhere, Some(by)) => format!(
-                "on {}: `belay watch {run}` follows it, `belay halt {run}` stops it, and if it was left `belay resume {run}` or \
-                 `belay rollback {run}` takes over; from here with its directory runs/{run} copied into this state directory",
+                "on {}: follow it with `belay watch {run}`, stop it with `belay halt {run}`, or, if it was \
+                 interrupted, take over with `belay resume {run}` or `belay rollback {run}`; to take over from here, \
+                 first copy its directory runs/{run} into this state directory",
                 by.host
             ),
             _ => format!(
-                "take over: `belay resume {run}` goes on, `belay rollback {run}` goes back, `belay abandon {run}` gives it up as \
-                 it stands"
+                "continue it with `belay resume {run}`, roll it back with `belay rollback {run}`, or end it in its \
+                 current state with `belay abandon {run}`"
             ),
         }
     }
@@ -79,7 +81,7 @@ impl Holding {
 
 impl fmt::Display for Holding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "run {} has not ended ({})", self.run, self.last)?;
+        write!(f, "run {} is unfinished ({})", self.run, self.last)?;
         if let Some(later) = &self.later {
             return write!(f, "; it {later}");
         }
@@ -124,11 +126,11 @@ fn last_clause<'a>(events: impl DoubleEndedIterator<Item = (Option<&'a str>, &'a
 
 fn event_clause(event: &Event) -> Option<String> {
     Some(match event {
-        Event::Intent { step, .. } => format!("{step} begun"),
+        Event::Intent { step, .. } => format!("{step} started"),
         Event::Outcome { step, ok: true, .. } => format!("{step} done"),
         Event::Outcome { step, .. } => format!("{step} not done"),
-        Event::Turn { .. } => "turned back".to_owned(),
-        Event::Superseded { .. } => "another has taken its node".to_owned(),
+        Event::Turn { .. } => "rollback started".to_owned(),
+        Event::Superseded { .. } => "another process took over its node".to_owned(),
         Event::End { state, .. } => format!("ended: {state}"),
         _ => return None,
     })
@@ -152,12 +154,12 @@ mod tests {
     #[test]
     fn the_holder_of_a_run_is_named_with_the_ways_to_take_over() {
         let held = |life| {
-            let (by, last) = (Some(by("laptop")), "n1.keep begun".into());
+            let (by, last) = (Some(by("laptop")), "n1.keep started".into());
             Holding { run: "r1".into(), by, life, last, later: None }
         };
         let sentence = held(Life::Paused).to_string();
         for word in
-            ["run r1", "n1.keep begun", "root for anna on laptop", "process 4242", "2026-11-23T16:40:02Z", "paused"]
+            ["run r1", "n1.keep started", "root for anna on laptop", "process 4242", "2026-11-23T16:40:02Z", "paused"]
         {
             assert!(sentence.contains(word), "{word}: {sentence}");
         }
@@ -183,7 +185,7 @@ mod tests {
             .map(|state| Event::End { state, why: String::new() });
         let events = [(Some("a1"), &begun), (None, &committed), (Some("a1"), &human), (Some("a1"), &restored)];
         let clauses = [0, 2, 3, 4].map(|count| last_clause(events.into_iter().take(count)));
-        assert_eq!(clauses, ["nothing was done yet", "a1.drain begun", "ended: needs-human", "ended: restored"]);
+        assert_eq!(clauses, ["nothing was done yet", "a1.drain started", "ended: needs-human", "ended: restored"]);
     }
 
     #[test]
@@ -193,7 +195,7 @@ mod tests {
         let committed = Event::End { state: EndState::Committed, why: String::new() };
         assert_eq!(
             last_clause([(Some("a1"), &waits), (None, &begun), (None, &committed)].into_iter()),
-            "n1.commit begun"
+            "n1.commit started"
         );
     }
 }

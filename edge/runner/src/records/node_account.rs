@@ -63,13 +63,11 @@ pub fn disagreements(records: &[Record], node: &[NodeAccount]) -> Vec<String> {
     for (account, seq) in node.iter().zip(1..) {
         let Some(step) = account.step.as_deref().filter(|_| !account.is_done_alone()) else { continue };
         if account.event == "intent" && !intended(step) {
-            found.push(format!("record {seq} of the node began {step}, and the coordinator never intended it"));
+            found.push(format!("node record {seq} starts {step}, but the run's journal has no intent for it"));
         }
         if !generations.contains(&account.generation) {
             let generation = account.generation;
-            found.push(format!(
-                "record {seq} of the node is of generation {generation}, which the coordinator never had"
-            ));
+            found.push(format!("node record {seq} has generation {generation}, which is not in the run's journal"));
         }
     }
     for (record, seq) in records.iter().zip(1..) {
@@ -82,10 +80,10 @@ pub fn disagreements(records: &[Record], node: &[NodeAccount]) -> Vec<String> {
             node.iter().filter_map(|account| stored::of_node(kind, account.proof.as_ref()?)).collect();
         if proofs.is_empty() {
             found.push(format!(
-                "record {seq} of the coordinator says that {step} was done, and the node has no proof of it"
+                "record {seq} of the run's journal shows {step} as done, but the node has no result for it"
             ));
         } else if !owed.is_null() && !proofs.contains(&&owed) {
-            found.push(format!("record {seq} of the coordinator has another proof of {step} than the node"));
+            found.push(format!("record {seq} of the run's journal has a different result for {step} than the node"));
         }
     }
     found.extend(end_disagreement(records, node));
@@ -102,10 +100,10 @@ fn end_disagreement(records: &[Record], node: &[NodeAccount]) -> Option<String> 
     let ended = node.iter().any(|account| account.event == "ended");
     match end {
         EndState::Committed if turned => {
-            Some("the node went back, and the coordinator says that the run has committed".to_owned())
+            Some("the node rolled back, but the run's journal shows the run as committed".to_owned())
         }
         EndState::Committed | EndState::Restored if !ended => {
-            Some(format!("the coordinator says that the run has ended ({end}), and on the node it is open"))
+            Some(format!("the run's journal shows the run as ended ({end}), but on the node it is open"))
         }
         _ => None,
     }
@@ -182,16 +180,16 @@ mod tests {
         let records = step("n1.keep", kept.clone()).to_vec();
         let accounts = done("n1.keep", "kept", &kept).to_vec();
         let named = |records: &[Record], accounts: &[NodeAccount]| disagreements(records, accounts).join("; ");
-        assert!(named(&records[..0], &accounts).contains("record 1 of the node began n1.keep"));
-        assert!(named(&records, &accounts[..1]).contains("record 2 of the coordinator says that n1.keep was done"));
+        assert!(named(&records[..0], &accounts).contains("node record 1 starts n1.keep"));
+        assert!(named(&records, &accounts[..1]).contains("record 2 of the run's journal shows n1.keep as done"));
         let other = done("n1.keep", "kept", &json!({ "path": "/x", "bytes": 8 }));
-        assert!(named(&records, &other).contains("another proof of n1.keep"));
+        assert!(named(&records, &other).contains("a different result for n1.keep"));
         let rival = [accounts.clone(), vec![node(5, &json!({ "failed": { "step": "n1.swap", "why": "x" } }))]].concat();
-        assert!(named(&records, &rival).contains("generation 5, which the coordinator never had"));
+        assert!(named(&records, &rival).contains("generation 5, which is not in the run's journal"));
         let end = |state| [records.clone(), vec![coordinator(1, Event::End { state, why: "x".into() })]].concat();
         assert!(named(&end(EndState::Committed), &accounts).contains("on the node it is open"));
         let turned = [accounts.clone(), vec![node(1, &json!({ "turned": { "seen": 1, "why": "x" } }))]].concat();
-        assert!(named(&end(EndState::Committed), &turned).contains("the node went back"));
+        assert!(named(&end(EndState::Committed), &turned).contains("the node rolled back"));
         assert_eq!(named(&end(EndState::Unchanged), &accounts), "");
     }
 

@@ -127,7 +127,7 @@ impl Recorder {
             if !(self.state.may_be_down(&self.plan) && state.may_be_down(&self.plan)) {
                 return Err(error.into());
             }
-            let says = format!("{error}; K3s may be down, so the run goes back with the journal of the node alone");
+            let says = format!("{error}; K3s may be down, so Belay rolls back using only the node's journal");
             self.tell_sinks(&Record { event: Event::Note { says }, ..record.clone() });
             self.journal_error = Some(error);
         }
@@ -216,7 +216,7 @@ impl Recorder {
             Permit::GoBack { why } => Some(why),
             // K3s must not stay down here for a node that may never answer.
             Permit::Wait if self.is_left_by_others() && self.state.may_be_down(&self.plan) => {
-                Some("another server cannot be reached any more".to_owned())
+                Some("another server is no longer reachable".to_owned())
             }
             Permit::Go | Permit::Wait => None,
         }

@@ -43,8 +43,10 @@ impl NodeRunner {
     /// Leaves the run because its journal cannot be written any more. K3s is up.
     pub(super) fn leave_unwritten(&mut self) -> RunError {
         let instead = match (self.recorder.state().end(), self.recorder.state().turn()) {
-            (Some(end), _) => format!("The way back was tried without it, and ended: {end}."),
-            (None, Some(_)) => "The old version was started without it; its gates were not asked yet.".to_owned(),
+            (Some(end), _) => format!("A rollback was attempted without the journal; result: {end}."),
+            (None, Some(_)) => {
+                "The previous version was started without the journal; its health checks have not run yet.".to_owned()
+            }
             (None, None) => "K3s is up.".to_owned(),
         };
         let run = self.recorder.plan().id.clone();
@@ -70,7 +72,7 @@ impl NodeRunner {
         let outages = self.session.cluster.measure().outages;
         let api_gap = Some(outages.iter().map(|outage| outage.length).sum());
         let request = Request::Tell { run: self.session.run.clone(), api_gap, worse: None };
-        let _ = self.session.ask_helper(&request, "publish how long the API was away", TELL_TIME).await;
+        let _ = self.session.ask_helper(&request, "publish the API downtime", TELL_TIME).await;
     }
 
     fn measured_by_probe(&self, on_node: Option<NodeProbe>) -> Event {
@@ -91,7 +93,7 @@ impl NodeRunner {
         if !self.session.is_remote() && self.recorder.state().has_begun_reboot(self.recorder.plan()) {
             return RunError::Reboots { run, node };
         }
-        let says = "this machine shuts down: the run is left as it is, and goes on after the boot".to_owned();
+        let says = "this machine is shutting down: the run stays open and continues after the next boot".to_owned();
         let _ = self.recorder.record(Event::Note { says });
         RunError::ShutsDown { run }
     }
@@ -108,7 +110,7 @@ impl NodeRunner {
         }
         match self.session.under_way().await {
             Ok(seen) if seen.shuts_down => {
-                let message = format!("{} shuts down: {}", self.session.node(), fault.message);
+                let message = format!("{} is shutting down: {}", self.session.node(), fault.message);
                 Err(Fault { kind: FaultKind::Channel, message, hint: None })
             }
             _ => result,
@@ -155,7 +157,7 @@ impl NodeRunner {
             if !is_noted {
                 is_noted = true;
                 let node = self.session.node();
-                let says = format!("{node} is away ({last_error}); it may be booting, so the run waits for it");
+                let says = format!("{node} is unreachable ({last_error}); it may be booting, so the run waits for it");
                 self.recorder.record(Event::Note { says })?;
             }
         }

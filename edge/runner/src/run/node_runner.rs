@@ -90,7 +90,7 @@ impl NodeRunner {
         runner.take_over_from_node().await?;
         // Until here the run has waited only for the disk and the helper, because the API may be away for long.
         let says = format!(
-            "went on from the journal and the node's own records, {} ms after this command began",
+            "resumed from the journal and the node's own records, {} ms after this command started",
             clock.process_age().as_millis()
         );
         runner.recorder.record(Event::Note { says })?;

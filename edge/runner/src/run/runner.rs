@@ -188,7 +188,7 @@ impl Runner {
                 dir.clean_up();
                 Ok(Outcome { end, asked })
             }
-            (None, None) => Err(RunError::Plan { run: dir.id(), why: "a node of it was never begun".to_owned() }),
+            (None, None) => Err(RunError::Plan { run: dir.id(), why: "one of its nodes was never started".to_owned() }),
         }
     }
 }
@@ -210,7 +210,7 @@ fn shared(
 }
 
 fn host<'a>(hosts: &'a Hosts, plan: &NodePlan) -> Result<&'a Host, RunError> {
-    hosts.get(plan.node()).ok_or_else(|| missing(plan, "nothing says how to reach it"))
+    hosts.get(plan.node()).ok_or_else(|| missing(plan, "no login is configured for it"))
 }
 
 fn missing(plan: &NodePlan, why: &str) -> RunError {

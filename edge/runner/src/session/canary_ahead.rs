@@ -58,7 +58,7 @@ impl CanaryAhead {
 }
 
 fn abandoned(why: &dyn std::fmt::Display) -> CanaryOutcome {
-    CanaryOutcome { message: format!("it was given up: {why}"), ..CanaryOutcome::default() }
+    CanaryOutcome { message: format!("it was cancelled: {why}"), ..CanaryOutcome::default() }
 }
 
 impl Drop for CanaryAhead {

@@ -38,7 +38,7 @@ impl Session {
         let reply = self
             .helper
             .link
-            .call(&Request::WatchDns { server, name }, "watch the cluster's DNS", TIMEOUT, |_| {})
+            .call(&Request::WatchDns { server, name }, "monitor the cluster DNS", TIMEOUT, |_| {})
             .await;
         if let Ok(Reply::Dns { asked, failed, away }) = reply {
             self.helper.dns.of_channels.insert(self.helper.channel, DnsProbe { asked, failed, away });

@@ -19,9 +19,10 @@ impl Session {
         let at = i64::try_from(tale.wall).ok().and_then(|wall| jiff::Timestamp::from_millisecond(wall).ok());
         let at = at.map(|at| format!(" at {}", at.strftime("%F %T UTC"))).unwrap_or_default();
         let did = tale.did.clone().unwrap_or_else(|| "it has not finished".to_owned());
-        let tries = if tale.attempt > 1 { format!(" (try {})", tale.attempt) } else { String::new() };
+        let tries = if tale.attempt > 1 { format!(" (attempt {})", tale.attempt) } else { String::new() };
         format!(
-            "the guard of {} acted{at}{tries}: its coordinator was silent for {}, and the lease is {}; {did}",
+            "the rollback watchdog on {} took over{at}{tries}: Belay had not contacted the node for {} (the limit is \
+             {}); {did}",
             self.node(),
             tale.silent,
             tale.lease
@@ -58,7 +59,7 @@ impl Session {
     /// Renews the lease over the present link.
     pub(super) async fn renew_lease_once(&mut self) -> Result<(), LinkError> {
         let request = Request::Renew { run: self.run.clone(), generation: self.helper.generation };
-        self.helper.link.call(&request, "go on with its lease", QUESTION_TIMEOUT, |_| {}).await?;
+        self.helper.link.call(&request, "renew the run's lease", QUESTION_TIMEOUT, |_| {}).await?;
         self.helper.lease_renewed_at = Some(Instant::now());
         Ok(())
     }

@@ -13,7 +13,7 @@ impl Session {
         if link.is_broken() {
             return;
         }
-        if let Ok(Reply::Load(looks)) = link.call(&Request::Load, "tell how busy it is", TIMEOUT, |_| {}).await {
+        if let Ok(Reply::Load(looks)) = link.call(&Request::Load, "report its load", TIMEOUT, |_| {}).await {
             let now = self.clock.wall();
             for look in looks {
                 if let Ok(at) = now.checked_sub(look.ago.duration()) {

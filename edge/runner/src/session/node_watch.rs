@@ -47,7 +47,8 @@ impl NodeWatch {
     /// What all helpers have seen until now; `None` if none of them has answered.
     pub async fn summary(&mut self, link: &mut Link, now: Timestamp) -> Option<NodeProbe> {
         if !link.is_broken()
-            && let Ok(Reply::Port(seen)) = link.call(&Request::Port, "tell who listens", TIMEOUT, |_| {}).await
+            && let Ok(Reply::Port(seen)) =
+                link.call(&Request::Port, "report the state of its API port", TIMEOUT, |_| {}).await
         {
             self.last = Some(with_calendar_times(&seen, now));
         }
@@ -62,7 +63,7 @@ impl NodeWatch {
 }
 
 async fn watch_port(link: &mut Link) -> bool {
-    matches!(link.call(&Request::WatchPort, "watch the port of its API", TIMEOUT, |_| {}).await, Ok(Reply::Noted))
+    matches!(link.call(&Request::WatchPort, "monitor its API port", TIMEOUT, |_| {}).await, Ok(Reply::Noted))
 }
 
 /// The helper tells how long ago something was. This computes the times by this machine's calendar.

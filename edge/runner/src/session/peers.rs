@@ -56,13 +56,13 @@ impl Peers {
         for (server, link) in self.servers.extract_if(.., |(server, _)| has_etcd(&server.name)) {
             asking.spawn(async move {
                 let Some(mut link) = link else {
-                    let why = "Belay could not log in there".to_owned();
+                    let why = "Belay could not log in to it".to_owned();
                     return (server, None, Err(why));
                 };
-                let answer = match link.call(&Request::Etcd, "tell how its etcd is", ANSWER_TIMEOUT, |_| {}).await {
+                let answer = match link.call(&Request::Etcd, "report its etcd status", ANSWER_TIMEOUT, |_| {}).await {
                     Ok(Reply::Etcd { etcd, active: true }) => Ok(*etcd),
-                    Ok(Reply::Etcd { .. }) => Err("K3s is not up there".to_owned()),
-                    Ok(_) => Err("it sent another answer".to_owned()),
+                    Ok(Reply::Etcd { .. }) => Err("K3s is not running on it".to_owned()),
+                    Ok(_) => Err("it sent an unexpected response".to_owned()),
                     Err(error) => Err(error.to_string()),
                 };
                 (server, Some(link), answer)
@@ -84,10 +84,14 @@ impl Peers {
         let mut answers = Vec::new();
         for (server, link) in self.servers.iter_mut().filter(|(server, _)| has_api(&server.name)) {
             let asking = async {
-                let link = link.as_mut().ok_or("Belay could not log in there")?;
+                let link = link.as_mut().ok_or("Belay could not log in to it")?;
                 let api = api_behind(link).await.map_err(|error| error.to_string())?;
                 let readiness = api.readyz().await.map_err(|error| error.to_string())?;
-                if readiness.ok { Ok(()) } else { Err(format!("/readyz fails: {}", readiness.failing.join(", "))) }
+                if readiness.ok {
+                    Ok(())
+                } else {
+                    Err(format!("failing /readyz checks: {}", readiness.failing.join(", ")))
+                }
             };
             let why = asking.await.err();
             let is_ready = why.is_none();
@@ -143,9 +147,9 @@ impl super::Session {
     /// # Errors
     /// Says why the node did not tell.
     pub async fn own_etcd(&mut self) -> Result<EtcdFacts, String> {
-        match self.ask_helper(&Request::Etcd, "tell how its etcd is", Span::seconds(10)).await {
+        match self.ask_helper(&Request::Etcd, "report its etcd status", Span::seconds(10)).await {
             Ok(Reply::Etcd { etcd, .. }) => Ok(*etcd),
-            Ok(_) => Err(format!("{} sent another answer", self.node())),
+            Ok(_) => Err(format!("{} sent an unexpected response", self.node())),
             Err(error) => Err(error.to_string()),
         }
     }

@@ -17,7 +17,7 @@ impl Session {
         let request = Request::Posture { unit: target.unit.clone(), data_dir: target.data_dir.clone() };
         let mut reading = match self.ask_helper(&request, "read the security posture", QUESTION_TIMEOUT).await {
             Ok(Reply::Posture(reading)) => *reading,
-            Ok(_) => return Err("the helper answered something else".to_owned()),
+            Ok(_) => return Err("unexpected response from the helper".to_owned()),
             Err(error) => return Err(error.to_string()),
         };
         let api = self.cluster.api().await.map_err(|error| error.to_string())?;

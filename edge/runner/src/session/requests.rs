@@ -69,8 +69,8 @@ impl Session {
         };
         let request = self.mutation(&step.id, way, deadline, op);
         let what = match way {
-            Way::Do => format!("do {}", step.id),
-            Way::Probe => format!("tell whether {} was done", step.id),
+            Way::Do => format!("run step {}", step.id),
+            Way::Probe => format!("check whether {} was done", step.id),
         };
         self.call(&request, &what, step.deadline + ANSWER_GRACE, progress).await
     }
@@ -87,23 +87,23 @@ impl Session {
             self.reconnect().await?;
         }
         let request = self.mutation(&step.id, Way::Do, step.deadline, op);
-        let (what, within) = (format!("do {}", step.id), step.deadline + ANSWER_GRACE);
+        let (what, within) = (format!("run step {}", step.id), step.deadline + ANSWER_GRACE);
         self.helper.link.call_with_file(&request, file, &what, within, progress).await
     }
 
     /// Has the node write something into its journal that is not a step of the plan.
     pub async fn note_on_node(&mut self, step: &str, op: Op) -> Result<(), LinkError> {
         let request = self.mutation(step, Way::Do, QUESTION_TIMEOUT, op);
-        match self.call(&request, "remember something", QUESTION_TIMEOUT + ANSWER_GRACE, |_| {}).await? {
+        match self.call(&request, "write a journal record", QUESTION_TIMEOUT + ANSWER_GRACE, |_| {}).await? {
             Reply::Noted => Ok(()),
-            _ => Err(self.unexpected_reply("remember something")),
+            _ => Err(self.unexpected_reply("write a journal record")),
         }
     }
 
     /// Asks the node what it remembers of this run.
     pub async fn node_memory(&mut self) -> Result<NodeMemory, LinkError> {
         let request = Request::Remember { run: self.run.clone() };
-        let what = "tell what it remembers of the run";
+        let what = "report its records of the run";
         match self.call(&request, what, QUESTION_TIMEOUT + ANSWER_GRACE, |_| {}).await? {
             Reply::Remembered {
                 turned, class, generation, ended, guard, stopped, started, put_back, later, ..
@@ -129,9 +129,9 @@ impl Session {
     async fn observe_unit(&mut self, digest: bool) -> Result<Observation, LinkError> {
         let (unit, data_dir) = (self.helper.target.unit.clone(), self.helper.target.data_dir.clone());
         let request = Request::Observe { unit, data_dir, digest };
-        match self.call(&request, "tell what the unit does", QUESTION_TIMEOUT, |_| {}).await? {
+        match self.call(&request, "report the state of the K3s service", QUESTION_TIMEOUT, |_| {}).await? {
             Reply::Observation(observation) => Ok(*observation),
-            _ => Err(self.unexpected_reply("observe")),
+            _ => Err(self.unexpected_reply("report the state of the K3s service")),
         }
     }
 
@@ -141,9 +141,9 @@ impl Session {
             unit: self.helper.target.unit.clone(),
             data_dir: self.helper.target.data_dir.clone(),
         };
-        match self.call(&request, "tell what K3s has under way", QUESTION_TIMEOUT, |_| {}).await? {
+        match self.call(&request, "report K3s startup progress", QUESTION_TIMEOUT, |_| {}).await? {
             Reply::StartupWork(under_way) => Ok(*under_way),
-            _ => Err(self.unexpected_reply("tell what is under way")),
+            _ => Err(self.unexpected_reply("report K3s startup progress")),
         }
     }
 

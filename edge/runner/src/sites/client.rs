@@ -162,7 +162,7 @@ fn is_refused(error: &reqwest::Error) -> bool {
 /// The innermost cause of an error, which is what users know.
 fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return format!("no answer within {} s", TIMEOUT.as_secs());
+        return format!("no response within {} s", TIMEOUT.as_secs());
     }
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {

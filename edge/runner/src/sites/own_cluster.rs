@@ -37,7 +37,7 @@ pub async fn add_unwatched(node: Option<&Destination>, cluster: &mut ClusterFact
         Ok(Some(published)) => published.unwatched(&of_nodes),
         // For a planner, the node has added this to the facts.
         Ok(None) => return,
-        Err(why) => vec![format!("not known, because the sites could not be listed: {why}")],
+        Err(why) => vec![format!("unknown, because the Ingress routes could not be listed: {why}")],
     };
 }
 

@@ -34,7 +34,10 @@ pub async fn wait_until_node_can_go(session: &mut Session, recorder: &Recorder) 
         };
         wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| Fault {
             hint: rule.map(|rule| format!("{CURE}; or accept the loss: --accept '{rule}=REASON@DATE'")),
-            ..Fault::refused(format!("{} was not rebooted, because it waits for {waits}; {why}", session.node()))
+            ..Fault::refused(format!(
+                "{} was not rebooted, because Belay was still waiting for {waits}; {why}",
+                session.node()
+            ))
         })?;
     }
 }
@@ -57,7 +60,7 @@ pub async fn obstacle(
     let replicas = survey
         .last_replicas(session.node(), before_drain)
         .iter()
-        .map(|it| format!("a second copy beside {it}"))
+        .map(|it| format!("a second replica in addition to {it}"))
         .collect();
     let found = [
         (replicas, LAST_REPLICA_RULE),

@@ -24,7 +24,7 @@ impl Take for ArmGuard {
         watch_dns(session, recorder).await;
         ensure_still_drained(session, step, recorder).await?;
         let plan = recorder.plan();
-        tell(session, recorder, "UpgradeBegan", false, format!("K3s goes from {} to {}", plan.from, plan.to)).await;
+        tell(session, recorder, "UpgradeBegan", false, format!("Changing K3s from {} to {}", plan.from, plan.to)).await;
         take_on_node(session, step, recorder).await
     }
 
@@ -39,8 +39,8 @@ async fn tell_of_end(session: &mut Session, recorder: &Recorder) {
     let plan = recorder.plan();
     let Some((state, why)) = recorder.coming_end().filter(|_| recorder.has_begun(StepKind::ArmGuard)) else { return };
     let (reason, says) = match state {
-        EndState::Committed => ("UpgradeCommitted", format!("K3s runs {}", plan.to)),
-        EndState::Restored | EndState::Unchanged => ("UpgradeWentBack", format!("K3s runs {}: {why}", plan.from)),
+        EndState::Committed => ("UpgradeCommitted", format!("K3s is running {}", plan.to)),
+        EndState::Restored | EndState::Unchanged => ("UpgradeWentBack", format!("K3s is running {}: {why}", plan.from)),
         EndState::NeedsHuman | EndState::Abandoned => ("UpgradeNeedsHuman", why),
     };
     tell(session, recorder, reason, state != EndState::Committed, says).await;

@@ -88,7 +88,7 @@ async fn read_unsettled(session: &mut Session) -> Result<Unsettled, Fault> {
         }
     }
     read.map_err(|error| {
-        Fault::new(FaultKind::Inconclusive, format!("the add-ons could not be read before the stop: {error}"))
+        Fault::new(FaultKind::Inconclusive, format!("the add-ons could not be read before stopping K3s: {error}"))
     })
 }
 
@@ -131,16 +131,16 @@ async fn list_workloads(
             let inconclusive = |error| {
                 Fault::new(
                     FaultKind::Inconclusive,
-                    format!("the workloads could not be listed before the stop: {error}"),
+                    format!("the workloads could not be listed before stopping K3s: {error}"),
                 )
             };
             return listed.map_err(inconclusive);
         }
         if let Some(why) = recorder.forward_halt_reason() {
-            let message = format!("the run did not wait for the workloads: {why}");
+            let message = format!("stopped waiting for the workloads: {why}");
             return Err(Fault::refused(message));
         }
-        recorder.set_activity(&format!("waiting for what ran when the plan was made: {waits}"));
+        recorder.set_activity(&format!("waiting for the workloads that were ready when the plan was created: {waits}"));
         tokio::time::sleep(RETRY_INTERVAL).await;
         session.renew_lease().await?;
     }

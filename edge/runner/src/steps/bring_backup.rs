@@ -41,7 +41,7 @@ impl Take for ProveBackup {
 
     fn missing_here(session: &Session) -> Option<&'static str> {
         (!session.backup_copy.as_ref()?.exists())
-            .then_some("the backup is proven on the node, but was not copied off it yet")
+            .then_some("the backup is verified on the node, but has not been copied off it yet")
     }
 }
 
@@ -58,7 +58,7 @@ impl Take for BootBackup {
 
     fn missing_here(session: &Session) -> Option<&'static str> {
         (!has_latest_receipt(session.backup_copy.as_ref()?))
-            .then_some("the copy of the backup has the receipt of before")
+            .then_some("the copy of the backup has an outdated verification record")
     }
 }
 
@@ -156,7 +156,7 @@ pub(super) fn ensure_matches_receipt(receipt: &BackupReceipt, copied: &BTreeMap<
 /// directory.
 fn path_in_copy(root: &Path, name: &str) -> Result<PathBuf, Fault> {
     if name.is_empty() || !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
-        let message = format!("the node names `{name}` as a file of its backup, which leads elsewhere");
+        let message = format!("the node lists `{name}` as a backup file, but that path is not inside the backup");
         return Err(Fault::failed(message));
     }
     let path = root.join(name);

@@ -99,8 +99,8 @@ fn copy_file(from: &Path, into: &Path, name: &str) -> io::Result<()> {
 
 fn copy_fault(kind: FaultKind, message: String) -> Fault {
     let hint = match kind {
-        FaultKind::Space => "free some space there, or give another directory with --backup-to",
-        _ => "look at the directory, or give another one with --backup-to",
+        FaultKind::Space => "free some space there, or specify another directory with --backup-to",
+        _ => "check the directory, or specify another one with --backup-to",
     };
     Fault { kind, message, hint: Some(hint.to_owned()) }
 }
@@ -112,7 +112,8 @@ impl Take for CopyBackup {
         let plan = recorder.plan();
         let to = plan.backup_to.clone().ok_or_else(|| failed(format!("{} has no directory to copy to", step.id)))?;
         let receipt = recorder.proof::<ProveBackup>()?.map(|proof| proof.receipt);
-        let receipt = receipt.ok_or_else(|| failed(format!("{} has no receipt of a backup", step.id)))?;
+        let receipt =
+            receipt.ok_or_else(|| failed(format!("{} has no verification record for the backup", step.id)))?;
         recorder.set_activity(&format!("copying the backup to {to}"));
         let (folder, run) = (folder_of_copies(plan), plan.id.clone());
         // If the node is another machine, the step `prove-backup` has copied the backup to this one.

@@ -46,11 +46,13 @@ impl Take for Drain {
             };
             wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| {
                 let or = match recorder.plan().goal {
-                    Goal::Reboot => "accept the loss by name: docs/manual/reboots.md",
-                    _ => "leave --drain out",
+                    Goal::Reboot => "accept the loss explicitly: see docs/manual/reboots.md",
+                    _ => "omit --drain",
                 };
-                Fault::refused(format!("{node} was not stopped, because the drain waits for {waits}; {why}"))
-                    .with_hint(format!("mend that, give the drain more time with --drain=20m, or {or}"))
+                Fault::refused(format!(
+                    "{node} was not stopped, because the drain was still waiting for {waits}; {why}"
+                ))
+                .with_hint(format!("fix that, give the drain more time with --drain=20m, or {or}"))
             })?;
         }
     }
@@ -68,7 +70,7 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, recorder: 
     let message = loop {
         match async { session.cluster.api().await?.is_cordoned(&node).await }.await {
             Ok(false) => {
-                break format!("{node} has lost its cordon since its drain, so pods may have come back to it");
+                break format!("{node} was uncordoned after it was drained, so pods may be running on it again");
             }
             Ok(true) => return Ok(()),
             // The stop can do no more harm, and the API may have gone with it.
@@ -126,7 +128,7 @@ async fn wait_for_other_drains(session: &mut Session, step: &Step, recorder: &Re
     }
     let why = recorder
         .forward_halt_reason()
-        .or_else(|| recorder.is_left_by_others().then(|| "another node is away".to_owned()));
+        .or_else(|| recorder.is_left_by_others().then(|| "another node is unreachable".to_owned()));
     why.map_or(Ok(()), |why| Err(refused(why)))
 }
 
@@ -203,7 +205,7 @@ impl Draining {
                 refused.push(format!("{name}: {}", refusing_budget(&here, pod).unwrap_or_else(|| error.to_string())));
             } else {
                 self.evicted.insert(pod.uid.clone());
-                ending.push(format!("{name}, which is ending"));
+                ending.push(format!("{name}, which is terminating"));
             }
         }
         if !refused.is_empty() || !ending.is_empty() {
@@ -239,10 +241,10 @@ impl Draining {
         let count = self.pods.len();
         let mut says = format!("{count} {} left the node", if count == 1 { "pod has" } else { "pods have" });
         if !homeless.is_empty() {
-            says.push_str(&format!("; no other node takes {}", a_few(&homeless)));
+            says.push_str(&format!("; no other node can run {}", a_few(&homeless)));
         }
         if !self.is_own {
-            says.push_str("; somebody else has cordoned the node, so it stays cordoned");
+            says.push_str("; the node was not cordoned by Belay, so it stays cordoned");
         }
         Ok(Turn::Over(says))
     }
@@ -261,7 +263,7 @@ pub(super) async fn prove(
         (network::unreached(session, &expected).await, routes::silent_sites(session, &expected).await);
     let lost: Vec<String> = silent.iter().chain(&unreached).cloned().collect();
     if !lost.is_empty() {
-        says.push_str(&format!("; the gates leave out what this node no longer reaches: {}", a_few(&lost)));
+        says.push_str(&format!("; the health checks skip what this node can no longer reach: {}", a_few(&lost)));
     }
     Ok(MoveProof { says, unreached: Some(unreached), silent: Some(silent), ..MoveProof::default() })
 }
@@ -276,10 +278,10 @@ async fn end_cordon(session: &mut Session, recorder: &Recorder) -> Option<String
     let (begun, node) = (Instant::now(), session.node().to_owned());
     while may_be_cordoned(recorder) {
         match session.lift_cordon().await {
-            Ok(lifted) => return lifted.map(|it| format!("lifted the cordon that run {} had set on {node}", it.run)),
+            Ok(lifted) => return lifted.map(|it| format!("uncordoned {node}, which run {} had cordoned", it.run)),
             Err(_) if recorder.plan().goal == Goal::Restore => break,
             Err(error) if begun.elapsed() >= LIFT_TIME => {
-                return Some(format!("{node} may still be cordoned ({error}); to lift that, type: belay tend"));
+                return Some(format!("{node} may still be cordoned ({error}); to uncordon it, run: belay tend"));
             }
             Err(_) => tokio::time::sleep(POLL).await,
         }

@@ -36,8 +36,8 @@ pub(crate) async fn encrypt_backup(
         let message = format!("the encrypted copy {} could not be written: {error}", to.display());
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Fault::new(FaultKind::Space, message)
-                .with_hint("free some space there; the backup on the node is whole"),
-            _ => Fault::failed(message).with_hint("look at the directory; the backup on the node is whole"),
+                .with_hint("free some space there; the backup on the node is intact"),
+            _ => Fault::failed(message).with_hint("check the directory; the backup on the node is intact"),
         }
     })?;
     Ok(CopyProof { path: to.display().to_string(), bytes, files: None, sha256: Some(sha256) })

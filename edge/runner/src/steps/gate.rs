@@ -80,8 +80,9 @@ async fn ask_without_proofs(
     step.gates.retain(|gate| !gate.is(Asked::AgainstBaseline));
     let expected = expectation(session, &step, recorder, Proofs::default());
     gates::ask_all(session, &step, &expected, recorder).await?;
-    let message = format!("{} runs again, but Belay cannot compare the applications: {unreadable}", expected.version);
-    let hint = format!("look at the applications yourself, then end the run: belay abandon {}", session.run);
+    let message =
+        format!("{} is running again, but Belay cannot compare the applications: {unreadable}", expected.version);
+    let hint = format!("check the applications yourself, then end the run: belay abandon {}", session.run);
     Err(Fault::new(FaultKind::Human, message).with_hint(hint).into())
 }
 

@@ -37,7 +37,7 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, async { session.cluster.api().await?.helm_work(now).await });
         let work = match asked
             .await
-            .map_or_else(|_| Err("the API did not answer".to_owned()), |it| it.map_err(|it| it.to_string()))
+            .map_or_else(|_| Err("the API did not respond".to_owned()), |it| it.map_err(|it| it.to_string()))
         {
             Ok(None) => return Ok(()),
             Ok(Some(work)) => {
@@ -46,7 +46,7 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
             }
             // If K3s is stopping already, as after a resume, waiting protects nothing.
             Err(_) if goes_back || is_going_down(session).await => return Ok(()),
-            Err(error) => format!("Belay could not read whether Helm is working: {error}"),
+            Err(error) => format!("Belay could not determine whether Helm is running: {error}"),
         };
         let why = match wait.pause(recorder, &format!("waiting: {work}")).await {
             Ok(()) if answered.elapsed() < shortened_in_tests(LONGEST_UNKNOWN).duration() => {
@@ -57,7 +57,7 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
             Ok(()) | Err(GaveUp::Late(_)) => work,
             Err(halt) => format!("{work}; {halt}"),
         };
-        let hint = "let Helm finish, then type the same command again. See: k3s kubectl get jobs -A";
+        let hint = "let Helm finish, then run the same command again. See: k3s kubectl get jobs -A";
         return Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint));
     }
 }

@@ -68,7 +68,7 @@ async fn call(
     let when = match end {
         Some(_) => "after the run",
         None if hook.updates => "to update the system",
-        None => "before the stop",
+        None => "before K3s stops",
     };
     let subject = format!("{}{} on {}, {when}", HookFacts::NOTE, hook.name, session.node());
     let request = Request::Hook(Box::new(HookCall { hook: hook.clone(), input: input(session, recorder, end) }));
@@ -114,7 +114,7 @@ async fn call(
             _ => tokio::time::sleep(POLL).await,
         }
     }
-    Err(failed(format!("{subject}, still runs after {patience}, and systemd cannot end it")))
+    Err(failed(format!("{subject}, is still running after {patience}, and systemd cannot stop it")))
 }
 
 fn input(session: &Session, recorder: &Recorder, end: Option<EndState>) -> HookInput {

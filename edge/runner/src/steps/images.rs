@@ -32,11 +32,11 @@ impl Take for Images {
         let reply = tokio::select! {
             reply = request_images(session, step, recorder) => reply,
             // The link counts as broken now. The helper ends the pull when the next step replaces the link.
-            why = halt => return Err(Fault::refused(format!("the images were not waited for: {why}")).into()),
+            why = halt => return Err(Fault::refused(format!("stopped waiting for the images: {why}")).into()),
         };
         match reply.map_err(|error| link_fault(&error))? {
             Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(read_answer(step, proof)?),
-            _ => Err(link_fault(&LinkError::Confused { node, what: format!("do {}", step.id) }).into()),
+            _ => Err(link_fault(&LinkError::Confused { node, what: format!("run step {}", step.id) }).into()),
         }
     }
 }
@@ -50,7 +50,7 @@ pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> Ta
     // Another attempt would meet the same obstacle, and count against the same limit of pulls.
     if let Some(left) = recorder.proof::<Images>()?.map(|proof| proof.left).filter(|left| !left.is_empty()) {
         let says = format!(
-            "{} pulls {} only after the stop. An add-on can be away meanwhile",
+            "{} will pull {} only after K3s restarts. An add-on may be unavailable until then",
             session.node(),
             left.join(", ")
         );
@@ -58,7 +58,7 @@ pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> Ta
     }
     let ImagesProof { added, .. } = Images::take(session, &step, recorder).await?;
     if !added.is_empty() {
-        recorder.note(format!("{} had lost {}, and has got it again", session.node(), added.join(", ")))?;
+        recorder.note(format!("{} no longer had {}; Belay added it again", session.node(), added.join(", ")))?;
     }
     Ok(())
 }
@@ -80,7 +80,7 @@ pub(super) fn wanted_images(session: &Session) -> Option<Images> {
 }
 
 async fn request_images(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<Reply, LinkError> {
-    let what = format!("do {}", step.id);
+    let what = format!("run step {}", step.id);
     let images = wanted_images(session).ok_or_else(|| LinkError::Confused { node: session.node().to_owned(), what })?;
     let images =
         Images { may_lack_room: recorder.plan().accepted.iter().any(|risk| risk.rule == Images::FULL_DISK), ..images };

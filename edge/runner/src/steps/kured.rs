@@ -29,10 +29,10 @@ impl Take for Kured {
             let waits = match async { session.cluster.api().await?.take_kured_lock(kured, &claim).await }.await {
                 Ok(KuredLock::Taken) => return Ok(Summary { says: "Belay holds the lock".to_owned() }),
                 Ok(KuredLock::HeldByHand(who)) => {
-                    return Ok(Summary { says: format!("`{who}` holds the lock already") });
+                    return Ok(Summary { says: format!("`{who}` already holds the lock") });
                 }
                 Ok(KuredLock::Absent) => {
-                    return Ok(Summary { says: "the DaemonSet of the lock does not exist".to_owned() });
+                    return Ok(Summary { says: "the DaemonSet that stores the lock does not exist".to_owned() });
                 }
                 Ok(KuredLock::Busy(node)) => format!("kured is rebooting {node}"),
                 Err(error) => {
@@ -43,7 +43,7 @@ impl Take for Kured {
             };
             wait.pause(recorder, &waits).await.map_err(|why| {
                 Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node()))
-                    .with_hint(format!("read in the log of {kured} what kured waits for"))
+                    .with_hint(format!("check the log of {kured} to see what kured is waiting for"))
             })?;
         }
     }
@@ -63,7 +63,7 @@ async fn give_lock_back(session: &mut Session, recorder: &Recorder) -> Option<St
     let mut note = None;
     for _ in 0..TRIES_AT_THE_END {
         match async { session.cluster.api().await?.give_kured_lock_back(kured).await }.await {
-            Ok(had_it) => return had_it.then(|| "gave kured its lock back".to_owned()),
+            Ok(had_it) => return had_it.then(|| "released kured's lock".to_owned()),
             Err(error) => note = Some(format!("kured's lock stays until it expires: {error}")),
         }
         tokio::time::sleep(POLL).await;

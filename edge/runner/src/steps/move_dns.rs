@@ -27,7 +27,7 @@ pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorde
     let why = loop {
         let waits = match go_on(session, &cordon, &owner).await {
             Ok(SpareState::Ready) => {
-                return prove(session, step, recorder, "no pod of CoreDNS answers on this node".to_owned()).await;
+                return prove(session, step, recorder, "no CoreDNS pod serves DNS on this node".to_owned()).await;
             }
             Ok(SpareState::Impossible(why)) => break why,
             Err(error) if error.is_denied() => break error.to_string(),
@@ -36,11 +36,11 @@ pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorde
         };
         match wait.pause(recorder, "waiting for CoreDNS on another node").await {
             Ok(()) => {}
-            Err(GaveUp::Halted(_)) => return Ok(MoveProof::saying("not waited for")),
+            Err(GaveUp::Halted(_)) => return Ok(MoveProof::saying("stopped waiting")),
             Err(GaveUp::Late(after)) => break format!("no pod was ready elsewhere after {after}. {waits}"),
         }
     };
-    recorder.note(format!("DNS may be away while {} reboots: {}", cordon.node, why.trim()))?;
+    recorder.note(format!("DNS may be unavailable while {} reboots: {}", cordon.node, why.trim()))?;
     Ok(MoveProof::saying("CoreDNS stays on this node"))
 }
 
@@ -74,7 +74,10 @@ pub async fn wait_for_own_dns(session: &mut Session, recorder: &Recorder) -> Opt
         if nodes.is_empty() || nodes.iter().any(|(_, is_of_belay)| !is_of_belay) {
             break;
         } else if begun.elapsed() >= RETURN {
-            return Some("CoreDNS has no ready pod, so Belay's stays; to remove it later, type: belay tend".to_owned());
+            return Some(
+                "CoreDNS has no ready pod, so Belay's spare DNS pod stays; to remove it later, run: belay tend"
+                    .to_owned(),
+            );
         }
         tokio::time::sleep(POLL).await;
     }

@@ -81,11 +81,11 @@ async fn start(session: &mut Session, step: &Step, recorder: &Recorder) -> Taken
         Err(StepError::Failed(mut fault)) => {
             let readiness = async { session.cluster.api().await?.readyz().await }.await;
             if let Some(readiness) = readiness.ok().filter(|readiness| !readiness.failing.is_empty()) {
-                fault.message = format!("/readyz fails: {}. {}", readiness.failing.join(", "), fault.message);
+                fault.message = format!("failing /readyz checks: {}. {}", readiness.failing.join(", "), fault.message);
             }
             if fault.kind == FaultKind::Deadline
                 && let Ok(Reply::Usage { ran, waited, .. }) =
-                    session.ask_helper(&Request::Usage, "tell its load", USAGE_TIME).await
+                    session.ask_helper(&Request::Usage, "report its load", USAGE_TIME).await
             {
                 fault = explain_lateness(fault, step.deadline, ran, waited);
             }
@@ -102,7 +102,7 @@ async fn reach_api(session: &mut Session, took: Span) -> Taken<()> {
     // Without this file, a command of the user would talk to the live cluster.
     session
         .write_kubeconfig_of_clone()
-        .map_err(|error| Fault::refused(format!("the clone got no kubeconfig: {error}")))?;
+        .map_err(|error| Fault::refused(format!("the clone's kubeconfig could not be written: {error}")))?;
     Ok(())
 }
 
@@ -125,7 +125,7 @@ async fn ask_gates(session: &mut Session, step: &Step, recorder: &mut Recorder) 
 
 /// Notes how much memory and disk the clone uses now.
 async fn note_usage(session: &mut Session) {
-    let usage = session.ask_helper(&Request::Usage, "tell its size", USAGE_TIME).await;
+    let usage = session.ask_helper(&Request::Usage, "report its memory and disk usage", USAGE_TIME).await;
     let Ok(Reply::Usage { memory, datastore, disk, .. }) = usage else { return };
     let is_old = session.rehearsing.phase == Phase::Old;
     let start = session.rehearsing.start();
@@ -139,11 +139,11 @@ async fn note_usage(session: &mut Session) {
 /// A check that fails under the old version may need what a clone lacks. It says nothing about the new version.
 async fn leave_out_failing_checks(session: &mut Session, recorder: &Recorder) {
     let (checks, old) = (&recorder.plan().checks, &recorder.plan().from);
-    recorder.set_activity("asking your own checks");
+    recorder.set_activity("running the application checks");
     let answers = ask_each_until_yes(checks, session.cluster.api().await.ok(), session.rehearsing.kubeconfig()).await;
     for (check, why) in checks.iter().zip(answers).filter_map(|(check, answer)| Some((check, answer.err()?))) {
         session.rehearsing.failing_checks.push(check.name.clone());
-        session.rehearsing.seen.notes.push(format!("your check {} fails under {old} too: {why}", check.name));
+        session.rehearsing.seen.notes.push(format!("application check {} also fails on {old}: {why}", check.name));
     }
 }
 

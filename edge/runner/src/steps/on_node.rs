@@ -23,8 +23,8 @@ pub(super) async fn take_on_node<P: DeserializeOwned>(
         StepKind::Backup => session.seen_revision().await,
         _ => recorder.state().seen().max(session.cluster.probed_revision()),
     };
-    let op =
-        node_request(session, step, seen).ok_or_else(|| Fault::failed(format!("{} is no step for a node", step.id)))?;
+    let op = node_request(session, step, seen)
+        .ok_or_else(|| Fault::failed(format!("{} is not a step that runs on a node", step.id)))?;
     let progress = |now: belay_wire::Progress| recorder.set_progress(&now.doing, now.done, now.total);
     let (requested, binary) = (op.step(), session.artifact_path.clone());
     let reply = if matches!(op, Op::Stage(Stage { have: None, .. })) {
@@ -40,7 +40,7 @@ pub(super) async fn take_on_node<P: DeserializeOwned>(
 
 pub(super) fn read_answer<P: DeserializeOwned>(step: &Step, proof: Value) -> Result<P, Fault> {
     serde_json::from_value(proof)
-        .map_err(|why| Fault::failed(format!("the helper's proof of {} cannot be read: {why}", step.id)))
+        .map_err(|why| Fault::failed(format!("the helper's result for {} cannot be read: {why}", step.id)))
 }
 
 /// The request to the helper for this step. `None` if the coordinator takes the step alone.
@@ -82,6 +82,6 @@ fn reserved_bytes(session: &Session) -> u64 {
 
 pub(super) fn unexpected_reply(session: &Session, step: &Step, reply: &Reply) -> Fault {
     let name: String = format!("{reply:?}").chars().take_while(|c| c.is_alphanumeric()).collect();
-    let message = format!("{} answered `{name}` when it was asked for {}", session.node(), step.id);
+    let message = format!("{} returned the unexpected response `{name}` for step {}", session.node(), step.id);
     Fault::failed(message)
 }

@@ -35,7 +35,7 @@ impl Take for Quorum {
                 Err(halt) => break format!("{why}; {halt}"),
             }
         };
-        let hint = "bring the other servers back, then type the same command again";
+        let hint = "make the other servers healthy, then run the same command again";
         Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint).into())
     }
 }
@@ -55,7 +55,7 @@ pub async fn ensure_fresh_quorum(session: &mut Session, step: &Step, recorder: &
         return Ok(());
     }
     let QuorumProof { says, .. } = Quorum::take(session, step, recorder).await?;
-    Ok(recorder.note(format!("asked again before {}: {says}", step.id))?)
+    Ok(recorder.note(format!("checked quorum again before {}: {says}", step.id))?)
 }
 
 async fn ask(session: &mut Session, goes_back: bool) -> Result<QuorumProof, String> {

@@ -43,7 +43,7 @@ impl Take for Reboot {
             let is_late = begun.elapsed() >= deadline.duration();
             let waits = match (find_stand(session, &short).await, refusal.take()) {
                 (Err(fault), _) if fault.kind == FaultKind::Fenced => return Err(fault.into()),
-                (Err(fault), _) => format!("{node} does not answer: {}", fault.message),
+                (Err(fault), _) => format!("{node} is not responding: {}", fault.message),
                 (Ok(Stand::NotAsked), Some(fault)) if is_late || !fault.kind.leaves_outcome_unknown() => {
                     return Err(Fault { kind: FaultKind::Refused, ..fault }.into());
                 }
@@ -64,15 +64,14 @@ impl Take for Reboot {
                     };
                     continue;
                 }
-                (Ok(Stand::GoesDown), _) => format!("{node} has not gone down yet"),
+                (Ok(Stand::GoesDown), _) => format!("{node} has not shut down yet"),
                 // The gates tell best why K3s does not start.
-                (Ok(Stand::StartsK3s), _) if !is_late => format!("{node} has booted, and K3s starts"),
+                (Ok(Stand::StartsK3s), _) if !is_late => format!("{node} has booted, and K3s is starting"),
                 (Ok(Stand::StartsK3s | Stand::Back), _) => return Ok(prove(session, step, recorder).await),
             };
             if is_late {
-                let hint =
-                    format!("look at the screen or the console of {node}; its boot menu may offer the earlier kernel");
-                let message = format!("{node} is not back after {deadline} ({waits})");
+                let hint = format!("check the console of {node}; its boot menu may offer the previous kernel");
+                let message = format!("{node} did not finish rebooting within {deadline} ({waits})");
                 return Err(Fault::new(FaultKind::Human, message).with_hint(hint).into());
             }
             recorder.set_activity(&waits);
@@ -125,7 +124,8 @@ async fn ask_for_reboot(session: &mut Session, step: &Step, recorder: &mut Recor
         // The shutdown may end this process before it can say another word.
         let run = &recorder.plan().id;
         let says = format!(
-            "this machine reboots now. After the boot, the run goes on by itself; to follow it: belay watch {run}"
+            "this machine is rebooting now. The run continues automatically after the boot; to follow it: belay \
+             watch {run}"
         );
         recorder.note(says)?;
     }
@@ -143,5 +143,5 @@ async fn prove(session: &mut Session, step: &Step, recorder: &Recorder) -> Reboo
     let since = first_intent(recorder.records(), &step.id).map(|intent| session.clock.wall().duration_since(intent.at));
     let away = Span::seconds(since.and_then(|since| since.as_secs().try_into().ok()).unwrap_or(0));
     let boot_id = Some(session.helper.link.identity().boot_id.clone());
-    Rebooted { says: format!("back {away} after this step began"), needless: false, boot_id }
+    Rebooted { says: format!("up again {away} after this step started"), needless: false, boot_id }
 }

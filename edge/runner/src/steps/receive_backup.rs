@@ -17,7 +17,7 @@ impl Take for ReceiveBackup {
     async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<CopyProof> {
         let source = session.restore.clone().and_then(|source| Some((source.copy_of?, source.run)));
         let ((server, run), own_run) =
-            source.ok_or_else(|| Fault::failed("the plan names no backup to copy".to_owned()))?;
+            source.ok_or_else(|| Fault::failed("the plan specifies no backup to copy".to_owned()))?;
         // The link to this node is whole, so a lost one to the other server must not count as that.
         let of_source = |error: LinkError| Fault::failed(format!("the backup could not be read on {server}: {error}"));
         let mut from = Link::open(&server, session.peers.destination(&server)).await.map_err(of_source)?;

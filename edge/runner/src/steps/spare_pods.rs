@@ -27,7 +27,7 @@ const EXCHANGE: Duration = Duration::from_secs(30);
 
 const WITHOUT_DNS: (&str, &str) = ("CoreDNS", "the cluster has no DNS until the new pod is ready");
 const WITHOUT_BALANCER: (&str, &str) =
-    ("a load balancer", "its sites are away on that node until the new pod is ready");
+    ("a load balancer", "its Ingress routes are unavailable on that node until the new pod is ready");
 
 impl Take for SparePods {
     async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
@@ -69,7 +69,7 @@ async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Rec
         }
     };
     if recorder.forward_halt_reason().is_some() {
-        return Ok(MoveProof::saying("not waited for"));
+        return Ok(MoveProof::saying("stopped waiting"));
     }
     for (states, (add_on, cost)) in [(&dns, WITHOUT_DNS), (&balancers, WITHOUT_BALANCER)] {
         let why = states.iter().find_map(|state| match state {
@@ -79,11 +79,11 @@ async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Rec
         });
         if let Some(why) = why {
             let why = why.trim().trim_end_matches('.');
-            recorder.note(format!("no spare pod runs for {add_on}: {why}. If K3s replaces it, {cost}"))?;
+            recorder.note(format!("no spare pod is running for {add_on}: {why}. If K3s replaces it, {cost}"))?;
         }
     }
     if let Err(why) = exchange_dns(session, &owner, dns == [SpareState::Ready], recorder).await {
-        let says = format!("CoreDNS may lose a question when K3s ends its pod: {why}");
+        let says = format!("a DNS query may be dropped when K3s terminates the CoreDNS pod: {why}");
         recorder.note(says)?;
     }
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
@@ -101,7 +101,7 @@ async fn exchange_dns(
 ) -> Result<(), String> {
     let Some(image) = session.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else { return Ok(()) };
     let api = session.cluster.api().await.map_err(|error| error.to_string())?;
-    recorder.set_activity("exchanging the pod of CoreDNS");
+    recorder.set_activity("replacing the CoreDNS pod");
     let begun = if may_begin { api.begin_dns_exchange(&image, owner).await } else { Ok(None) };
     let began = Instant::now();
     // A failed beginning may have come half way, and the ReplicaSet then makes the successor.
@@ -115,7 +115,7 @@ async fn exchange_dns(
             return begun.map_err(|error| error.to_string())?.map_or(Ok(()), |obstacle| Err(obstacle.to_owned()));
         }
     }
-    Err(format!("a successor of that pod was not ready after {} s", EXCHANGE.as_secs()))
+    Err(format!("its replacement pod was not ready after {} s", EXCHANGE.as_secs()))
 }
 
 fn states(started: Result<Vec<SpareState>, ClusterError>) -> Vec<SpareState> {
@@ -136,7 +136,7 @@ async fn start_dns(session: &mut Session, owner: &SpareOwner) -> Result<Vec<Spar
 async fn start_balancers(session: &mut Session, owner: &SpareOwner) -> Result<Vec<SpareState>, ClusterError> {
     let Some(AddOns { spare_balancers: true, images, .. }) = session.add_ons.clone() else { return Ok(Vec::new()) };
     let Some(idle) = session.canary_image().await? else {
-        return Ok(vec![SpareState::Impossible("Belay knows no image for it".to_owned())]);
+        return Ok(vec![SpareState::Impossible("no suitable image was found for it".to_owned())]);
     };
     session.cluster.api().await?.start_spare_balancers(owner, &idle, &images).await
 }

@@ -14,8 +14,8 @@ use crate::steps::Take;
 use crate::steps::wait::{Wait, a_few};
 
 const POLL: Duration = Duration::from_secs(2);
-const HINT: &str =
-    "let the storage recover first: if you type the command again, Belay does not wait for what is unwell by then";
+const HINT: &str = "let the storage recover first: if you run the command again, Belay does not wait for storage that \
+                    is already unhealthy at that point";
 
 /// A failure leaves K3s as it is.
 impl Take for Storage {
@@ -46,7 +46,7 @@ async fn unwell(session: &mut Session, kinds: &[StorageKind]) -> Result<Vec<Stri
         let before = session.cluster.before.cluster.as_ref().and_then(|it| it.healthy_storage.get(&kind.name));
         let Some(before) = before else { continue };
         // A server that has just started may not serve the kind yet, which does not mean that its objects are deleted.
-        let absent = || ClusterError::Absent { asking: format!("listing the kind {}", kind.kind) };
+        let absent = || ClusterError::Absent { asking: format!("listing the {} objects", kind.kind) };
         unwell.extend(kind.unwell(before, &api.objects(&kind.api_version, &kind.kind, "").await?.ok_or_else(absent)?));
     }
     Ok(unwell)

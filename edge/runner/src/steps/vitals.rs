@@ -68,8 +68,10 @@ pub fn note_new_errors(node: &str, recorder: &mut Recorder, log: &str) -> Taken<
         return Ok(());
     }
     let named: Vec<String> = new.iter().take(NAMED).map(|error| format!("{} {} ×", error.kind, error.count)).collect();
-    let says =
-        format!("{node} logged errors that the old version never did: {}. See: belay logs --new", named.join(", "));
+    let says = format!(
+        "{node} logged errors that the previous version never logged: {}. See: belay logs --new",
+        named.join(", ")
+    );
     Ok(recorder.note(says)?)
 }
 

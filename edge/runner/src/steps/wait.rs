@@ -16,7 +16,7 @@ pub(super) struct Wait {
 
 #[derive(derive_more::Display)]
 pub(super) enum GaveUp {
-    #[display("Belay has waited {_0}")]
+    #[display("timed out after {_0}")]
     Late(Span),
     Halted(String),
 }

@@ -126,11 +126,11 @@ pub(crate) fn write(
 /// Why an encrypted copy cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum Unopened {
-    #[error("it is encrypted, and you have named no key")]
+    #[error("it is encrypted, and no key was specified")]
     NoKey,
-    #[error("it is encrypted to another key than the one that you have named")]
+    #[error("it is encrypted to a different key than the one specified")]
     WrongKey,
-    #[error("it is cut off or damaged: {0}")]
+    #[error("it is truncated or damaged: {0}")]
     Damaged(String),
     #[error("it could not be read: {0}")]
     Unreadable(io::Error),
@@ -141,10 +141,10 @@ impl Unopened {
     pub const fn hint(&self) -> &'static str {
         match self {
             Self::NoKey | Self::WrongKey => {
-                "name the file with the secret key that belongs to --encrypt-to: --identity FILE"
+                "specify the file with the secret key that matches --encrypt-to: --identity FILE"
             }
-            Self::Damaged(_) => "K3s and its data are as they were. Fetch the file again, or name another copy",
-            Self::Unreadable(_) => "mount the disk or share, and look at the rights of the file",
+            Self::Damaged(_) => "K3s and its data are unchanged. Fetch the file again, or specify another copy",
+            Self::Unreadable(_) => "mount the disk or share, and check the file's permissions",
         }
     }
 }

@@ -28,8 +28,8 @@ pub fn read_recipients(text: &str) -> Result<Vec<String>, (usize, &'static str)>
         key if key.starts_with("age-secret-key-") => {
             Err((number, "it is a secret key; `age-keygen -y FILE` prints its public key"))
         }
-        key if key.starts_with("ssh-") => Err((number, "it is a key of SSH, and Belay takes only those of age-keygen")),
-        _ => Err((number, "it is no public key of age, such as age1…; is a letter wrong or missing?")),
+        key if key.starts_with("ssh-") => Err((number, "it is an SSH key; Belay accepts only keys from age-keygen")),
+        _ => Err((number, "it is not a valid age public key (age1…); check for a wrong or missing character")),
     };
     key_lines(text).map(read).collect()
 }
@@ -41,7 +41,7 @@ pub fn encryptor(keys: &[String]) -> Result<age::Encryptor, String> {
         return Err(format!("there are more than {MAX_RECIPIENTS} keys"));
     }
     let recipients: Option<Vec<_>> = keys.iter().map(|key| recipient(key)).collect();
-    let recipients = recipients.ok_or("one is no public key of age")?;
+    let recipients = recipients.ok_or("one of the keys is not a valid age public key")?;
     age::Encryptor::with_recipients(recipients.iter().map(AsRef::as_ref)).map_err(|error| match error {
         age::EncryptError::IncompatibleRecipients { .. } => "age does not mix classic and post-quantum keys".to_owned(),
         other => other.to_string(),
@@ -60,9 +60,11 @@ impl Identities {
         let file = age::IdentityFile::from_buffer(keys.as_bytes()).ok();
         match file.and_then(|file| file.into_identities().ok()).filter(|keys| !keys.is_empty()) {
             Some(keys) => Ok(Self(Arc::new(keys))),
-            None if keys.starts_with("AGE1") => Err("it has a public key, and only the secret one opens a copy"),
+            None if keys.starts_with("AGE1") => {
+                Err("it contains a public key, but decrypting a copy needs the secret key")
+            }
             None if keys.contains("AGE ENCRYPTED FILE") => Err("it is encrypted with a passphrase"),
-            None => Err("it has no secret key of age, such as AGE-SECRET-KEY-1…, or one of its letters is wrong"),
+            None => Err("it contains no valid age secret key (AGE-SECRET-KEY-1…); check for a wrong character"),
         }
     }
 

@@ -130,7 +130,10 @@ pub fn a_new_port_takes_a_release_back_if_its_acceptance_is_over() {
         _ => None,
     });
     let fault = fault.unwrap();
-    assert!(fault.message.contains("gate posture") && fault.message.contains("port 10255/tcp is open"), "{fault:?}");
+    assert!(
+        fault.message.contains("health check posture") && fault.message.contains("port 10255/tcp is open"),
+        "{fault:?}"
+    );
     assert!(fault.hint.unwrap().ends_with("--accept 'belay-posture-port-10255=REASON@DATE'"));
 }
 

@@ -58,7 +58,7 @@ pub fn a_kubeconfig_of_another_cluster_is_refused() {
     let other = rcgen::CertificateParams::new(vec!["n1".into()]).unwrap().self_signed(&key).unwrap();
     write_kubeconfig(&scene, &other.pem());
     let said = scene.output_of(CHECK, None);
-    assert!(said.contains("is of another cluster than n1") && said.contains("docs/manual/rbac.md"), "{said}");
+    assert!(said.contains("is for a different cluster than n1") && said.contains("docs/manual/rbac.md"), "{said}");
     assert_eq!(scene.requests(), ["inspect"]);
 }
 
@@ -67,7 +67,7 @@ pub fn with_a_kubeconfig_the_administrators_credentials_are_not_read() {
     write_kubeconfig(&scene, &std::fs::read_to_string(scene.dir.path().join("ca")).unwrap());
     let unread = unread_cluster(&scene.output_of(CHECK, None));
     assert_eq!(scene.requests(), ["inspect"]);
-    assert!(unread.why.contains("the API at 127.0.0.1:1, asked with "), "{}", unread.why);
+    assert!(unread.why.contains("the API at 127.0.0.1:1, queried with "), "{}", unread.why);
     assert!(unread.fix.unwrap().contains("kubectl --kubeconfig "));
 }
 
@@ -77,7 +77,7 @@ pub fn without_root_the_api_is_unknown_and_the_fix_says_what_to_type() {
     let unread = unread_cluster(&scene.output_of(CHECK, None));
     assert_eq!(scene.requests(), ["inspect", "credentials"]);
     assert!(
-        unread.why.starts_with("needs root: the API is asked with the administrator's certificate"),
+        unread.why.starts_with("needs root: the API is queried with the administrator's certificate"),
         "{}",
         unread.why
     );

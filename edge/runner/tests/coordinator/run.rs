@@ -156,7 +156,10 @@ pub fn a_request_to_halt_ends_the_run_like_ctrl_c() {
     scene.wait_for_request("n1.stage");
     let holding = scene.run().holding();
     let to = holding.by.clone().unwrap();
-    assert_eq!((to.pid, holding.life, holding.last.as_str()), (child.id(), belay_facts::Life::Lives, "n1.stage begun"));
+    assert_eq!(
+        (to.pid, holding.life, holding.last.as_str()),
+        (child.id(), belay_facts::Life::Lives, "n1.stage started")
+    );
     let wish = scene.run().request_halt(to).unwrap();
     scene.write(GO, "");
     // The exit code tells that a user halted the run before it had upgraded anything.
@@ -189,7 +192,7 @@ pub fn a_superseded_coordinator_leaves_the_node_alone() {
     run_left_in(&scene.state(), StepKind::Stop);
     scene.write(REFUSES, "n1.keep");
     let said = scene.output_of("resume", None);
-    assert!(said.contains("has lost its node to another process") && said.contains("generation 9"), "{said}");
+    assert!(said.contains("another process has taken over the node") && said.contains("generation 9"), "{said}");
     assert!(said.contains("belay resume"), "{said}");
     // After the refusal the helper got no more requests.
     assert_eq!(scene.requests().last().unwrap(), "n1.keep");
@@ -230,7 +233,7 @@ pub fn a_coordinator_that_is_superseded_during_a_gate_asks_nothing_more() {
     scene.write(REFUSES, "renew");
     scene.write(GO, "");
     let said = printed(child.wait_with_output().unwrap());
-    assert!(said.contains("has lost its node to another process") && said.contains("generation 9"), "{said}");
+    assert!(said.contains("another process has taken over the node") && said.contains("generation 9"), "{said}");
     assert_eq!(scene.requests().last().unwrap(), "renew", "{:?}", scene.requests());
     let events = scene.events();
     let verdict = |event: &Event| matches!(event, Event::Gate { .. } | Event::Turn { .. } | Event::End { .. });
@@ -252,7 +255,8 @@ pub fn the_node_knows_of_a_turn_before_the_first_step_back() {
     assert!(!requests[..last].iter().any(|request| request.starts_with("n1.back.")), "{requests:?}");
     let events = scene.events();
     assert!(turn(&events).is_some(), "{events:?}");
-    let untold = |event: &Event| matches!(event, Event::Note { says } if says.contains("could not be told"));
+    let untold =
+        |event: &Event| matches!(event, Event::Note { says } if says.contains("rollback could not be recorded"));
     assert!(!events.iter().any(untold), "{events:?}");
 }
 
@@ -270,7 +274,7 @@ pub fn a_broken_journal_never_leaves_k3s_down() {
             break;
         }
         tried += 1;
-        assert!(said.contains("cannot be written any more"), "{ahead}: {said}");
+        assert!(said.contains("can no longer be written"), "{ahead}: {said}");
         // The failed record may be in the file, but no other record may follow it.
         assert!(events.len() as u64 <= before + ahead, "{ahead}: {} records", events.len());
         let last = requests.iter().rfind(|request| request.starts_with("n1."));
@@ -279,7 +283,7 @@ pub fn a_broken_journal_never_leaves_k3s_down() {
             !requests.iter().any(|step| step.ends_with("release")),
             "the run stays open for a resume: {requests:?}"
         );
-        assert!(said.contains("The old version was started without it"), "{ahead}: {said}");
+        assert!(said.contains("The previous version was started without the journal"), "{ahead}: {said}");
         assert!(requests.contains(&"n1.turn".into()), "the node knows of the turn: {requests:?}");
     }
     assert!(tried >= 5, "{tried} records while K3s is down");
@@ -307,7 +311,11 @@ pub fn a_resume_does_not_wait_for_the_api() {
     );
     let events = scene.events();
     let at = events.iter().position(|event| matches!(event, Event::Resumed { .. })).unwrap();
-    assert!(matches!(&events[at + 1], Event::Note { says } if says.starts_with("went on ")), "{:?}", events[at + 1]);
+    assert!(
+        matches!(&events[at + 1], Event::Note { says } if says.starts_with("resumed from the journal ")),
+        "{:?}",
+        events[at + 1]
+    );
     assert!(matches!(&events[at + 2], Event::Probed { step, .. } if step == "n1.keep"), "{:?}", events[at + 2]);
 
     // The same holds for a rollback.
@@ -355,13 +363,13 @@ pub fn a_run_whose_machine_shuts_down_is_left_as_it_is() {
     scene.wait_for_request("n1.stage");
     scene.write(COORDINATOR_SHUTS_DOWN, "");
     let said = printed(child.wait_with_output().unwrap());
-    assert!(said.contains("this machine shuts down") && said.contains("belay resume"), "{said}");
+    assert!(said.contains("this machine is shutting down") && said.contains("belay resume"), "{said}");
     assert_eq!(scene.requests().last().unwrap(), "n1.stage", "the helper gets no more requests");
     let events = scene.events();
     assert_eq!(turn(&events), None);
     assert!(!events.iter().any(|event| matches!(event, Event::End { .. })), "{events:?}");
     assert!(
-        matches!(events.last(), Some(Event::Note { says }) if says.contains("goes on after the boot")),
+        matches!(events.last(), Some(Event::Note { says }) if says.contains("continues after the next boot")),
         "{events:?}"
     );
     // After the boot the run goes on.
@@ -385,6 +393,6 @@ pub fn a_step_that_fails_while_its_node_shuts_down_does_not_turn_the_run() {
         _ => None,
     });
     let fault = fault.unwrap();
-    assert_eq!((fault.kind, fault.message.as_str()), (FaultKind::Channel, "n1 shuts down: it was told to end"));
+    assert_eq!((fault.kind, fault.message.as_str()), (FaultKind::Channel, "n1 is shutting down: it was told to end"));
     assert!(scene.requests().contains(&"probe n1.keep".into()), "{:?}", scene.requests());
 }
