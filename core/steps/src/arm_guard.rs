@@ -7,16 +7,18 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// From here on the node can go back alone. For that it needs no coordinator, no network and no API.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Arm the rollback watchdog",
+    done: "Armed the rollback watchdog",
     applies: Applies::added(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Restore]),
     precondition: "the fence holds, and the lease is longer than the deadline of each later step; the length of the soak does not count",
-    effect: "starts the guard, which goes back if the coordinator is silent for longer than the lease, unless the gates have approved the new version",
-    proof: "the lease; the timer is active; the guard, started by systemd, can lock the node and change its files",
-    undo: "`commit` and `release` remove timer and lease; Belay also removes them when a run ends and needs a human",
+    effect: "starts the watchdog, which rolls back if the Belay process does not renew the lease, unless the health checks have passed",
+    proof: "the lease; the timer is active; the watchdog, started by systemd, can lock the node and change its files",
+    undo: "`commit` and `release` remove timer and lease; Belay also removes them when a run needs manual intervention",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
     request: |given| Some(Op::ArmGuard(ArmGuard { lease: given.lease? })),
-    shows: &[Shown::span("lease", "the node goes back by itself after {} without contact")],
+    shows: &[Shown::span("lease", "it acts after {} without contact")],
 };
 
 /// Asks the node to go back by itself if its coordinator is silent for longer than the lease.

@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// For disasters, such as a lost disk. A run goes back with the copy that `keep` makes.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Back up the datastore",
+    done: "Backed up the datastore",
     applies: Applies {
         runs: &[Run::Upgrade, Run::Member, Run::Restore, Run::RestoreAside, Run::Reboot, Run::Backup],
         is_added: false,
@@ -14,13 +16,13 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     },
     precondition: "K3s is not rotating the keys of its secrets encryption",
     effect: "copies datastore, token, `tls`, `cred`, configuration, unit and old binary while K3s runs; all backups with that binary share one file",
-    proof: "path and size of the backup; its datastore holds the revision that the API had confirmed",
+    proof: "path and size of the backup; its datastore contains the revision that the API had confirmed",
     undo: "none needed: it only adds a copy",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.datastore + sizes.binary),
     request: |given| Some(Op::Backup(Backup { seen: given.seen, reason: given.reason })),
-    shows: &[Shown::bytes("bytes", "{}"), Shown::text("path", "in {}")],
+    shows: &[Shown::bytes("bytes", "{}"), Shown::text("path", "in {}").as_detail()],
 };
 
 /// Asks for a copy of the datastore and everything that belongs to it, while K3s runs.

@@ -10,10 +10,12 @@ use crate::{Applies, Declaration, Evidence, GateAnswer, GateName, Idempotence, R
 
 /// Asks the gates before the change. If one says no already, its answer after the change would prove nothing.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Check health before the stop",
+    done: "Checked health before the stop",
     applies: Applies::always(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot, Run::Rehearsal, Run::Drill]),
     precondition: "none",
-    effect: "creates and deletes a canary pod; repeats `images` if one of them has gone",
-    proof: "the answer of every gate before the stop, and the state of the workloads",
+    effect: "creates and deletes a canary pod; repeats `images` if an image was removed",
+    proof: "the result of every health check before the stop, and the state of the workloads",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
     deadline: "after 120 s in which the node makes no progress",
@@ -51,8 +53,9 @@ impl BaselineProof {
     /// If it has answered, and that part is missing or cannot be read.
     pub fn evidence<T>(&self, gate: GateName, part: fn(Evidence) -> Option<T>) -> Result<Option<T>, String> {
         let Some(answer) = self.answers.iter().find(|answer| answer.name == gate) else { return Ok(None) };
-        let evidence = Evidence::deserialize(&answer.evidence).map_err(|error| format!("gate {gate}: {error}"))?;
-        part(evidence).map(Some).ok_or_else(|| format!("it lacks what gate {gate} has noted"))
+        let evidence =
+            Evidence::deserialize(&answer.evidence).map_err(|error| format!("health check {gate}: {error}"))?;
+        part(evidence).map(Some).ok_or_else(|| format!("it lacks the result of health check {gate}"))
     }
 }
 

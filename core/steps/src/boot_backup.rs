@@ -8,10 +8,12 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 /// Only in plans for which the user wants it. A backup can be whole and still not start, for example because a file that
 /// its configuration names is missing. That must show now, and not on the day on which somebody needs the backup.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Test-start the backup",
+    done: "Test-started the backup",
     applies: Applies::if_wanted(&[Run::Backup]),
-    precondition: "the backup of this run has its receipt, and the node has memory and disk for a second K3s",
+    precondition: "the backup of this run is verified, and the node has memory and disk for a second K3s",
     effect: "starts the K3s in the backup on a copy of its data, without a kubelet, without network and without access to the live data; removes this clone again",
-    proof: "the API server of the clone was ready, and the clone wrote to the data of the backup; the level of the receipt becomes `boots`",
+    proof: "the API server of the clone was ready, and the clone wrote to the data of the backup; the level of verification becomes `boots`",
     undo: "none needed: the next helper on the node removes what is left of a clone",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "600 s + slow disk",

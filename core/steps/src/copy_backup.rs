@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, Idempotence, Run, Shown, Sizes};
 
 /// Only in plans for which the user named a directory. A backup that exists only on the node is lost with the node.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Copy the backup",
+    done: "Copied the backup",
     applies: Applies::if_wanted(&[
         Run::Upgrade,
         Run::Member,
@@ -15,9 +17,9 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Reboot,
         Run::Backup,
     ]),
-    precondition: "the backup of this run has its receipt",
+    precondition: "the backup of this run is verified",
     effect: "copies the backup to the directory that the plan names (directories 0700, files 0600), or as one encrypted file",
-    proof: "path of the copy; every file matches the receipt, and what was written was read back",
+    proof: "path of the copy; every file matches the verification record, and what was written was read back",
     undo: "none needed: it only adds a copy",
     idempotence: Idempotence::Repeat,
     deadline: "60 s + slow disk",

@@ -7,10 +7,12 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, StepKind};
 
 /// Leaves the data of a clone as a version leaves them that dies while it starts.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Simulate a crash",
+    done: "Simulated a crash",
     applies: Applies::always(&[Run::Drill]),
-    precondition: "the node is a clone, and this run has made its stopped copy",
+    precondition: "the node is a clone, and this run has saved its rollback copy",
     effect: "starts K3s, and kills it as soon as it has written to its datastore",
-    proof: "the datastore differs from the stopped copy, and K3s is down",
+    proof: "the datastore differs from the rollback copy, and K3s is down",
     undo: "`put-back`",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `start`",

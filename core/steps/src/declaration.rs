@@ -4,11 +4,15 @@ use belay_facts::Span;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Applies, Given, Op, Proof, Shown, Sizes, StepKind};
+use crate::{Applies, GateName, Given, Op, Proof, Shown, Sizes, StepKind};
 
 /// What a step needs, does and proves, and how it is undone. The texts are cells of the table in `docs/steps.md`.
 #[derive(Clone, Copy, Debug)]
 pub struct Declaration {
+    /// What users see instead of the id. An imperative that completes "Could not …".
+    pub title: &'static str,
+    /// The progress line after the step has succeeded.
+    pub done: &'static str,
     pub applies: Applies,
     /// What must be true. The node checks it again just before the effect.
     pub precondition: &'static str,
@@ -26,6 +30,11 @@ pub struct Declaration {
     pub request: fn(&Given) -> Option<Op>,
     /// The fields of the proof that a report shows.
     pub shows: &'static [Shown],
+}
+
+impl Declaration {
+    /// The most characters that `title` and `done` may have.
+    pub const TITLE_WIDTH: usize = 30;
 }
 
 /// What a resumed run does with a step whose outcome is unknown.
@@ -58,14 +67,14 @@ pub trait NodeStep {
 const TERMS: &str = "
 | word in the table | meaning |
 |---|---|
-| class | how a run goes back: `keep` puts the stopped copy back, `binary` first tries the old binary with the present data, `aside` cannot go back |
-| generation | a number that grows whenever a coordinator takes over a run; the node refuses requests with an older one |
-| guard | a timer on the node that acts when the coordinator is silent for longer than the lease |
+| mode | `restore-datastore` restores the rollback copy. `binary-only` first tries the previous binary with the current data |
+| generation | a number that grows whenever a Belay process takes over a run; the node refuses requests with an older one |
+| watchdog | a timer on the node that rolls back when the Belay process has not renewed its lease |
 | interlock | a systemd drop-in that does not let K3s start while the marker exists |
-| stopped copy | `server.belay-<run>`, an exact copy of the stopped `server/` |
+| rollback copy | `server.belay-<run>`, an exact copy of the stopped `server/` |
 | marker | a file in K3s' data directory that exists while Belay exchanges `server/` or the binary |
 | revision | the datastore's count of writes; Belay raises it so that clients notice that they must list their objects again |
-| slot | `.k3s.belay-<run>` beside the K3s binary; holds the new binary, and after `swap` the old one |
+| staged binary | `.k3s.belay-<run>` beside the K3s binary. After `swap`, that file is the previous binary |
 | slow disk | the time that a disk needs for the data of the step at 5 MB/s |
 ";
 
@@ -73,7 +82,7 @@ const TERMS: &str = "
 #[must_use]
 pub fn markdown() -> String {
     let mut text = String::from(
-        "| step | precondition | effect | proof | undo | after a kill | deadline |\n|---|---|---|---|---|---|---|\n",
+        "| id | title | precondition | effect | evidence | undo | after a kill | deadline |\n|---|---|---|---|---|---|---|---|\n",
     );
     for kind in StepKind::ALL {
         let d = kind.declaration();
@@ -82,11 +91,13 @@ pub fn markdown() -> String {
             Idempotence::ProbeThenDo => "probe, then do what is missing",
         };
         text.push_str(&format!(
-            "| `{kind}` | {} | {} | {} | {} | {again} | {} |\n",
-            d.precondition, d.effect, d.proof, d.undo, d.deadline
+            "| `{kind}` | {} | {} | {} | {} | {} | {again} | {} |\n",
+            d.title, d.precondition, d.effect, d.proof, d.undo, d.deadline
         ));
     }
     text.push_str(TERMS);
+    text.push_str("\n## Health checks\n\n| id | title |\n|---|---|\n");
+    text.extend(GateName::ALL.map(|gate| format!("| `{gate}` | {} |\n", gate.title())));
     text
 }
 
@@ -98,6 +109,15 @@ mod tests {
     fn every_kind_is_written_by_its_name() {
         for kind in StepKind::ALL {
             assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
+        }
+    }
+
+    #[test]
+    fn titles_are_distinct_and_fit_their_column() {
+        let titles: std::collections::BTreeSet<_> = StepKind::ALL.iter().map(|kind| kind.declaration().title).collect();
+        assert_eq!(titles.len(), StepKind::ALL.len());
+        for Declaration { title, done, .. } in StepKind::ALL.iter().map(|kind| kind.declaration()) {
+            assert!(title.len().max(done.len()) <= Declaration::TITLE_WIDTH, "{title}, {done}");
         }
     }
 

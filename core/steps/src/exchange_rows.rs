@@ -6,11 +6,13 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, StepKind};
 
 /// The point of no return of a restore to an external database.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Switch to the backup's rows",
+    done: "Switched to the backup's rows",
     applies: Applies::if_wanted(&[Run::RestoreAside]),
     precondition: "every server is held down, no kine is connected, and the new table still has all rows",
-    effect: "gives kine's table the loaded rows and a higher revision, and keeps its present rows in another table, all in one atomic step",
+    effect: "gives kine's table the loaded rows and a higher revision, and keeps its current rows in another table, all in one atomic step",
     proof: "the table with the earlier rows exists, the new one is gone, and kine's has the revision",
-    undo: "none: the earlier rows stay, but no step puts them back",
+    undo: "none: the earlier rows stay, but no step restores them",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `load-rows`",
     lasts: |sizes| (StepKind::LoadRows.declaration().lasts)(sizes),

@@ -7,16 +7,18 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// Takes the node for this run and installs the units with which a put-back survives a power cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Lock the node",
+    done: "Locked the node for this run",
     applies: Applies::always(Run::ALL),
     precondition: "no other run holds the node, and the node has seen no newer generation of this run",
-    effect: "takes the node for this run: stores the generation, installs interlock and boot unit, reserves disk space",
+    effect: "locks the node for this run: stores the generation, installs interlock and boot unit, reserves disk space",
     proof: "generation, boot id, path of the interlock",
     undo: "`release`",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
     request: |given| Some(Op::Fence(Fence { plan: given.plan, reserve: given.reserve })),
-    shows: &[Shown::number("generation", "locked for this run"), Shown::some_bytes("reserved", "{} of disk reserved")],
+    shows: &[Shown::some_bytes("reserved", "{} of disk reserved")],
 };
 
 /// Asks for the node: its lock, generation, journal, interlock, boot unit and reserved space.

@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, GateAnswer, Idempotence, Impact, Run};
 
 /// Asks the gates about the new version. Identity comes first: if it says no, Belay stops K3s before it can do harm.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Run health checks",
+    done: "Checked health after the start",
     applies: Applies::always(&[
         Run::Upgrade,
         Run::BinaryOnly,
@@ -18,7 +20,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     ]),
     precondition: "this run has started K3s",
     effect: "none, except that it creates and deletes a canary pod and a ConfigMap",
-    proof: "a verdict with evidence for each gate",
+    proof: "the result of each health check, with evidence",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
     deadline: "180 s without progress; an advancing image import, a pull on any node, or a pod that becomes ready is progress",

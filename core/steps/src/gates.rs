@@ -98,6 +98,30 @@ macro_rules! gate_names {
 with_gates!(gate_names);
 
 impl GateName {
+    /// What users see instead of the id.
+    #[must_use]
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Identity => "Cluster identity",
+            Self::Invocation => "K3s process",
+            Self::Readyz => "API server readiness",
+            Self::Kubelet => "Kubelet",
+            Self::Peers => "Other servers",
+            Self::Datastore => "Datastore writes",
+            Self::Objects => "Stored objects",
+            Self::Posture => "Security posture",
+            Self::Dns => "Cluster DNS",
+            Self::Network => "Pod network",
+            Self::Workloads => "Workloads",
+            Self::CanaryPod => "Canary pod",
+            Self::AddOns => "Add-on rollouts",
+            Self::Charts => "Helm charts",
+            Self::Routes => "Ingress routes",
+            Self::Checks => "Application checks",
+            Self::Probe => "API availability",
+        }
+    }
+
     /// Whether the gate waits for work that a new version begins only after its start. The soak runs meanwhile.
     #[must_use]
     pub const fn is_slow(self) -> bool {

@@ -7,10 +7,12 @@ use crate::{Applies, Declaration, Idempotence, Op, Run};
 
 /// A kine has its revision in memory, so none may run while the rows are exchanged, not even after a boot.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Keep K3s from starting",
+    done: "Blocked K3s from starting",
     applies: Applies::if_wanted(&[Run::RestoreAside]),
     precondition: "K3s is stopped. The server that has loaded the rows comes last",
     effect: "sets the marker that keeps K3s down",
-    proof: "the marker; on the last server, the database says that no kine is connected",
+    proof: "the marker; on the last server, the database reports that no kine is connected",
     undo: "`release` removes the marker",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",

@@ -7,10 +7,12 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// K3s ends the old pod of an add-on before it pulls the image of the new one. So the images must be there before.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Pull add-on images",
+    done: "Prepared the add-on images",
     applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member]),
     precondition: "the disk stays below the level at which the kubelet deletes unused images, unless that is accepted",
     effect: "imports the release's air-gap archive, or pulls the images of its add-ons through the node's registries",
-    proof: "the container runtime lists every image, except those that the proof leaves to the kubelet",
+    proof: "the container runtime lists every image, except those that are recorded as left to the kubelet",
     undo: "none needed: it only adds images",
     idempotence: Idempotence::Repeat,
     deadline: "2 h; containerd itself ends a pull that makes no progress",

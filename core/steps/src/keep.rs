@@ -7,16 +7,22 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Makes the copy with which a run goes back. It contains every acknowledged write.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Save a rollback copy",
+    done: "Saved a rollback copy",
     applies: Applies::always(&[Run::Upgrade, Run::Restore, Run::Rehearsal, Run::Drill]),
     precondition: "K3s is stopped, and neither K3s nor the node has started since `stop`",
-    effect: "copies `server/` without audit logs and etcd snapshots, and a datastore that lies elsewhere, each to a place beside the original",
-    proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy; it holds the revision that the API had confirmed",
-    undo: "`swap-back` removes the copy; with class `binary`, `release` removes it",
+    effect: "copies `server/` without audit logs and etcd snapshots, and a datastore that is stored elsewhere, each to a place beside the original",
+    proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy; it contains the revision that the API had confirmed",
+    undo: "`swap-back` removes the copy; in mode `binary-only`, `release` removes it",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "30 s + slow disk",
     lasts: |sizes| Span::seconds(30) + Sizes::slow_write_time(sizes.datastore.saturating_mul(3)),
     request: |given| Some(Op::Keep(Keep { seen: given.seen })),
-    shows: &[Shown::bytes("bytes", "{}"), Shown::number("revision", "revision {}"), Shown::text("path", "in {}")],
+    shows: &[
+        Shown::bytes("bytes", "{}"),
+        Shown::number("revision", "revision {}").as_detail(),
+        Shown::text("path", "in {}").as_detail(),
+    ],
 };
 
 /// Asks for a copy of the stopped `server/`.

@@ -8,11 +8,13 @@ pub const KURED_TIME: Span = Span::seconds(30 * 60);
 
 /// Each node renews the lock at its turn, and the last one to end gives it back.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Take kured's lock",
+    done: "Took kured's lock",
     applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot]),
     precondition: "kured is rebooting no node",
     effect: "takes kured's lock, so that kured reboots no node during the run",
     proof: "the lock names the run",
-    undo: "the end of the run gives the lock back; without that it expires",
+    undo: "the end of the run releases the lock; otherwise it expires",
     idempotence: Idempotence::Repeat,
     deadline: "30 min",
     lasts: |_| KURED_TIME,

@@ -36,6 +36,12 @@ impl LeftOpen {
     /// The name of the entry for workloads that Belay could not read.
     pub const ALL_WORKLOADS: &str = "workloads";
 
+    /// Whether a health check has found it.
+    #[must_use]
+    pub const fn is_about_health(&self) -> bool {
+        !matches!(self.what, OpenKind::Node | OpenKind::History)
+    }
+
     /// A pod without a Deployment, StatefulSet or DaemonSet is in no list of workloads, so its entry stays open.
     fn is_workload_healthy(&self, now: &ClusterFacts) -> bool {
         let is_meant = |it: &&Workload| self.name == Self::ALL_WORKLOADS || full_name(it) == self.name;

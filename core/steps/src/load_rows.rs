@@ -7,8 +7,10 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Comes while K3s still runs, so that missing rights or a full database change nothing.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Load the backup's rows",
+    done: "Loaded the backup's rows",
     applies: Applies::if_wanted(&[Run::RestoreAside]),
-    precondition: "`rebuild` has proven the backup",
+    precondition: "`rebuild` has verified the backup",
     effect: "writes the rows of the backup into a new table beside kine's, in the external database",
     proof: "the table, read back to its end, has the same rows as the backup",
     undo: "`release` drops the new table",

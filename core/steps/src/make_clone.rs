@@ -7,11 +7,13 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, StepKind};
 
 /// Begins a rehearsal or a drill. All later steps of the run act on the clone.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Start a clone of the cluster",
+    done: "Started a clone of the cluster",
     applies: Applies::always(&[Run::Rehearsal, Run::Drill]),
     precondition: "no run is open on the machine, and it has memory and disk for a second K3s",
-    effect: "takes a backup or receives a copy of one, proves it, and starts its K3s as `boot-backup` does",
+    effect: "takes a backup or receives a copy of one, verifies it, and starts its K3s as `boot-backup` does",
     proof: "the API server of the clone was ready",
-    undo: "none needed: the helper removes the clone when its coordinator has gone",
+    undo: "none needed: the helper removes the clone when the Belay process has exited",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `backup` and `boot-backup` together",
     lasts: |sizes| (StepKind::Backup.declaration().lasts)(sizes) + (StepKind::BootBackup.declaration().lasts)(sizes),

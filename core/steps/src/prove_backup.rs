@@ -7,20 +7,22 @@ use crate::{CopyProof, Declaration, Idempotence, Op, Shown, Sizes};
 
 /// Makes the receipt. No step that changes a datastore begins without one.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Verify the backup",
+    done: "Verified the backup",
     applies: crate::backup::DECLARATION.applies,
     precondition: "this run has stored a backup",
     effect: "none: it only reads the stored backup",
-    proof: "the receipt: integrity, revision, number of keys and root hash of the stored copy",
+    proof: "the verification record: integrity, revision, number of keys and root hash of the stored copy",
     undo: "none needed",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.datastore),
     request: |_| Some(Op::ProveBackup(ProveBackup)),
     shows: &[
-        Shown::level("level", "{}"),
+        Shown::level("level", "{}").as_detail(),
         Shown::text("integrity", "integrity {}"),
         Shown::number("keys", "{} keys"),
-        Shown::number("revision", "revision {}"),
+        Shown::number("revision", "revision {}").as_detail(),
     ],
 };
 

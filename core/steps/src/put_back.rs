@@ -10,24 +10,25 @@ use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
 /// The way back of class `keep`. Each part is done only if it is missing, so the boot unit can finish it after a power
 /// cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Restore the rollback copy",
+    done: "Restored the rollback copy",
     applies: Applies::ON_THE_WAY_BACK,
-    precondition: "K3s is stopped, the configuration has the token of the stopped copy, and that copy is no older than the backup",
-    effect: "exchanges `server/` and binary with the stopped copy and the old binary; raises the revision. Audit logs and etcd snapshots stay in place",
+    precondition: "K3s is stopped, the configuration has the token of the rollback copy, and that copy is no older than the backup",
+    effect: "exchanges `server/` and binary with the rollback copy and the previous binary; raises the revision. Audit logs and etcd snapshots stay in place",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
-    undo: "none: it is the last way back",
+    undo: "none: it is the last stage of a rollback",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `keep`",
     lasts: |sizes| (StepKind::Keep.declaration().lasts)(sizes),
     request: |given| Some(Op::PutBack(PutBack { seen: given.seen })),
     shows: &[
-        Shown::objects("lost", "{} set aside"),
-        Shown::number("revision", "revisions continue above {}"),
+        Shown::objects("lost", "{} discarded, including K3s' own").as_detail(),
+        Shown::number("revision", "revisions continue above {}").as_detail(),
         HISTORY_ERROR,
     ],
 };
 
-pub(crate) const HISTORY_ERROR: Shown =
-    Shown::text("history-error", "{}");
+pub(crate) const HISTORY_ERROR: Shown = Shown::text("history-error", "{}");
 
 /// Asks for an exchange of `server/` and the binary with the stopped copy and the old binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,13 +9,15 @@ use crate::{Applies, Declaration, Idempotence, Run};
 /// Asks every other server, on that server itself, whether etcd and the API go on without this one. It is the last question before
 /// the stop, and K3s has not been touched when the answer is no.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Check the other servers",
+    done: "The other servers are healthy",
     applies: Applies { runs: &[Run::Member, Run::Reboot], is_added: false, is_optional: |class| !class.is_of_member() },
     precondition: "none",
     effect: "none",
-    proof: "what etcd says of itself on every other server, or that another API is ready, at most 2 s before the stop",
+    proof: "etcd's status on every other server, or that another API is ready, at most 2 s before the stop",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
-    deadline: "180 s, in which servers may come back",
+    deadline: "180 s, in which servers may recover",
     lasts: |_| Span::seconds(180),
     request: |_| None,
     shows: &[],

@@ -7,10 +7,12 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// The node remembers in which boot it was asked, so a repeated step never reboots it twice.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Reboot the node",
+    done: "Reboot",
     applies: Applies::always(&[Run::Reboot]),
-    precondition: "the node still asks for a reboot, unless the plan takes all nodes; K3s is enabled, and has what it needs to start again; one of several servers has a fresh quorum",
+    precondition: "the node still requires a reboot, unless the plan reboots all nodes; K3s is enabled, and has what it needs to start again; one of several servers has a fresh quorum",
     effect: "reboots the machine through systemd, and waits until it is back and K3s has started",
-    proof: "another boot id, and how long the node was away",
+    proof: "another boot id, and how long the node was down",
     undo: "none",
     idempotence: Idempotence::Repeat,
     deadline: "20 min",

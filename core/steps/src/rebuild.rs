@@ -7,9 +7,11 @@ use crate::{Apart, Applies, DatastoreMark, Declaration, Idempotence, Op, Run, Sh
 
 /// Prepares the earlier state and reads it back while K3s still runs, so that the outage only has to cover an exchange.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Prepare the earlier state",
+    done: "Prepared the earlier state",
     applies: Applies::always(&[Run::Restore, Run::RestoreAside]),
-    precondition: "the stopped copy or backup that is to be restored still matches its proof, and its datastore is of the kind that the plan names",
-    effect: "makes a `server/` of the earlier state beside the live one; writes unit and configuration if they are missing",
+    precondition: "the rollback copy or backup that is to be restored is unchanged, and its datastore is of the kind that the plan names",
+    effect: "builds a `server/` of the earlier state beside the live one; writes unit and configuration if they are missing",
     proof: "inode of the new directory; size, time, digest and revision of its datastore",
     undo: "`release` removes the new directory",
     idempotence: Idempotence::ProbeThenDo,
@@ -19,7 +21,11 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         let (what, run) = given.earlier.clone()?;
         Some(Op::Rebuild(Rebuild { what, run, together: given.together.clone() }))
     },
-    shows: &[Shown::bytes("bytes", "{}"), Shown::number("revision", "revision {}"), Shown::text("path", "in {}")],
+    shows: &[
+        Shown::bytes("bytes", "{}"),
+        Shown::number("revision", "revision {}").as_detail(),
+        Shown::text("path", "in {}").as_detail(),
+    ],
 };
 
 /// Asks for a `server` directory of an earlier state beside the live one.

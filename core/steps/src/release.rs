@@ -7,16 +7,18 @@ use crate::{Applies, Declaration, Idempotence, Op, Shown};
 
 /// Ends every way back.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Clean up",
+    done: "Cleaned up",
     applies: Applies::ON_THE_WAY_BACK,
-    precondition: "every earlier step of the way back is done",
-    effect: "removes interlock, boot unit, guard, reserved space and slot",
+    precondition: "every earlier step of the rollback is done",
+    effect: "removes the interlock, boot unit, watchdog, reserved space and staged binary",
     proof: "paths of what stays on the node",
     undo: "none needed",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
     request: |_| Some(Op::Release(Release { keep_way_back: false })),
-    shows: &[Shown::leftovers("stays", "{} kept")],
+    shows: &[Shown::leftovers("stays", "kept {}")],
 };
 
 /// Asks the node to end the run: to remove interlock, boot unit, guard and reserved space.

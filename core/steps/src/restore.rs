@@ -7,23 +7,25 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Does the same as `put-back` in the other direction. The boot unit finishes it after a power cut.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Restore the earlier state",
+    done: "Restored the earlier state",
     applies: Applies::always(&[Run::Restore, Run::RestoreAside]),
-    precondition: "K3s is stopped, the datastore is as `keep` saw it, and slot and rebuilt directory are unchanged",
-    effect: "exchanges `server/` and binary with the rebuilt directory and the slot; raises the revision. Audit logs and etcd snapshots stay in place",
+    precondition: "K3s is stopped, the datastore is as `keep` saw it, and the staged binary and rebuilt directory are unchanged",
+    effect: "exchanges `server/` and binary with the rebuilt directory and the staged binary; raises the revision. Audit logs and etcd snapshots stay in place",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
-    undo: "`put-back`. With class `aside` there is none: the previous state stays as files, but no step puts it back",
+    undo: "`put-back`. There is none if the current state is unreadable or belongs to several servers: its files are kept, but no step restores them",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.binary + sizes.datastore.saturating_mul(4)),
     request: |given| Some(Op::Restore(Restore { seen: given.seen })),
     shows: &[
-        Shown::objects("lost", "{} given up"),
-        Shown::number("revision", "revisions continue above {}"),
+        Shown::objects("lost", "{} changed, including K3s' own").as_detail(),
+        Shown::number("revision", "revisions continue above {}").as_detail(),
         crate::put_back::HISTORY_ERROR,
     ],
 };
 
-/// Asks for an exchange of `server/` and the binary with the rebuilt directory and the slot.
+/// Asks for an exchange of `server/` and the binary with the rebuilt directory and the staged binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
     /// The highest revision that the coordinator has seen.

@@ -7,6 +7,14 @@ pub struct Shown {
     pub show: Show,
     /// `{}` stands for the value.
     pub words: &'static str,
+    /// Progress lines show it only with `--details`.
+    pub is_detail: bool,
+}
+
+impl Shown {
+    pub(crate) const fn as_detail(self) -> Self {
+        Self { is_detail: true, ..self }
+    }
 }
 
 /// What kind of value a field has.
@@ -31,7 +39,7 @@ macro_rules! shown {
     ($($name:ident $show:ident,)*) => {
         impl Shown {
             $(pub(crate) const fn $name(field: &'static str, words: &'static str) -> Self {
-                Self { field, show: Show::$show, words }
+                Self { field, show: Show::$show, words, is_detail: false }
             })*
         }
     };

@@ -114,7 +114,7 @@ impl WatchedSite {
     #[must_use]
     pub fn describe_change(&self) -> String {
         let now = self.now.as_ref().map_or_else(|| "nothing".to_owned(), SiteAnswer::to_string);
-        format!("{self} answered {} before, and answers {now} now", self.before)
+        format!("{self} returned {} before, and now returns {now}", self.before)
     }
 }
 

@@ -8,6 +8,8 @@ use crate::{Applies, Declaration, Idempotence, Impact, Run};
 
 /// Watches the new version for a while, because some releases fail only after they were ready.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Run the soak",
+    done: "Stayed healthy in the soak",
     applies: Applies::always(&[
         Run::Upgrade,
         Run::BinaryOnly,
@@ -17,12 +19,12 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Reboot,
         Run::Rehearsal,
     ]),
-    precondition: "every gate said yes",
+    precondition: "every health check passed",
     effect: "takes the spare DNS pod out of the Service",
-    proof: "the gates kept saying yes",
+    proof: "the health checks kept passing",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
-    deadline: "its length, counted from when every gate has said yes once; a gate that stops saying yes waits as in `gate`",
+    deadline: "its length, counted from when every health check has passed once; one that stops passing is retried as in `gate`",
     lasts: |sizes| sizes.soak + Span::seconds(120),
     request: |_| None,
     shows: &[],

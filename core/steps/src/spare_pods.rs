@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, Idempotence, Run, Shown};
 /// K3s ends the only pod of CoreDNS, and that of a load balancer on each node, before it starts the new one. Spare pods
 /// stand in meanwhile. A pod that does not start is no failure, because an upgrade without them is no worse than one by hand.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Start spare pods",
+    done: "Prepared spare pods",
     applies: Applies::if_wanted(&[Run::Upgrade, Run::Member, Run::Reboot]),
     precondition: "before a reboot: budgets and replicas allow the loss of the node",
     effect: "starts a second CoreDNS pod, and an idle pod beside each pod of a load balancer; each has a deadline of its own. \
@@ -15,7 +17,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     proof: "how many of them are ready",
     undo: "the end of the run, `belay tend` or the next run removes them",
     idempotence: Idempotence::Repeat,
-    deadline: "60 s, and 30 s for the exchange; 3 min before a reboot; then the run goes on without the rest",
+    deadline: "60 s, and 30 s for the exchange; 3 min before a reboot; then the run continues without the rest",
     lasts: |_| Span::seconds(60),
     request: |_| None,
     shows: &[Shown::text("says", "{}")],

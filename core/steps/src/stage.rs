@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Verifies the new binary on the node before anything runs it, and extracts it now, so that the outage is shorter.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Stage the binary",
+    done: "Staged and verified the binary",
     applies: Applies::always(&[
         Run::Upgrade,
         Run::BinaryOnly,
@@ -16,18 +18,18 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Rehearsal,
     ]),
     precondition: "this run has fenced the node; if the node has approvers, one of them has approved the binary",
-    effect: "puts the new binary into a slot beside the installed one and extracts its programs; replaces damaged files of an earlier extraction",
+    effect: "stages the new binary beside the installed one and extracts its contents; replaces damaged files of an earlier extraction",
     proof: "digest read back on the node; `--version` prints the tag; the files match `.sha256sums` in `data/<hash>`",
-    undo: "`release` removes the slot",
+    undo: "`release` removes the staged binary",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "120 s + slow disk, for 5 × the binary",
     lasts: |sizes| Span::seconds(120) + Sizes::slow_write_time(sizes.binary.saturating_mul(5)),
     request: |given| Some(Op::Stage(Stage { artifact: given.artifact.clone()?, have: given.artifact_on_node.clone() })),
     shows: &[
         Shown::text("version", "{}"),
-        Shown::digest("digest", "{}"),
+        Shown::digest("digest", "{}").as_detail(),
         Shown::text("approver", "approved by {}"),
-        Shown::text("slot", "in {}"),
+        Shown::text("slot", "in {}").as_detail(),
         Shown::number("repaired", "damaged files extracted again: {}"),
     ],
 };

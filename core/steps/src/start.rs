@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Starts K3s and waits for READY=1. Whether the node is well is for the gates to say.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Start K3s",
+    done: "Started K3s",
     applies: Applies::always(&[
         Run::Upgrade,
         Run::BinaryOnly,
@@ -26,7 +28,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Span::seconds(usual.max(120)) + Sizes::slow_write_time(sizes.datastore)
     },
     request: |_| Some(Op::Start(Start)),
-    shows: &[Shown::span("took", "started in {}"), Shown::number("main-pid", "pid {}")],
+    shows: &[Shown::span("took", "ready in {}").as_detail(), Shown::number("main-pid", "pid {}").as_detail()],
 };
 
 /// Asks the node to start the unit and to wait for READY=1.

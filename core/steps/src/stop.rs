@@ -7,6 +7,8 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown};
 
 /// Stops K3s without SIGKILL. From here on Belay does not halt before K3s runs again.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Stop K3s",
+    done: "Stopped K3s",
     applies: Applies::always(&[
         Run::Upgrade,
         Run::BinaryOnly,
@@ -16,7 +18,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Rehearsal,
         Run::Drill,
     ]),
-    precondition: "the node has a verified slot and a receipt; the fence holds; before an upgrade, K3s has what it needs to start again",
+    precondition: "the staged binary and the backup are verified; the fence holds; before an upgrade, K3s has what it needs to start again",
     effect: "stops the K3s unit; containers keep running",
     proof: "the unit is inactive and has no queued job, no K3s process runs, its ports are free, the datastore is unlocked",
     undo: "`start`",
@@ -24,7 +26,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     deadline: "`TimeoutStopSec` of the unit + 30 s",
     lasts: |sizes| sizes.timeout_stop + Span::seconds(30),
     request: |_| Some(Op::Stop(Stop)),
-    shows: &[Shown::text("active-state", "{}"), Shown::span("took", "after {}")],
+    shows: &[Shown::text("active-state", "{}").as_detail(), Shown::span("took", "after {}").as_detail()],
 };
 
 /// Asks the node to stop the unit and to prove that no part of K3s still runs.

@@ -9,6 +9,8 @@ pub const STORAGE_TIME: Span = Span::seconds(30 * 60);
 
 /// Waits until storage has recovered from the turn of the last node.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Wait for storage",
+    done: "Storage is healthy",
     applies: Applies::if_wanted(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot]),
     precondition: "none",
     effect: "none",

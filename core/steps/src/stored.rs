@@ -7,7 +7,7 @@ use crate::{Show, Shown, StepKind, StepType};
 
 /// A step is done, but its proof does not say what it must. That is never a yes.
 #[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
-#[display("the journal's proof of {step} cannot be read: {why}")]
+#[display("the result of {step} in the journal cannot be read: {why}")]
 pub struct UnreadableProof {
     pub step: String,
     pub why: String,

@@ -7,16 +7,18 @@ use crate::{Applies, Declaration, Idempotence, Op, Run, Shown, Sizes};
 
 /// Exchanges the binaries atomically: at any moment, a complete and verified file is at the path.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Replace the binary",
+    done: "Replaced the binary",
     applies: Applies::always(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Rehearsal]),
-    precondition: "K3s is stopped, the datastore is as `keep` saw it, and the slot still has its digest",
-    effect: "exchanges binary and slot while the marker keeps K3s down; then adjusts the links under `data/`",
+    precondition: "K3s is stopped, the datastore is as `keep` saw it, and the staged binary still has its digest",
+    effect: "exchanges the installed and the staged binary while the marker keeps K3s down; then adjusts the links under `data/`",
     proof: "digest of the file at the binary's path",
-    undo: "before `start`: `swap-back`. After `start`: `put-back`. With class `binary`: first `swap-back`, then `put-back` only if that fails",
+    undo: "before `start`: `swap-back`. After `start`: `put-back`. In mode `binary-only`: first `swap-back`, then `put-back` only if that fails",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "30 s + slow disk",
     lasts: |sizes| Span::seconds(30) + Sizes::slow_write_time(sizes.binary),
     request: |_| Some(Op::Swap(Swap)),
-    shows: &[Shown::text("path", "{}"), Shown::digest("digest", "is {}")],
+    shows: &[Shown::text("path", "{}").as_detail(), Shown::digest("digest", "is {}").as_detail()],
 };
 
 /// Asks for an exchange of the binary with the slot.

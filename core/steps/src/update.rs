@@ -6,10 +6,12 @@ use crate::{Applies, Declaration, Idempotence, Run, Shown};
 
 /// The node remembers how each hook has ended. One that a power cut has interrupted begins again.
 pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Update system packages",
+    done: "Ran the system update",
     applies: Applies::if_wanted(&[Run::Reboot]),
     precondition: "as `hooks`",
     effect: "runs the hooks that update the system's packages",
-    proof: "each has ended with 0",
+    proof: "each has exited with 0",
     undo: "none",
     idempotence: Idempotence::Repeat,
     deadline: "as `hooks`",
