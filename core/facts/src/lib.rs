@@ -25,6 +25,7 @@ mod hindrance;
 mod hook;
 mod image_name;
 mod inventory;
+mod last_error;
 mod manifests;
 mod modules;
 mod mutant;
@@ -71,6 +72,7 @@ pub use inventory::{
     InventorySource, KindCount, LargeObject, LocalVolume, NamedApi, ObjectFacts, PlacedPod, ReleaseApis, Sample,
     SelectedLabel, ServiceBackend, StoredNode, TerminatingPod,
 };
+pub use last_error::last_error;
 pub use manifests::{ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};
 pub use modules::ModuleFacts;
 #[cfg(feature = "mutants")]

@@ -67,7 +67,7 @@ pub(crate) const NOTHING_SAID: &str = "(its log is empty)";
 
 /// The last line of the unit's log that reports an error, or else its last line.
 pub(crate) fn last_words(places: &Places, unit: &str, data_dir: &Path) -> String {
-    last_error(&log(places, unit, data_dir, 20).0)
+    last_error(&log(places, unit, data_dir, 1000).0)
 }
 
 /// The same for what the unit's processes have printed since a time, in seconds since 1970. An earlier start may have
@@ -81,12 +81,7 @@ pub(crate) fn last_words_since(places: &Places, unit: &str, since: u64) -> Strin
 }
 
 fn last_error(lines: &[String]) -> String {
-    let errors = ["level=fatal", "level=error", "panic:", "Error:"];
-    // K3s logs each error that it answers to a client, such as one that asks too early. That is no cause.
-    let is_cause =
-        |line: &&String| errors.iter().any(|word| line.contains(word)) && !line.contains("msg=\"Sending HTTP/");
-    let line = lines.iter().rev().find(is_cause).or(lines.last());
-    line.map(|line| line.chars().take(400).collect()).unwrap_or_else(|| NOTHING_SAID.to_owned())
+    belay_facts::last_error(lines).map_or_else(|| NOTHING_SAID.to_owned(), |line| line.chars().take(400).collect())
 }
 
 fn last_lines(text: &str, lines: u32) -> Vec<String> {
@@ -138,15 +133,5 @@ mod tests {
         let lines = join_with_file(vec!["flag provided but not defined".to_owned()], Some(u64::MAX), &file, 3);
         assert_eq!(lines, ["two", "level=fatal", "flag provided but not defined"]);
         assert_eq!(join_with_file(journal(), Some(1), Path::new("/nowhere"), 4), journal());
-    }
-
-    #[test]
-    fn an_answer_to_a_client_is_not_the_cause_of_a_failed_start() {
-        let lines = [
-            r#"level=error msg="database is locked""#,
-            r#"level=error msg="Sending HTTP/1.1 502 response to 127.0.0.1:41132""#,
-        ]
-        .map(str::to_owned);
-        assert_eq!(last_error(&lines), lines[0]);
     }
 }

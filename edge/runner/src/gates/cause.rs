@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_engine::{Event, Fault, FaultKind, GateAnswer, Verdict};
-use belay_facts::shorten;
+use belay_facts::{last_error, shorten};
 use belay_plan::{ADD_ON_STAYS, GateName, Step};
 use belay_steps::Evidence;
 use belay_vitals::Stuck;
@@ -15,6 +15,8 @@ use crate::session::Session;
 
 /// How long the API may take to tell the cause. The way back must not wait for an explanation.
 const CAUSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Enough to reach the cause above the stack of a panic.
+const LOG_LINES: u32 = 1000;
 
 /// Journals the answer of a gate that did not say yes, and returns the fault of its step.
 pub async fn record_failed_gate(
@@ -34,18 +36,18 @@ pub async fn record_failed_gate(
     }
     recorder.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
 
-    let (unit, containerd) = session.last_log_lines(5).await;
+    let (unit, containerd) = session.last_log_lines(LOG_LINES).await;
     let mut message = format!("health check {}: {}", answer.name, answer.says);
     let evidence = Evidence::shown_in(&answer.evidence);
     if answer.name == Kubelet
         && evidence.lease_renewed == Some(false)
         && let Some(line) = containerd.last()
     {
-        message.push_str(&format!(" Last line of the containerd log: {}", shorten(line)));
+        message.push_str(&format!(" From the containerd log: {}", shorten(line)));
     } else if matches!(answer.name, Invocation | Readyz)
-        && let Some(line) = unit.last()
+        && let Some(line) = last_error(&unit)
     {
-        message.push_str(&format!(" Last line of the K3s log: {}", shorten(line)));
+        message.push_str(&format!(" From the K3s log: {}", shorten(&line)));
     }
     if matches!(answer.name, Dns | Workloads | AddOns | CanaryPod | Charts) {
         let pressure = node_pressure(session).await;

@@ -33,9 +33,9 @@ pub async fn wait_for_applications(
         let answer = ask_until_settled(session, (step, gate), expected, recorder, &mut waiting).await?;
         if answer.verdict == Verdict::Yes {
             open.extend(Evidence::shown_in(&answer.evidence).left_open.unwrap_or_default());
-        } else if ended_invocation(session, step, expected).await.is_some() {
+        } else if let Some(super::GateResult::No { says, evidence }) = ended_invocation(session, step, expected).await {
             // The old K3s itself has ended meanwhile, so the step has failed after all.
-            let answer = GateAnswer { name: GateName::Invocation, ..answer };
+            let answer = GateAnswer { name: GateName::Invocation, verdict: Verdict::No, says, evidence, ..answer };
             return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
         } else if gate == GateName::AddOns {
             proof.unfinished = Some(answer.says.clone());

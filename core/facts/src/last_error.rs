@@ -1,0 +1,100 @@
+//! Finds K3s' own last error in the log of its unit.
+
+/// How the last words of a Go program start.
+const FATAL: [&str; 4] = ["panic: ", "fatal error: ", "Error: ", "SIG"];
+
+/// The last fatal error of K3s since its last requested start, else its last other error, else its last line. `lines` come
+/// from `journalctl -o short-iso` or from K3s' log file. The result has neither time nor host.
+#[must_use]
+pub fn last_error(lines: &[String]) -> Option<String> {
+    // What the previous version logged while it was stopped explains nothing.
+    let of_systemd = |line: &String, what: &str| source_and_text(line).0 == Some("systemd") && line.contains(what);
+    let stopped = lines.iter().rposition(|line| of_systemd(line, "Stopping "));
+    let since_stop = lines.iter().skip(stopped.unwrap_or(0));
+    let since_start = since_stop.skip_while(|line| stopped.is_some() && !of_systemd(line, "Starting "));
+    let own: Vec<&str> = since_start
+        .map(|line| source_and_text(line))
+        .filter(|(source, text)| *source != Some("systemd") && !text.trim().is_empty())
+        .map(|(_, text)| text)
+        .collect();
+    // K3s logs each error that it answers to a client, such as one that asks too early.
+    let is_error = |text: &&&str| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/");
+    let line = own.iter().rfind(|text| is_fatal(text)).or_else(|| own.iter().rfind(is_error)).or(own.last())?;
+    Some(without_fields(line))
+}
+
+fn is_fatal(text: &str) -> bool {
+    // Kubernetes' components write `F1231 02:00:00.000000 …`.
+    let date = text.strip_prefix('F').and_then(|rest| rest.split(' ').next());
+    date.is_some_and(|date| date.len() == 4 && date.bytes().all(|it| it.is_ascii_digit()))
+        || text.contains("level=fatal")
+        || FATAL.iter().any(|word| text.starts_with(word))
+}
+
+/// Splits `2026-12-30T12:49:48+0000 n1 k3s[1310]: text`.
+fn source_and_text(line: &str) -> (Option<&str>, &str) {
+    let parts = || {
+        let [time, _host, source, text] = <[&str; 4]>::try_from(line.splitn(4, ' ').collect::<Vec<_>>()).ok()?;
+        let name = source.strip_suffix("]:")?.split_once('[')?.0;
+        time.starts_with(|first: char| first.is_ascii_digit()).then_some((Some(name), text))
+    };
+    parts().unwrap_or((None, line))
+}
+
+/// The message of `time="…" level=error msg="…"`, with the fields that follow it.
+fn without_fields(text: &str) -> String {
+    let Some((_, message)) = text.split_once(" msg=").filter(|_| text.starts_with("time=")) else {
+        return text.trim().to_owned();
+    };
+    let unquoted = message.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|it| !it.contains("\" "));
+    unquoted.unwrap_or(message).replace("\\\"", "\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn last(lines: &[&str]) -> Option<String> {
+        let in_journal = |line: &&str| match line.strip_prefix("systemd ") {
+            Some(text) => format!("2026-12-30T12:49:48+0000 n1 systemd[1]: {text}"),
+            None => format!("2026-12-30T12:49:48+0000 n1 k3s[1310]: {line}"),
+        };
+        last_error(&lines.iter().map(in_journal).collect::<Vec<_>>())
+    }
+
+    const REMAINS: &str = "systemd k3s.service: Unit process 1310 (k3s) remains running after unit stopped.";
+
+    #[test]
+    fn it_is_the_line_of_k3s_and_not_of_systemd() {
+        let fatal = r#"time="2026-12-30T12:49:47Z" level=fatal msg="flag \"x\" is unknown""#;
+        let error = r#"time="2026-12-30T12:49:47Z" level=error msg="watch ended""#;
+        assert_eq!(last(&[fatal, error, REMAINS]).unwrap(), r#"flag "x" is unknown"#);
+        assert_eq!(last(&[error, "I1230 12:49:47.1 1 a.go:1] Started", REMAINS]).unwrap(), "watch ended");
+        assert_eq!(last(&["listening", REMAINS]).unwrap(), "listening");
+        assert_eq!(last(&[REMAINS]), None);
+    }
+
+    #[test]
+    fn a_panic_is_named_and_not_its_stack() {
+        let stack = ["panic: nil map", "", "goroutine 1 [running]:", "main.main()", REMAINS];
+        assert_eq!(last(&stack).unwrap(), "panic: nil map");
+        assert_eq!(
+            last(&["F1230 12:49:47.1 1 a.go:1] no cgroup", "more"]).unwrap(),
+            "F1230 12:49:47.1 1 a.go:1] no cgroup"
+        );
+    }
+
+    #[test]
+    fn errors_of_the_version_that_was_stopped_do_not_count() {
+        let old = r#"time="x" level=fatal msg="context canceled""#;
+        let lines =
+            ["systemd Stopping k3s.service...", old, "systemd Starting k3s.service...", "Starting k3s v2", REMAINS];
+        assert_eq!(last(&lines).unwrap(), "Starting k3s v2");
+    }
+
+    #[test]
+    fn an_answer_to_a_client_is_no_cause() {
+        let lines = ["level=error database is locked", r#"level=error msg="Sending HTTP/1.1 502 response""#];
+        assert_eq!(last_error(&lines.map(str::to_owned)).unwrap(), lines[0]);
+    }
+}
