@@ -15,6 +15,18 @@ use crate::{Allowance, Switch};
 /// Follow-ups of earlier versions have stored this finding as worse. It only informs.
 const NEW_ERRORS: &str = "K3s logs errors that the old version never logged";
 
+/// Titles that released versions have stored in accepted findings, and those of the same rules today.
+const RETITLED: [(&str, &str); 2] = [
+    ("K3s has ended by itself since the upgrade", "K3s has exited unexpectedly since the upgrade"),
+    ("A site does not answer any more", "An Ingress route no longer responds"),
+];
+
+/// A finding without its details, which are in brackets.
+fn title(finding: &str) -> &str {
+    let title = finding.split(" (").next().unwrap_or(finding);
+    RETITLED.iter().find(|(earlier, _)| *earlier == title).map_or(title, |(_, today)| today)
+}
+
 /// A run of this cluster, whoever began it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastRun {
@@ -93,7 +105,6 @@ impl PastRun {
 
     /// What its follow-ups have found worse, and nobody has accepted. The details of a finding, in brackets, change with time.
     pub fn worse(&self) -> impl Iterator<Item = &str> {
-        let title = |finding| str::split(finding, " (").next();
         let found = self.aftermath.follow_ups.done.iter().flat_map(|done| &done.worse).map(String::as_str);
         found
             .filter(|finding| !finding.starts_with(NEW_ERRORS))

@@ -94,3 +94,11 @@ fn a_pause_holds_until_its_end_and_a_policy_that_is_off_for_ever() {
     assert_eq!([before, end].map(|now| switch.why_inactive(now)), [Some("the policy is paused"), None]);
     assert_eq!(Switch { enabled: false, ..switch }.why_inactive(end), Some("the policy is disabled"));
 }
+
+#[test]
+fn a_finding_that_was_accepted_under_its_earlier_title_stays_accepted() {
+    let mut run = got_worse(upgrade("1.35.4", 1), true);
+    run.aftermath.accepted = vec!["A site does not answer any more (shop.example)".into()];
+    run.aftermath.follow_ups.done[0].worse = vec!["An Ingress route no longer responds (shop.example)".into()];
+    assert_eq!(run.worse().count(), 0);
+}

@@ -115,7 +115,7 @@ pub(super) fn converse<T>(
     });
     let status = child.wait().attempt(|| format!("{program} could not be waited for"))?;
     match (result, said) {
-        _ if is_late => Err(failed("it did not respond in time")),
+        _ if is_late => Err(failed("it did not answer in time")),
         (result, _) if status.success() => result,
         (_, Some(said)) => Err(failed(said)),
         (Err(fault), None) => Err(fault),
@@ -174,6 +174,6 @@ mod tests {
     #[test]
     fn a_silent_database_ends_the_wait() {
         let limit = Limit { in_all: Duration::from_secs(600), silent: Duration::from_millis(50) };
-        assert_eq!(lines_of("echo 1; exec sleep 600", limit).unwrap_err(), "it did not respond in time");
+        assert_eq!(lines_of("echo 1; exec sleep 600", limit).unwrap_err(), "it did not answer in time");
     }
 }
