@@ -129,7 +129,6 @@ impl Changes {
             errors("API errors", before.api_errors, now.api_errors),
             errors("datastore errors", before.datastore_errors, now.datastore_errors),
             errors("scheduler errors", before.scheduling_errors, now.scheduling_errors),
-            errors("controller retries", before.retries, now.retries),
             memory,
         ];
         Self { compared: compared.into_iter().flatten().collect(), new_errors }
