@@ -29,10 +29,11 @@ fn main() -> ExitCode {
     }
     // K3s may be down, so a wrong file must not keep `belay resume` from its work.
     if let Err(error) = belay_operations::defaults::load_defaults() {
-        output::print_note(&format!("warning: {}", error.message));
+        output::warn(&error.message);
     }
-    let args = args::read_command_line();
+    let (args, warning) = args::read_command_line();
     output::set_up(&args);
+    warning.iter().for_each(|warning| output::warn(warning));
     let as_json = args.output == args::Output::Json;
     ExitCode::from(run(args).unwrap_or_else(|error| failure::show_error(&error, as_json)).code())
 }

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use belay_operations::{Error, Exit};
@@ -18,6 +19,7 @@ struct Printer {
 }
 
 static PRINTER: OnceLock<Printer> = OnceLock::new();
+static WARNINGS: AtomicUsize = AtomicUsize::new(0);
 
 pub fn set_up(args: &Args) {
     let printer = || Printer { format: args.format(), brief: !args.details && !args.verbose, began: Instant::now() };
@@ -36,13 +38,23 @@ impl log::Log for Printer {
         let says = record.args().to_string();
         match record.level() {
             _ if !self.enabled(record.metadata()) => {}
-            Level::Error | Level::Warn => print_note(&format!("warning: {says}")),
+            Level::Error | Level::Warn => warn(&says),
             Level::Info => print_note(&says),
             _ => print_note(&format!("debug {:8.3} {}", self.began.elapsed().as_secs_f64(), style().plain(&says))),
         }
     }
 
     fn flush(&self) {}
+}
+
+pub fn warn(text: &str) {
+    WARNINGS.fetch_add(1, Ordering::Relaxed);
+    print_note(&format!("warning: {text}"));
+}
+
+/// A headline counts these, so that it never says "no warnings" below one.
+pub fn warnings_printed() -> usize {
+    WARNINGS.load(Ordering::Relaxed)
 }
 
 pub fn format() -> OutputFormat {
@@ -89,7 +101,9 @@ pub fn style() -> belay_report::Style {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let locale = variable("LC_ALL").or_else(|| variable("LC_CTYPE")).or_else(|| variable("LANG"));
     let ascii = matches!(locale.as_deref(), Some("C" | "POSIX")) || variable("TERM").as_deref() == Some("dumb");
-    let width = variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(100);
+    // Shells do not export COLUMNS, so it only overrides the terminal's own width.
+    let of_terminal = || terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
+    let width = variable("COLUMNS").and_then(|columns| columns.parse().ok()).or_else(of_terminal).unwrap_or(100);
     let brief = PRINTER.get().is_some_and(|printer| printer.brief);
     belay_report::Style { ascii, color: true, width: std::cmp::Ord::clamp(width, 60, 120), brief }
 }

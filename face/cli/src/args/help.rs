@@ -1,8 +1,12 @@
 //! The parts of the help that clap cannot derive: the groups of commands, and examples.
 
+use std::ffi::OsString;
+use std::path::PathBuf;
+
 use clap::{CommandFactory as _, FromArgMatches as _};
 
 use super::Args;
+use super::output::{file_that_looks_like_a_format, with_short_output};
 
 /// These commands have a line each.
 pub(super) const MAIN: [(&str, &[&str]); 3] = [
@@ -46,13 +50,21 @@ const EXAMPLES: [(&str, &[(&str, &str)]); 10] = [
 ];
 
 /// Reads the command line of this process. If it is wrong or asks for help, prints that and ends the process.
-pub fn read_command_line() -> Args {
-    let parsed = command_with_help().try_get_matches().and_then(|matches| Args::from_arg_matches(&matches));
-    parsed.unwrap_or_else(|error| error.exit())
+/// Also returns a warning about it, if there is one.
+pub fn read_command_line() -> (Args, Option<String>) {
+    parse(std::env::args_os()).unwrap_or_else(|error| error.exit())
+}
+
+fn parse(words: impl IntoIterator<Item: Into<OsString> + Clone>) -> Result<(Args, Option<String>), clap::Error> {
+    let matches = command_with_help().try_get_matches_from(words)?;
+    let commands = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1));
+    let file = commands.filter_map(|command| command.try_get_one::<PathBuf>("out").ok()?).last();
+    Ok((Args::from_arg_matches(&matches)?, file.and_then(|file| file_that_looks_like_a_format(file))))
 }
 
 pub fn command_with_help() -> clap::Command {
-    let all = EXAMPLES.iter().fold(Args::command().mut_subcommands(accepting_yes), |all, (name, examples)| {
+    let all = with_short_output(Args::command().mut_subcommands(accepting_yes));
+    let all = EXAMPLES.iter().fold(all, |all, (name, examples)| {
         let lines: String = examples.iter().map(|(words, what)| format!("\n  belay {words:32}{what}")).collect();
         all.mut_subcommand(name, |command| command.after_help(format!("Examples:{lines}")))
     });
@@ -62,7 +74,7 @@ pub fn command_with_help() -> clap::Command {
     let groups: String = MAIN.iter().map(group).collect();
     let others = OTHERS.map(|(title, names)| format!("{title}: {}", names.join(" "))).join("\n");
     let footer = "Start with `belay status`. For options and examples, run `belay help COMMAND`.";
-    let usage = "Usage: belay [--node root@SERVER] [--output json] [-v] COMMAND";
+    let usage = "Usage: belay [--node root@SERVER] [-o json] [-v] COMMAND";
     all.help_template(format!("{{about}}\n{usage}\n\n{groups}{others}\n\n{footer}"))
 }
 
@@ -91,6 +103,29 @@ mod tests {
         listed.sort_unstable();
         all.sort_unstable();
         assert_eq!(listed, all);
+    }
+
+    #[test]
+    fn o_is_the_format_wherever_it_does_not_name_a_file() {
+        command_with_help().debug_assert();
+        let read =
+            |words: &str| parse(format!("belay {words}").split(' ')).map(|(args, warns)| (args.output, warns)).unwrap();
+        for words in [
+            "status -o json",
+            "-o json status",
+            "check stable -ojson",
+            "auto status -o json",
+            "auto -o=json status",
+            "-o json plan stable -o p.yaml",
+            "report --output json -o r.html",
+        ] {
+            assert_eq!(read(words), (crate::args::Output::Json, None), "{words}");
+        }
+        for words in ["plan stable -o json", "upgrade stable -o json", "report -o json", "auto import -o JSON"] {
+            let (format, warning) = read(words);
+            assert_eq!(format, crate::args::Output::Text, "{words}");
+            assert!(warning.unwrap().ends_with("use --output json"), "{words}");
+        }
     }
 
     #[test]
