@@ -16,7 +16,7 @@ use crate::{Api, ClusterError, Read};
     version = "v1alpha1",
     kind = "UpgradePolicy",
     status = "PolicyStatus",
-    doc = "Tells Belay, which runs on a server of this cluster, when to upgrade K3s.",
+    doc = "Specifies when Belay, which runs on a server of this cluster, upgrades K3s.",
     validation = Rule::new("self.metadata.name == 'default'").message("Belay reads only the policy with the name default"),
     printcolumn = r#"{"name":"State","type":"string","jsonPath":".status.conditions[0].reason"}"#,
     printcolumn = r#"{"name":"Release","type":"string","jsonPath":".status.release"}"#,

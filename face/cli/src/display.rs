@@ -168,8 +168,9 @@ impl Sink for Display {
             && self.written.elapsed() >= QUIET
         {
             self.written = Instant::now();
-            let doing = if progress.doing.is_empty() { "at work" } else { &progress.doing };
-            let _ = writeln!(to, "{:11}{} … {doing}", "", progress.step);
+            let doing = if progress.doing.is_empty() { "in progress" } else { &progress.doing };
+            let step = self.lines.values().find_map(|lines| lines.progress_label(&progress.step));
+            let _ = writeln!(to, "{:11}{} … {doing}", "", step.as_ref().unwrap_or(&progress.step));
         }
         self.show_status();
     }

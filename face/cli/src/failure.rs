@@ -1,8 +1,8 @@
-//! Prints why a command failed, and what to type next.
+//! Prints why a command failed, and what to run next.
 
 use belay_facts::Author;
 use belay_operations::{Detail, Error, Exit, Kind, LostWrites};
-use belay_report::{Mark, findings_text};
+use belay_report::{Mark, Tally, findings_text};
 use serde_json::json;
 
 use crate::output::{self, print, print_note};
@@ -16,9 +16,16 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
     let mut model = json!({ "error": { "message": error.message, "next": hints } });
     match error.detail.as_deref() {
         Some(Detail::Blocked { findings, notes, .. }) if output::is_text() => {
+            let tally = Tally::of(findings).with_warnings(output::warnings_printed());
+            print(
+                &(style.paragraph(Mark::No, &format!("Preflight checks failed: {tally}. Nothing was changed.")) + "\n"),
+            );
             print(&(findings_text(findings, !style.brief, style) + &unread_text(notes)));
         }
-        Some(Detail::LostWrites(loss)) if output::is_text() => print_lost_objects(loss),
+        Some(Detail::LostWrites(loss)) if output::is_text() => {
+            print_preview(error, loss);
+            return error.exit();
+        }
         Some(Detail::LostWrites(loss)) => {
             let LostWrites { earlier, since, lost, volumes } = &**loss;
             model = json!({
@@ -34,7 +41,8 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
         print(&format!("{model:#}\n"));
     }
     let red = anstyle::Style::new().bold().fg_color(Some(anstyle::AnsiColor::Red.into()));
-    let label = if error.kind == Kind::Reboots { String::new() } else { format!("{red}error:{red:#} ") };
+    let is_preview = matches!(error.detail.as_deref(), Some(Detail::LostWrites(_)));
+    let label = if error.kind == Kind::Reboots || is_preview { String::new() } else { format!("{red}error:{red:#} ") };
     print_note(&format!("{label}{}", error.message));
     hints.iter().for_each(|hint| print_note(&format!("  next: {hint}")));
     if hints.iter().any(|hint| hint.contains("docs/")) {
@@ -46,7 +54,19 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
 /// What Belay could not read.
 pub fn unread_text(notes: &[String]) -> String {
     let style = output::style();
-    notes.iter().map(|note| format!("{} {}\n", style.dim("not read:"), style.plain(note))).collect()
+    notes
+        .iter()
+        .enumerate()
+        .map(|(index, note)| style.row(if index == 0 { "not read" } else { "" }, 10, note))
+        .collect()
+}
+
+/// The normal first answer of a rollback or restore. Its exit code says that nothing was done.
+fn print_preview(error: &Error, loss: &LostWrites) {
+    let style = output::style();
+    print(&(style.paragraph(Mark::Unsure, &error.message) + "\n"));
+    print_lost_objects(loss);
+    error.hints.iter().for_each(|hint| print_note(&format!("  next: {hint}")));
 }
 
 fn print_lost_objects(loss: &LostWrites) {
@@ -56,7 +76,7 @@ fn print_lost_objects(loss: &LostWrites) {
     // What is lost comes first.
     objects.sort_by_key(|object| !object.can_be_applied());
     for object in objects.iter().take(MAX_SHOWN) {
-        print(&style.paragraph(Mark::Plain, &format!("{}: {}", object.effect(), object.display())));
+        print(&style.paragraph(Mark::Plain, &format!("{} {}", object.display(), object.effect())));
     }
     let more = objects.len().saturating_sub(MAX_SHOWN) as u64 + lost.unlisted;
     if more > 0 {

@@ -19,6 +19,8 @@ const COUNTDOWN: u64 = 5;
 /// How many warnings a brief plan names.
 const MAX_WARNINGS: usize = 3;
 
+const RELEASE_HAZARD: &str = "belay-release-hazard";
+
 pub struct Terminal;
 
 impl Screen for Terminal {
@@ -45,9 +47,9 @@ impl Screen for Terminal {
     fn ask(&self, question: &str) -> Result<(), Error> {
         if !std::io::stdin().is_terminal() {
             return Err(Error::refused("Belay cannot ask for confirmation: the input is not a terminal")
-                .with_hint("add --yes, or first see what would happen: add --dry-run"));
+                .with_hint("add --yes, or add --dry-run to see the plan first"));
         }
-        output::print_note(&format!("\n{question} Type yes: "));
+        output::print_note(&format!("\n{question} Enter yes to continue: "));
         match std::io::stdin().lines().next().and_then(Result::ok).map(|answer| answer.trim().to_ascii_lowercase()) {
             Some(answer) if answer == "yes" || answer == "y" => Ok(()),
             _ => Err(Error::refused("not confirmed; nothing was changed")),
@@ -57,7 +59,7 @@ impl Screen for Terminal {
     fn count_down(&self, prepared: &Prepared) {
         if std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
             output::print_note(&plan_text(prepared));
-            output::print_note("This stops K3s. Press Ctrl-C to leave it as it is; --yes skips the countdown.");
+            output::print_note("This stops K3s. Press Ctrl-C to cancel; --yes skips the countdown.");
             for left in (1..=COUNTDOWN).rev() {
                 output::print_note(&format!("{left} …"));
                 std::thread::sleep(Duration::from_secs(1));
@@ -74,6 +76,10 @@ impl Screen for Terminal {
     fn show_end(&self, ended: &Ended) {
         if let Some(report) = ended.report.as_ref().filter(|_| output::is_text()) {
             let text = if output::style().brief { belay_report::outcome_text } else { belay_report::text };
+            if !std::io::stderr().is_terminal() {
+                // The live display ends with a blank line of its own.
+                output::print_note("");
+            }
             output::print(&text(report, output::style(), ended.page.as_ref().and_then(|page| page.to_str())));
         }
     }
@@ -100,27 +106,33 @@ fn verdict_text(prepared: &Prepared) -> String {
     let Prepared { plan, findings, begin, .. } = prepared;
     let style = output::style();
     let is_warning = |finding: &&Finding| finding.severity == Severity::Warn && finding.accepted.is_none();
-    let warnings: Vec<&Finding> = findings.iter().filter(is_warning).collect();
+    let mut merged = belay_report::merged_across_nodes(findings);
+    merged.sort_by_key(|finding| finding.rule != RELEASE_HAZARD);
+    let warnings: Vec<&Finding> = merged.iter().filter(is_warning).collect();
     let mut text = match begin {
-        Begin::Resume { back: true } => {
-            style.paragraph(Mark::Back, "The run of this plan turns around, and undoes its steps.")
-        }
+        Begin::Resume { back: true } => style.paragraph(Mark::Back, "Rolling back the unfinished run of this plan."),
         Begin::Resume { back: false } => {
-            style.paragraph(Mark::Known, "The run of this plan goes on where it was interrupted.")
+            style.paragraph(Mark::Known, "Resuming the run of this plan where it was interrupted.")
         }
         Begin::Close(tasks) => {
             let says =
-                |task| style.paragraph(Mark::Back, &format!("Run {} has ended. Belay has yet to {task}.", plan.id));
+                |task| style.paragraph(Mark::Back, &format!("Run {} has ended. Belay still has to {task}.", plan.id));
             return tasks.iter().map(says).collect();
         }
         Begin::New(facts) => {
-            let verdict = format!("The plan is ready, with {}.", count(warnings.len(), "warning", "warnings"));
-            let verdict = style.paragraph(if warnings.is_empty() { Mark::Yes } else { Mark::Unsure }, &verdict);
+            let all = warnings.len() + output::warnings_printed();
+            let verdict = format!("The plan is ready, with {}.", count(all, "warning", "warnings"));
+            let verdict = style.paragraph(if all == 0 { Mark::Yes } else { Mark::Unsure }, &verdict);
             verdict + &past_rehearsals_text(facts, Some(&plan.to), false, style)
         }
     };
     if style.brief {
-        let line = |it: &&Finding| style.paragraph(Mark::Unsure, &belay_report::statement(it));
+        let line = |it: &&Finding| {
+            // Only the evidence says what is wrong with a release.
+            let evidence = it.evidence.iter().filter(|_| it.rule == RELEASE_HAZARD);
+            let evidence: String = evidence.map(|problem| style.paragraph(Mark::Plain, problem)).collect();
+            style.paragraph(Mark::Unsure, &belay_report::statement(it)) + &evidence
+        };
         // `belay check` does not show those of a reboot, and nothing leads back from one.
         let most = if plan.goal() == belay_plan::Goal::Reboot { warnings.len() } else { MAX_WARNINGS };
         text.extend(warnings.iter().take(most).map(line));
@@ -140,7 +152,8 @@ fn series_text(Prepared { plan, later, .. }: &Prepared) -> String {
     }
     let all: Vec<String> = std::iter::once(&plan.to).chain(later).map(ToString::to_string).collect();
     let says = format!("{} upgrades, one after another: {}.", all.len(), all.join(", "));
-    let each = "Each has its own backup, gates and soak. If one goes back, Belay stops there. This is the first one:";
+    let each =
+        "Each has its own backup, health checks and soak. If one is rolled back, Belay stops. This is the first:";
     output::style().paragraph(Mark::Known, &format!("{says} {each}"))
 }
 
@@ -160,5 +173,5 @@ pub fn plan_text(prepared: &Prepared) -> String {
 
 pub fn details_hint() -> String {
     let style = output::style();
-    if style.brief { style.dim("  To see all of it, add --details") + "\n" } else { String::new() }
+    if style.brief { style.dim("  For more, add --details") + "\n" } else { String::new() }
 }

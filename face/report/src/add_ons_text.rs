@@ -5,36 +5,35 @@ use crate::{count, size};
 /// The rows of a plan about K3s' add-ons, each with its label.
 pub(crate) fn add_ons_rows(add_ons: &AddOns) -> Vec<(&'static str, String)> {
     let replaced = match add_ons.replaced.as_slice() {
-        _ if !add_ons.listed => "not known which are replaced, because the release has no k3s-images.txt".to_owned(),
-        [] => "none gets another image".to_owned(),
+        _ if !add_ons.listed => "unknown which are replaced, because the release has no k3s-images.txt".to_owned(),
+        [] => "no image changes".to_owned(),
         some => format!("K3s replaces {}", some.iter().map(describe).collect::<Vec<_>>().join(" · ")),
     };
     let images = match (&add_ons.archive, add_ons.images.len()) {
         (Some(archive), _) => Some(format!("imported from {} ({}) before the stop", archive.name, size(archive.size))),
-        (None, 0) => {
-            (!add_ons.listed).then(|| "pulled only after the stop; an add-on is away while its pull lasts".to_owned())
-        }
+        (None, 0) => (!add_ons.listed)
+            .then(|| "pulled only after the stop; an add-on is down until its image is pulled".to_owned()),
         (None, wanted) => Some(format!(
-            "{} must be on the node before the stop; the time to pull the missing ones comes on top",
+            "{} must be on the node before the stop; pulling the missing ones takes extra time",
             count(wanted, "image", "images")
         )),
     };
     let dns = add_ons.spare_dns.map(|spare| match spare {
         SpareDns::Bridges => "a second CoreDNS pod answers until the add-ons are ready",
         SpareDns::GivesWay => {
-            "away while a new CoreDNS pod starts: only one node takes pods, and CoreDNS allows no second pod there"
+            "down while a new CoreDNS pod starts: only one node is schedulable, and CoreDNS allows no second pod there"
         }
     });
-    let sites = add_ons.spare_balancers.then(|| "spare pods keep the addresses of the load balancers".to_owned());
+    let sites = add_ons.spare_balancers.then(|| "spare pods keep the load balancer addresses available".to_owned());
     let kept =
         add_ons.kept.iter().map(|it| format!("{} on {} ({})", last(&it.workload, '/'), last(&it.image, ':'), it.why));
     let kept = kept.reduce(|all, next| format!("{all} · {next}"));
     let rows = [
         ("add-ons", Some(replaced)),
-        ("stays", kept),
+        ("pinned", kept),
         ("images", images),
         ("DNS", dns.map(str::to_owned)),
-        ("sites", sites),
+        ("Ingress", sites),
     ];
     rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
 }

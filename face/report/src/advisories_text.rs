@@ -13,16 +13,16 @@ pub fn advisories_text(balance: &AdvisoryBalance, style: Style) -> String {
     style.paragraph(if balance.opens.is_empty() { Mark::Known } else { Mark::Unsure }, &advisories_sentence(balance))
 }
 
-/// `advisories: closes 9 (1 critical) · leaves 2 · opens 1: CVE-2025-46599`, and what that rests on.
+/// `advisories: fixes 9 (1 critical) · 2 remain · introduces 1: CVE-2025-46599`, and what that rests on.
 pub(crate) fn advisories_sentence(balance: &AdvisoryBalance) -> String {
     let AdvisoryBalance { to, closes, leaves, opens, .. } = balance;
     let mut parts = match to {
         Some(_) => vec![
-            format!("closes {}", number(closes)),
-            format!("leaves {}", number(leaves)),
-            format!("opens {}{}", number(opens), named(opens)),
+            format!("fixes {}", number(closes)),
+            format!("{} remain", number(leaves)),
+            format!("introduces {}{}", number(opens), named(opens)),
         ],
-        None => vec![format!("{} in what runs", number(leaves))],
+        None => vec![format!("{} affect the running version", number(leaves))],
     };
     let unknown: Vec<String> = balance.not_counted.iter().map(ToString::to_string).collect();
     if !unknown.is_empty() {
@@ -33,10 +33,10 @@ pub(crate) fn advisories_sentence(balance: &AdvisoryBalance) -> String {
     }
     let own = match balance.own_records {
         0 => String::new(),
-        records => format!(" and {} of yours", count(records, "record", "records")),
+        records => format!(" and {}", count(records, "custom record", "custom records")),
     };
-    parts.push(format!("list of {} ({}){own}", balance.list_as_of, ago(balance.list_days)));
-    format!("advisories: {}", parts.join(" · "))
+    parts.push(format!("data as of {} ({}){own}", balance.list_as_of, ago(balance.list_days)));
+    format!("security advisories: {}", parts.join(" · "))
 }
 
 /// The advisories of a run, if it has committed and Belay has seen what ran then.

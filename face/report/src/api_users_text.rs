@@ -101,7 +101,7 @@ fn row(user: &ApiUser, short: bool) -> [String; 4] {
         ([first, ..], count) => format!("{kind} {first} and {} more", count.saturating_sub(1)),
     };
     let served = match user.fate {
-        ApiFate::Gone => format!("not from 1.{}", user.gone),
+        ApiFate::Gone => format!("removed in 1.{}", user.gone),
         ApiFate::Deprecated => format!("until 1.{}", user.gone.saturating_sub(1)),
     };
     let to = user.successor.as_deref().unwrap_or("none");

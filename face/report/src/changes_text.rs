@@ -10,7 +10,7 @@ const MUCH: u64 = 20;
 pub(crate) fn changes_text(changes: &Changes, style: Style) -> String {
     let mut out = String::new();
     if !changes.compared.is_empty() {
-        out.push_str(&style.dim(&format!("  {:28}{:>12}{:>12}", "Speed and load of K3s", "before", "now")));
+        out.push_str(&style.dim(&format!("  {:28}{:>12}{:>12}", "K3s latency and load", "before", "now")));
         out.push('\n');
     }
     for row in &changes.compared {
@@ -18,23 +18,16 @@ pub(crate) fn changes_text(changes: &Changes, style: Style) -> String {
         out.push_str(&format!("  {:28}{:>12}{:>12}{growth}\n", row.what, figure(row.before), figure(row.now)));
     }
     if !changes.new_errors.is_empty() {
-        out.push_str(
-            &style
-                .paragraph(Mark::Unsure, &format!("New errors: {}", count(changes.new_errors.len(), "kind", "kinds"))),
-        );
+        out.push_str(&style.paragraph(
+            Mark::Unsure,
+            &format!("New errors in K3s' log: {}", count(changes.new_errors.len(), "kind", "kinds")),
+        ));
     }
     for error in &changes.new_errors {
-        let coming = if error.still_coming { ", still coming" } else { "" };
+        let coming = if error.still_coming { ", still occurring" } else { "" };
         out.push_str(&style.paragraph(Mark::Plain, &format!("{}  {} ×{coming}", error.kind, error.count)));
     }
     if out.is_empty() { out } else { format!("{out}\n") }
-}
-
-/// The same without the figures that are about as before.
-pub(crate) fn worse_changes_text(changes: &Changes, style: Style) -> String {
-    let mut worse = changes.clone();
-    worse.compared.retain(|row| growth(row).is_some());
-    changes_text(&worse, style)
 }
 
 pub(crate) fn figure(figure: Figure) -> String {
@@ -73,12 +66,10 @@ mod tests {
         let text = changes_text(&changes, Style::default());
         let lines: Vec<String> =
             text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
-        assert_eq!(lines[0], "Speed and load of K3s before now");
+        assert_eq!(lines[0], "K3s latency and load before now");
         assert!(lines[1].starts_with("API, slowest 1 %") && !lines[1].ends_with('×'), "{text}");
         assert!(lines[2].ends_with("3.1 ×"), "{text}");
-        assert!(text.contains("New errors: 1 kind") && text.contains("14 ×, still coming"), "{text}");
-        let worse = worse_changes_text(&changes, Style::default());
-        assert!(!worse.contains("API") && worse.contains("datastore") && worse.contains("New errors"), "{worse}");
+        assert!(text.contains("New errors in K3s' log: 1 kind") && text.contains("14 ×, still occurring"), "{text}");
         assert_eq!(changes_text(&Changes::default(), Style::default()), "");
     }
 }

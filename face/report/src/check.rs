@@ -41,6 +41,6 @@ fn place(finding: &Finding) -> &str {
 /// The whole finding in one text: title, meaning, evidence and fix.
 fn description(finding: &Finding) -> String {
     let evidence =
-        if finding.evidence.is_empty() { String::new() } else { format!(" Seen: {}.", finding.evidence.join("; ")) };
+        if finding.evidence.is_empty() { String::new() } else { format!(" Found: {}.", finding.evidence.join("; ")) };
     format!("{}: {}{evidence} Fix: {}", finding.title, finding.means, finding.fix)
 }

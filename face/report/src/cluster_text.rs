@@ -22,13 +22,13 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
     let receive = plan.nodes.iter().filter(|node| node.steps().any(|step| step.kind == StepKind::ReceiveBackup));
     let receive: Vec<&str> = receive.map(NodePlan::node).collect();
     if !receive.is_empty() {
-        let _ = writeln!(text, "  Belay copies the backup to {} (receive-backup).", receive.join(", "));
+        let _ = writeln!(text, "  Belay copies the backup to {}.", receive.join(", "));
     }
     if !reboots {
-        let _ = writeln!(text, "  Every node gets its next binary before the first one is stopped. Then:");
+        let _ = writeln!(text, "  The binary is staged on every node before the first one stops. Then:");
     }
     for (position, group) in plan.order.iter().enumerate() {
-        let _ = writeln!(text, "  {}. {}", position + 1, describe_group(plan, group, style));
+        text.push_str(&style.row(&format!("{}.", position + 1), 3, &describe_group(plan, group, style)));
     }
     if !plan.without.is_empty() {
         let so = if reboots { "" } else { " They keep their version." };
@@ -38,13 +38,13 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
         text.push_str(&style.paragraph(Mark::Plain, &sentence));
     }
     if reboots {
-        let _ = writeln!(text, "  If a node does not come back well, no other one begins.");
+        let _ = writeln!(text, "  If a node is unhealthy after its reboot, no further node is rebooted.");
     } else if !first.is_restored_together() {
-        let _ = writeln!(text, "  If a node does not get well, it goes back by itself, and no other one begins.");
+        let _ = writeln!(text, "  If a node fails a health check, it is rolled back and the run stops.");
     }
     let _ = write!(text, "\n{}", plan_text(first, style));
     for (label, says) in storage_row(plan).into_iter().chain(plan.nodes.iter().skip(1).flat_map(host_rows)) {
-        text.push_str(&style.row(label, 11, &says));
+        text.push_str(&style.row(label, 12, &says));
     }
     text
 }
@@ -59,31 +59,35 @@ fn about_several_servers(plan: &Plan) -> Vec<String> {
         plan.nodes.iter().filter(counts).filter(|node| node.expect.api_gap != Span::ZERO).collect();
     let gap = away.iter().map(|node| node.expect.api_gap).max().map(planned_duration);
     let asked = match members().any(|node| node.way_back.class != WayClass::External) {
-        true if is_all_alike => "each other one says whether etcd goes on without it",
-        true => "the others say whether etcd and the API go on without it",
-        false => "the API of another one must be ready",
+        true if is_all_alike => "Belay verifies that etcd keeps its quorum",
+        true => "Belay verifies that etcd and the API keep working without it",
+        false => "the API of another server must be ready",
     };
     let api = match gap {
         _ if members().next().is_none() => return Vec::new(),
         None => format!("The API stays up: before a server is stopped, {asked}."),
         Some(gap) if is_all_alike => {
             format!(
-                "The API is away for about {gap} with each server, because two have no majority without each other."
+                "The API is down for about {gap} per server, because etcd loses its quorum when one of two members stops."
             )
         }
         Some(gap) => {
             let away: Vec<String> = away.iter().map(|node| node.node().to_owned()).collect();
-            format!("The API is away for about {gap} with {}, because no other server can stand in.", names(&away))
+            format!(
+                "The API is down for about {gap} while {} restarts, because no other server can take over.",
+                names(&away)
+            )
         }
     };
     let is_ahead = members().any(|node| node.has_only_etcd() && node.from.minor < node.to.minor);
     let ahead = is_ahead.then(|| {
-        "If no API server keeps the new version, the servers with only etcd go back too, as long as etcd allows it."
+        "If no API server keeps the new version, the etcd-only servers are rolled back too, as long as etcd allows it."
             .to_owned()
     });
     let last = members().find(|node| node.way_back.class == WayClass::LastMember);
-    let last = last
-        .map(|node| format!("Once {} has started, no server can go back: it is {}.", node.node(), node.way_back.why));
+    let last = last.map(|node| {
+        format!("Once {} has started, no server can be rolled back: it is {}.", node.node(), node.way_back.why)
+    });
     std::iter::once(api).chain(ahead).chain(last).collect()
 }
 
@@ -104,7 +108,7 @@ fn describe_group(plan: &Plan, group: &Group, style: Style) -> String {
         (_, 1) => "one after another".to_owned(),
         (_, at_once) => format!("{at_once} at once"),
     };
-    let soaks = if group.overlaps { "; each soaks while the next ones go on" } else { "" };
+    let soaks = if group.overlaps { "; each soaks while the next ones are upgraded" } else { "" };
     let drains = group.at_once > 1
         && group.nodes.iter().filter_map(|name| plan.node(name)).any(|node| node.host.drain.is_some());
     let drains =

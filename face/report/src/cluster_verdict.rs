@@ -3,38 +3,41 @@
 use belay_engine::EndState;
 use belay_plan::Goal;
 
-use crate::model::{NodeReport, Report, TurnReport};
-use crate::verdict::{cause, next_for_node, next_for_sites, not_well_yet, on_same_nodes, where_to_look};
+use crate::model::{NodeReport, Report};
+use crate::next_steps::{next_for_node, next_for_sites, on_same_nodes, where_to_look};
+use crate::verdict::{how_it_was_undone, operation, state_after_rollback};
 use crate::{count, names, reboot_text};
 
-/// Says what happened to the worst node, and then how all nodes stand.
-pub(crate) fn verdict(report: &Report) -> String {
+/// What happened to the worst node, and then the state of all nodes.
+pub(crate) fn headline(report: &Report) -> String {
     let Some(worst) = report.worst_node() else { return String::new() };
     let others = report.nodes.iter().filter(|node| node.has_trouble() && node.node != worst.node);
     let others: Vec<String> = others.map(|node| format!("{} ({})", node.node, node.result_name())).collect();
     let sentences = [
-        about_node(worst),
-        (!others.is_empty()).then(|| format!("See also {}.", names(&others))),
+        outcome(report, worst),
+        (!others.is_empty()).then(|| format!("Also affected: {}.", names(&others))),
         Some(if report.goal == Goal::Reboot { reboot_text::tally(report) } else { tally(report) }),
         (!report.without.is_empty()).then(|| format!("Left out: {}.", names(&report.without))),
     ];
     sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-/// The verdict of one node, without its claims about the cluster. `None` if it has committed.
-fn about_node(node: &NodeReport) -> Option<String> {
-    let name = &node.node;
-    let cause = node.turn.as_ref().map_or_else(|| node.why().to_owned(), cause);
-    let back = not_well_yet(node).map_or_else(String::new, |wrong| format!(", but the cluster is {wrong}"));
-    Some(match node.state() {
-        Some(EndState::Committed) => return None,
-        Some(EndState::Restored)
-            if node.is_at_fault() && !node.turn.as_ref().is_some_and(TurnReport::is_before_start) =>
-        {
-            format!("{} failed on {name}: {cause}. {name} is back on {}{back}.", node.to, node.from)
+fn outcome(report: &Report, worst: &NodeReport) -> Option<String> {
+    let operation = operation(worst);
+    Some(match worst.state() {
+        Some(EndState::Committed) if report.goal == Goal::Reboot => return None,
+        Some(EndState::Committed) if report.left_open.is_empty() => format!("{operation} succeeded."),
+        Some(EndState::Committed) => format!("{operation} finished, but needs your attention."),
+        Some(EndState::Restored) => {
+            format!(
+                "On {}, the {} {}. {}",
+                worst.node,
+                crate::wording::uncapitalised(&operation),
+                how_it_was_undone(worst),
+                state_after_rollback(worst)
+            )
         }
-        Some(EndState::Restored) => format!("{name} went back: {cause}. It runs {}{back}.", node.from),
-        _ => node.verdict.clone(),
+        _ => worst.headline.clone(),
     })
 }
 
@@ -43,17 +46,18 @@ fn tally(report: &Report) -> String {
     let done = nodes.iter().filter(|node| node.state() == Some(EndState::Committed)).count();
     let is_same = nodes.iter().all(|node| node.to == report.to);
     let version = if is_same { report.to.to_string() } else { "the version from before the upgrade".to_owned() };
-    let gates = if done == nodes.len() && report.passed_every_gate() { ", and every gate said yes" } else { "" };
+    let healthy = if done == nodes.len() && report.passed_every_gate() { " and passed all health checks" } else { "" };
     match (done, nodes.as_slice()) {
-        (1, [only]) => format!("{} runs {version}{gates}.", only.node),
+        (1, [only]) => format!("{} runs {version}{healthy}.", only.node),
         (0, [_]) => "No other node was part of this run.".to_owned(),
         (0, _) => format!("No node has committed to {version}."),
-        _ => format!("{done} of {} run {version}{gates}.", count(nodes.len(), "node", "nodes")),
+        (1, _) => format!("1 of {} nodes runs {version}.", nodes.len()),
+        _ => format!("{done} of {} run {version}{healthy}.", count(nodes.len(), "node", "nodes")),
     }
 }
 
 /// A command follows these words, and ends the sentence.
-pub(crate) const BEFORE_COMMAND: &str = "goes on with the rest: ";
+pub(crate) const BEFORE_COMMAND: &str = "with the same options as before: ";
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
@@ -67,13 +71,9 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
         None => format!("belay upgrade --to {}", report.to),
     };
     let turn = worst.turn.as_ref();
-    let when =
-        if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "when the cause is mended, " };
+    let when = if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "fix the cause, then " };
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
-    let go_on = format!(
-        "{when}the same command, with all options that you gave it, {BEFORE_COMMAND}{}",
-        completed(vec![command]).concat()
-    );
+    let go_on = format!("{when}continue, {BEFORE_COMMAND}{}", completed(vec![command]).concat());
     let log = where_to_look(worst).filter(|_| !when.is_empty());
     [next_for_sites(worst), hint, log, Some(go_on)].into_iter().flatten().collect()
 }

@@ -33,7 +33,7 @@ pub fn config_fix_text(fix: &ConfigFix, to: &K3sVersion, complete: bool, style: 
     for need in &fix.needs_you {
         let place = place(&need.source, need.line);
         let reason = &need.reason;
-        let mut text = format!("{}: needs you  {}: {} ({place}) {}", fix.node, reason.what, need.value, reason.why);
+        let mut text = format!("{}: fix by hand  {}: {} ({place}) {}", fix.node, reason.what, need.value, reason.why);
         if let Some(rule) = &reason.rule {
             text.push_str(&format!(" (belay explain {rule})"));
         }

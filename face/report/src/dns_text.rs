@@ -6,15 +6,15 @@ pub(crate) fn dns_sentence(report: &Report) -> Option<String> {
     let dns = report.dns?;
     let gaps = unasked_time(report).map(|says| format!("; {says}")).unwrap_or_default();
     Some(match dns.failed {
-        0 => format!("DNS answered all {} questions{gaps}", dns.asked),
-        failed => format!("DNS was away for {}: {failed} of {} questions failed{gaps}", duration(dns.away), dns.asked),
+        0 => format!("DNS answered all {} queries{gaps}", dns.asked),
+        failed => format!("DNS was down for {}: {failed} of {} queries failed{gaps}", duration(dns.away), dns.asked),
     })
 }
 
 /// Says when nobody asked DNS, if there was such a time.
 pub(crate) fn unasked_time(report: &Report) -> Option<&'static str> {
     if report.goal == belay_plan::Goal::Reboot {
-        return Some("each node asked only in its soak");
+        return Some("measured only during each node's soak");
     }
-    (!report.resumes.is_empty()).then_some("nobody asked while the run was interrupted")
+    (!report.resumes.is_empty()).then_some("not measured while the run was interrupted")
 }

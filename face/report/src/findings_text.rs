@@ -1,5 +1,7 @@
 //! Findings on one screen. Rules that could not be checked for the same reason are shown as one finding.
 
+use std::collections::BTreeMap;
+
 use belay_checks::{Finding, Severity, Verdict};
 
 use crate::{Mark, Style};
@@ -11,14 +13,15 @@ const MIN_GROUP: usize = 3;
 /// In a brief text, findings have their evidence and fix until this many lines are used, and one line each until the second number.
 const BRIEF_LINES: (usize, usize) = (11, 15);
 
-/// Shows the verdict, and then the findings, worst first. Blocking findings and warnings have their evidence and fix, informational ones take one
+/// Shows the findings, worst first. Blocking findings and warnings have their evidence and fix, informational ones take one
 /// line each, and accepted ones come last. Rules that could not be checked for the same reason are counted as one
 /// finding; `verbose` names them.
 #[must_use]
 pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> String {
     if findings.is_empty() {
-        return style.paragraph(Mark::Yes, "no problems found.");
+        return String::new();
     }
+    let findings = &merged_across_nodes(findings);
     let groups = groups_of_unknown(findings);
     let is_grouped = |finding: &Finding| groups.iter().flatten().any(|grouped| std::ptr::eq(*grouped, finding));
     let open = |severity| {
@@ -32,10 +35,10 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
     parts.iter_mut().filter(|_| !style.brief).for_each(|part| part.push('\n'));
     let (unknown, known): (Vec<&Finding>, Vec<&Finding>) =
         open(Severity::Info).partition(|finding| finding.verdict == Verdict::Unknown);
-    parts.extend(known.iter().map(|finding| style.paragraph(Mark::Known, &format!("info   {}", title(finding)))));
+    parts.extend(known.iter().map(|finding| style.paragraph(Mark::Known, &format!("note: {}", title(finding)))));
     if !unknown.is_empty() {
         let rules: Vec<&str> = unknown.iter().map(|finding| finding.rule.as_str()).collect();
-        let text = format!("info   cannot be ruled out, a fact is missing: {}", rules.join(", "));
+        let text = format!("note: could not be checked: {}", rules.join(", "));
         parts.push(style.paragraph(Mark::Known, &text));
     }
     for (finding, accepted) in findings.iter().filter_map(|finding| Some((finding, finding.accepted.as_ref()?))) {
@@ -43,7 +46,7 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
         parts.push(style.paragraph(Mark::Known, &format!("{} ({by})", statement(finding))));
     }
     let parts = if style.brief { shortened(&parts) } else { parts.concat() };
-    format!("{}\n{}\n", summary(findings, &groups, style), parts.trim_end())
+    format!("{}\n", parts.trim_end())
 }
 
 fn shortened(parts: &[String]) -> String {
@@ -80,8 +83,8 @@ fn groups_of_unknown(findings: &[Finding]) -> Vec<Vec<&Finding>> {
 /// The findings that are in the baseline, one line each.
 #[must_use]
 pub fn known_text(known: &[Finding], style: Style) -> String {
-    let line = |finding: &Finding| style.paragraph(Mark::Known, &format!("known  {}", statement(finding)));
-    known.iter().map(line).collect()
+    let line = |finding: &Finding| style.paragraph(Mark::Known, &format!("in the baseline: {}", statement(finding)));
+    merged_across_nodes(known).iter().map(line).collect()
 }
 
 fn title(finding: &Finding) -> String {
@@ -92,7 +95,7 @@ fn title(finding: &Finding) -> String {
 /// The title of a finding. If the finding is unknown, the text says so.
 #[must_use]
 pub fn statement(finding: &Finding) -> String {
-    let unknown = if finding.verdict == Verdict::Unknown { "cannot be ruled out, a fact is missing: " } else { "" };
+    let unknown = if finding.verdict == Verdict::Unknown { "could not be checked: " } else { "" };
     format!("{unknown}{}", title(finding))
 }
 
@@ -111,18 +114,26 @@ fn group_text(findings: &[&Finding], all: &[Finding], verbose: bool, style: Styl
     let node = first.node.as_ref().map_or_else(String::new, |node| format!("{node}: "));
     let reason = first.evidence.get(1).map_or("", String::as_str);
     let names: Vec<&str> = findings.iter().map(|finding| finding.rule.as_str()).collect();
-    let names = if verbose { names.join(", ") } else { "belay check --details names them".to_owned() };
+    let names = if verbose { names.join(", ") } else { "belay check --details lists them".to_owned() };
     if all.iter().any(|finding| finding.verdict == Verdict::Yes && finding.evidence.iter().any(|seen| seen == reason)) {
         let cause = reason.split_once(": ").map_or(reason, |(cause, _)| cause);
         let text = format!("{node}{} rules could not be checked because of {cause}: {names}", findings.len());
         return style.paragraph(mark(first), &text);
     }
-    let head = format!("{}  {node}{} rules could not be checked, a fact is missing", first.severity, findings.len());
+    let head = format!("{}: {node}{} rules could not be checked", severity_name(first.severity), findings.len());
     let mut out = style.paragraph(mark(first), &head);
-    labelled_line(&mut out, "seen", reason, style);
+    labelled_line(&mut out, "found", reason, style);
     labelled_line(&mut out, "fix", &first.fix, style);
     labelled_line(&mut out, "rules", &names, style);
     out
+}
+
+pub(crate) const fn severity_name(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Block => "blocker",
+        Severity::Warn => "warning",
+        Severity::Info => "note",
+    }
 }
 
 fn mark(finding: &Finding) -> Mark {
@@ -135,13 +146,14 @@ fn labelled_line(out: &mut String, label: &str, text: &str, style: Style) {
 
 /// A finding with its meaning, evidence and fix.
 fn full_finding(finding: &Finding, style: Style) -> String {
-    let mut out = style.paragraph(mark(finding), &format!("{}  {}", finding.severity, statement(finding)));
+    let mut out =
+        style.paragraph(mark(finding), &format!("{}: {}", severity_name(finding.severity), statement(finding)));
     let mut line = |label: &str, text: &str| labelled_line(&mut out, label, text, style);
     if !style.brief {
-        line(if finding.verdict == Verdict::Unknown { "if so" } else { "means" }, &finding.means);
+        line(if finding.verdict == Verdict::Unknown { "risk" } else { "why" }, &finding.means);
     }
     for (index, seen) in finding.evidence.iter().take(MAX_EVIDENCE).enumerate() {
-        line(if index == 0 { "seen" } else { "" }, seen);
+        line(if index == 0 { "found" } else { "" }, seen);
     }
     if finding.evidence.len() > MAX_EVIDENCE {
         line("", &format!("and {} more", finding.evidence.len() - MAX_EVIDENCE));
@@ -150,35 +162,58 @@ fn full_finding(finding: &Finding, style: Style) -> String {
     out
 }
 
-/// Whether all blocking findings are about manifest folders. They do not prevent a plan, because a plan does not use
-/// these folders.
-fn only_folders_block(findings: &[Finding]) -> bool {
-    let mut blocking = findings.iter().filter(|f| f.accepted.is_none() && f.severity == Severity::Block);
-    blocking.all(|finding| finding.rule.starts_with("belay-folder-"))
+/// One of each set of findings that a single change fixes, or that differ only by their node.
+pub(crate) fn distinct(findings: &[Finding]) -> Vec<Finding> {
+    let findings = merged_across_nodes(findings);
+    let groups = groups_of_unknown(&findings);
+    let is_repeat =
+        |it: &&Finding| groups.iter().flat_map(|group| group.iter().skip(1)).any(|other| std::ptr::eq(*other, *it));
+    findings.iter().filter(|it| !is_repeat(it)).cloned().collect()
 }
 
-/// The verdict: how many findings there are of each severity, and whether a plan can be made.
-fn summary(findings: &[Finding], groups: &[Vec<&Finding>], style: Style) -> String {
-    // A group counts once, because one change solves all of its findings.
-    let repeated: Vec<&&Finding> = groups.iter().flat_map(|group| group.iter().skip(1)).collect();
-    let counts = |finding: &&Finding| !repeated.iter().any(|other| std::ptr::eq(**other, *finding));
-    let open = findings.iter().filter(|finding| finding.accepted.is_none()).filter(counts);
-    let number_of = |severity| open.clone().filter(|finding| finding.severity == severity).count();
-    let (block, warn, info) = (number_of(Severity::Block), number_of(Severity::Warn), number_of(Severity::Info));
-    let accepted = findings.iter().filter(|finding| finding.accepted.is_some()).count();
-    let warnings = if warn == 1 { "warning" } else { "warnings" };
-    let parts: Vec<String> = [(block, "blocking"), (warn, warnings), (info, "for information"), (accepted, "accepted")]
-        .into_iter()
-        .filter(|(n, _)| *n > 0)
-        .map(|(n, what)| format!("{n} {what}"))
-        .collect();
-    let (mark, end) = match (block, warn) {
-        (0, 0) => (Mark::Yes, "."),
-        (0, _) => (Mark::Unsure, "."),
-        _ if only_folders_block(findings) => {
-            (Mark::No, ". All blocking findings are in manifest folders, which a plan does not use.")
-        }
-        _ => (Mark::No, ". Belay makes no plan while a finding blocks."),
+/// Makes one finding of those that differ only by their node. Its `node` lists them, and its texts have `NODE` for the name.
+#[must_use]
+pub fn merged_across_nodes(findings: &[Finding]) -> Vec<Finding> {
+    let without_node = |finding: &Finding, name: &str| {
+        let [title, means, fix] = [&finding.title, &finding.means, &finding.fix].map(|text| without_name(text, name));
+        Finding { title, means, fix, node: None, evidence: Vec::new(), ..finding.clone() }
     };
-    style.paragraph(mark, &format!("{}{end}", parts.join(", ")))
+    let mut sets: Vec<(Finding, Vec<&Finding>)> = Vec::new();
+    let mut sets_of_rule: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for finding in findings {
+        let common = finding.node.as_ref().map_or_else(|| finding.clone(), |name| without_node(finding, name));
+        let candidates = sets_of_rule.entry(&finding.rule).or_default();
+        let same = candidates.iter().find(|index| sets.get(**index).is_some_and(|(other, _)| *other == common));
+        match same.filter(|_| finding.node.is_some()).and_then(|index| sets.get_mut(*index)) {
+            Some((_, members)) => members.push(finding),
+            None => {
+                candidates.push(sets.len());
+                sets.push((common, vec![finding]));
+            }
+        }
+    }
+    sets.into_iter().map(|(common, members)| merge(common, &members)).collect()
+}
+
+fn merge(common: Finding, members: &[&Finding]) -> Finding {
+    let nodes: Vec<&str> = members.iter().filter_map(|finding| finding.node.as_deref()).collect();
+    let evidence = match members {
+        [only] => return (*only).clone(),
+        [first, rest @ ..] if rest.iter().all(|other| other.evidence == first.evidence) => first.evidence.clone(),
+        _ => {
+            let of_node = |(finding, node): (&&Finding, &&str)| format!("{node}: {}", finding.evidence.join("; "));
+            members.iter().zip(&nodes).map(of_node).collect()
+        }
+    };
+    Finding { node: Some(crate::names(&nodes)), evidence, ..common }
+}
+
+/// Replaces the name where it is a word of its own.
+fn without_name(text: &str, name: &str) -> String {
+    let is_of_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '.' | '_');
+    let replace = |word: &str| match word.strip_prefix(name) {
+        Some(rest) if !rest.trim_start_matches('.').starts_with(is_of_name) => format!("NODE{rest}"),
+        _ => word.to_owned(),
+    };
+    text.split_inclusive(|letter| !is_of_name(letter)).map(replace).collect()
 }

@@ -34,7 +34,7 @@ pub(crate) fn storage_row(plan: &Plan) -> Option<(&'static str, String)> {
 fn drain_rows(node: &str, drain: &Drain) -> Vec<(&'static str, String)> {
     let within = planned_duration(drain.within);
     let what = match drain {
-        Drain { is_left_out: true, .. } => format!("not {node}, because no other node can take pods"),
+        Drain { is_left_out: true, .. } => format!("not {node}, because no other node is schedulable"),
         Drain { is_unread: true, .. } => format!("{node} within {within}; its pods could not be read for this plan"),
         Drain { moves, .. } if moves.is_empty() => format!("{node} within {within}; it has no pods that would move"),
         Drain { .. } => format!("{node} within {within}"),

@@ -63,7 +63,7 @@ fn gates(report: &NodeReport) -> Vec<TestCase> {
             };
             cases.push(timed(of_gate(gate, status), Some(answer.after)));
         }
-        let why = "not asked: it gave no answer when the plan was made";
+        let why = "skipped: it gave no result during planning";
         cases.extend(step.not_asked.iter().map(|gate| timed(of_gate(*gate, skipped(why)), None)));
     }
     cases

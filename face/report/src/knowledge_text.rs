@@ -35,7 +35,7 @@ pub fn knowledge_text(report: &KnowledgeReport, style: Style) -> String {
     let releases = format!("releases  until {} ({})", report.releases_as_of, ago(report.releases_days));
     out.push_str(&style.paragraph(Mark::Known, &releases));
     let own = match report.own_advisories {
-        0 => "to add OSV files of your own, put them into /etc/belay/advisories.d".to_owned(),
+        0 => "to add your own OSV files, put them into /etc/belay/advisories.d".to_owned(),
         records => format!("records in your OSV files that are about K3s: {records}"),
     };
     let list = format!("advisories  of {} ({}); {own}", report.advisories_as_of, ago(report.advisories_days));
@@ -58,8 +58,8 @@ fn counted(counts: &Counts, none: &str) -> String {
     let kinds = [
         (counts.rules, "rules"),
         (counts.advisories, "advisories"),
-        (counts.hazards, "hazards of releases"),
-        (counts.removed, "removed flags, gates and APIs"),
+        (counts.hazards, "known release problems"),
+        (counts.removed, "removed flags, feature gates and APIs"),
         (counts.tables, "tables"),
         (counts.withdrawn, "withdrawn"),
     ];

@@ -4,6 +4,7 @@ use belay_facts::defused;
 
 use crate::advisories_text::{advisories_sentence, in_effect};
 use crate::model::{NodeReport, Report, StepOutcome};
+use crate::summary_text::summary_rows;
 use crate::{date_and_time, duration, nodes_text};
 
 /// How many lost objects are named. The HTML and JSON reports have all.
@@ -15,17 +16,20 @@ pub fn markdown(report: &Report) -> String {
     let mut out = String::new();
     // Writing to a String cannot fail.
     let _ = writeln!(out, "## {}\n", cell(&report.title()));
-    let _ = writeln!(out, "{}\n", cell(&report.verdict));
-    let state = report.result.unwrap_or("open");
-    let at = report.started.map(date_and_time).unwrap_or_default();
-    let (by, figures) = if let Some(own) = report.single_server() {
-        let by = own.went_back_by.map(|class| format!(" by class {class}"));
-        (by.unwrap_or_default(), format!("API gap {}", own.api.sentence().replace('\u{a0}', " ")))
-    } else {
-        let figures = [report.took.map(|took| format!("took {}", duration(took))), nodes_text::gap_sentence(report)];
-        (String::new(), figures.into_iter().flatten().collect::<Vec<_>>().join(" · "))
-    };
-    let _ = writeln!(out, "Run `{}` · {state}{by} · {at} · {figures}\n", report.run);
+    let _ = writeln!(out, "{}\n", cell(&report.headline));
+    if !report.goal.is_on_clone() {
+        for (label, text) in summary_rows(report) {
+            let _ = writeln!(out, "- **{label}:** {}", cell(&text.replace('\u{a0}', " ")));
+        }
+        out.push('\n');
+    }
+    let about = [report.started.map(date_and_time), report.took.map(|took| format!("took {}", duration(took)))];
+    let _ = writeln!(
+        out,
+        "Run `{}`{}\n",
+        report.run,
+        about.iter().flatten().fold(String::new(), |all, it| all + " · " + it)
+    );
     out.extend(crate::dns_text::dns_sentence(report).map(|says| format!("{}.\n\n", says.replace('\u{a0}', " "))));
     out.extend(in_effect(report).map(|balance| format!("{}\n\n", cell(&advisories_sentence(balance)))));
     if let Some(own) = report.single_server() {
@@ -43,8 +47,8 @@ pub fn markdown(report: &Report) -> String {
     }
     if let Some(lost) = report.lost() {
         let (named, more) = lost.first(MAX_OBJECTS);
-        let what = if lost.given_up { "Given up" } else { "Set aside" };
-        let none = if named.is_empty() && more == 0 { " nothing but heartbeats" } else { "" };
+        let what = if lost.given_up { "Your objects that changed" } else { "Discarded writes to your objects" };
+        let none = if named.is_empty() && more == 0 { " none" } else { "" };
         let _ = writeln!(out, "\n{what}:{none}\n");
         for object in named {
             let _ = writeln!(out, "- {}", cell(&object));
@@ -63,7 +67,12 @@ pub fn markdown(report: &Report) -> String {
 fn steps(report: &NodeReport) -> String {
     let rows = report.steps.iter().filter(|step| step.state != StepOutcome::NotReached).map(|step| {
         let took = step.took.map(duration).unwrap_or_default();
-        format!("| {} | {} | {took} | {} |\n", cell(&step.id), step.state.name(), cell(&step.says))
+        format!(
+            "| {} | {} | {took} | {} |\n",
+            cell(&format!("{}: {}", step.node, step.title())),
+            step.state.name(),
+            cell(&step.says)
+        )
     });
     std::iter::once("| step | state | took | |\n|---|---|--:|---|\n".to_owned()).chain(rows).collect()
 }

@@ -28,13 +28,14 @@ mod step;
 mod turn;
 mod unmeasured;
 
-pub use api::{ApiGap, Direction, OutageReport, PortReport};
+pub use api::{ApiGap, Direction, OutageReport};
 pub use belay_steps::Disturbed;
 pub use client_gap::ClientGap;
 pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};
 pub use left_open::AddOnReport;
+pub(crate) use lost::yours_counted;
 pub use lost::{Lost, LostObject, SavedObjects, restore_effects};
 pub use node::NodeReport;
 pub use posture::NodePosture;
@@ -61,8 +62,12 @@ pub struct Report {
     pub goal: Goal,
     pub from: K3sVersion,
     pub to: K3sVersion,
-    /// The result in one or two sentences.
+    /// The headline, the cause and what is left open, in one text.
     pub verdict: String,
+    /// The outcome, and the state of the nodes.
+    pub headline: String,
+    /// Why the run did not reach its goal.
+    pub cause: Option<String>,
     /// The end of the node that fared worst. `None` while the run is open on any node.
     pub end: Option<EndReport>,
     /// The state of `end`, or `halted` if some nodes have the new version and some the old one.
@@ -122,6 +127,7 @@ impl Report {
             if let Some((verdict, next)) = would_go_back(&self).filter(|_| self.exit_code == Some(0)) {
                 (self.verdict, self.next, self.exit_code) = (verdict, next, Some(1));
             }
+            (self.headline, self.cause) = (self.verdict.clone(), None);
         }
         Self { rehearsal, ..self }
     }
@@ -133,7 +139,9 @@ impl Report {
             let steps = self.nodes.iter().filter_map(|node| node.latest_step()?.under_way());
             let first = format!("This run is in progress: {who} is running it.");
             self.verdict = std::iter::once(first).chain(steps.take(MAX_UNDER_WAY)).collect::<Vec<_>>().join(" ");
-            self.next = vec![format!("`belay watch {0}` follows it, `belay halt {0}` stops it safely.", self.run)];
+            self.headline.clone_from(&self.verdict);
+            self.next =
+                vec![format!("follow it with `belay watch {0}`, or stop it safely with `belay halt {0}`", self.run)];
         }
         self
     }
@@ -145,7 +153,7 @@ impl Report {
     pub fn with_later_version(mut self, belay: &str, what: &str, next: &str) -> Self {
         let own = env!("CARGO_PKG_VERSION");
         self.later = Some(LaterReport { belay: belay.to_owned(), what: what.to_owned() });
-        let why = format!("Belay {belay} has worked on this run; this version, {own}, does not know {what}.");
+        let why = format!("Belay {belay} has continued this run. This version, {own}, does not support {what}.");
         if self.end.is_none() {
             self.next = vec![next.to_owned()];
         }

@@ -3,7 +3,7 @@
 use belay_engine::EndState;
 use belay_plan::Goal;
 
-use crate::model::{Lost, NodeReport, Report};
+use crate::model::{NodeReport, Report};
 use crate::reboot_text::what_was_done;
 use crate::{Mark, Style, duration};
 
@@ -41,7 +41,7 @@ pub(crate) fn table(report: &Report, style: Style) -> String {
         );
         style.paragraph(mark(node), &parts.join(" · "))
     };
-    report.nodes.iter().map(line).collect::<String>() + "\n"
+    report.nodes.iter().map(line).collect()
 }
 
 /// The reports of the nodes whose trouble the text tells, the worst first.
@@ -49,26 +49,4 @@ pub(crate) fn with_trouble(report: &Report) -> impl Iterator<Item = &NodeReport>
     let mut nodes: Vec<&NodeReport> = report.nodes.iter().filter(|node| node.has_trouble()).collect();
     nodes.sort_by_key(|node| std::cmp::Reverse(node.urgency()));
     nodes.into_iter().take(MAX_TOLD)
-}
-
-/// The result with the sign of the worst node, the time and the outage.
-pub(crate) fn result(report: &Report, style: Style, place: Option<&str>) -> String {
-    let mut parts = vec![report.verdict.clone()];
-    parts.extend(report.lost().and_then(Lost::given_up_sentence));
-    parts.extend(report.end.as_ref().and(report.took).map(|took| format!("Took {}.", duration(took))));
-    parts.extend(gap_sentence(report).map(|says| format!("{says}.")));
-    parts.extend(place.map(|place| format!("Report: {place}")));
-    style.paragraph(report.worst_node().map_or(Mark::Plain, mark), &parts.join(" "))
-}
-
-/// How long the API was away, as a sentence without its full stop. `None` if the run has no server.
-pub(crate) fn gap_sentence(report: &Report) -> Option<String> {
-    let measured = report.client_gap.as_ref()?;
-    let is_a_part = measured.interrupted && !measured.outages.is_empty();
-    let gap = measured.figure() + if is_a_part { ", without the time in which the run was interrupted" } else { "" };
-    Some(if report.has_several_servers() {
-        format!("API gap for a client that knows all servers: {gap}")
-    } else {
-        format!("API gap {gap}")
-    })
 }

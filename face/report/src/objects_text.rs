@@ -8,9 +8,9 @@ use crate::{Mark, Style};
 pub fn objects_text(objects: &ObjectFacts, now: jiff::Timestamp, style: Style) -> String {
     let ObjectFacts::Read(inventory) = objects else { return String::new() };
     let from = match inventory.source.kind {
-        InventoryKind::Backup => "a backup of Belay",
-        InventoryKind::Snapshot => "a snapshot of K3s",
-        InventoryKind::Online => "the datastore in use",
+        InventoryKind::Backup => "a Belay backup",
+        InventoryKind::Snapshot => "a K3s snapshot",
+        InventoryKind::Online => "the live datastore",
     };
     let age = now.as_second().saturating_sub_unsigned(inventory.source.taken_at_unix);
     let age = match age {
@@ -46,10 +46,10 @@ mod tests {
             let text = objects_text(&ObjectFacts::Read(inventory.clone()), facts.taken_at, STYLE);
             text.trim().to_owned()
         };
-        assert!(line(InventoryKind::Online, 0, 0).ends_with("311 objects read: the datastore in use, now"));
+        assert!(line(InventoryKind::Online, 0, 0).ends_with("311 objects read: the live datastore, now"));
         let backup = line(InventoryKind::Backup, 4, 7300);
         assert!(backup.ends_with(
-            "311 objects read, 4 more are encrypted: a backup of Belay, 2 hours ago; --objects=now reads again"
+            "311 objects read, 4 more are encrypted: a Belay backup, 2 hours ago; --objects=now reads again"
         ));
         assert_eq!(objects_text(&ObjectFacts::Unread { why: String::new() }, facts.taken_at, STYLE), "");
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use belay_facts::CopyKind;
 use belay_plan::{GateName, Goal, NodePlan, Plan, StepKind, WayClass};
 
 use crate::add_ons_text::add_ons_rows;
@@ -15,61 +16,70 @@ use crate::{Style, size, title};
 pub fn plan_text(plan: &NodePlan, style: Style) -> String {
     let title = title(plan.goal, &plan.from, &plan.to, plan.node());
     let mut sheet = Sheet {
-        width: 11,
+        width: 12,
         out: format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · plan {}", plan.id))),
         style,
     };
     let (gap, total) = (planned_duration(plan.expect.api_gap), planned_duration(plan.expect.duration));
-    sheet.row(
-        "expect",
-        &format!("API gap about\u{a0}{gap} · {total} in total · {} of disk", size(plan.expect.disk.bytes())),
-    );
-    sheet.row("steps", &steps(plan));
-    sheet.row("way back", &way_back(plan, style));
-    sheet.row("loses", &plan.way_back.loses);
+    let downtime = match plan.expect.api_gap {
+        belay_facts::Span::ZERO => "none expected for the API".to_owned(),
+        _ => format!("API about {gap}"),
+    };
+    sheet.row("downtime", &downtime);
+    sheet.row("needs", &format!("about {total} · {} of disk", size(plan.expect.disk.bytes())));
+    sheet.row("steps", &steps(plan, style));
+    sheet.row("rollback", &rollback(plan, style));
+    if !matches!(plan.goal, Goal::Backup | Goal::Reboot) {
+        sheet.row("  discards", &plan.way_back.loses);
+    }
     if plan.goal == Goal::Upgrade {
         sheet.detail("last drill", &last_drill(plan.last_drill.as_ref()));
     }
     if let Some(restore) = &plan.restore {
-        let what =
-            format!("{} of run {} · revision {} · {}", restore.what, restore.run, restore.revision, restore.path);
+        let (run, at) = (&restore.run, crate::date_and_time(restore.taken_at));
+        let what = match restore.what {
+            _ if is_binary_only(plan) => format!("the binary from before run {run}"),
+            CopyKind::Kept => format!("the datastore and binary from before run {run} ({at})"),
+            CopyKind::Backup => format!("the backup of run {run} ({at})"),
+        };
         sheet.row("restores", &what);
+        sheet.detail("", &format!("revision {} · {}", restore.revision, restore.path));
         let is_backed_up = plan.steps().any(|step| step.kind == StepKind::Backup);
         let kept = match plan.steps().any(|step| step.kind == StepKind::Hold) {
-            _ if is_backed_up => "it is backed up first and kept",
-            true => "what is left of it stays in the database",
-            false => "it is set aside as files",
+            _ if is_backed_up => "the current state is backed up first",
+            true => "the current rows are kept in the database",
+            false => "the current files are kept on the node",
         };
-        if !matches!(plan.way_back.class, WayClass::Swap | WayClass::Member | WayClass::External) {
-            sheet.row("gives up", &format!("everything written since {}; {kept}", restore.taken_at));
+        if !is_binary_only(plan) {
+            sheet.row("discards", &format!("everything written since then; {kept}"));
         }
     }
     if !matches!(plan.goal, Goal::Backup | Goal::Reboot) {
-        sheet.detail("goes back", &conditions_for_going_back(plan));
+        sheet.detail("rolls back", &conditions_for_going_back(plan));
     }
     for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows).chain(host_rows(plan)) {
         sheet.row(label, &text);
     }
     if let Some(kured) = &plan.host.kured {
-        sheet.row("kured", &format!("Belay holds the lock of {kured} from the first node's turn to the end"));
+        sheet.row("kured", &format!("Belay holds the lock of {kured} from the first node until the end of the run"));
         plan.host.kured_held.iter().for_each(|held| sheet.row("  waits", held));
     }
     let (gates, not_asked) = gates(plan);
-    sheet.detail("gates", &gates.join(", "));
+    sheet.detail("health", &gates.join(", "));
     if !not_asked.is_empty() && (matches!(plan.goal, Goal::Upgrade | Goal::Reboot) || !style.brief) {
         let why = match plan.goal {
             Goal::Restore => "there is no earlier result to compare with",
             Goal::Reboot if plan.way_back.class == WayClass::Swap => {
-                "they are for servers, or gave no answer for this plan"
+                "they apply to servers, or gave no result during planning"
             }
             Goal::Upgrade | Goal::Backup | Goal::Rehearse | Goal::Drill | Goal::Reboot => {
-                "gave no answer when the plan was made"
+                "they gave no result during planning"
             }
         };
-        sheet.row("not asked", &format!("{}: {why}", not_asked.join(", ")));
+        sheet.row("skipped", &format!("health checks {}: {why}", not_asked.join(", ")));
     }
     for (index, says) in plan.unwatched.iter().enumerate() {
-        sheet.row(if index == 0 { "unwatched" } else { "" }, says);
+        sheet.row(if index == 0 { "untested" } else { "" }, says);
     }
     for artifact in &plan.artifacts {
         let what = format!(
@@ -84,9 +94,9 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
     }
     if let Some(artifact) = plan.artifacts.first() {
         if plan.goal == Goal::Restore {
-            sheet.detail("trust", &artifact.trust)
+            sheet.detail("verified by", &artifact.trust)
         } else {
-            sheet.row("trust", &artifact.trust)
+            sheet.row("verified by", &artifact.trust)
         }
     }
     if let Some(to) = &plan.backup_to {
@@ -97,11 +107,11 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
         sheet.row(if index == 0 { "encrypt to" } else { "" }, &key.chars().take(62).collect::<String>());
     }
     for (index, check) in plan.checks.iter().enumerate() {
-        let label = if index == 0 { "checks" } else { "" };
+        let label = if index == 0 { "app checks" } else { "" };
         sheet.row(label, &format!("{}: {} (within {})", check.name, check.ask, planned_duration(check.within)));
     }
     if !plan.skipped_checks.is_empty() {
-        sheet.row("skipped", &format!("your checks {}", plan.skipped_checks.join(", ")));
+        sheet.row("skipped", &format!("application checks {}", plan.skipped_checks.join(", ")));
     }
     if plan.accepted.is_empty() {
         sheet.detail("accepted", "no risks");
@@ -128,22 +138,22 @@ pub fn caveats_text(plan: &Plan, style: Style) -> String {
     let servers = || plan.nodes.iter().filter(|node| node.way_back.class != WayClass::Swap);
     let nodes = || plan.nodes.iter();
     let rows: [(&str, BTreeSet<String>); 6] = [
-        ("not asked", servers().flat_map(|node| gates(node).1).map(|gate| format!("gate {gate}")).collect()),
-        ("unwatched", nodes().flat_map(|node| node.unwatched.clone()).collect()),
+        ("skipped", servers().flat_map(|node| gates(node).1).map(|gate| format!("health check {gate}")).collect()),
+        ("untested", nodes().flat_map(|node| node.unwatched.clone()).collect()),
         ("skipped", nodes().flat_map(|node| node.skipped_checks.clone()).collect()),
         ("accepted", nodes().flat_map(|node| &node.accepted).map(|risk| risk.rule.clone()).collect()),
         (
-            "no return",
+            "no rollback",
             nodes()
                 .filter_map(|node| {
-                    Some(format!("after {} on {}", node.way_back.point_of_no_return.as_ref()?, node.node()))
+                    Some(format!("after the step {} on {}", node.way_back.point_of_no_return.as_ref()?, node.node()))
                 })
                 .collect(),
         ),
-        ("trust", nodes().filter_map(|node| Some(node.artifacts.first()?.trust.clone())).collect()),
+        ("verified by", nodes().filter_map(|node| Some(node.artifacts.first()?.trust.clone())).collect()),
     ];
     let filled = rows.into_iter().filter(|(_, all)| !all.is_empty());
-    filled.map(|(label, all)| style.row(label, 11, &Vec::from_iter(all).join(" · "))).collect()
+    filled.map(|(label, all)| style.row(label, 12, &Vec::from_iter(all).join(" · "))).collect()
 }
 
 /// Writes titles, and rows with a label of this width in front.
@@ -170,48 +180,65 @@ impl Sheet {
     }
 }
 
-fn steps(plan: &NodePlan) -> String {
-    let step = |step: &belay_plan::Step| match step.length {
-        Some(length) => format!("{} {}", step.kind, planned_duration(length)).replace(' ', "\u{a0}"),
-        None => step.kind.name().to_owned(),
+fn is_binary_only(plan: &NodePlan) -> bool {
+    matches!(plan.way_back.class, WayClass::Swap | WayClass::Member | WayClass::External)
+}
+
+fn steps(plan: &NodePlan, style: Style) -> String {
+    let step = |step: &belay_plan::Step| {
+        let length = step.length.map(|length| format!(" ({})", planned_duration(length))).unwrap_or_default();
+        let id = if style.brief { String::new() } else { format!(" [{}]", step.kind) };
+        format!("{}{length}{id}", step.kind.declaration().title).replace(' ', "\u{a0}")
     };
     plan.steps().map(step).collect::<Vec<_>>().join(" · ")
 }
 
-fn way_back(plan: &NodePlan, style: Style) -> String {
-    let class = match plan.way_back.class {
-        _ if plan.goal == Goal::Reboot => return plan.way_back.why.clone(),
-        WayClass::Keep => "keep (the stopped copy is put back)",
-        WayClass::Binary => "binary (only the binary is put back, the data stay)",
-        WayClass::Swap => "swap (the binary is put back, the node has no data of its own)",
-        WayClass::Member => "member (the binary is put back, the data stay, since all servers have them)",
-        WayClass::LastMember => "last-member (the binary is put back, until the new version has started)",
-        WayClass::External => "external (the binary is put back, the data stay where they are)",
-        WayClass::Untouched | WayClass::Aside => return plan.way_back.why.clone(),
+/// What a rollback of this kind does. `None` if there is none.
+pub(crate) const fn rollback_method(class: WayClass) -> Option<&'static str> {
+    Some(match class {
+        WayClass::Keep => "restores the previous binary and datastore",
+        WayClass::Binary => "restores only the previous binary, and keeps the data",
+        WayClass::Swap => "restores the previous binary; the node has no datastore",
+        WayClass::Member => "restores the previous binary, and keeps the data, which all servers share",
+        WayClass::LastMember => "restores the previous binary, but only until the new version has started",
+        WayClass::External => "restores the previous binary, and leaves the database unchanged",
+        WayClass::Untouched | WayClass::Aside => return None,
+    })
+}
+
+fn rollback(plan: &NodePlan, style: Style) -> String {
+    let Some(method) = rollback_method(plan.way_back.class).filter(|_| plan.goal != Goal::Reboot) else {
+        return plan.way_back.why.clone();
     };
-    let why = if style.brief { String::new() } else { format!(". Why: {}", plan.way_back.why) };
-    format!("{class}, about {}{why}", planned_duration(plan.way_back.estimate).replace(' ', "\u{a0}"))
+    let method = if plan.goal == Goal::Restore && plan.way_back.class == WayClass::Keep {
+        "returns to the current state"
+    } else {
+        method
+    };
+    let why = if style.brief { String::new() } else { format!(". Reason: {}", plan.way_back.why) };
+    let time = planned_duration(plan.way_back.estimate).replace(' ', "\u{a0}");
+    format!("automatic if a health check fails; {method} (about {time}){why}")
 }
 
 /// When the run goes back by itself, and until when it can.
 fn conditions_for_going_back(plan: &NodePlan) -> String {
     if plan.goal.is_on_clone() {
-        return "always: after the last step, or as soon as a gate says no".to_owned();
+        return "always: after the last step, or as soon as a health check fails".to_owned();
     }
     let limit = match &plan.way_back.point_of_no_return {
-        Some(step) => format!("not possible after {step}, when only a restore of data leads back"),
+        Some(step) => format!("not possible after {step}, when only a restore of the backup can undo the run"),
         None => "possible until the commit".to_owned(),
     };
     let has_soak = plan.steps().any(|step| step.kind == StepKind::Soak);
     let soak = if has_soak { ", also during the soak" } else { "" };
-    format!("by itself as soon as a gate says no{soak}; {limit}")
+    format!("as soon as a health check fails{soak}; {limit}")
 }
 
 /// The names of the gates that the plan asks, and of those that it does not ask.
 fn gates(plan: &NodePlan) -> (Vec<&'static str>, Vec<&'static str>) {
     let names = |gates_of: fn(&belay_plan::Step) -> &Vec<GateName>| {
         let is_used = |gate: &GateName| plan.steps().any(|step| gates_of(step).contains(gate));
-        GateName::ALL.into_iter().filter(is_used).map(GateName::name).collect()
+        GateName::ALL.into_iter().filter(is_used).map(GateName::title).collect()
     };
     (names(|step| &step.gates), names(|step| &step.not_asked))
 }

@@ -4,6 +4,7 @@ use belay_facts::Span;
 use belay_plan::{Basis, Expected, Fate, Hold, Preview, Range, StepKind, ToldBy, WorkloadPreview};
 
 use crate::plan_text::Sheet;
+use crate::wording::capitalised;
 use crate::{Style, duration, quantity::planned_duration};
 
 /// How many workloads are named in a row. The JSON output has all.
@@ -25,17 +26,17 @@ pub fn preview_text(preview: &Preview, style: Style) -> String {
     if preview.workloads.iter().all(|workload| workload.fate != Fate::Moves) {
         sheet.row("moves", "nothing: K3s is replaced in place, and no node is drained");
     }
-    sheet.row("API away", &api_gap(&preview.expected, node));
+    sheet.row("API down", &api_gap(&preview.expected, node));
     sheet.row("in total", &total(&preview.expected));
     for (index, sentence) in preview.meanwhile.iter().enumerate() {
         sheet.row(if index == 0 { "meanwhile" } else { "" }, sentence);
     }
     if preview.workloads.iter().any(|workload| workload.holds.iter().any(|hold| *hold != Hold::Node)) {
-        sheet.title(&format!("If {node} had to be drained, or did not come back"));
+        sheet.title(&format!("If {node} had to be drained, or failed"));
         holds(&mut sheet, preview);
     }
     if !preview.unknown.is_empty() {
-        sheet.title("Not known");
+        sheet.title("Unknown");
         for unknown in &preview.unknown {
             sheet.row("", unknown);
         }
@@ -54,8 +55,8 @@ fn fates(sheet: &mut Sheet, preview: &Preview) {
         (Fate::Moves, "moves"),
         (Fate::Restarts, "restarts"),
         (Fate::MayRestart, "may restart"),
-        (Fate::MayBeReplaced, "replaced?"),
-        (Fate::RunsOn, "runs on"),
+        (Fate::MayBeReplaced, "may replace"),
+        (Fate::RunsOn, "unaffected"),
     ] {
         // The objects of the datastore name only workloads that depend on the node. They do not show everything that
         // runs.
@@ -89,7 +90,11 @@ fn api_gap(expected: &Expected, node: &str) -> String {
                 let took = |kind| run.steps.iter().find(|step| step.kind == kind).map(|step| (kind, step.took));
                 let steps =
                     [StepKind::Stop, StepKind::Keep, StepKind::Swap, StepKind::Start].into_iter().filter_map(took);
-                let steps: Vec<String> = steps.map(|(kind, took)| format!("{kind} {}", unbroken(took))).collect();
+                let steps: Vec<String> = steps
+                    .map(|(kind, took)| {
+                        format!("{} {}", crate::wording::uncapitalised(kind.declaration().title), unbroken(took))
+                    })
+                    .collect();
                 format!(
                     "; the last one, {} → {}, took {}, of which {}",
                     run.from,
@@ -147,21 +152,21 @@ fn holds(sheet: &mut Sheet, preview: &Preview) {
         ("is pinned", "its volume exists only on this node, so it would stay pending", |hold| {
             matches!(hold, Hold::Volume { .. })
         }),
-        ("refused by", "the budget allows no disruption now, so a drain waits", |hold| {
+        ("blocked by", "the PodDisruptionBudget allows no disruption now, so a drain waits", |hold| {
             matches!(hold, Hold::Budget { .. })
         }),
-        ("refused", "several budgets select it, and the API refuses to evict such pods", |hold| {
+        ("blocked", "several budgets select it, and the API refuses to evict such pods", |hold| {
             matches!(hold, Hold::SeveralBudgets { .. })
         }),
-        ("finds other", "it mounts files of its node, and these differ on other nodes", |hold| {
+        ("host files", "it mounts files of its node, and these differ on other nodes", |hold| {
             matches!(hold, Hold::HostPath { .. })
         }),
         ("loses data", "its emptyDir is deleted together with the pod", |hold| matches!(hold, Hold::EmptyDir { .. })),
-        ("is away", "no other replica is ready on another node", |hold| matches!(hold, Hold::NoOtherReplica)),
+        ("goes down", "no other replica is ready on another node", |hold| matches!(hold, Hold::NoOtherReplica)),
     ];
     let all = &preview.workloads;
     for (label, why, matches_reason) in REASONS {
-        let with_details = matches!(label, "is pinned" | "refused by" | "refused" | "finds other");
+        let with_details = matches!(label, "is pinned" | "blocked by" | "blocked" | "host files");
         let held: Vec<String> = (all.iter())
             .filter_map(|workload| {
                 let holds = workload.holds.iter().filter(|hold| matches_reason(hold));
@@ -177,7 +182,7 @@ fn holds(sheet: &mut Sheet, preview: &Preview) {
         if held.is_empty() {
             continue;
         }
-        if label == "is away" && preview.only_node == Some(true) {
+        if label == "goes down" && preview.only_node == Some(true) {
             let all =
                 if held.len() == 1 { held.concat() } else { format!("all {} that have a controller", held.len()) };
             sheet.row(label, &format!("{all}: {} is the only node", preview.node));
@@ -195,10 +200,4 @@ fn first_names(names: impl Iterator<Item = String>, between: &str) -> String {
     let first =
         names.iter().take(MAX_NAMES).map(|name| name.replacen(' ', "\u{a0}", 1)).collect::<Vec<_>>().join(between);
     if more == 0 { first } else { format!("{first} and {more} more") }
-}
-
-/// The text with a capital first letter.
-fn capitalised(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| format!("{}{}", first.to_uppercase(), letters.as_str()))
 }

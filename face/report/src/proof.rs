@@ -8,8 +8,8 @@ use crate::{count, duration, size};
 /// Summarises the proof of a step in one line. The proof comes from a helper that may have another version, so missing
 /// fields are left out.
 #[must_use]
-pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
-    let parts = kind.declaration().shows.iter().map(|shown| {
+pub fn proof_summary(kind: StepKind, proof: &Value, with_details: bool) -> String {
+    let parts = kind.declaration().shows.iter().filter(|shown| with_details || !shown.is_detail).map(|shown| {
         let value = stored::shown(shown, proof)?;
         let words = match shown.show {
             Show::Text => value.as_str().map(str::to_owned),
@@ -40,8 +40,8 @@ pub fn proof_summary(kind: StepKind, proof: &Value) -> String {
 /// What the level of a backup's proof means.
 pub(crate) fn level_words(level: &str) -> &str {
     match level {
-        "decrypts" => "its token fits",
-        "boots" => "K3s starts with it",
+        "decrypts" => "decrypts with the cluster's token",
+        "boots" => "K3s starts from it",
         other => other,
     }
 }
@@ -49,8 +49,8 @@ pub(crate) fn level_words(level: &str) -> &str {
 /// Names the kinds of files that stay on the node. Their paths are in the proof.
 fn kept_files(kind: StepKind, paths: &[Value]) -> Option<String> {
     let (binary, data) = match kind {
-        StepKind::Commit => ("previous binary", "previous data"),
-        _ => ("unused binary", "unused data"),
+        StepKind::Commit => ("previous binary", "rollback copy"),
+        _ => ("unused binary", "discarded data"),
     };
     let name = |path: &str| match path.rsplit('/').next()? {
         name if name.starts_with(".k3s.belay-") => Some(binary),
@@ -71,7 +71,7 @@ mod tests {
     fn a_proof_of_an_unknown_form_gives_an_empty_summary() {
         for &kind in StepKind::ALL {
             for proof in [json!(null), json!([1]), json!({"digest": 3, "took": "soon", "lost": "x"})] {
-                assert_eq!(proof_summary(kind, &proof), "", "{kind}");
+                assert_eq!(proof_summary(kind, &proof, true), "", "{kind}");
             }
         }
     }
@@ -80,13 +80,14 @@ mod tests {
     fn kept_files_are_named() {
         let proof = json!({"stays": ["/usr/local/bin/.k3s.belay-r", "/var/lib/rancher/k3s/server.belay-r",
             "/var/lib/belay/node/backups/r"]});
-        assert_eq!(proof_summary(StepKind::Commit, &proof), "previous binary, previous data, backup kept");
-        assert_eq!(proof_summary(StepKind::Commit, &json!({"stays": []})), "");
+        assert_eq!(proof_summary(StepKind::Commit, &proof, true), "kept previous binary, rollback copy, backup");
+        assert_eq!(proof_summary(StepKind::Commit, &json!({"stays": []}), true), "");
     }
 
     #[test]
     fn the_summary_of_a_stop_has_its_state_and_duration() {
         let proof = json!({"active-state": "inactive", "took": "2100ms", "invocation": "x", "boot-id": "b"});
-        assert_eq!(proof_summary(StepKind::Stop, &proof), "inactive after 2.1 s");
+        assert_eq!(proof_summary(StepKind::Stop, &proof, true), "inactive after 2.1 s");
+        assert_eq!(proof_summary(StepKind::Stop, &proof, false), "");
     }
 }

@@ -1,5 +1,6 @@
 //! How durations, sizes, counts, times and titles are written in all texts.
 
+use belay_engine::EndState;
 use belay_facts::{K3sVersion, Span};
 use belay_plan::Goal;
 use jiff::Timestamp;
@@ -103,11 +104,22 @@ pub(crate) fn short_digest(text: &str) -> String {
 pub fn title(goal: Goal, from: &K3sVersion, to: &K3sVersion, nodes: &str) -> String {
     match goal {
         Goal::Upgrade => format!("{from} → {to} on {nodes}"),
-        Goal::Restore => format!("back to {to} on {nodes}, from {from}"),
+        Goal::Restore => format!("restore of {to} on {nodes}, from {from}"),
         Goal::Rehearse => format!("rehearsal of {from} → {to} on a clone"),
-        Goal::Drill => format!("drill of the way back on a clone, {from}"),
+        Goal::Drill => format!("rollback drill on a clone, {from}"),
         Goal::Reboot => format!("reboot of {nodes}"),
         Goal::Backup => format!("backup of {nodes}, {from}"),
+    }
+}
+
+/// The end of a run in words. JSON has [`EndState::name`].
+#[must_use]
+pub const fn end_name(state: EndState, goal: Goal) -> &'static str {
+    match (state, goal) {
+        (EndState::Restored, Goal::Restore) => "undone",
+        (EndState::Restored, _) => "rolled back",
+        (EndState::NeedsHuman, _) => "needs manual intervention",
+        (EndState::Committed | EndState::Unchanged | EndState::Abandoned, _) => state.name(),
     }
 }
 

@@ -6,7 +6,6 @@ use belay_steps::Reboot;
 
 use crate::model::{NodeReport, Report, StepOutcome, StepReport};
 use crate::quantity::planned_duration;
-use crate::verdict::cause;
 use crate::{count, names};
 
 /// When the node of this plan reboots. `None` in other plans.
@@ -14,20 +13,21 @@ pub(crate) fn reboot_row(plan: &NodePlan) -> Option<(&'static str, String)> {
     let (node, reboot) = (plan.node(), plan.host.reboot.as_ref()?);
     let when = match &reboot.asks {
         Some(why) => format!("{node}, because {why}"),
-        None if reboot.always => format!("{node}, although it does not ask for that"),
-        None => format!("{node}, if it asks for that after the update"),
+        None if reboot.always => format!("{node}, although it does not require a reboot"),
+        None => format!("{node}, if it requires a reboot after the update"),
     };
-    let here = if plan.ssh.is_none() { ". Belay runs there, and goes on by itself after the boot" } else { "" };
+    let here =
+        if plan.ssh.is_none() { ". Belay runs on this node, and continues automatically after the boot" } else { "" };
     Some(("reboot", format!("{when}{here}")))
 }
 
 /// What the cluster loses meanwhile.
 pub(crate) fn absence_rows(plan: &NodePlan) -> Vec<(&'static str, String)> {
     let Some(absence) = plan.host.reboot.as_ref().and_then(|reboot| reboot.absence.as_ref()) else { return Vec::new() };
-    let away = format!(", for the boot (about {}) and their own start", planned_duration(USUAL_BOOT));
+    let away = format!(", during the boot (about {}) and until they have restarted", planned_duration(USUAL_BOOT));
     let lists = [
-        ("  away", &absence.away, away.as_str()),
-        ("  ends", &absence.ended_jobs, ""),
+        ("  down", &absence.away, away.as_str()),
+        ("  aborts", &absence.ended_jobs, ""),
         ("  mounted", &absence.mounted, "; a volume on the network can hang the shutdown"),
     ];
     let rows = lists
@@ -47,28 +47,27 @@ pub(crate) fn what_was_done(report: &NodeReport) -> &'static str {
     match (step_of(report, StepKind::Update).map(|step| step.state == StepOutcome::Done), has_rebooted) {
         (Some(true), true) => "updated and rebooted",
         (Some(true), false) => "updated without a reboot",
-        (Some(false), _) => "perhaps partly updated",
+        (Some(false), _) => "possibly partly updated",
         (None, true) => "rebooted",
         (None, false) => "not rebooted",
     }
 }
 
 /// The result of one node. `None` if the sentence of other runs fits.
-pub(crate) fn verdict(report: &NodeReport) -> Option<String> {
-    let (node, done, end) = (&report.node, what_was_done(report), report.end.as_ref()?);
-    let cause = report.turn.as_ref().map_or_else(|| end.why.clone(), cause);
-    Some(match end.state {
-        EndState::Committed => format!("{node} was {done}, and every gate said yes through the soak."),
-        EndState::Unchanged => {
-            format!("The run ended early: {cause}. {node} was {done}, and Belay did not stop K3s there.")
-        }
+pub(crate) fn headline(report: &NodeReport) -> Option<String> {
+    let (node, done) = (&report.node, what_was_done(report));
+    Some(match report.state()? {
+        EndState::Committed => format!("{node} was {done}, and passed all health checks."),
+        EndState::Unchanged => format!("The run ended early. {node} was {done}, and Belay did not stop K3s there."),
         EndState::NeedsHuman if is_back(report) => {
-            format!("{node} needs a human: it was {done}, and could not be shown to work. Belay cannot undo that.")
+            format!("{node} needs manual intervention. It was {done}, and is not healthy. Belay cannot undo that.")
         }
         EndState::NeedsHuman if step_of(report, StepKind::Reboot).is_some() => {
-            format!("{node} needs a human: it did not come back in time.")
+            format!("{node} needs manual intervention. It did not come up in time after the reboot.")
         }
-        EndState::NeedsHuman => format!("{node} needs a human: it was {done}, and Belay could not end its run."),
+        EndState::NeedsHuman => {
+            format!("{node} needs manual intervention. It was {done}, and the run could not finish.")
+        }
         EndState::Restored | EndState::Abandoned => return None,
     })
 }
@@ -83,8 +82,8 @@ pub(crate) fn tally(report: &Report) -> String {
         report.nodes.iter().partition(|node| node.state() == Some(EndState::Committed));
     let untouched = rest.iter().filter(|node| node.state() == Some(EndState::Unchanged) && node.turn_took().is_none());
     let untouched: Vec<String> = untouched.map(|node| node.node.clone()).collect();
-    let gates = if rest.is_empty() { ", and every gate said yes" } else { "" };
-    let untouched = if untouched.is_empty() { String::new() } else { format!(" Not begun: {}.", names(&untouched)) };
+    let gates = if rest.is_empty() { ", and all health checks passed" } else { "" };
+    let untouched = if untouched.is_empty() { String::new() } else { format!(" Not started: {}.", names(&untouched)) };
     format!(
         "`belay reboot` has finished {} of {}{gates}.{untouched}",
         done.len(),
@@ -96,12 +95,12 @@ pub(crate) fn tally(report: &Report) -> String {
 pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
     let (run, failed) = (&report.run, report.steps.iter().rev().find_map(StepReport::fault));
     let advice = match report.state() {
-        None if step_of(report, StepKind::Reboot).is_some() => vec![format!("`belay resume {run}` continues it.")],
+        None if step_of(report, StepKind::Reboot).is_some() => vec![format!("continue with `belay resume {run}`")],
         Some(EndState::Committed) => return Some(vec!["nothing.".to_owned()]),
         Some(EndState::Unchanged) => vec![again(report)],
         Some(EndState::NeedsHuman) => vec![
-            format!("when {} works again, `belay resume {run}` asks its gates and ends the run.", report.node),
-            format!("or end the run without them: `belay abandon {run}`."),
+            format!("when {} is up again, rerun its health checks: `belay resume {run}`", report.node),
+            format!("or end the run without them: `belay abandon {run}`"),
         ],
         _ => return None,
     };
@@ -111,5 +110,5 @@ pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
 /// How to go on after a run that has left nodes out.
 fn again(worst: &NodeReport) -> String {
     let is_at_fault = worst.turn.as_ref().is_some_and(|turn| turn.step.is_some() && turn.halted.is_none());
-    format!("{}type the same `belay reboot` again.", if is_at_fault { "mend the cause, then " } else { "to go on, " })
+    format!("{}run the same `belay reboot` again.", if is_at_fault { "fix the cause, then " } else { "to continue, " })
 }

@@ -10,33 +10,34 @@ use crate::{Mark, Report, Style, date_and_time, duration, size};
 
 /// How many entries of a list the screen shows. The page and the JSON have all.
 const SHOWN: usize = 3;
-const LABEL_WIDTH: usize = 9;
+const LABEL_WIDTH: usize = 10;
 
 /// The result in one or two sentences, and what to do next.
 pub(crate) fn verdict_and_next(result: Option<&Rehearsal>) -> (String, Vec<String>) {
     use RehearsalOutcome::{Failed, Halted, Held, NotTried};
     let Some(result) = result else {
-        let verdict = "This run was interrupted, and has no result. It has not touched the live K3s.";
-        return (verdict.to_owned(), vec!["type the same command again.".to_owned()]);
+        let verdict = "This run was interrupted, and has no result. The live K3s was not changed.";
+        return (verdict.to_owned(), vec!["run the same command again.".to_owned()]);
     };
     let Rehearsal { run, to, .. } = result;
     let why = result.refused.first().filter(|_| result.new.is_none()).unwrap_or(&result.why).trim_end_matches('.');
-    let again = "mend the cause, then type the same command again.".to_owned();
+    let again = "fix the cause, then run the same command again.".to_owned();
     let (verdict, next) = match (result.outcome, result.drill) {
-        (Held, false) => {
-            ("The upgrade would hold. Not tried: kubelet, pods, DNS.".to_owned(), format!("`belay upgrade --to {to}`"))
-        }
+        (Held, false) => (
+            "Rehearsal passed. A clone cannot test the kubelet, pods or DNS.".to_owned(),
+            format!("upgrade with `belay upgrade --to {to}`"),
+        ),
         (Held, true) => (
-            format!("The way back holds. It took {}.", duration(result.way_back.unwrap_or_default())),
+            format!("Rollback drill passed. The rollback took {}.", duration(result.way_back.unwrap_or_default())),
             "nothing.".to_owned(),
         ),
         (Failed, false) => (
-            format!("The upgrade would not hold: {why}."),
-            format!("`belay logs {run}` shows what {to} has logged. Mend the cause, then rehearse again."),
+            format!("Rehearsal failed: {why}."),
+            format!("read the log of {to} with `belay logs {run}`. Fix the cause, then rehearse again."),
         ),
-        (Failed, true) => (format!("The drill did not hold: {why}."), again),
+        (Failed, true) => (format!("Rollback drill failed: {why}."), again),
         (NotTried, false) => (format!("The upgrade could not be rehearsed: {why}."), again),
-        (NotTried, true) => (format!("The way back could not be drilled: {why}."), again),
+        (NotTried, true) => (format!("The rollback drill could not run: {why}."), again),
         (Halted, _) => ("The run was halted before it had a result.".to_owned(), "nothing.".to_owned()),
     };
     (verdict, vec![next])
@@ -55,15 +56,15 @@ pub(crate) fn rehearsal_text(report: &Report, style: Style, place: Option<&str>)
         rows.push(("warn", format!("{} ({})", finding.title, finding.rule)));
         add_list(&mut rows, "", &finding.evidence, SHOWN);
     }
-    let mut out = String::new();
+    let mut out =
+        style.paragraph(if report.exit_code == Some(0) { Mark::Yes } else { Mark::No }, &report.verdict) + "\n";
     for (label, text) in rows {
         for (index, line) in style.wrap(&style.cut(&text, 2 * width), width).iter().enumerate() {
             let label = format!("{:LABEL_WIDTH$}", if index == 0 { label } else { "" });
             out.push_str(&format!("  {}{line}\n", style.dim(&label)));
         }
     }
-    out.push_str(&style.paragraph(if report.exit_code == Some(0) { Mark::Yes } else { Mark::No }, &report.verdict));
-    out.extend(place.map(|place| style.paragraph(Mark::Plain, &format!("Report: {place}"))));
+    out.extend(place.map(|place| style.row("report", LABEL_WIDTH, place)));
     out
 }
 
@@ -73,7 +74,7 @@ pub(crate) fn rows(result: &Rehearsal, shown: usize) -> Vec<(&'static str, Strin
     let time = |millis| duration(Span::millis(millis));
     let ready = |version, start: &RehearsedStart| format!("{version} ready after {}", time(start.ready_ms));
     let mut rows = Vec::new();
-    rows.extend(result.old.as_ref().map(|old| ("old", format!("{}: the backup boots", ready(from, old)))));
+    rows.extend(result.old.as_ref().map(|old| ("old", format!("{}, started from the backup", ready(from, old)))));
     if let (Some(old), Some(new)) = (&result.old, &result.new) {
         let sizes = [
             ("datastore", old.datastore, new.datastore),
@@ -92,17 +93,17 @@ pub(crate) fn rows(result: &Rehearsal, shown: usize) -> Vec<(&'static str, Strin
     let gone: Vec<String> = objects.gone.iter().map(|gone| gone.api.clone()).collect();
     for (label, list) in [
         ("unserved", &objects.unserved),
-        ("refuses", &result.refused),
-        ("gone", &gone),
+        ("rejects", &result.refused),
+        ("removed", &gone),
         ("writes", &objects.written),
-        ("rights", &objects.rights),
+        ("RBAC", &objects.rights),
         ("logs", &result.warnings),
         ("note", &result.notes),
     ] {
         add_list(&mut rows, label, list, shown);
     }
-    let restored = if result.way_back.is_some() { ", all objects as before" } else { "" };
-    rows.extend(result.back.as_ref().map(|back| ("back", format!("{}{restored}", ready(from, back)))));
+    let restored = if result.way_back.is_some() { ", all objects intact" } else { "" };
+    rows.extend(result.back.as_ref().map(|back| ("rollback", format!("{}{restored}", ready(from, back)))));
     rows
 }
 
@@ -129,12 +130,12 @@ pub(crate) fn both_starts(report: &Report) -> Option<String> {
 /// When the way back was drilled last, and how that went.
 pub(crate) fn last_drill(drill: Option<&LastDrill>) -> String {
     let Some(LastDrill { run, at, held, took }) = drill else {
-        return "never; `belay drill` tries the way back on a clone".to_owned();
+        return "never; `belay drill` tests a rollback on a clone".to_owned();
     };
     let result = if *held {
-        format!("the way back held, and took {}", duration(took.unwrap_or_default()))
+        format!("passed; the rollback took {}", duration(took.unwrap_or_default()))
     } else {
-        "it did not hold".to_owned()
+        "failed".to_owned()
     };
     format!("{}: {result} (run {run})", date_and_time(*at))
 }
@@ -145,13 +146,13 @@ pub fn past_rehearsals_text(facts: &Facts, to: Option<&K3sVersion>, drill: bool,
     let counts = to.and_then(|to| facts.rehearsal_of(to));
     let rehearsal = counts.or_else(|| facts.rehearsals.iter().rfind(|past| !past.drill)).map(|past| {
         let result = match past.outcome {
-            RehearsalOutcome::Held => "held",
+            RehearsalOutcome::Held => "passed",
             RehearsalOutcome::Failed => "failed",
             RehearsalOutcome::NotTried | RehearsalOutcome::Halted => "has no result",
         };
         let other = match (to, counts) {
             (Some(_), None) => {
-                ". It does not count here: that needs the same target, binary and configuration within 7 days"
+                ". It does not apply here: a rehearsal is valid for 7 days, for the same target, binary and configuration"
             }
             _ => "",
         };

@@ -10,10 +10,10 @@ const MAX_AVOIDED: usize = 3;
 pub fn route_text(route: &Route, style: Style) -> String {
     let mut out = format!("{}\n", style.bold(&head(route)));
     if route.rungs.is_empty() {
-        return out + &style.paragraph(Mark::Yes, "this version is running already.");
+        return out + &style.paragraph(Mark::Yes, "this version is already running.");
     }
     if let Some(why) = &route.not_at_once {
-        out.push_str(&style.paragraph(Mark::Unsure, &format!("not at once: {why}")));
+        out.push_str(&style.paragraph(Mark::Unsure, &format!("no direct upgrade: {why}")));
     }
     for (index, rung) in route.rungs.iter().enumerate() {
         out.push_str(&rung_text(index.saturating_add(1), rung, style));

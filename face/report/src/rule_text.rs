@@ -15,10 +15,10 @@ pub fn rule_text(rule: &RuleRow, style: Style) -> String {
     let scope = format!("{:?}", rule.scope).to_lowercase();
     let target = if rule.needs_target { ", when there is a target" } else { "" };
     let objects = if rule.needs_objects { ", when objects are read (belay check --objects)" } else { "" };
-    let folders = if rule.needs_manifests { ", when a folder is named (belay check --manifests DIR)" } else { "" };
+    let folders = if rule.needs_manifests { ", when a folder is given (belay check --manifests DIR)" } else { "" };
     let deep = if rule.needs_deep { ", for every plan, and by belay check --deep" } else { "" };
     let since = if rule.needs_since { ", by belay check --since" } else { "" };
-    let acceptance = if rule.acceptable { "can be accepted by name" } else { "cannot be accepted" };
+    let acceptance = if rule.acceptable { "can be accepted by its rule ID" } else { "cannot be accepted" };
     line("severity", &format!("{}; {acceptance}", rule.severity));
     line("checked", &format!("once per {scope}{target}{objects}{folders}{deep}{since}"));
     line("means", &rule.means);

@@ -75,13 +75,13 @@ impl RunResult {
     const fn mark_and_name(self) -> (Mark, &'static str) {
         match self {
             Self::Committed => (Mark::Yes, "committed"),
-            Self::Restored => (Mark::Back, "restored"),
+            Self::Restored => (Mark::Back, "rolled back"),
             Self::Unchanged => (Mark::Back, "unchanged"),
-            Self::NeedsHuman => (Mark::No, "needs a human"),
+            Self::NeedsHuman => (Mark::No, "needs manual intervention"),
             Self::Abandoned => (Mark::Back, "abandoned"),
             Self::Halted => (Mark::Back, "halted"),
-            Self::Held => (Mark::Yes, "held"),
-            Self::DidNotHold => (Mark::No, "did not hold"),
+            Self::Held => (Mark::Yes, "passed"),
+            Self::DidNotHold => (Mark::No, "failed"),
             Self::GoesOn => (Mark::Plain, "running"),
             Self::Left => (Mark::Unsure, "interrupted"),
             Self::Unreadable => (Mark::No, "cannot be read"),
@@ -93,7 +93,7 @@ impl RunResult {
 #[must_use]
 pub fn runs_text(runs: &[RunLine], style: Style) -> String {
     if runs.is_empty() {
-        return "No run was ever made here. Make the first one: belay upgrade --to TAG\n".to_owned();
+        return "There are no runs on this machine yet. Start one: belay upgrade --to TAG\n".to_owned();
     }
     let mut out = String::new();
     for line in runs {

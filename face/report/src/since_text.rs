@@ -2,19 +2,23 @@ use belay_checks::Finding;
 use belay_engine::FollowUp;
 use belay_facts::{Facts, Span};
 
-use crate::{Mark, Style, date_and_time, findings_text, planned_duration};
+use crate::{Mark, Style, Tally, date_and_time, findings_text, planned_duration};
 
 /// What is worse than before a run.
 #[must_use]
 pub fn since_text(facts: &Facts, findings: &[Finding], style: Style) -> String {
     let Some(since) = &facts.since else { return String::new() };
-    let ago = planned_duration(Span::seconds(since.minutes * 60));
+    let ago = match since.minutes {
+        0 => "less than a minute".to_owned(),
+        minutes => planned_duration(Span::seconds(minutes * 60)),
+    };
     if findings.is_empty() {
         return style
-            .paragraph(Mark::Yes, &format!("nothing is worse than before run {}, which ended {ago} ago.", since.run));
+            .paragraph(Mark::Yes, &format!("Nothing is worse than before run {}, which ended {ago} ago.", since.run));
     }
-    let head = format!("Compared with the time before run {}, which ended {ago} ago:", since.run);
-    format!("{head}\n\n{}", findings_text(findings, false, style))
+    let tally = Tally::of(findings);
+    let head = format!("Compared with the time before run {}, which ended {ago} ago: {tally}.", since.run);
+    format!("{}\n{}", style.paragraph(tally.mark(), &head), findings_text(findings, false, style))
 }
 
 /// What the follow-ups of a run have found, one line each.

@@ -12,13 +12,13 @@ pub(crate) fn sites_text(report: &Report, style: Style) -> String {
     let answers = report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse()).count();
     let Some(longest) = report.sites.iter().map(|site| site.away).max() else { return String::new() };
     let all = report.sites.len();
-    let well = format!("{answers} of {} as before", count(all, "site answers", "sites answer"));
+    let well = format!("{answers} of {} as before", count(all, "Ingress route responds", "Ingress routes respond"));
     let mut lines = vec![match (longest.as_millis(), unwatched_time(report)) {
         (0, None) => format!("{well}; no probe failed"),
-        (0, Some(when)) => format!("{well}; Belay did not watch them {when}"),
-        (_, None) => format!("{well}; the longest outage was {}", duration(longest)),
+        (0, Some(when)) => format!("{well}; not measured {when}"),
+        (_, None) => format!("{well}; the longest downtime was {}", duration(longest)),
         (_, Some(when)) => {
-            format!("{well}; the longest outage was at least {}; Belay did not watch them {when}", duration(longest))
+            format!("{well}; the longest downtime was at least {}; not measured {when}", duration(longest))
         }
     }];
     let bad = report.sites.iter().filter(|site| site.is_worse());

@@ -11,7 +11,7 @@ const MAX_NODES: usize = 8;
 #[must_use]
 pub fn status_text(status: &Status, style: Style) -> String {
     let advice = status.advice();
-    let row = |label, text: &str| style.row(label, 8, text);
+    let row = |label, text: &str| style.row(label, 9, text);
     let mark = match (advice.well, status.run.as_ref().and_then(|run| run.open)) {
         (true, _) => Mark::Yes,
         (false, Some(Life::Lives)) => Mark::Known,
@@ -37,7 +37,7 @@ pub fn status_text(status: &Status, style: Style) -> String {
     }
     let proven = |last: &Option<Proven>, held: &str| match last {
         Some(last) => {
-            format!("{}, {} (run {})", date_and_time(last.at), if last.held { held } else { "did not hold" }, last.run)
+            format!("{}, {} (run {})", date_and_time(last.at), if last.held { held } else { "failed" }, last.run)
         }
         None => "none yet".to_owned(),
     };
@@ -47,13 +47,15 @@ pub fn status_text(status: &Status, style: Style) -> String {
         &status.run.as_ref().map_or("none yet".to_owned(), |it| format!("{}: {}", it.run, style.cut(&it.says, 400))),
     );
     text.extend(
-        status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("open", &style.cut(&open.says, 240))),
+        status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("warning", &style.cut(&open.says, 240))),
     );
-    text += &row("backup", &proven(&status.backup, "proven"));
+    text += &row("backup", &proven(&status.backup, "verified"));
     text.extend(status.backup_trouble.iter().map(|trouble| row("", &style.cut(trouble, 400))));
-    text += &row("drill", &proven(&status.drill, "held"));
-    text +=
-        &row("policy", &style.cut(status.policy.as_ref().map_or("off on this machine", |policy| &policy.says), 240));
+    text += &row("drill", &proven(&status.drill, "passed"));
+    text += &row(
+        "policy",
+        &style.cut(status.policy.as_ref().map_or("not enabled on this machine", |policy| &policy.says), 240),
+    );
     format!("{text}\n{} {}\n", style.bold("Next:"), style.plain(&advice.next))
 }
 
@@ -61,14 +63,14 @@ const fn describe(state: NodeState, is_in_run: bool) -> (Mark, &'static str) {
     match state {
         NodeState::Ready => (Mark::Yes, "ready"),
         NodeState::NotReady => (Mark::No, "not ready"),
-        NodeState::NoApi => (Mark::No, "API does not answer"),
+        NodeState::NoApi => (Mark::No, "API is unavailable"),
         NodeState::Stopped => (Mark::No, "K3s is stopped"),
         // The facts of an open run do not say whether its marker is there.
-        NodeState::HeldDown if is_in_run => (Mark::No, "K3s is down in this run"),
-        NodeState::HeldDown => (Mark::No, "K3s is held down"),
+        NodeState::HeldDown if is_in_run => (Mark::No, "K3s is down (unfinished run)"),
+        NodeState::HeldDown => (Mark::No, "K3s is blocked from starting"),
         NodeState::DatastoreDamaged => (Mark::No, "datastore is damaged"),
         NodeState::DatabaseAway => (Mark::No, "cannot read its database"),
         NodeState::DatabaseDamaged => (Mark::No, "database has no data"),
-        NodeState::Unknown => (Mark::Unsure, "not known without the API"),
+        NodeState::Unknown => (Mark::Unsure, "unknown: the API is unavailable"),
     }
 }

@@ -1,52 +1,52 @@
-//! The report of a run on one screen.
+//! The report of a run as text: its summary, and then the details.
 
-use belay_engine::{EndState, Verdict};
-use belay_plan::{Goal, StepKind, WayClass};
-use belay_vitals::Changes;
+use belay_engine::Verdict;
+use belay_plan::StepKind;
 use serde_json::Value;
 
 use crate::advisories_text::{advisories_text, in_effect};
-use crate::changes_text::{changes_text, worse_changes_text};
-use crate::cluster_verdict::BEFORE_COMMAND;
+use crate::changes_text::changes_text;
 use crate::dns_text::dns_sentence;
-use crate::model::{GateReport, Lost, NodeReport, PortReport, Report, StepOutcome, StepReport, TurnReport};
+use crate::model::{GateReport, Lost, NodeReport, Report, StepOutcome, StepReport};
 use crate::posture_text::posture_text;
-use crate::quantity::planned_duration;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
 use crate::since_text::follow_ups_text;
 use crate::sites_text::sites_text;
-use crate::{Mark, Style, count, date_and_time, duration, nodes_text, verdict};
+use crate::summary_text::{next_text, summary_text};
+use crate::{Mark, Style, count, date_and_time, duration, nodes_text};
 
-/// Shows the steps, why the run went back if it did, and the result. `place` is the path of the HTML report, if one was
-/// written.
+/// `place` is the path of the HTML report, if one was written.
 #[must_use]
 pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
-    let steps = report.single_server().filter(|_| !report.goal.is_on_clone()).map(|own| finished_steps(own, style));
-    head(report, style) + &steps.unwrap_or_default() + &outcome(report, style, place, changes_text)
+    if report.goal.is_on_clone() {
+        return outcome_text(report, style, place) + "\n" + &head(report, style);
+    }
+    format!("{}\n{}{}", summary_text(report, style, place, false), head(report, style), details(report, style))
 }
 
-/// The same without the title and the steps, for somebody who has just seen those. It has only the figures that have grown much.
+/// Only the summary, for the end of a run.
 #[must_use]
 pub fn outcome_text(report: &Report, style: Style, place: Option<&str>) -> String {
-    outcome(report, style, place, worse_changes_text)
+    if report.goal.is_on_clone() {
+        return rehearsal_text(report, style, place) + &next_text(report, style);
+    }
+    summary_text(report, style, place, true)
 }
 
-fn outcome(report: &Report, style: Style, place: Option<&str>, changes_text: fn(&Changes, Style) -> String) -> String {
-    let mut out = String::new();
-    if report.goal.is_on_clone() {
-        return out + &rehearsal_text(report, style, place) + &next_steps(report, style);
-    }
-    if let Some(own) = report.single_server() {
-        out.push_str(&trouble(own, style));
-    } else {
-        out.push_str(&nodes_text::table(report, style));
-        out.extend(nodes_text::with_trouble(report).map(|own| trouble(own, style)));
-    }
+fn details(report: &Report, style: Style) -> String {
+    let mut out = match report.single_server() {
+        Some(own) => finished_steps(own, false, style) + &trouble(own, style),
+        None => {
+            let troubles = nodes_text::with_trouble(report).map(|own| trouble(own, style));
+            std::iter::once(nodes_text::table(report, style)).chain(troubles).collect()
+        }
+    };
+    out.push_str(&lost_objects(report.lost(), style));
     out.extend(both_starts(report).map(|says| style.paragraph(Mark::Known, &says)));
-    let lost_questions = report.dns.is_some_and(|dns| dns.failed > 0);
-    out.extend(
-        dns_sentence(report).map(|says| style.paragraph(if lost_questions { Mark::Unsure } else { Mark::Yes }, &says)),
-    );
+    let port = report.single_server().and_then(|own| own.api.on_node.as_ref());
+    out.extend(port.map(|port| style.paragraph(Mark::Known, &port.sentence())));
+    let dns_mark = if report.dns.is_some_and(|dns| dns.failed > 0) { Mark::Unsure } else { Mark::Yes };
+    out.extend(dns_sentence(report).map(|says| style.paragraph(dns_mark, &says)));
     out.push_str(&sites_text(report, style));
     out.extend(crate::approval_text::approval_sentence(report).map(|says| style.paragraph(Mark::Yes, &says)));
     out.extend(
@@ -54,111 +54,87 @@ fn outcome(report: &Report, style: Style, place: Option<&str>, changes_text: fn(
     );
     out.push_str(&posture_text(report, style));
     out.extend(in_effect(report).map(|balance| advisories_text(balance, style)));
-    out.push_str(
-        &report
-            .nodes
-            .first()
-            .and_then(|own| own.changes.as_ref())
-            .map(|changes| changes_text(changes, style))
-            .unwrap_or_default(),
-    );
+    out.extend(report.nodes.first().and_then(|own| own.changes.as_ref()).map(|changes| changes_text(changes, style)));
     out.extend(report.nodes.iter().map(|own| shortages(own, style)));
-    out.push_str(&match report.single_server() {
-        Some(own) => result(own, &report.verdict, style, place),
-        None => nodes_text::result(report, style, place),
-    });
-    out.push_str(&lost_objects(report.lost().filter(|lost| lost.given_up), style));
-    if let Some(unsound) = report.unsound() {
-        out.push_str(&style.paragraph(Mark::No, &format!("the journal is not valid: {unsound}")));
-    }
-    out + &next_steps(report, style) + &follow_ups_text(&report.follow_ups, style)
+    out + &follow_ups_text(&report.follow_ups, style)
 }
 
-/// Why a node went back and how, or the step at which it failed.
+/// The steps that have failed, and those of the rollback.
 fn trouble(report: &NodeReport, style: Style) -> String {
-    match (&report.turn, report.steps.iter().rfind(|step| step.state == StepOutcome::Failed)) {
-        (Some(turn), _) => why_it_turned(report, turn, style) + &going_back(report, turn, style),
-        (None, Some(failed)) => failure(failed, style),
-        (None, None) => String::new(),
-    }
+    let failures = |back| -> String {
+        let failed = report.steps.iter().filter(|step| step.back == back && step.state == StepOutcome::Failed);
+        failed.map(|step| failure(report, step, style)).collect()
+    };
+    failures(false) + &finished_steps(report, true, style) + &failures(true)
 }
 
-/// What the node was short of while the run worked on it.
+/// What the node was short of during the run.
 fn shortages(report: &NodeReport, style: Style) -> String {
     let long = report.loads.iter().flat_map(|load| load.short.long());
     let lines = long.map(|(what, time)| {
-        let says = format!("programs on {} waited for the {what} for {}", report.node, duration(time));
-        style.paragraph(Mark::Unsure, &says)
+        style.paragraph(Mark::Unsure, &format!("{} was under {what} pressure for {}", report.node, duration(time)))
     });
     lines.collect()
 }
 
 fn head(report: &Report, style: Style) -> String {
-    let title = report.title();
-    let at = report.started.map_or_else(String::new, |at| format!(" · {}", date_and_time(at)));
+    let at = report.started.map(date_and_time);
+    let took =
+        report.end.as_ref().and(report.took).map(|took| format!("took\u{a0}{}", duration(took).replace(' ', "\u{a0}")));
     let resumed = match report.resumes.len() {
-        0 => String::new(),
-        1 => " · resumed once".to_owned(),
-        n => format!(" · resumed {}", count(n, "time", "times")),
+        0 => None,
+        1 => Some("resumed once".to_owned()),
+        n => Some(format!("resumed {}", count(n, "time", "times"))),
     };
-    format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · run {}{at}{resumed}", report.run)))
+    let about: Vec<String> = [Some(format!("run {}", report.run)), at, took, resumed].into_iter().flatten().collect();
+    let about = style.wrap(&about.join(" · "), style.width).into_iter().map(|line| style.dim(&line) + "\n");
+    std::iter::once(style.bold(&report.title()) + "\n").chain(about).collect()
 }
 
-/// The finished steps of the way forward with their durations, in one paragraph.
-fn finished_steps(report: &NodeReport, style: Style) -> String {
-    let parts: Vec<String> = report
-        .steps
-        .iter()
-        .filter(|step| !step.back && step.state == StepOutcome::Done)
-        .map(|step| {
-            let took = step.took.map_or_else(String::new, |took| format!(" {}", duration(took)));
-            let tries =
-                if step.attempts.len() > 1 { format!(" ({} attempts)", step.attempts.len()) } else { String::new() };
-            format!("{}{took}{tries}", step.name()).replace(' ', "\u{a0}")
-        })
-        .collect();
-    if parts.is_empty() { String::new() } else { style.paragraph(Mark::Yes, &parts.join(" · ")) }
-}
-
-/// Why the run went back: a user's request, else the gates that did not say yes with their evidence, else the fault of
-/// the step.
-fn why_it_turned(report: &NodeReport, turn: &TurnReport, style: Style) -> String {
-    if turn.asked {
-        return style.paragraph(Mark::Unsure, &format!("asked to go back: {}", turn.why));
-    }
-    if turn.halted.is_some() {
-        return style.paragraph(Mark::Unsure, &turn.why);
-    }
-    if turn.gates.is_empty() {
-        let step = turn.step.as_ref().and_then(|id| report.steps.iter().find(|step| step.id == *id && !step.back));
-        return match (step.filter(|step| step.fault().is_some()), &turn.fault) {
-            (Some(step), _) => failure(step, style),
-            (None, _) => style.paragraph(Mark::No, &turn.why),
-        };
-    }
-    turn.gates.iter().map(|gate| failed_gate(report, gate, style)).collect()
-}
-
-/// A gate that did not say yes, with its evidence.
-fn failed_gate(report: &NodeReport, gate: &GateReport, style: Style) -> String {
-    let node = report.steps.iter().find(|step| step.id == gate.step).map_or(gate.step.as_str(), |step| &step.node);
-    let (mark, verdict) = match gate.answer.verdict {
-        Verdict::Yes => (Mark::Yes, "yes"),
-        Verdict::No => (Mark::No, "no"),
-        Verdict::Inconclusive => (Mark::Unsure, "no answer in time"),
+/// The finished steps of the run or of its rollback, in one paragraph. `--details` shows their ids.
+fn finished_steps(report: &NodeReport, back: bool, style: Style) -> String {
+    let describe = |step: &StepReport| {
+        let took = step.took.map_or_else(String::new, |took| format!(" {}", duration(took)));
+        let tries =
+            if step.attempts.len() > 1 { format!(" ({} attempts)", step.attempts.len()) } else { String::new() };
+        let id = if style.brief { String::new() } else { format!(" [{}]", step.name()) };
+        format!("{}{id}{took}{tries}", step.title()).replace(' ', "\u{a0}")
     };
-    let says = &gate.answer.says;
-    let mut out = style.paragraph(mark, &format!("{node} gate {}: {verdict}. {says}", gate.answer.name));
-    let evidence = evidence(&gate.answer.evidence);
-    if !evidence.is_empty() {
-        out.push_str(&style.paragraph(Mark::Plain, &evidence));
+    let done = report.steps.iter().filter(|step| step.back == back && step.state == StepOutcome::Done);
+    let (is_cleanup, steps) = (done.clone().all(|step| step.kind == Some(StepKind::Release)), done.map(describe));
+    let steps = steps.collect::<Vec<_>>().join(" · ");
+    match back {
+        _ if is_cleanup => String::new(),
+        false => style.paragraph(Mark::Yes, &steps),
+        true => style.paragraph(Mark::Back, &format!("Rollback of {} to {}: {steps}", report.node, report.from)),
     }
-    out
 }
 
-fn failure(step: &StepReport, style: Style) -> String {
-    let message = step.fault().map_or("its outcome is not known", |fault| fault.message.as_str());
-    style.paragraph(Mark::No, &format!("{} {}: {message}", step.node, step.name()))
+/// The health checks that failed in a step, else its fault.
+fn failure(report: &NodeReport, step: &StepReport, style: Style) -> String {
+    let is_failed = |gate: &&GateReport| gate.step == step.id && gate.answer.verdict != Verdict::Yes;
+    let mut gates: Vec<&GateReport> = report.gates.iter().filter(is_failed).collect();
+    // Each attempt repeats the health checks. Only the last result of each counts.
+    gates.reverse();
+    gates.sort_by_key(|gate| gate.answer.name);
+    gates.dedup_by_key(|gate| gate.answer.name);
+    if gates.is_empty() {
+        let message = step.fault().map_or("its outcome is not known", |fault| fault.message.as_str());
+        let title = crate::wording::uncapitalised(step.title());
+        return style.paragraph(Mark::No, &format!("{}: could not {title}: {message}", step.node));
+    }
+    gates.iter().map(|gate| failed_gate(&step.node, gate, style)).collect()
+}
+
+fn failed_gate(node: &str, gate: &GateReport, style: Style) -> String {
+    let (mark, result) = match gate.answer.verdict {
+        Verdict::Inconclusive => (Mark::Unsure, "timed out"),
+        Verdict::Yes | Verdict::No => (Mark::No, "failed"),
+    };
+    let (name, says) = (gate.answer.name, &gate.answer.says);
+    let id = if style.brief { String::new() } else { format!(" [{name}]") };
+    let line = style.paragraph(mark, &format!("{node}: health check \"{}\"{id} {result}: {says}", name.title()));
+    line + &style.paragraph(Mark::Plain, &evidence(&gate.answer.evidence))
 }
 
 /// Writes evidence in one or two lines: `lease_renewed: false · since: 30s`. Nested values are left to the HTML page and to
@@ -182,67 +158,7 @@ fn evidence(value: &Value) -> String {
     if line.chars().count() <= MAX_LENGTH {
         return line;
     }
-    format!("{} … (the report has all of it)", line.chars().take(MAX_LENGTH).collect::<String>())
-}
-
-/// The steps of the way back, and what became of the objects that the new version wrote.
-fn going_back(report: &NodeReport, turn: &TurnReport, style: Style) -> String {
-    let back: Vec<&StepReport> = report.steps.iter().filter(|step| step.back).collect();
-    if back.iter().all(|step| matches!(step.kind, Some(StepKind::Release))) {
-        // K3s was never changed, so there was nothing to do except to remove Belay's own files.
-        let failed = back.iter().find(|step| step.state == StepOutcome::Failed);
-        return failed.map_or_else(String::new, |step| failure(step, style));
-    }
-    let is_reached = |step: &&&StepReport| step.state != StepOutcome::NotReached;
-    let changes_node = |step: &&&StepReport| !matches!(step.kind, Some(StepKind::Gate | StepKind::Release));
-    let steps: Vec<&str> = back.iter().filter(changes_node).filter(is_reached).map(|step| step.name()).collect();
-    let passed_gates =
-        back.iter().rfind(|step| step.kind == Some(StepKind::Gate)).filter(|step| step.state == StepOutcome::Done);
-    let mut line = format!(
-        "going back to {}: {}",
-        report.from,
-        if steps.is_empty() { "started".to_owned() } else { steps.join(", ") }
-    );
-    match (passed_gates, turn.back_after) {
-        (Some(_), Some(after)) => {
-            line.push_str(&format!(" … gates all yes after {}.", duration(after).replace(' ', "\u{a0}")))
-        }
-        (Some(_), None) => line.push_str(" … gates all yes."),
-        (None, _) => line.push_str(" …"),
-    }
-    if report.went_back_by == Some(WayClass::Binary) {
-        line.push_str(" Class binary: the data stay as they are, and nothing is lost.");
-    }
-    if report.fall.is_some() {
-        line.push_str(" Class binary failed, so the stopped copy was put back (class keep).");
-    }
-    if let Some(lost) = &report.lost {
-        let n = lost.objects.len() + usize::try_from(lost.unlisted).unwrap_or(usize::MAX);
-        match (lost.complete, n) {
-            (true, 0) => line.push_str(" Only heartbeats were written after the swap."),
-            (true, _) => line.push_str(&format!(
-                " Written after the swap, and set aside: {}.", lost.counted()
-            )),
-            (false, _) => line.push_str(&format!(
-                " Everything written after the swap is set aside in {}. It could not be read completely, so the list in the report ({n}) is incomplete.",
-                lost.abandoned
-            )),
-        }
-    }
-    let mut out = style.paragraph(Mark::Back, &line);
-    out.push_str(&lost_objects(report.lost.as_ref(), style));
-    for step in back.iter().filter(|step| step.state == StepOutcome::Failed) {
-        let gates: Vec<&GateReport> =
-            report.gates.iter().filter(|gate| gate.step == step.id && gate.answer.verdict != Verdict::Yes).collect();
-        if gates.is_empty() {
-            out.push_str(&failure(step, style));
-        }
-        // Each attempt asks the gates again. The last two answers are enough here.
-        for gate in gates.iter().rev().take(2).rev() {
-            out.push_str(&failed_gate(report, gate, style));
-        }
-    }
-    out
+    format!("{} … (--output json has all of it)", line.chars().take(MAX_LENGTH).collect::<String>())
 }
 
 /// Names the first objects that are no longer in the cluster.
@@ -255,88 +171,6 @@ fn lost_objects(lost: Option<&Lost>, style: Style) -> String {
     if more > 0 {
         named.push(format!("and {more} more"));
     }
-    style.paragraph(Mark::Plain, &named.join(" · "))
-}
-
-/// The result and the API gap.
-fn result(report: &NodeReport, verdict: &str, style: Style, place: Option<&str>) -> String {
-    let mut parts: Vec<String> = Vec::new();
-    let mut mark = Mark::Plain;
-    match report.state() {
-        Some(EndState::Committed) if report.goal == Goal::Backup => {
-            mark = Mark::Yes;
-            parts.push(verdict.to_owned());
-            parts.extend(report.receipt.as_ref().map(|receipt| {
-                let field = |value: &Option<String>| value.clone().unwrap_or_else(|| "unknown".to_owned());
-                let number = |value: Option<u64>| value.map_or_else(|| "unknown".to_owned(), |n| n.to_string());
-                format!(
-                    "Receipt: integrity {}, {} keys at revision {}, datastore {}, root {}.",
-                    field(&receipt.integrity),
-                    number(receipt.keys),
-                    number(receipt.revision),
-                    field(&receipt.digest),
-                    field(&receipt.root)
-                )
-            }));
-        }
-        Some(EndState::Committed) => {
-            mark = if report.left_open.is_empty() { Mark::Yes } else { Mark::Unsure };
-            parts.push(verdict.to_owned());
-            parts.extend(report.lost.as_ref().and_then(Lost::given_up_sentence));
-            parts.push(format!("Took {}.", report.took.map(duration).unwrap_or_default()));
-            let expected = planned_duration(report.expect.api_gap);
-            parts.push(match report.way_back.class.is_of_member() {
-                true => format!("API gap of {} alone {}.", report.node, report.api.sentence()),
-                false => format!("API gap {} (expected about {expected}).", report.api.sentence()),
-            });
-            parts.extend(report.api.on_node.as_ref().map(PortReport::sentence));
-        }
-        Some(EndState::Restored) => {
-            parts.push(format!("The cluster is {}.", verdict::as_it_was(report)));
-            parts.push(format!("API gap {}.", report.api.sentence()));
-            parts.extend(report.api.on_node.as_ref().map(PortReport::sentence));
-        }
-        Some(EndState::Unchanged) if report.goal == Goal::Reboot => parts.push(verdict.to_owned()),
-        Some(EndState::Unchanged) => {
-            parts.push(format!("Nothing was changed: {} still runs {}.", report.node, report.from));
-        }
-        Some(EndState::NeedsHuman) => {
-            mark = Mark::No;
-            parts.push(verdict.to_owned());
-            // The reason is usually the fault of a step, which is already shown above. Another one, such as too many
-            // resumes, is added here.
-            let is_shown = |why: &str| {
-                report.steps.iter().filter_map(StepReport::fault).any(|fault| why.ends_with(&fault.message))
-            };
-            if let Some(end) = report.end.as_ref().filter(|end| !is_shown(&end.why)) {
-                parts.push(format!("Reason: {}.", end.why.trim_end_matches('.')));
-            }
-            parts.push(format!("API gap {}.", report.api.sentence()));
-            parts.extend(report.api.on_node.as_ref().map(PortReport::sentence));
-        }
-        Some(EndState::Abandoned) | None => {
-            mark = Mark::Unsure;
-            parts.push(verdict.to_owned());
-        }
-    }
-    parts.extend(place.map(|place| format!("Report: {place}")));
-    style.paragraph(mark, &parts.join(" "))
-}
-
-fn next_steps(report: &Report, style: Style) -> String {
-    let mut out = String::new();
-    let mut first = true;
-    for step in &report.next {
-        let label = if first { "Next: " } else { "      " };
-        // A command that is broken over two lines cannot be copied.
-        let command = report.lost().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
-        let command = command.filter(|it| !it.is_empty() && step.ends_with(it));
-        let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
-        let words = style.wrap(step.trim_end_matches(command.unwrap_or("\n")), style.width.saturating_sub(8));
-        for (index, line) in words.into_iter().chain(command.map(|it| style.plain(it))).enumerate() {
-            out.push_str(&format!("  {}{line}\n", if index == 0 { label } else { "      " }));
-        }
-        first = false;
-    }
-    out
+    let what = if lost.is_some_and(|lost| lost.given_up) { "Your objects" } else { "Discarded writes" };
+    style.paragraph(Mark::Unsure, &format!("{what}: {}", named.join(" · ")))
 }

@@ -40,8 +40,10 @@ pub fn versions_text(survey: &Survey, style: Style) -> String {
         out.push_str(&format!("\n{}\n", style.bold("hazards")));
     }
     out.push_str(&hazards_text(hazards, style));
-    let as_of =
-        format!("Support and hazards as of {}. `belay check --to TAG` checks a release for this node.", survey.as_of);
+    let as_of = format!(
+        "Support and known problems as of {}. `belay check --to TAG` checks a release for this node.",
+        survey.as_of
+    );
     let more = "Known problems of a release: belay versions --hazards TAG";
     out.push_str(&format!("\n{}\n{}\n", style.dim(&as_of), style.dim(more)));
     out

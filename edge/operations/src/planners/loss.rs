@@ -42,11 +42,11 @@ pub async fn ensure_loss_is_confirmed(
     let since = Timestamp::from_second(since.as_second()).unwrap_or(since);
     let loss = LostWrites { earlier: copy.clone(), since, lost, volumes };
     let (verb, moment, state) = match copy.what {
-        CopyKind::Kept => ("rollback", "commit", format!("as it was before run {}", copy.run)),
-        CopyKind::Backup => ("restore", "backup", format!("as of {since}")),
+        CopyKind::Kept => ("rollback", "commit", format!("from before run {}", copy.run)),
+        CopyKind::Backup => ("restore", "backup", format!("from the backup of {since}")),
     };
     let wrong_time =
-        typed.map(|_| format!("the time that you specified is not the time of the {moment}; ")).unwrap_or_default();
+        typed.map(|_| format!(" The time that you specified is not the time of the {moment}.")).unwrap_or_default();
     let what = match &loss.lost.unread {
         Some(unread) => format!("all later writes are discarded, and they could not be listed: {unread}"),
         None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
@@ -54,9 +54,10 @@ pub async fn ensure_loss_is_confirmed(
     let node = server.filter(|_| copy.what == CopyKind::Backup).map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
-    Err(Error::refused(format!("{wrong_time}if you roll back to {} {state}, {what}", copy.version))
+    let effect = format!("It restores {} and the datastore {state}: {what}.", copy.version);
+    Err(Error::refused(format!("Nothing was changed yet: this {verb} needs your confirmation.{wrong_time} {effect}"))
         .with_hint(format!("to continue, confirm with the time of the {moment}: {command}"))
-        .with_hint("to see how Belay saves the current state and can return to it: add --dry-run")
+        .with_hint("Belay backs up the current state first, if it is readable. To see the plan, add --dry-run")
         .with_detail(Detail::LostWrites(Box::new(loss))))
 }
 

@@ -56,7 +56,7 @@ async fn enable(context: &Context, switch: &Switch, dry_run: bool) -> Result<Exi
     if recipients()?.is_empty() {
         output::print_note(
             "warning: no notifications are configured for these upgrades\n  next: create /etc/belay/notify.yaml; see \
-             docs/manual/messages.md (installed under /usr/share/doc/belay)",
+             docs/manual/notifications.md (installed under /usr/share/doc/belay)",
         );
     }
     if !dry_run {

@@ -6,7 +6,7 @@ use belay_checks::{BundleMark, Severity, reaches_limit, table};
 use belay_knowledge::Known;
 use belay_operations::check::{Checked, check_since};
 use belay_operations::{Context, Error, Exit, read_check_file};
-use belay_report::{CheckReport, Mark, check_junit, check_markdown, check_sarif};
+use belay_report::{CheckReport, CheckVerdict, Mark, check_junit, check_markdown, check_sarif};
 use serde::Serialize;
 
 use crate::args::{CheckArgs, FailOn, Output};
@@ -65,24 +65,13 @@ fn text(checked: &Checked) -> String {
     if facts.since.is_some() {
         return belay_report::since_text(facts, findings, style) + &unread_text(notes);
     }
-    let mut text = String::new();
-    if !unjudged.is_empty() {
-        let names = belay_report::names(unjudged);
-        text += &style.paragraph(Mark::Unsure, &format!("Belay could not inspect {names}. See below for the cause."));
-    }
-    text += &if findings.is_empty() && !known.is_empty() {
-        style.paragraph(Mark::Yes, "nothing new was found. The known findings still apply to an upgrade.")
-    } else {
-        belay_report::findings_text(findings, !style.brief, style)
-    };
+    let other_warnings = output::warnings_printed();
+    let verdict = CheckVerdict { to: to.as_ref(), facts, findings, known, unreached: unjudged, other_warnings };
+    let mut text = verdict.text(style) + "\n" + &belay_report::findings_text(findings, !style.brief, style);
     text.extend(next.iter().map(|hint| style.paragraph(Mark::Known, hint)));
     text += &belay_report::known_text(known, style);
     text.extend(advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
-    if style.brief && reached.len() > 3 {
-        text += &style.paragraph(Mark::Yes, &format!("{} nodes are reachable", reached.len()));
-    } else {
-        text.extend(reached.iter().map(|it| style.paragraph(Mark::Yes, &it.to_string())));
-    }
+    text.extend(reached.iter().filter(|_| !style.brief).map(|it| style.paragraph(Mark::Yes, &it.to_string())));
     // Other users cannot read the records of root, so they cannot know that there was no drill.
     let knows_drills = facts.cluster.is_some() && facts.nodes.iter().any(|node| node.helper.uid == 0);
     text += &belay_report::past_rehearsals_text(facts, to.as_ref(), knows_drills, style);
@@ -93,8 +82,7 @@ fn text(checked: &Checked) -> String {
     let gap = if style.brief { "" } else { "\n" };
     text.extend(preview.iter().map(|preview| format!("{gap}{}", belay_report::preview_text(preview, style))));
     if to.is_none() {
-        text += &(style.dim("No target release was specified. To see the risks of an upgrade: belay check --to TAG")
-            + "\n");
+        text += &style.paragraph(Mark::Known, "To see the risks of an upgrade, give a release: `belay check stable`");
     }
     text + &details_hint()
 }

@@ -16,9 +16,8 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
             Some(file) => format!("{} lists no recipients", file.display()),
             None => format!("there is no {}, so no notifications are sent", usual_file().display()),
         };
-        return Err(
-            Error::refused(why).with_hint("add a recipient to that file; see docs/manual/messages.md for an example")
-        );
+        return Err(Error::refused(why)
+            .with_hint("add a recipient to that file; see docs/manual/notifications.md for an example"));
     }
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let message = Message {

@@ -25,13 +25,14 @@ impl ApiWatch {
         self.up = Some(up);
     }
 
-    /// `API up · last outage about 6 s`; empty before the first probe.
+    /// `API up · last downtime about 6 s`; empty before the first probe.
     pub fn status_line(&self) -> String {
-        let last = self.last_outage.map_or_else(String::new, |last| format!(" · last outage about {}", seconds(last)));
+        let last =
+            self.last_outage.map_or_else(String::new, |last| format!(" · last downtime about {}", seconds(last)));
         match (self.up, self.down_since) {
             (None, _) => String::new(),
             (Some(_), Some(since)) => format!("API down for about {}{last}", seconds(length(since, self.now))),
-            (Some(_), None) if last.is_empty() => "API up · no outage so far".to_owned(),
+            (Some(_), None) if last.is_empty() => "API up · no downtime so far".to_owned(),
             (Some(_), None) => format!("API up{last}"),
         }
     }

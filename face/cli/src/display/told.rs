@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use belay_engine::{EndState, Event, Fault, GateAnswer, ProbeState, Record, TurnCause, Unknown, Verdict};
 use belay_facts::Span;
 use belay_plan::{Goal, NodePlan, Reached, StepKind, WayClass};
-use belay_report::{Mark, Style, clock, count, duration, planned_duration, proof_summary, title};
+use belay_report::{Mark, Style, clock, count, duration, end_name, planned_duration, proof_summary, title};
 use belay_runner::Progress;
+use belay_steps::Declaration;
 
 use super::current::current_step_line;
 
@@ -20,6 +21,7 @@ const NAME_WIDTH: usize = 14;
 pub(super) struct RecordLines {
     style: Style,
     title: String,
+    goal: Goal,
     node: String,
     /// Whether every line names the node.
     names_node: bool,
@@ -51,14 +53,15 @@ impl RecordLines {
             node: plan.node().to_owned(),
             names_node: false,
             is_in_cluster: false,
-            column: NAME_WIDTH,
+            goal: plan.goal,
+            column: if style.brief { Declaration::TITLE_WIDTH } else { NAME_WIDTH },
             end: None,
             is_the_api: !plan.way_back.class.is_of_member() || plan.expect.api_gap != Span::ZERO,
             title: title(plan.goal, &plan.from, &plan.to, plan.node()),
             turn: if plan.goal == Goal::Reboot {
-                "ending without a reboot".to_owned()
+                "Ending without a reboot".to_owned()
             } else {
-                format!("going back to {}", plan.from)
+                format!("Rolling back to {}", plan.from)
             },
             class: plan.way_back.class,
             steps: plan.steps().cloned().chain(back).map(|step| (step.id, (step.kind, step.deadline))).collect(),
@@ -71,18 +74,28 @@ impl RecordLines {
     /// Names the node in every line, because other nodes have lines on the same screen. `longest` is the length of the
     /// longest name.
     pub fn with_node_names(self, longest: usize) -> Self {
-        Self { names_node: true, column: NAME_WIDTH + longest + 1, ..self }
+        Self { names_node: true, column: self.column + longest + if self.style.brief { 2 } else { 1 }, ..self }
     }
 
-    /// The name of a step as the lines show it: its id, which begins with the node, or only the rest.
-    pub fn step_name<'a>(&self, id: &'a str) -> &'a str {
-        let without_node = id.strip_prefix(self.node.as_str()).and_then(|rest| rest.strip_prefix('.'));
-        without_node.filter(|_| !self.names_node).unwrap_or(id)
+    /// A step as the live lines show it: its title, or with `--details` its id.
+    fn label(&self, id: &str, title: &str) -> String {
+        match (self.style.brief, self.names_node) {
+            (true, true) => format!("{}: {title}", self.node),
+            (true, false) => title.to_owned(),
+            (false, true) => id.to_owned(),
+            (false, false) => id.strip_prefix(&format!("{}.", self.node)).unwrap_or(id).to_owned(),
+        }
     }
 
     /// The current step as the line at the bottom shows it; `None` between steps.
     pub fn current_line(&self, progress: Option<&Progress>) -> Option<String> {
-        Some(current_step_line(self.style, self.step_name(self.current_step()?), self.column, progress))
+        let step = self.current_step()?;
+        Some(current_step_line(self.style, &self.label(step, self.step_title(step)), self.column, progress))
+    }
+
+    /// The name of this node's current step in a log; `None` for any other step, and where the log has ids.
+    pub fn progress_label(&self, id: &str) -> Option<String> {
+        (self.style.brief && self.current_step() == Some(id)).then(|| self.label(id, self.step_title(id)))
     }
 
     /// How the run of the node has ended.
@@ -93,9 +106,8 @@ impl RecordLines {
     /// The line of one of several nodes while it takes no step.
     pub fn idle_line(&self) -> String {
         let (mark, says) = match self.end {
-            Some(EndState::NeedsHuman) => (Mark::No, "needs a human"),
-            Some(end) => (end_mark(end), end.name()),
-            None => (Mark::Known, "waits"),
+            Some(end) => (end_mark(end), end_name(end, self.goal)),
+            None => (Mark::Known, "waiting"),
         };
         let name = format!("{:column$}", self.node, column = self.column);
         format!("{} {} {}", self.style.mark(mark), self.style.plain(&name), self.style.dim(says))
@@ -106,26 +118,59 @@ impl RecordLines {
         self.current.as_deref()
     }
 
-    /// The lines for a screen that is no terminal. In brief, a cause stands only at the gate or step that has found it.
+    /// The lines for a screen that is no terminal. In brief they have titles instead of ids, and each cause once.
     pub fn logged(&mut self, record: &Record) -> Vec<String> {
-        let has_no = self.gates.values().any(|verdict| *verdict != Verdict::Yes);
         let shorter = match &record.event {
             _ if !self.style.brief => return self.plain(record),
             Event::Intent { attempt: ..=1, .. } | Event::Measured { .. } => None,
+            Event::Intent { step, attempt } => Some((Mark::Known, self.retry_text(step, *attempt))),
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => None,
-            Event::Outcome { step, ok: false, took, fault, .. } if has_no => {
-                // The step may add to the gate's words, such as the last line of K3s' log.
-                let whole = fault_text(fault.as_ref());
-                let added =
-                    whole.split_once(&self.last_no).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' ']));
-                Some((Mark::No, with_detail(&format!("{step} {}", duration(*took)), added)))
+            Event::Gate { answer, .. } => Some((verdict(answer.verdict).0, failed_check_text(answer))),
+            Event::Outcome { step, ok: true, took, .. } => {
+                let done = with_detail(self.done_title(step), &self.step_result(record, step));
+                Some((Mark::Yes, format!("{done} ({})", duration(*took))))
+            }
+            Event::Outcome { fault, .. } if self.has_failed_check() => Some(self.added_to_check(fault.as_ref()))
+                .filter(|added| !added.is_empty())
+                .map(|added| (Mark::Plain, added)),
+            Event::Outcome { step, fault, .. } => {
+                Some((Mark::No, with_detail(&format!("{} failed", self.step_title(step)), &fault_text(fault.as_ref()))))
+            }
+            Event::Probed { step, state, says, .. } => {
+                let (mark, result) = probe_result(*state);
+                Some((mark, with_detail(&format!("{}: {result}", self.step_title(step)), says)))
             }
             Event::Turn { reached, cause } => Some((Mark::Back, self.going_back(*reached, self.cause_to_print(cause)))),
-            Event::End { state, .. } => Some((end_mark(*state), state.to_string())),
+            // The summary follows.
+            Event::End { .. } if !self.names_node => None,
+            Event::End { state, .. } => Some((end_mark(*state), end_name(*state, self.goal).to_owned())),
             _ => return self.plain(record),
         };
         self.update_current(record);
         shorter.map(|(mark, text)| self.with_time(record, mark, text)).into_iter().collect()
+    }
+
+    fn has_failed_check(&self) -> bool {
+        self.gates.values().any(|verdict| *verdict != Verdict::Yes)
+    }
+
+    /// What a step's fault adds to the result of its failed health check, such as K3s' last error.
+    fn added_to_check(&self, fault: Option<&Fault>) -> String {
+        let whole = fault_text(fault);
+        whole.split_once(&self.last_no).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' '])).to_owned()
+    }
+
+    fn retry_text(&self, step: &str, attempt: u32) -> String {
+        format!("{}: retrying, attempt {attempt}", self.step_title(step))
+    }
+
+    /// The title of a step, or the id of one that the plan does not have.
+    fn step_title<'a>(&self, id: &'a str) -> &'a str {
+        self.steps.get(id).map_or(id, |(kind, _)| kind.declaration().title)
+    }
+
+    fn done_title<'a>(&self, id: &'a str) -> &'a str {
+        self.steps.get(id).map_or(id, |(kind, _)| kind.declaration().done)
     }
 
     /// The record as a log line with its time.
@@ -143,7 +188,7 @@ impl RecordLines {
                     .steps
                     .get(step)
                     .map_or_else(String::new, |(_, limit)| format!(" (at most {}{again})", planned_duration(*limit)));
-                (Mark::Plain, format!("{step} …{limit}"))
+                (Mark::Plain, format!("{step} … {}{limit}", self.step_title(step)))
             }
             Event::Outcome { step, ok: true, took, .. } => {
                 (Mark::Yes, with_detail(&format!("{step} {}", duration(*took)), &self.step_result(record, step)))
@@ -156,21 +201,21 @@ impl RecordLines {
             }
             Event::Gate { step, answer } => (verdict(answer.verdict).0, format!("{step} {}", gate_text(answer))),
             Event::Turn { reached, cause } => (Mark::Back, self.going_back(*reached, &cause.why)),
-            Event::Measured { shots: 0, .. } => (Mark::Plain, "API gap not measured".to_owned()),
+            Event::Measured { shots: 0, .. } => (Mark::Plain, "API downtime not measured".to_owned()),
             Event::Measured { outages, shots, .. } => {
                 let gaps: Vec<String> = outages.iter().map(|outage| duration(outage.gap)).collect();
                 let gaps = if gaps.is_empty() { "none".to_owned() } else { gaps.join(" + ") };
                 (
                     Mark::Plain,
                     format!(
-                        "API gap {gaps}, in {}",
+                        "API downtime {gaps}, in {}",
                         count(usize::try_from(*shots).unwrap_or(usize::MAX), "probe", "probes")
                     ),
                 )
             }
             Event::Note { says } => (Mark::Known, says.clone()),
             Event::Superseded { says } => (Mark::No, format!("superseded: {says}")),
-            Event::End { state, why } => (end_mark(*state), format!("{state}: {why}")),
+            Event::End { state, why } => (end_mark(*state), format!("{}: {why}", end_name(*state, self.goal))),
             Event::Unknown(record) => (Mark::Known, unknown_record_text(record)),
         };
         self.update_current(record);
@@ -205,21 +250,40 @@ impl RecordLines {
                 vec![self.title(&format!(" · run {} resumed by {by}", record.run)), String::new()]
             }
             Event::Outcome { step, ok: true, took, .. } => {
-                vec![self.finished_step(Mark::Yes, step, Some(*took), &self.step_result(record, step))]
+                vec![self.finished_step(
+                    Mark::Yes,
+                    &self.label(step, self.done_title(step)),
+                    Some(*took),
+                    &self.step_result(record, step),
+                )]
             }
             Event::Outcome { step, took, fault, .. } => {
-                let mut lines = vec![self.finished_step(Mark::No, step, Some(*took), "")];
-                // If a gate failed the step, its line above has the reason already.
-                if !self.gates.values().any(|verdict| *verdict != Verdict::Yes) {
-                    lines.extend(paragraph(Mark::Plain, &fault_text(fault.as_ref())));
+                let label = self.label(step, self.step_title(step));
+                let mut lines = vec![self.finished_step(Mark::No, &label, Some(*took), "failed")];
+                // A failed health check has its own line above.
+                let why = if self.has_failed_check() {
+                    self.added_to_check(fault.as_ref())
+                } else {
+                    fault_text(fault.as_ref())
+                };
+                if !why.is_empty() {
+                    lines.extend(paragraph(Mark::Plain, &why));
                 }
                 lines
             }
             Event::Probed { step, state, says, .. } => {
                 let (mark, result) = probe_result(*state);
-                vec![self.finished_step(mark, step, None, &with_detail(result, says))]
+                vec![self.finished_step(
+                    mark,
+                    &self.label(step, self.step_title(step)),
+                    None,
+                    &with_detail(result, says),
+                )]
             }
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => Vec::new(),
+            Event::Gate { answer, .. } if style.brief => {
+                paragraph(verdict(answer.verdict).0, &failed_check_text(answer))
+            }
             Event::Gate { answer, .. } => paragraph(verdict(answer.verdict).0, &gate_text(answer)),
             Event::Turn { reached, cause } => {
                 paragraph(Mark::Back, &self.going_back(*reached, self.cause_to_print(cause)))
@@ -227,9 +291,7 @@ impl RecordLines {
             Event::Note { says } => paragraph(Mark::Known, says),
             Event::Superseded { says } => paragraph(Mark::No, says),
             Event::Unknown(record) => paragraph(Mark::Known, &unknown_record_text(record)),
-            Event::Intent { step, attempt: attempt @ 2.. } => {
-                paragraph(Mark::Known, &format!("{} begins again: attempt {attempt}", self.step_name(step)))
-            }
+            Event::Intent { step, attempt: attempt @ 2.. } => paragraph(Mark::Known, &self.retry_text(step, *attempt)),
             Event::Intent { .. } | Event::Measured { .. } => Vec::new(),
             // The report follows on standard output. A blank line separates it from the steps.
             Event::End { .. } => vec![String::new()],
@@ -271,16 +333,19 @@ impl RecordLines {
 
     fn going_back(&self, reached: Reached, why: &str) -> String {
         let how = match (reached, self.class) {
-            (Reached::Started, WayClass::Binary) => " by class binary (the data stay)",
-            (Reached::SwappedBack, _) => " by class keep (the stopped copy), because class binary failed",
+            (Reached::Prepared, _) if self.goal != Goal::Reboot => {
+                return with_detail("Cleaning up; K3s was not changed", why);
+            }
+            (Reached::Started, WayClass::Binary) => " (only the binary; the data is kept)",
+            (Reached::SwappedBack, _) => " with the datastore, because the binary-only rollback failed",
             _ => "",
         };
         with_detail(&format!("{}{how}", self.turn), why)
     }
 
     /// A finished step, cut to one line of the terminal.
-    fn finished_step(&self, mark: Mark, step: &str, took: Option<Span>, result: &str) -> String {
-        let (name, column) = (self.step_name(step), self.column);
+    fn finished_step(&self, mark: Mark, name: &str, took: Option<Span>, result: &str) -> String {
+        let column = self.column;
         let name = format!("{name:column$}");
         let took = format!("{:>9}", took.map(duration).unwrap_or_default());
         let room = self.style.width.saturating_sub(column + 15);
@@ -292,9 +357,10 @@ impl RecordLines {
     /// The result of a successful step: a summary of its proof, else the number of gates that said yes.
     fn step_result(&self, record: &Record, step: &str) -> String {
         let Event::Outcome { proof, .. } = &record.event else { return String::new() };
-        let summary = self.steps.get(step).map_or_else(String::new, |(kind, _)| proof_summary(*kind, proof));
+        let summary =
+            self.steps.get(step).map_or_else(String::new, |(kind, _)| proof_summary(*kind, proof, !self.style.brief));
         let yes = self.gates.values().filter(|verdict| **verdict == Verdict::Yes).count();
-        if summary.is_empty() && yes > 0 { count(yes, "gate yes", "gates yes") } else { summary }
+        if summary.is_empty() && yes > 0 { count(yes, "health check passed", "health checks passed") } else { summary }
     }
 }
 
@@ -321,22 +387,27 @@ fn unknown_record_text(record: &Unknown) -> String {
 }
 
 fn gate_text(answer: &GateAnswer) -> String {
-    format!("gate {}: {} after {}. {}", answer.name, verdict(answer.verdict).1, duration(answer.after), answer.says)
+    let (name, result) = (answer.name, verdict(answer.verdict).1);
+    format!("health check {name} {result} after {}. {}", duration(answer.after), answer.says)
+}
+
+fn failed_check_text(answer: &GateAnswer) -> String {
+    format!("Health check \"{}\" {}: {}", answer.name.title(), verdict(answer.verdict).1, answer.says)
 }
 
 const fn verdict(verdict: Verdict) -> (Mark, &'static str) {
     match verdict {
-        Verdict::Yes => (Mark::Yes, "yes"),
-        Verdict::No => (Mark::No, "no"),
-        Verdict::Inconclusive => (Mark::Unsure, "no answer"),
+        Verdict::Yes => (Mark::Yes, "passed"),
+        Verdict::No => (Mark::No, "failed"),
+        Verdict::Inconclusive => (Mark::Unsure, "timed out"),
     }
 }
 
 const fn probe_result(state: ProbeState) -> (Mark, &'static str) {
     match state {
-        ProbeState::Done => (Mark::Yes, "was done"),
+        ProbeState::Done => (Mark::Yes, "was already done"),
         ProbeState::NotDone => (Mark::Unsure, "was not done"),
-        ProbeState::Partial => (Mark::Unsure, "was half done"),
+        ProbeState::Partial => (Mark::Unsure, "was partly done"),
     }
 }
 

@@ -18,7 +18,7 @@ pub fn check_markdown(report: &CheckReport<'_>) -> String {
     } else {
         out.push_str("| | rule | where | what | fix |\n|---|---|---|---|---|\n");
         for finding in open() {
-            let unknown = if finding.verdict == Verdict::Unknown { "cannot be ruled out: " } else { "" };
+            let unknown = if finding.verdict == Verdict::Unknown { "could not be checked: " } else { "" };
             let evidence =
                 if finding.evidence.is_empty() { String::new() } else { format!(" ({})", finding.evidence.join("; ")) };
             // Writing to a String cannot fail.

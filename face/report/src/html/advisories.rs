@@ -26,7 +26,7 @@ pub(super) fn advisories(report: &Report) -> Markup {
     let lead = if is_seen {
         "Counted from what ran after the run."
     } else {
-        "This holds only once all nodes and add-ons run the new version."
+        "This applies only once all nodes and add-ons run the new version."
     };
     section("advisories", "Security advisories", lead, content)
 }

@@ -25,13 +25,13 @@ pub(super) fn changes(report: &NodeReport) -> Markup {
                 p { "Errors that the old version never logged:" }
                 ul {
                     @for error in &changes.new_errors {
-                        li { code { (error.kind) } " " (error.count) " ×" @if error.still_coming { b { ", still coming" } } }
+                        li { code { (error.kind) } " " (error.count) " ×" @if error.still_coming { b { ", still occurring" } } }
                     }
                 }
             }
         }
     });
-    let lead = "The old version's whole life is compared with the soak of the new one.";
+    let lead = "The uptime of the old version is compared with the soak of the new one.";
     section("changes", "What changed", lead, content)
 }
 

@@ -1,6 +1,6 @@
 use belay_engine::Verdict;
 use belay_facts::{RehearsalOutcome, Span};
-use belay_plan::Reached;
+use belay_plan::{Reached, StepKind};
 use maud::{Markup, html};
 
 use super::{section, steps, value};
@@ -15,25 +15,25 @@ pub(super) fn turn(report: &NodeReport, rehearsal: Option<&belay_facts::Rehearsa
     let content = report.turn.as_ref().filter(|turn| !is_planned(turn)).map(|turn| {
         html! {
             (decision(turn))
-            @if let Some(fall) = &report.fall { h3 { "Why the stopped copy was put back" } (decision(fall)) }
+            @if let Some(fall) = &report.fall { h3 { "Why the datastore was restored too" } (decision(fall)) }
         }
     });
-    section("turn", "Why it went back", "", content)
+    section("turn", "Why it was rolled back", "", content)
 }
 
 /// A decision to go back, or to go back in another way.
 fn decision(turn: &TurnReport) -> Markup {
     html! {
             // The reason is left out if it only repeats the answer of a gate.
-            @if !turn.gates.iter().any(|gate| turn.why.ends_with(&gate.answer.says)) { p.why { (turn.why) } }
+            @if turn.gates.is_empty() { p.why { (turn.why) } }
             @for gate in &turn.gates {
                 div.decisive {
-                    p { span.sign { (sign(gate).1) } " " b { (gate.answer.name) } ": " (gate.answer.says) }
+                    p { span.sign { (sign(gate).1) } " " b { (gate.answer.name.title()) } ": " (gate.answer.says) }
                     (value::value(&gate.answer.evidence))
                 }
             }
             @if let Some(fault) = &turn.fault {
-                @if !turn.why.ends_with(&fault.message) {
+                @if !turn.why.ends_with(&fault.message) && turn.gates.is_empty() {
                     p.fault { b { (steps::fault_name(fault.kind)) ": " } (fault.message) }
                 }
                 @if let Some(hint) = &fault.hint { p.hint { "Hint: " (steps::with_code(hint)) } }
@@ -41,9 +41,9 @@ fn decision(turn: &TurnReport) -> Markup {
             p.quiet {
                 "Decided at " (date_and_time(turn.at))
                 @if let Some(step) = &turn.step { ", at " code { (step) } }
-                @if turn.is_by_user() { ", by a user" } @else { ", by Belay itself" }
+                @if turn.is_by_user() { ", by a user" } @else { ", automatically" }
                 ". " (reached(turn.reached))
-                @if let Some(after) = turn.back_after { " The gates of the old version had answered after " (duration(after)) "." }
+                @if let Some(after) = turn.back_after { " The health checks of the old version finished after " (duration(after)) "." }
             }
     }
 }
@@ -53,7 +53,7 @@ const fn reached(reached: Reached) -> &'static str {
         Reached::Prepared => "K3s had not been changed.",
         Reached::Stopped => "K3s had been stopped, but the new version had not run.",
         Reached::Started => "The new version had been started.",
-        Reached::SwappedBack => "The old version had been put back and used the data of the new one.",
+        Reached::SwappedBack => "The previous binary had been restored, and ran on the data of the new version.",
     }
 }
 
@@ -68,24 +68,33 @@ pub(super) fn gates(report: &NodeReport) -> Markup {
         html! {
             @for step in order {
                 @let answers: Vec<&GateReport> = report.gates.iter().filter(|gate| gate.step == step).collect();
-                h3 { (step) " " span.quiet { (tally(&answers)) } }
+                h3 { (step_title(report, step)) " " span.quiet { (tally(&answers)) } }
                 div.steps.gates { @for gate in answers { (answer(gate)) } }
             }
         }
     });
-    let lead =
-        "A gate is a question that must be answered with yes before the next step. Open one to see the evidence.";
-    section("gates", "Gates", lead, content)
+    let lead = "Every health check must pass before the next step. Open one to see its evidence.";
+    section("gates", "Health checks", lead, content)
+}
+
+fn step_title<'a>(report: &NodeReport, id: &'a str) -> &'a str {
+    match report.steps.iter().find(|step| step.id == id).map(|step| (step.back, step.kind)) {
+        Some((true, _)) => "After the rollback",
+        Some((_, Some(StepKind::Baseline))) => "Before the stop",
+        Some((_, Some(StepKind::Gate))) => "After the start",
+        Some((_, Some(StepKind::Soak))) => "In the soak",
+        _ => id,
+    }
 }
 
 fn tally(answers: &[&GateReport]) -> String {
     let number_of = |verdict| answers.iter().filter(|gate| gate.answer.verdict == verdict).count();
-    let mut parts = vec![format!("{} yes", number_of(Verdict::Yes))];
+    let mut parts = vec![format!("{} passed", number_of(Verdict::Yes))];
     if number_of(Verdict::No) > 0 {
-        parts.push(format!("{} no", number_of(Verdict::No)));
+        parts.push(format!("{} failed", number_of(Verdict::No)));
     }
     if number_of(Verdict::Inconclusive) > 0 {
-        parts.push(format!("{} without answer", number_of(Verdict::Inconclusive)));
+        parts.push(format!("{} timed out", number_of(Verdict::Inconclusive)));
     }
     parts.join(", ")
 }
@@ -100,10 +109,10 @@ const fn sign(gate: &GateReport) -> (&'static str, &'static str) {
 
 fn answer(gate: &GateReport) -> Markup {
     let (class, sign) = sign(gate);
-    let took = if gate.answer.after == Span::ZERO { "at once".to_owned() } else { duration(gate.answer.after) };
+    let took = if gate.answer.after == Span::ZERO { "0 s".to_owned() } else { duration(gate.answer.after) };
     let line = html! {
         span.sign { (sign) }
-        span.name { (gate.answer.name) }
+        span.name title=(gate.answer.name) { (gate.answer.name.title()) }
         span.says { (gate.answer.says) }
         span.at { (clock(gate.at)) }
         span.took { (took) }

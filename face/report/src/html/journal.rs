@@ -52,10 +52,10 @@ fn probe(report: &NodeReport) -> Markup {
             @if api.shots > 0 { p { "No outage in " (api.shots) " probes." } }
         } @else {
             div.scroll { table {
-                thead { tr { th { "outage" } th { "from last good answer" } th { "to first good answer" } th { "API gap" } th { "failed probes" } } }
+                thead { tr { th { "outage" } th { "from last success" } th { "to next success" } th { "API downtime" } th { "failed probes" } } }
                 tbody { @for outage in &api.outages {
                     tr {
-                        td { @match outage.direction { Direction::Forward => "forward", Direction::Through => "through the turn", Direction::Back => "back" } }
+                        td { @match outage.direction { Direction::Forward => "forward", Direction::Through => "including the rollback", Direction::Back => "back" } }
                         td { (date_and_time(outage.from)) }
                         td { @match outage.to { Some(to) => (date_and_time(to)), None => "still down" } }
                         td { (duration(outage.gap)) }
@@ -66,7 +66,7 @@ fn probe(report: &NodeReport) -> Markup {
             p.quiet { (api.shots) " probes in total; the highest revision was " (api.seen) "." }
         }
         @if let Some(port) = &api.on_node {
-            p { (port.sentence()) " The probes above came from the machine of Belay, over SSH. On the node, the helper checked "
+            p { (port.sentence()) " The probes above came from the machine that runs Belay, over SSH. On the node, the helper checked "
                 (port.looks) " times whether the port is open. K3s opens it before it is ready." }
         }
     }

@@ -1,6 +1,8 @@
 //! The sections of a run on several nodes.
 
+use belay_engine::EndState;
 use belay_facts::RehearsalOutcome;
+use belay_plan::Goal;
 use maud::{Markup, PreEscaped, html};
 
 use super::{class_and_name, course, journal, section};
@@ -10,7 +12,7 @@ use crate::{clock, duration};
 pub(super) fn table(report: &Report) -> Markup {
     let content = html! {
         div.scroll { table {
-            thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "its turn" } th { "its own API away" } th { "pods restarted or replaced" } } }
+            thead { tr { th { "node" } th { "from" } th { "to" } th { "result" } th { "took" } th { "API downtime of this node" } th { "pods restarted or replaced" } } }
             tbody { @for (index, node) in report.nodes.iter().enumerate() { (row(index, node)) } }
         } }
     };
@@ -36,13 +38,13 @@ pub(super) fn details(report: &Report) -> Markup {
         @for (index, node) in report.nodes.iter().enumerate() {
             @let own = html! { (course(node, None)) (journal::journal(node)) }.into_string();
             details.node.(class_and_name(node.state()).0) id={ "node" (index) } open[open == Some(&node.node)] {
-                summary { b { (node.node) } " " span.sign { (node.result_name()) } " " span.says { (node.why()) } }
+                summary { b { (node.node) } " " span.sign { (node.result_name()) } " " span.says { (node.cause.as_deref().unwrap_or_default()) } }
                 // An id may stand only once in a page. Escaped text has no `<`, so this finds only our own tags.
                 (PreEscaped(own.replace("<section id=\"", &format!("<section id=\"node{index}-"))))
             }
         }
     };
-    section("each-node", "Each node", "Open a node to see its steps, gates and log.", Some(content))
+    section("each-node", "Each node", "Open a node to see its steps, health checks and log.", Some(content))
 }
 
 /// The notes from after the end of the run, which belong to no node.
@@ -55,10 +57,11 @@ pub(super) fn later_notes(report: &Report) -> Markup {
 /// The CSS class and the name of the state of all nodes together.
 pub(super) fn class_and_name_of_all(report: &Report) -> (&'static str, &'static str) {
     match report.rehearsal.as_ref().map(|result| result.outcome) {
-        Some(RehearsalOutcome::Held) => ("good", "held"),
+        Some(RehearsalOutcome::Held) => ("good", "passed"),
         Some(RehearsalOutcome::Failed) => ("bad", "failed"),
         Some(RehearsalOutcome::NotTried | RehearsalOutcome::Halted) => ("calm", "no result"),
         None if report.is_halted() => ("back", "halted"),
+        None if report.goal == Goal::Restore && report.state() == Some(EndState::Restored) => ("back", "undone"),
         None => class_and_name(report.worst_node().map_or(report.state(), |node| node.state())),
     }
 }

@@ -36,7 +36,7 @@ fn pods_after(disturbed: &Disturbed) -> Markup {
     html! {
         p {
             "Of " (count(*pods, "pod", "pods")) " that ran before, "
-            (restarted.len()) " had a restart of a container" @if !restarted.is_empty() { " (" (restarted.join(", ")) ")" }
+            (restarted.len()) " had a container restart" @if !restarted.is_empty() { " (" (restarted.join(", ")) ")" }
             " and " (replaced.len()) " were replaced or deleted" @if !replaced.is_empty() { " (" (replaced.join(", ")) ")" }
             "."
         }
@@ -45,7 +45,7 @@ fn pods_after(disturbed: &Disturbed) -> Markup {
 
 const fn fate_text(fate: Fate) -> &'static str {
     match fate {
-        Fate::RunsOn => "runs on",
+        Fate::RunsOn => "unaffected",
         Fate::MayBeReplaced => "its pods may be replaced",
         Fate::MayRestart => "its containers may restart",
         Fate::Moves => "its pods move",

@@ -7,12 +7,12 @@ use crate::quantity::planned_duration;
 use crate::{clock, duration};
 
 pub(super) fn steps(report: &NodeReport) -> Markup {
-    let lead = "Belay writes every step to its journal before it begins, and again with its proof. Open one to see the evidence.";
+    let lead = "Belay writes every step to its journal before it starts, and again with its result. Open one to see its evidence.";
     let content = html! {
         div.steps {
             @for step in report.steps.iter().filter(|step| !step.back) { (row(step)) }
             @if report.steps.iter().any(|step| step.back) {
-                p.divider { span { "↩ the way back to " (report.from) } }
+                p.divider { span { "↩ Rollback to " (report.from) } }
                 @for step in report.steps.iter().filter(|step| step.back) { (row(step)) }
             }
         }
@@ -35,7 +35,7 @@ fn row(step: &StepReport) -> Markup {
     let (class, sign) = sign(step.state);
     let line = html! {
         span.sign { (sign) }
-        span.name { (step.name()) @if let Some(length) = step.length { " " span.quiet { (planned_duration(length)) } } }
+        span.name { (step.title()) @if let Some(length) = step.length { " " span.quiet { (planned_duration(length)) } } }
         span.says { @if step.says.is_empty() { (step.state.name()) } @else { (step.says) } }
         span.at { @if let Some(at) = step.started { (clock(at)) } }
         span.took { @if let Some(took) = step.took { (duration(took)) } }
@@ -86,14 +86,14 @@ pub(super) const fn fault_name(kind: FaultKind) -> &'static str {
         FaultKind::Refused => "refused",
         FaultKind::Stale => "stale",
         FaultKind::Failed => "failed",
-        FaultKind::Deadline => "deadline passed",
-        FaultKind::GateNo => "a gate said no",
+        FaultKind::Deadline => "timed out",
+        FaultKind::GateNo => "health check failed",
         FaultKind::Inconclusive => "inconclusive",
         FaultKind::Fenced => "fenced",
         FaultKind::Space => "no space",
-        FaultKind::Io => "disk fault",
+        FaultKind::Io => "I/O error",
         FaultKind::Channel => "connection lost",
-        FaultKind::Human => "only a human can decide",
+        FaultKind::Human => "needs manual intervention",
     }
 }
 
@@ -101,7 +101,7 @@ const fn probe_text(state: ProbeState) -> &'static str {
     match state {
         ProbeState::Done => "it was done",
         ProbeState::NotDone => "it was not done",
-        ProbeState::Partial => "it was half done",
+        ProbeState::Partial => "it was partly done",
     }
 }
 

@@ -17,14 +17,14 @@ pub(super) use lanes::lanes;
 
 /// The width of the drawing in pixels, before the browser scales it to the page. The other sizes are in the same unit.
 const WIDTH: f64 = 960.0;
-const LEFT: f64 = 128.0;
+const LEFT: f64 = 210.0;
 const RIGHT: f64 = 112.0;
 const TOP: f64 = 30.0;
 const ROW: f64 = 24.0;
 /// The minimum width of a bar, so that very short steps are visible.
 const MIN_BAR: f64 = 3.0;
 
-/// Draws the steps over time. The time in which the API did not answer is shaded.
+/// Draws the steps over time. The time in which the API was down is shaded.
 pub(super) fn timeline(report: &NodeReport) -> Markup {
     let rows: Vec<Row> = report.steps.iter().filter_map(Row::of_step).collect();
     let content = axis(report, &rows).map(|axis| drawing(report, &rows, &axis));
@@ -65,7 +65,7 @@ fn drawing(report: &NodeReport, rows: &[Row<'_>], axis: &Axis) -> Markup {
     let below_steps = TOP + rows.len() as f64 * ROW;
     let bottom = below_steps + load::height(&report.loads);
     let height = bottom + 28.0;
-    let label = format!("Timeline of {} steps; API gap {}", rows.len(), report.api.sentence());
+    let label = format!("Timeline of {} steps; API downtime {}", rows.len(), report.api.sentence());
     html! {
         figure.scroll {
             svg.timeline role="img" aria-label=(label) viewBox=(format!("0 0 {WIDTH} {height}")) {
@@ -73,14 +73,14 @@ fn drawing(report: &NodeReport, rows: &[Row<'_>], axis: &Axis) -> Markup {
                 (outages(report, axis, bottom))
                 @for (index, row) in rows.iter().enumerate() {
                     @let y = TOP + index as f64 * ROW;
-                    text.name x=(LEFT - 10.0) y=(y + 16.0) { @if row.step.back { "↩ " } (row.step.name()) }
+                    text.name x=(LEFT - 10.0) y=(y + 16.0) { @if row.step.back { "↩ " } (row.step.title()) }
                     (bars(row, axis, y))
                     text.took x=(WIDTH - 4.0) y=(y + 16.0) { (row.step.took.map_or_else(|| "–".to_owned(), duration)) }
                 }
                 (load::curves(&report.loads, axis, below_steps))
                 @if let Some(turn) = &report.turn {
                     @let x = px(axis.x(turn.at));
-                    line.turn x1=(x) x2=(x) y1=(TOP) y2=(bottom) { title { "the run went back from here" } }
+                    line.turn x1=(x) x2=(x) y1=(TOP) y2=(bottom) { title { "the rollback started here" } }
                 }
             }
             (legend())
@@ -107,7 +107,7 @@ fn grid(axis: &Axis, bottom: f64) -> Markup {
 fn legend() -> Markup {
     html! {
         figcaption {
-            @for (class, what) in [("good", "step"), ("wait", "gates and soak"), ("back", "way back"), ("bad", "failed"), ("gap", "the API did not answer")] {
+            @for (class, what) in [("good", "step"), ("wait", "health checks and soak"), ("back", "rollback"), ("bad", "failed"), ("gap", "the API was down")] {
                 span.entry { span.key.(class) {} " " (what) }
             }
         }
@@ -120,7 +120,7 @@ fn outages(report: &NodeReport, axis: &Axis, bottom: f64) -> Markup {
             @let from = axis.x(outage.from);
             @let to = outage.to.or(report.journal.last).map_or(from, |to| axis.x(to)).max(from + MIN_BAR);
             rect.gap x=(px(from)) y=(TOP) width=(px(to - from)) height=(px(bottom - TOP)) {
-                title { "the API did not answer for " (duration(outage.gap)) }
+                title { "the API was down for " (duration(outage.gap)) }
             }
             text.gap x=(px(f64::midpoint(from, to).clamp(LEFT + 30.0, WIDTH - RIGHT - 30.0))) y=(TOP - 9.0) { (duration(outage.gap)) }
         }

@@ -1,5 +1,4 @@
 use belay_facts::Author;
-use belay_plan::WayClass;
 use maud::{Markup, html};
 
 use super::{section, value};
@@ -14,28 +13,28 @@ pub(super) fn lost(report: &NodeReport) -> Markup {
             @if lost.given_up {
                 p { (lost.given_up_sentence().unwrap_or_default()) }
             } @else if !lost.complete {
-                p.alarm { "The abandoned datastore could not be read completely, so this list is incomplete." }
+                p.alarm { "The discarded datastore could not be read completely, so this list is incomplete." }
             }
             @if lost.objects.is_empty() {
-                @if lost.complete { p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the swap." } } }
+                @if lost.complete { p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the restart." } } }
             } @else {
                 @if !lost.given_up { p { (lost.counted()) "." } }
                 (objects(lost, Author::User))
                 @if lost.by(Author::System).next().is_some() {
-                    details.more { summary { "Those of K3s, its controllers and Belay" } (objects(lost, Author::System)) }
+                    details.more { summary { "Written by K3s, its controllers or Belay" } (objects(lost, Author::System)) }
                 }
                 @if lost.unlisted > 0 {
-                    p { "And " (lost.unlisted) " more, named in " code { @if lost.given_up { "left.json" } @else { "lost.json" } } " beside the run's journal on the node." }
+                    p { "And " (lost.unlisted) " more, listed in " code { @if lost.given_up { "left.json" } @else { "lost.json" } } " beside the run's journal on the node." }
                 }
             }
             (lost_details(lost))
         }
     });
     if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
-        return section("lost", "What the earlier state changed", "", content);
+        return section("lost", "What the restore changed", "", content);
     }
-    let lead = "The abandoned version wrote these objects after the swap. They are set aside on the node, not deleted.";
-    section("lost", "Objects that are no longer in the cluster", lead, content)
+    let lead = "These writes were made while the new version ran. The rollback discarded them, and a copy is kept on the node.";
+    section("lost", "Discarded writes", lead, content)
 }
 
 fn objects(lost: &Lost, author: Author) -> Markup {
@@ -58,10 +57,10 @@ fn lost_details(lost: &Lost) -> Markup {
     html! {
         dl.pairs {
             @if let Some(saved) = &lost.saved {
-                @if saved.objects > 0 { div { dt { "yours come back with" } dd { code { (saved.command) } } } }
+                @if saved.objects > 0 { div { dt { "reapply yours with" } dd { code { (saved.command) } } } }
                 @for why in &saved.left_out { div { dt { "not saved" } dd { (why) } } }
             }
-            @if !lost.abandoned.is_empty() { div { dt { "set aside in" } dd { code { (lost.abandoned) } } } }
+            @if !lost.abandoned.is_empty() { div { dt { "copy kept in" } dd { code { (lost.abandoned) } } } }
             @if !lost.uncounted.is_empty() {
                 div { dt { "heartbeats, not listed" } dd {
                     @for (index, (resource, n)) in lost.uncounted.iter().enumerate() { @if index > 0 { ", " } (n) " " (resource) }
@@ -71,7 +70,7 @@ fn lost_details(lost: &Lost) -> Markup {
                 div { dt { "carried over" } dd { @for (index, file) in lost.carried.iter().enumerate() { @if index > 0 { ", " } code { (file) } } } }
             }
             div { dt { "revisions" } dd {
-                "kept at " (lost.kept_revision) ", abandoned at "
+                "restored at " (lost.kept_revision) ", discarded at "
                 @match lost.abandoned_revision { Some(revision) => (revision), None => "a revision that could not be read" }
                 ", continuing above " (lost.revision) ", so that they never decrease for a client"
             } }
@@ -82,31 +81,20 @@ fn lost_details(lost: &Lost) -> Markup {
 /// The planned way back, the receipt of the backup, and the files that stay on the node.
 pub(super) fn receipt(report: &NodeReport) -> Markup {
     let way = &report.way_back;
-    let class = match way.class {
-        WayClass::Keep => "keep: the copy of the stopped server is put back",
-        WayClass::Binary => "binary: only the binary is put back, the data stay",
-        WayClass::Swap => "swap: the binary is put back, the node has no data of its own",
-        WayClass::Member => "member: the binary is put back, the data stay, since all servers have them",
-        WayClass::LastMember => "last-member: the binary is put back, until the new version has started",
-        WayClass::External => "external: the binary is put back, the data stay where they are",
-        WayClass::Untouched => "none needed: the run does not change K3s",
-        WayClass::Aside => "none: the earlier state was set aside as files",
-    };
+    let method = crate::plan_text::rollback_method(way.class).unwrap_or("none");
     let content = html! {
         dl.pairs {
-            div { dt { "class" } dd { (class) } }
-            @if let Some(by) = report.went_back_by {
-                div { dt { "went back by" } dd { (by) @if report.fall.is_some() { ", because binary failed" } } }
-            }
+            div { dt { "rollback" } dd { (method) } }
+            @if report.fall.is_some() { div { dt { "fallback" } dd { "the binary-only rollback failed, so the datastore was restored" } } }
             div { dt { "why" } dd { (way.why) } }
-            div { dt { "loses" } dd { (way.loses) } }
+            div { dt { "discards" } dd { (way.loses) } }
             div { dt { "estimate" } dd { "about " (planned_duration(way.estimate)) } }
             div { dt { "point of no return" } dd { @match &way.point_of_no_return { Some(step) => code { (step) }, None => "none before the commit" } } }
         }
         @if let Some(receipt) = &report.receipt {
-            h3 { "Receipt of the backup on " (receipt.node) }
+            h3 { "Backup on " (receipt.node) }
             dl.pairs {
-                @if let Some(level) = &receipt.level { div { dt { "proven" } dd { b { (crate::proof::level_words(level)) } } } }
+                @if let Some(level) = &receipt.level { div { dt { "verified" } dd { b { (crate::proof::level_words(level)) } } } }
                 @if let Some(path) = &receipt.path { div { dt { "path" } dd { code { (path) } } } }
                 @if let Some(at) = receipt.taken_at_unix.and_then(|at| jiff::Timestamp::from_second(at).ok()) {
                     div { dt { "taken" } dd { (date_and_time(at)) } }
@@ -126,9 +114,9 @@ pub(super) fn receipt(report: &NodeReport) -> Markup {
             }
         }
         @if !report.stays.is_empty() {
-            h3 { "Files for a rollback that stay on the node" }
+            h3 { "Files kept on the node" }
             ul { @for path in &report.stays { li { code { (path) } } } }
         }
     };
-    section("way-back", "Way back and backup", "", Some(content))
+    section("way-back", "Rollback and backup", "", Some(content))
 }

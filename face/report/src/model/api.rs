@@ -115,10 +115,10 @@ impl ApiGap {
         let gaps = sum_of_spans([self.forward, self.through, self.back]);
         let still_down = self.outages.last().is_some_and(|outage| outage.to.is_none());
         let remark = match (self.complete, self.through) {
-            _ if still_down => "and still down when the probe ended",
+            _ if still_down => "and still down when Belay stopped measuring",
             (false, _) if self.shots == 0 => "",
             (false, _) => self.unmeasured_remark(),
-            (true, Some(_)) => "from the first stop to the old version",
+            (true, Some(_)) => "including the rollback",
             (true, None) => "",
         };
         let least = if self.unmeasured.is_empty() { "" } else { "at least " };

@@ -36,6 +36,8 @@ impl Report {
             result: end.map(ClusterEnd::name),
             exit_code: end.map(|end| end.exit_code(asked)),
             verdict: worst.verdict.clone(),
+            headline: worst.headline.clone(),
+            cause: worst.cause.clone(),
             next: worst.next.clone(),
             left_open: worst.left_open.clone(),
             dns: dns::total(nodes.iter().filter_map(|own| own.dns)),

@@ -20,7 +20,7 @@ pub struct GateReport {
     pub answer: GateAnswer,
 }
 
-/// Sets the summary line of each finished step that asked gates, such as `6 gates yes`.
+/// Sets the summary line of each finished step that asked gates, such as `6 health checks passed`.
 pub(super) fn summarise(steps: &mut [StepReport], gates: &[GateReport]) {
     for step in steps.iter_mut().filter(|step| step.state == StepOutcome::Done && step.says.is_empty()) {
         let yes: BTreeSet<GateName> = gates
@@ -29,7 +29,7 @@ pub(super) fn summarise(steps: &mut [StepReport], gates: &[GateReport]) {
             .map(|gate| gate.answer.name)
             .collect();
         if !yes.is_empty() {
-            step.says = count(yes.len(), "gate yes", "gates yes");
+            step.says = count(yes.len(), "health check passed", "health checks passed");
         }
     }
 }

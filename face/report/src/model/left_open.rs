@@ -8,7 +8,7 @@ use belay_vitals::full_name;
 use serde::Serialize;
 
 use super::{EndReport, NodeReport, Report};
-use crate::{cluster_verdict, verdict};
+use crate::{cluster_verdict, next_steps, verdict};
 
 /// How many open things the verdict names.
 const MAX_NAMED: usize = 3;
@@ -37,7 +37,9 @@ impl NodeReport {
         self.left_open = if self.end.is_some() { left_by_gates(std::slice::from_ref(self)) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
         self.left_open.extend(displaced_history(self));
-        (self.verdict, self.next) = with_left_open(verdict::verdict(self), verdict::next(self), &self.left_open);
+        (self.headline, self.cause) = (verdict::headline(self), verdict::cause(self));
+        self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
+        self.next = with_left_open(next_steps::next(self), &self.left_open);
     }
 }
 
@@ -50,7 +52,7 @@ impl Report {
         if self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot {
             let next = match self.goal {
                 Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
-                _ => "look at the nodes that were left out: belay status".to_owned(),
+                _ => "check the nodes that were left out: belay status".to_owned(),
             };
             let next = self.ssh.iter().fold(next, |next, ssh| format!("{next} --node {ssh}"));
             self.left_open.extend(self.without.iter().map(|name| LeftOpen {
@@ -60,13 +62,19 @@ impl Report {
                 next: next.clone(),
             }));
         }
-        (self.verdict, self.next) =
-            with_left_open(cluster_verdict::verdict(self), cluster_verdict::next(self), &self.left_open);
+        self.headline = cluster_verdict::headline(self);
+        self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
+        self.next = with_left_open(cluster_verdict::next(self), &self.left_open);
+    }
+
+    /// What is left open and not in the headline yet.
+    pub(crate) fn left_open_sentence(&self) -> Option<String> {
+        untold(&self.headline, &self.left_open)
     }
 
     /// Whether no gate has let anything pass.
     pub(crate) fn passed_every_gate(&self) -> bool {
-        self.left_open.iter().all(|it| matches!(it.what, OpenKind::Node | OpenKind::History))
+        self.left_open.iter().all(|it| !it.is_about_health())
     }
 }
 
@@ -76,19 +84,28 @@ fn correct_end(end: &mut Option<EndReport>, left_by_gates: &[LeftOpen]) {
     }
 }
 
-fn with_left_open(mut verdict: String, mut next: Vec<String>, open: &[LeftOpen]) -> (String, Vec<String>) {
-    // The verdict has named the nodes, and after a way back the first thing that is not well.
-    let untold = open.iter().filter(|it| it.what != OpenKind::Node && !verdict.contains(&it.says));
+/// The verdict in one text, for JSON, notifications and the status.
+fn joined(headline: &str, cause: Option<&str>, open: &[LeftOpen]) -> String {
+    let cause = cause.map_or_else(String::new, |cause| format!(" Cause: {cause}"));
+    let open = untold(headline, open).map_or_else(String::new, |open| format!(" Left open: {open}"));
+    format!("{headline}{cause}{open}")
+}
+
+fn untold(headline: &str, open: &[LeftOpen]) -> Option<String> {
+    // The headline has named the nodes, and after a rollback the first thing that is unhealthy.
+    let untold =
+        open.iter().filter(|it| it.what != OpenKind::Node && !headline.contains(it.says.trim_end_matches('.')));
     let mut says: Vec<String> = untold.map(|it| it.says.trim_end_matches('.').to_owned()).collect();
     if says.len() > MAX_NAMED {
         let more = says.split_off(MAX_NAMED).len();
         says.push(format!("and {more} more"));
     }
-    if !says.is_empty() {
-        verdict += &format!(" Left open: {}.", says.join("; "));
-    }
+    (!says.is_empty()).then(|| format!("{}.", says.join("; ")))
+}
+
+fn with_left_open(mut next: Vec<String>, open: &[LeftOpen]) -> Vec<String> {
     put_first(&mut next, open.iter().map(|it| it.next.clone()).collect());
-    (verdict, next)
+    next
 }
 
 /// Puts these things to do before the others, which then no longer begin with "nothing".
@@ -117,7 +134,10 @@ fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {
     for own in nodes.iter().filter(|own| own.state() == Some(EndState::Committed)) {
         for change in own.posture.iter().flat_map(|it| &it.comparison.worse) {
             if open.iter().all(|it| it.says != change.says) {
-                let next = format!("decide whether security may stay worse. To go back: belay rollback {}", own.run);
+                let next = format!(
+                    "decide whether to keep the weaker security setting. To roll back: belay rollback {}",
+                    own.run
+                );
                 let (name, says) = (change.control.clone(), change.says.clone());
                 open.push(LeftOpen { what: OpenKind::Control, name, says, next });
             }

@@ -75,9 +75,9 @@ pub struct SavedObjects {
 
 /// For each change since the earlier state, what the return to it does to one such object and to several.
 const EFFECTS: [(&str, &str, &str); 3] = [
-    ("deleted", "comes back", "come back"),
-    ("changed", "gets its earlier content", "get their earlier content"),
-    ("created", "goes away", "go away"),
+    ("deleted", "is recreated", "are recreated"),
+    ("changed", "is reverted", "are reverted"),
+    ("created", "is deleted", "are deleted"),
 ];
 
 impl LostObject {
@@ -95,7 +95,7 @@ impl LostObject {
     /// What the earlier state does to it.
     #[must_use]
     pub fn effect(&self) -> &'static str {
-        EFFECTS.iter().find(|(change, ..)| *change == self.change).map_or("stays away", |(_, of_one, _)| of_one)
+        EFFECTS.iter().find(|(change, ..)| *change == self.change).map_or("stays deleted", |(_, of_one, _)| of_one)
     }
 
     /// Such as `configmaps default/settings`; the key in the datastore if the object has no name.
@@ -118,7 +118,11 @@ impl Lost {
             self.present_lost || !self.complete && self.objects.is_empty(),
         );
         self.given_up.then(|| {
-            format!("With the earlier state, {effects}. What the server had before is kept in {}.", self.abandoned)
+            format!(
+                "{}. A copy of the replaced data is kept in {}.",
+                crate::wording::capitalised(&effects),
+                self.abandoned
+            )
         })
     }
 
@@ -132,7 +136,11 @@ impl Lost {
 
     /// What a restore does to the object, or what the abandoned version had done.
     pub(crate) fn word_for(&self, object: &LostObject) -> String {
-        if self.given_up { format!("{}:", object.effect()) } else { object.change.replace('-', " ") }
+        if self.given_up {
+            format!("{}:", object.effect().trim_start_matches("is "))
+        } else {
+            object.change.replace('-', " ")
+        }
     }
 
     pub(crate) fn by(&self, author: Author) -> impl Iterator<Item = &LostObject> {
@@ -144,18 +152,22 @@ impl Lost {
     }
 }
 
-/// Such as `1 object of yours, and 49 of K3s and Belay`.
+pub(crate) fn yours_counted(n: usize) -> String {
+    if n == 0 { "none of your objects".to_owned() } else { format!("{n} of your objects") }
+}
+
+/// Such as `1 of your objects, and 49 written by K3s or Belay`.
 fn count_by_author(authors: impl Iterator<Item = Author>, unlisted: u64) -> String {
     let (yours, others): (Vec<_>, Vec<_>) = authors.partition(|author| *author == Author::User);
     let parts = [
-        Some(format!("{} of yours", count(yours.len(), "object", "objects"))),
-        (!others.is_empty()).then(|| format!("{} of K3s and Belay", others.len())),
-        (unlisted > 0).then(|| format!("{unlisted} more that may be anybody's")),
+        Some(yours_counted(yours.len())),
+        (!others.is_empty()).then(|| format!("{} written by K3s or Belay", others.len())),
+        (unlisted > 0).then(|| format!("{unlisted} more that are not listed")),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", and ")
 }
 
-/// What a restore or a rollback does, as a clause: `6 objects of yours come back, 1 goes away, and 40 of K3s and Belay change`.
+/// What a restore or a rollback does, as a clause: `6 of your objects are recreated, 1 is deleted, and 40 system objects change`.
 #[must_use]
 pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool) -> String {
     let (yours, others): (Vec<_>, Vec<_>) =
@@ -163,18 +175,17 @@ pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool
     let mut parts: Vec<String> = Vec::new();
     for (change, of_one, of_several) in EFFECTS {
         let n = yours.iter().filter(|it| it.change == change).count();
-        let subject = if parts.is_empty() { count(n, "object of yours", "objects of yours") } else { n.to_string() };
+        let subject = if parts.is_empty() { yours_counted(n) } else { n.to_string() };
         parts.extend((n > 0).then(|| format!("{subject} {}", if n == 1 { of_one } else { of_several })));
     }
-    parts.extend((yours.is_empty() && unlisted == 0 && !present_lost).then(|| "no object of yours changes".to_owned()));
-    parts.extend(
-        (!others.is_empty())
-            .then(|| count(others.len(), "object of K3s and Belay changes", "objects of K3s and Belay change")),
-    );
+    parts
+        .extend((yours.is_empty() && unlisted == 0 && !present_lost).then(|| "none of your objects change".to_owned()));
+    parts.extend((!others.is_empty()).then(|| count(others.len(), "system object changes", "system objects change")));
     parts.extend((unlisted > 0).then(|| format!("{unlisted} more are not listed")));
-    parts.extend(present_lost.then(|| {
-        "later writes are not known, because the present data of that cluster are lost or could not be read".to_owned()
-    }));
+    parts
+        .extend(present_lost.then(|| {
+            "later writes are not known, because the cluster's current data is lost or unreadable".to_owned()
+        }));
     let last = parts.pop().unwrap_or_default();
     if parts.is_empty() { last } else { format!("{}, and {last}", parts.join(", ")) }
 }
@@ -192,11 +203,10 @@ impl Report {
         let (Some(lost), Some(saved)) = (self.nodes.first_mut().and_then(|it| it.lost.as_mut()), saved) else {
             return self;
         };
-        let objects = |n| count(n, "object", "objects");
         let apply =
-            (saved.objects > 0).then(|| format!("to get {} of yours back: {}", objects(saved.objects), saved.command));
+            (saved.objects > 0).then(|| format!("to reapply {}: {}", yours_counted(saved.objects), saved.command));
         let lacks = saved.left_out.first().map(|first| {
-            format!("Belay could not save {} of yours for kubectl, such as {first}.", objects(saved.left_out.len()))
+            format!("Belay could not export {} for kubectl, such as {first}.", yours_counted(saved.left_out.len()))
         });
         lost.saved = Some(saved);
         let more: Vec<String> = apply.into_iter().chain(lacks).collect();
@@ -272,7 +282,7 @@ mod tests {
             lost.first(2),
             (vec!["changed clusterroles auditors".to_owned(), "changed secrets shop/admin".to_owned()], 1)
         );
-        assert_eq!(lost.counted(), "3 objects of yours, and 24 of K3s and Belay");
+        assert_eq!(lost.counted(), "3 of your objects, and 24 written by K3s or Belay");
     }
 
     #[test]
@@ -287,9 +297,9 @@ mod tests {
         });
         assert_eq!(
             restore_effects(&objects, 0, false),
-            "2 objects of yours come back, 1 gets its earlier content, and 1 goes away"
+            "2 of your objects are recreated, 1 is reverted, and 1 is deleted"
         );
-        assert_eq!(restore_effects(&[], 0, false), "no object of yours changes");
+        assert_eq!(restore_effects(&[], 0, false), "none of your objects change");
         assert!(restore_effects(&[], 0, true).starts_with("later writes are not known"));
     }
 }

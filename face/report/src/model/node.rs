@@ -25,6 +25,8 @@ pub struct NodeReport {
     pub to: K3sVersion,
     pub plan: Digest,
     pub verdict: String,
+    pub headline: String,
+    pub cause: Option<String>,
     pub end: Option<EndReport>,
     pub exit_code: Option<u8>,
     pub next: Vec<String>,
@@ -94,6 +96,8 @@ impl NodeReport {
             to: plan.to.clone(),
             plan: plan.digest,
             verdict: String::new(),
+            headline: String::new(),
+            cause: None,
             exit_code: end
                 .as_ref()
                 .map(|end| end.state.exit_code(is_requested || turn.as_ref().is_some_and(|turn| turn.asked))),
@@ -150,7 +154,9 @@ impl NodeReport {
         let is_on_its_way = self.goal == Goal::Upgrade && self.end.is_none() && self.turn.is_none();
         let goes_back = is_on_its_way && is_done(StepKind::Stop) && self.begun(StepKind::Gate).is_none();
         let guard = self.begun(StepKind::ArmGuard).filter(|_| goes_back)?;
-        Some(format!("{} has a guard: {}. It may have done so already.", self.node, guard.says))
+        let lease = guard.proof_of::<belay_steps::ArmGuard>().map(|proof| crate::planned_duration(proof.lease));
+        let when = lease.map_or_else(String::new, |lease| format!(" {lease} after the interruption"));
+        Some(format!("Unless you resume, {} rolls back automatically{when}, and may have done so already.", self.node))
     }
 
     /// The first step of this kind, if it has begun.
@@ -208,10 +214,6 @@ impl NodeReport {
 
     /// The result in a word or two.
     pub(crate) fn result_name(&self) -> &'static str {
-        match self.state() {
-            Some(EndState::NeedsHuman) => "needs a human",
-            Some(state) => state.name(),
-            None => "not finished",
-        }
+        self.state().map_or("not finished", |state| crate::end_name(state, self.goal))
     }
 }

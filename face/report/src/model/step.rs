@@ -89,7 +89,7 @@ impl StepOutcome {
             Self::Done => "done",
             Self::Failed => "failed",
             Self::NotDone => "not done",
-            Self::Partial => "half done",
+            Self::Partial => "partly done",
         }
     }
 }
@@ -106,7 +106,12 @@ impl StepReport {
                 fault.message.trim_end_matches('.')
             )
         });
-        Some(format!("The step {} began at {} UTC.{again}", self.id, crate::clock(present.started)))
+        Some(format!(
+            "{}: the step \"{}\" started at {} UTC.{again}",
+            self.node,
+            self.title(),
+            crate::clock(present.started)
+        ))
     }
 
     /// A step of the plan that has not begun.
@@ -155,6 +160,11 @@ impl StepReport {
         }
     }
 
+    #[must_use]
+    pub fn title(&self) -> &str {
+        self.kind.map_or_else(|| self.name(), |kind| kind.declaration().title)
+    }
+
     /// The proof of the attempt that succeeded.
     #[must_use]
     pub fn proof(&self) -> Option<&Value> {
@@ -183,7 +193,7 @@ impl StepReport {
         self.state = last.state;
         self.says = match (last.state, &last.fault) {
             (StepOutcome::Done, _) => {
-                self.kind.zip(self.proof()).map_or_else(String::new, |(kind, proof)| proof_summary(kind, proof))
+                self.kind.zip(self.proof()).map_or_else(String::new, |(kind, proof)| proof_summary(kind, proof, true))
             }
             (_, Some(fault)) => fault.message.clone(),
             (_, None) => last.found.last().map_or_else(String::new, |found| found.says.clone()),

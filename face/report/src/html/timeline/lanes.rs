@@ -27,7 +27,7 @@ pub(in crate::html) fn lanes(report: &Report) -> Markup {
                 svg.timeline role="img" aria-label=(format!("Timeline of {} nodes", lanes.len())) viewBox=(format!("0 0 {WIDTH} {}", bottom + 28.0)) {
                     (grid(&axis, bottom))
                     @for outage in report.client_gap.iter().flat_map(|gap| &gap.outages) {
-                        (shade(&axis, *outage, (TOP, bottom), "no server answered"))
+                        (shade(&axis, *outage, (TOP, bottom), "the API was down on all servers"))
                     }
                     @for (index, (node, rows)) in report.nodes.iter().zip(&lanes).enumerate() { (lane(index, node, rows, &axis)) }
                 }
@@ -47,7 +47,7 @@ fn lane(index: usize, node: &NodeReport, rows: &[Row<'_>], axis: &Axis) -> Marku
             }
             @for outage in &node.api.outages {
                 @let to = outage.to.or(node.journal.last).unwrap_or(outage.from);
-                (shade(axis, (outage.from, to), (y, y + ROW), &format!("its API did not answer for {}", duration(outage.gap))))
+                (shade(axis, (outage.from, to), (y, y + ROW), &format!("its API was down for {}", duration(outage.gap))))
             }
             @for row in rows { (bars(row, axis, y)) }
             text.took x=(WIDTH - 4.0) y=(y + 16.0) { (node.result_name()) }

@@ -1,0 +1,131 @@
+//! The first line of a check: whether the upgrade can go ahead, and whether all nodes were checked.
+
+use belay_checks::{Finding, Severity};
+use belay_facts::{Facts, K3sVersion};
+
+use crate::findings_text::distinct;
+use crate::{Mark, Style, count, names};
+
+/// How many findings there are of each severity. Those that one change fixes count once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    pub blockers: usize,
+    pub warnings: usize,
+    pub notes: usize,
+    pub accepted: usize,
+}
+
+impl Tally {
+    #[must_use]
+    pub fn of(findings: &[Finding]) -> Self {
+        let mut tally = Self::default();
+        for finding in distinct(findings) {
+            *match finding.severity {
+                _ if finding.accepted.is_some() => &mut tally.accepted,
+                Severity::Block => &mut tally.blockers,
+                Severity::Warn => &mut tally.warnings,
+                Severity::Info => &mut tally.notes,
+            } += 1;
+        }
+        tally
+    }
+
+    /// Adds warnings that are no findings, so that a headline does not contradict them.
+    #[must_use]
+    pub const fn with_warnings(self, more: usize) -> Self {
+        Self { warnings: self.warnings + more, ..self }
+    }
+
+    #[must_use]
+    pub const fn mark(self) -> Mark {
+        match (self.blockers, self.warnings) {
+            (0, 0) => Mark::Yes,
+            (0, _) => Mark::Unsure,
+            _ => Mark::No,
+        }
+    }
+}
+
+impl std::fmt::Display for Tally {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            out,
+            "{}, {}",
+            count(self.blockers, "blocker", "blockers"),
+            count(self.warnings, "warning", "warnings")
+        )?;
+        if self.notes > 0 {
+            write!(out, ", {}", count(self.notes, "note", "notes"))?;
+        }
+        if self.accepted > 0 {
+            write!(out, ", {} accepted", self.accepted)?;
+        }
+        Ok(())
+    }
+}
+
+/// What the verdict of a check rests on.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckVerdict<'a> {
+    pub to: Option<&'a K3sVersion>,
+    pub facts: &'a Facts,
+    pub findings: &'a [Finding],
+    /// The findings in the baseline. They still block an upgrade.
+    pub known: &'a [Finding],
+    /// The nodes that could not be inspected.
+    pub unreached: &'a [String],
+    /// How many warnings were printed that are no findings.
+    pub other_warnings: usize,
+}
+
+impl CheckVerdict<'_> {
+    #[must_use]
+    pub fn text(&self, style: Style) -> String {
+        let tally = Tally::of(self.findings).with_warnings(self.other_warnings);
+        let (coverage, is_complete) = self.coverage();
+        let blocks = |it: &&Finding| it.accepted.is_none() && it.severity == Severity::Block;
+        // A plan does not read the folders of manifests.
+        let is_blocked =
+            self.findings.iter().chain(self.known).filter(blocks).any(|it| !it.rule.starts_with("belay-folder-"));
+        let verdict = match self.to {
+            Some(to) if is_blocked => format!("Cannot upgrade to {to} yet"),
+            Some(to) if tally.blockers > 0 => format!("Your manifests are not ready for {to}"),
+            Some(to) if self.facts.has_only_manifests() => format!("Your manifests are ready for {to}"),
+            Some(to) if is_complete => format!("Ready to upgrade to {to}"),
+            Some(to) => format!("Incomplete check for {to}"),
+            None if is_blocked => "Cannot upgrade yet".to_owned(),
+            None => "Checked the current state".to_owned(),
+        };
+        let new = if self.known.is_empty() {
+            String::new()
+        } else {
+            format!(", besides {} in the baseline", self.known.len())
+        };
+        let mark = match tally.mark() {
+            Mark::Yes if is_blocked || !is_complete => Mark::Unsure,
+            mark => mark,
+        };
+        style.paragraph(mark, &format!("{verdict}: {tally}{new}. {coverage}"))
+    }
+
+    /// Which nodes were checked, and whether that is all of them.
+    fn coverage(&self) -> (String, bool) {
+        if self.facts.has_only_manifests() {
+            return ("No cluster was checked.".to_owned(), true);
+        }
+        let seen: Vec<&str> = self.facts.nodes.iter().map(|node| node.name.as_str()).collect();
+        let listed = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.name);
+        let is_unseen = |name: &&String| !seen.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let unseen: std::collections::BTreeSet<&String> = listed.filter(is_unseen).chain(self.unreached).collect();
+        let is_listed = self.facts.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.is_empty());
+        match seen.as_slice() {
+            _ if !unseen.is_empty() => {
+                let all = seen.len() + unseen.len();
+                (format!("Checked {} of {all} nodes, but not {}.", seen.len(), names(&Vec::from_iter(unseen))), false)
+            }
+            _ if !is_listed => (format!("Checked only {}: the list of nodes could not be read.", names(&seen)), false),
+            [only] => (format!("Checked {only}, the only node."), true),
+            all => (format!("Checked all {} nodes.", all.len()), true),
+        }
+    }
+}

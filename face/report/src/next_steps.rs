@@ -1,0 +1,217 @@
+//! What the user should do after a run on one node.
+
+use belay_engine::EndState;
+use belay_facts::{DatastoreKind, Destination};
+use belay_plan::{Goal, Reached, StepKind, WayClass, etcd_restore_commands};
+use belay_steps::{ExchangeRows, Keep, ProveBackup, Swap};
+
+use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
+use crate::reboot_text;
+use crate::verdict::unavailable_routes;
+
+/// What the user should do next, in order.
+pub(crate) fn next(report: &NodeReport) -> Vec<String> {
+    on_same_nodes(std::slice::from_ref(report), report.ssh.as_ref(), &[], next_for_node(report))
+}
+
+/// Adds the options without which a command would act on this machine, on a node that was left out, or without its drain. A command
+/// that takes a run finds them in its plan.
+pub(crate) fn on_same_nodes(
+    nodes: &[NodeReport],
+    server: Option<&Destination>,
+    without: &[String],
+    next: Vec<String>,
+) -> Vec<String> {
+    let node = server.map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
+    let without: String = without.iter().flat_map(|name| [" --without ", name]).collect();
+    let mut steps = nodes.iter().flat_map(|node| &node.steps);
+    let drain = steps.find(|step| step.kind == Some(StepKind::Drain)).and_then(|step| step.deadline);
+    let drain = drain.map(|within| format!(" --drain={within}")).unwrap_or_default();
+    let complete = |part: &str| match part.strip_prefix("belay ").map(|rest| rest.split_once(' ').unwrap_or((rest, "")))
+    {
+        Some(("backup" | "prune" | "restore", "")) => format!("{part}{node}"),
+        Some(("restore", _)) => format!("{part}{node}{without}"),
+        Some(("plan" | "upgrade", _)) => format!("{part}{node}{without}{drain}"),
+        _ => part.to_owned(),
+    };
+    next.iter().map(|line| line.split('`').map(complete).collect::<Vec<_>>().join("`")).collect()
+}
+
+pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
+    let mut next = next_for_run(report);
+    next.extend(next_for_external_datastore(report));
+    if let Some(look) = next_for_sites(report) {
+        if report.turn.as_ref().is_some_and(|turn| turn.asked) {
+            next.clear();
+        }
+        next.insert(0, look);
+    }
+    next
+}
+
+/// What Belay leaves to people: the restore of an external etcd, and the rows that a restore has kept in a database.
+fn next_for_external_datastore(report: &NodeReport) -> Option<String> {
+    if let Some(path) = snapshot_of_external_etcd(report) {
+        let commands = etcd_restore_commands(&format!("{path}/{}", DatastoreKind::ExternalEtcd.stored_name()));
+        let is_of_use = matches!(report.state(), Some(EndState::Committed | EndState::NeedsHuman));
+        return is_of_use.then(|| format!("if you ever need the backup: {commands}."));
+    }
+    let table = report.steps.iter().find_map(StepReport::proof_of::<ExchangeRows>).map(|proof| proof.before);
+    let table = table.filter(|_| report.state() == Some(EndState::Committed))?;
+    Some(format!("when the cluster is healthy, drop the table with the replaced rows: `DROP TABLE {table};`"))
+}
+
+fn snapshot_of_external_etcd(report: &NodeReport) -> Option<&str> {
+    report.receipt.as_ref().filter(|receipt| receipt.kind.as_deref() == Some("external-etcd"))?.path.as_deref()
+}
+
+/// What to do about a site that the way back did not bring back.
+pub(crate) fn next_for_sites(report: &NodeReport) -> Option<String> {
+    let site = unavailable_routes(report).into_iter().next().filter(|_| report.state() == Some(EndState::Restored))?;
+    Some(format!("find out why {site} is down. Start with `k3s kubectl get pods -A`"))
+}
+
+fn next_for_run(report: &NodeReport) -> Vec<String> {
+    if report.goal == Goal::Reboot
+        && let Some(next) = reboot_text::next(report)
+    {
+        return next;
+    }
+    let run = &report.run;
+    let Some(state) = report.state() else {
+        let mut next = vec![if report.turn.is_some() {
+            format!("finish the rollback: `belay resume {run}`")
+        } else {
+            format!("continue with `belay resume {run}`, or roll back with `belay rollback {run}`")
+        }];
+        if may_be_down(report) {
+            next.push("K3s may be down until then. Do not start it by hand.".to_owned());
+        }
+        next.extend(report.guard_sentence());
+        return next;
+    };
+    let hint = report.turn.as_ref().and_then(|turn| turn.fault.as_ref()).and_then(|fault| fault.hint.clone());
+    let to = &report.to;
+    match state {
+        EndState::Committed if report.goal == Goal::Backup && snapshot_of_external_etcd(report).is_some() => {
+            vec!["nothing.".to_owned()]
+        }
+        EndState::Committed if report.goal == Goal::Backup => {
+            vec!["nothing. `belay restore` lists all backups.".to_owned()]
+        }
+        EndState::Committed if report.way_back.class == WayClass::Aside => {
+            // What K3s has begun after the loss of its data is no state to return to, and may not know all servers.
+            let is_lost = report.lost.as_ref().is_some_and(|lost| lost.present_lost);
+            let back = report
+                .receipt
+                .as_ref()
+                .filter(|_| !is_lost)
+                .map(|_| format!(" To undo this restore: `belay restore {}`", report.run));
+            vec![format!("nothing.{}", back.unwrap_or_default())]
+        }
+        EndState::Committed => {
+            vec![format!("nothing. To undo this run: `belay rollback {run}`")]
+        }
+        EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(TurnReport::is_without_fault) => {
+            let halted = report.turn.as_ref().is_some_and(|turn| turn.halted.is_some());
+            let untested = (!halted && report.goal == Goal::Upgrade).then(|| "it is not known whether the release works.".to_owned());
+            untested.into_iter().chain([how_to_repeat(report)]).collect()
+        }
+        EndState::Restored | EndState::Unchanged if report.goal == Goal::Restore => {
+            let mut next: Vec<String> = hint.into_iter().collect();
+            next.extend(where_to_look(report));
+            next.push("`belay restore` lists what can be restored.".to_owned());
+            next
+        }
+        EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(|turn| turn.asked) => {
+            vec![format!("nothing. To try again: `belay upgrade --to {to}`")]
+        }
+        EndState::Restored => {
+            let mut next: Vec<String> = hint.into_iter().collect();
+            next.extend(where_to_look(report));
+            next.push(format!("fix the cause, then try again: `belay upgrade --to {to}`"));
+            next
+        }
+        EndState::Unchanged if report.goal == Goal::Backup => {
+            let mut next: Vec<String> = hint.into_iter().collect();
+            next.push("fix the cause, then run `belay backup` again.".to_owned());
+            next
+        }
+        EndState::Unchanged => {
+            let mut next: Vec<String> = hint.into_iter().collect();
+            next.push(format!("fix the cause, then try again: `belay upgrade --to {to}`"));
+            next
+        }
+        EndState::NeedsHuman => repair(report),
+        EndState::Abandoned => vec![
+            "the run's files are still on the node. `belay restore` lists the backups, and `belay prune` removes the rest.".to_owned(),
+        ],
+    }
+}
+
+/// Leads to K3s' log of the time of the run, if the run has stopped K3s. The pattern fits every name that K3s' installer gives a unit.
+pub(crate) fn where_to_look(report: &NodeReport) -> Option<String> {
+    report.begun(StepKind::Stop)?;
+    if report.steps.iter().any(|step| step.kind == Some(StepKind::Start) && !step.back && step.started.is_some()) {
+        return Some(format!("read K3s' log: `belay logs {}`", report.run));
+    }
+    let since = report.started.map_or_else(String::new, |at| format!(" --since '{}'", crate::date_and_time(at)));
+    Some(format!("read K3s' log on {}: `journalctl -u 'k3s*'{since}`", report.node))
+}
+
+/// How to do the same again, after a run that was not at fault.
+fn how_to_repeat(report: &NodeReport) -> String {
+    let to = &report.to;
+    match report.goal {
+        Goal::Upgrade => format!(
+            "to try again, run `belay upgrade --to {to}` with the same options. `belay apply` needs a new plan."
+        ),
+        Goal::Rehearse | Goal::Drill | Goal::Reboot => "to try again, run the same command.".to_owned(),
+        Goal::Backup => "to try again, run `belay backup`.".to_owned(),
+        Goal::Restore => "to try again, run the same command. `belay restore` lists what can be restored.".to_owned(),
+    }
+}
+
+/// What to do after a run that needs a human.
+fn repair(report: &NodeReport) -> Vec<String> {
+    let failed = report.steps.iter().rev().find_map(|step| step.fault());
+    let mut next: Vec<String> = failed.and_then(|fault| fault.hint.clone()).into_iter().collect();
+    let node = &report.node;
+    let run = &report.run;
+    next.push(format!("inspect K3s on {node}, which may be down: `journalctl -u 'k3s*'`"));
+    next.push(format!("fix the cause, then retry: `belay resume {run}`"));
+    next.push(match backup_to_restore(report) {
+        Some(backup) => format!("or restore the backup: `belay abandon {run}`, then `belay restore {backup}`"),
+        None => format!("or end the run, so that others can start: `belay abandon {run}`"),
+    });
+    let kept: Vec<String> = report.steps.iter().filter_map(kept_for_way_back).collect();
+    if !kept.is_empty() {
+        next.push(format!("do not delete these until K3s is healthy: {}.", kept.join(", ")));
+    }
+    next
+}
+
+/// The run whose backup the user can restore: this one, or, if it made no backup, the one that it restored.
+fn backup_to_restore(report: &NodeReport) -> Option<&str> {
+    let own =
+        report.receipt.as_ref().filter(|_| snapshot_of_external_etcd(report).is_none()).map(|_| report.run.as_str());
+    own.or_else(|| report.restore.as_ref().map(|source| source.run.as_str()))
+}
+
+/// The path of a file that a step left on the node and that a repair may need: the backup, the stopped copy or the
+/// other binary.
+fn kept_for_way_back(step: &StepReport) -> Option<String> {
+    let backup = step.proof_of::<ProveBackup>().map(|proof| proof.receipt.path);
+    backup.or_else(|| Some(step.proof_of::<Keep>()?.path)).or_else(|| Some(step.proof_of::<Swap>()?.slot))
+}
+
+/// Whether K3s was stopped and has not been started successfully since.
+fn may_be_down(report: &NodeReport) -> bool {
+    use StepKind::{Start, Stop};
+    let last = report
+        .steps
+        .iter()
+        .rfind(|step| matches!(step.kind, Some(Start | Stop)) && step.state != StepOutcome::NotReached);
+    let restored = report.turn.as_ref().is_some_and(|turn| turn.reached == Reached::Prepared);
+    !restored && last.is_some_and(|step| !(step.kind == Some(Start) && step.state == StepOutcome::Done))
+}

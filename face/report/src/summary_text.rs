@@ -1,0 +1,132 @@
+//! The outcome of a run with its cause, downtime, data and next step.
+
+use belay_engine::EndState;
+
+use crate::cluster_verdict::BEFORE_COMMAND;
+use crate::model::Report;
+use crate::wording::capitalised;
+use crate::{Mark, Style, advisories_text, count, impact_text};
+
+/// The end of a run must fit on a phone.
+const MAX_LINES: usize = 10;
+const LABEL_WIDTH: usize = 10;
+
+/// The facts below the headline, each with its label.
+pub(crate) fn summary_rows(report: &Report) -> Vec<(&'static str, String)> {
+    let invalid = report.unsound().map(|why| format!("The journal is not valid: {why}"));
+    let rows = [
+        ("Cause", report.cause.clone()),
+        ("Left open", report.left_open_sentence().map(|says| capitalised(&says))),
+        ("Warning", invalid),
+        ("Downtime", Some(impact_text::downtime(report))),
+        ("Data", Some(impact_text::data(report))),
+    ];
+    rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
+}
+
+/// What has become worse without failing a health check.
+fn noticed(report: &Report) -> Option<String> {
+    let changes = || report.nodes.iter().filter_map(|node| node.changes.as_ref());
+    let errors = changes().map(|it| it.new_errors.len()).max().filter(|kinds| *kinds > 0);
+    let opened = advisories_text::in_effect(report).map(|it| it.opens.len()).filter(|opened| *opened > 0);
+    let short =
+        report.nodes.iter().find_map(|node| node.loads.iter().find_map(|load| load.short.long().into_iter().next()));
+    let parts = [
+        errors.map(|kinds| format!("{} in K3s' log", count(kinds, "new kind of error", "new kinds of errors"))),
+        opened.map(|opened| count(opened, "new security advisory", "new security advisories")),
+        short.map(|(what, _)| format!("{what} pressure during the run")),
+    ];
+    Some(parts.into_iter().flatten().collect::<Vec<_>>().join(" · ")).filter(|all| !all.is_empty())
+}
+
+pub(crate) fn outcome_mark(report: &Report) -> Mark {
+    match report.worst_node().and_then(crate::NodeReport::state).filter(|_| report.end.is_some()) {
+        Some(EndState::Committed) if report.left_open.is_empty() => Mark::Yes,
+        Some(EndState::Restored) => Mark::Back,
+        Some(EndState::NeedsHuman) => Mark::No,
+        Some(EndState::Unchanged) if report.exit_code != Some(0) => Mark::No,
+        _ => Mark::Unsure,
+    }
+}
+
+/// The lines of a text, and how few of them are enough.
+struct Block {
+    label: &'static str,
+    lines: Vec<String>,
+    least: usize,
+}
+
+fn next_blocks(report: &Report, style: Style) -> Vec<Block> {
+    let saved = report.lost().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
+    let block = |(index, step): (usize, &String)| {
+        // A command that is broken over two lines cannot be copied.
+        let command = saved.filter(|it| !it.is_empty() && step.ends_with(it));
+        let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
+        let words = capitalised(step.trim_end_matches(command.unwrap_or("\n")));
+        let lines: Vec<String> = wrapped(&words, style).into_iter().chain(command.map(|it| style.plain(it))).collect();
+        Block { label: if index == 0 { "Next" } else { "" }, least: lines.len(), lines }
+    };
+    report.next.iter().enumerate().map(block).collect()
+}
+
+fn wrapped(text: &str, style: Style) -> Vec<String> {
+    style.wrap(text, style.width.saturating_sub(LABEL_WIDTH + 2))
+}
+
+fn print(blocks: &[Block], style: Style) -> String {
+    let labelled = |block: &Block| {
+        let labels = std::iter::once(block.label).chain(std::iter::repeat(""));
+        let line = |(label, line)| format!("  {}{line}\n", style.dim(&format!("{label:LABEL_WIDTH$}")));
+        labels.zip(&block.lines).map(line).collect::<String>()
+    };
+    blocks.iter().map(labelled).collect()
+}
+
+/// Only the next steps, for the report of a run on a clone.
+pub(crate) fn next_text(report: &Report, style: Style) -> String {
+    print(&next_blocks(report, style), style)
+}
+
+/// `place` is the path of the HTML report. With `is_limited`, the text has at most ten lines, and refers to `belay report`
+/// for what does not fit.
+pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, is_limited: bool) -> String {
+    let block = |label, text: &str| {
+        let least = if label == "Cause" { 2 } else { 1 };
+        Block { label, lines: wrapped(text, style), least }
+    };
+    let headline = style.paragraph(outcome_mark(report), &report.headline);
+    let mut blocks: Vec<Block> = summary_rows(report).iter().map(|(label, text)| block(label, text)).collect();
+    blocks.extend(noticed(report).filter(|_| is_limited).map(|text| block("Noticed", &text)));
+    let facts = blocks.len();
+    blocks.extend(next_blocks(report, style));
+    let length = |blocks: &[Block]| blocks.iter().map(|block| block.lines.len()).sum::<usize>();
+    let room = if is_limited { MAX_LINES.saturating_sub(headline.lines().count()) } else { usize::MAX };
+    if length(&blocks) > room {
+        shorten(&mut blocks, facts, room.saturating_sub(1), style);
+        blocks.push(block("More", &format!("`belay report {}`", report.run)));
+    } else if let Some(place) = place.filter(|_| length(&blocks) < room) {
+        blocks.push(Block { label: "Report", lines: vec![style.plain(place)], least: 1 });
+    }
+    let gap = if length(&blocks) < room { "\n" } else { "" };
+    format!("{headline}{gap}{}", print(&blocks, style))
+}
+
+/// Removes lines until they fit: first the last of three or more next steps, then the ends of long facts, then all next
+/// steps but the first. The first `facts` blocks are facts.
+fn shorten(blocks: &mut Vec<Block>, facts: usize, room: usize, style: Style) {
+    let excess = |blocks: &[Block]| blocks.iter().map(|block| block.lines.len()).sum::<usize>().saturating_sub(room);
+    while excess(blocks) > 0 && blocks.len() > facts + 2 {
+        blocks.pop();
+    }
+    for index in (0..facts).rev() {
+        let excess = excess(blocks);
+        let Some(block) = blocks.get_mut(index).filter(|block| excess > 0 && block.lines.len() > block.least) else {
+            continue;
+        };
+        let rest = block.lines.split_off(block.lines.len().saturating_sub(excess).max(block.least) - 1);
+        block.lines.push(style.cut(&rest.join(" "), style.width.saturating_sub(LABEL_WIDTH + 2)));
+    }
+    while excess(blocks) > 0 && blocks.len() > facts + 1 {
+        blocks.pop();
+    }
+}
