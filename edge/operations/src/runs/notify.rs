@@ -39,7 +39,7 @@ pub fn usual_file() -> PathBuf {
 /// If the file is wrong, with the line to change, or if others can read it.
 pub fn recipients() -> Result<Vec<Recipient>, Error> {
     let Some(file) = notify_file() else { return Ok(Vec::new()) };
-    let hint = "docs/manual/messages.md has an example";
+    let hint = "docs/manual/notifications.md has an example";
     let text =
         read_given(&file, "the notification settings", hint).map_err(|error| Error { kind: Kind::Usage, ..error })?;
     ensure_private(&file)?;
