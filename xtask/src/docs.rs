@@ -12,14 +12,15 @@ const CHECKS: &str = "docs/checks";
 fn pages() -> Result<Vec<(String, String)>, String> {
     let rows = checks::rows()?;
     let steps = format!(
-        "# Steps\n\nWhat each step needs, does and proves, and how it is undone. `cargo xtask docs` writes this page from \
-         `core/steps/src/`.\n\n{}",
+        "# Steps\n\nWhat each step requires, does and verifies, and how it is undone. `cargo xtask docs` generates \
+         this page from `core/steps/src/`.\n\n{}",
         belay_steps::markdown()
     );
     let risks = format!(
-        "# Risks\n\nAll rules that `belay check` evaluates. Each has a page of its own. `cargo xtask docs` writes these pages \
-         from `core/checks/knowledge/rules/`.\n\n{}\n## Without a rule\n\nSome known failures need no rule, because Belay cannot \
-         cause them or refuses such clusters altogether. A test proves each of them.\n\n{}",
+        "# Risks\n\nThe rules of the preflight checks (`belay check`). Each has its own page. `cargo xtask docs` \
+         generates these pages from `core/checks/knowledge/rules/`.\n\n{}\n## Without a rule\n\nSome known failures \
+         need no rule, because Belay cannot cause them or refuses such clusters altogether. A test covers each of \
+         them.\n\n{}",
         checks::markdown(&rows)?,
         checks::construction::markdown()?
     );

@@ -27,17 +27,17 @@ type Structs = BTreeMap<String, ItemStruct>;
 /// Returns the text of the page.
 pub fn markdown(root: &Path) -> Result<String, String> {
     let structs = structs(&root.join(CRATE))?;
-    let mut text = "# Facts\n\nThe facts that Belay reads, with the names that rules use (`when` in `core/checks/knowledge/rules/`, and in \
-        bundles). `belay check --save-facts FILE` writes all of them to a file. A fact with a `?` can be missing. Then Belay could not \
-        read it, and rules that need it are unknown. `node` also has some variables that are derived from these facts \
-        (`core/checks/src/check/variables.rs`).\n\n`cargo xtask docs` writes this page from `core/facts/src/` and \
-        `xtask/src/facts/sources.rs`.\n"
+    let mut text = "# Facts\n\nThe facts that Belay reads, with the names that rules use (`when` in \
+        `core/checks/knowledge/rules/`, and in bundles). `belay check --save-facts FILE` writes all of them to a file. \
+        A type with a `?` is optional: if Belay could not read the fact, the rules that depend on it are unknown. \
+        `node` also has variables that are derived from these facts (`core/checks/src/check/variables.rs`).\n\n\
+        `cargo xtask docs` generates this page from `core/facts/src/` and `xtask/src/facts/sources.rs`.\n"
         .to_owned();
     for (prefix, name) in SECTIONS {
         let section = structs.get(name).ok_or_else(|| format!("no struct {name} in {CRATE}"))?;
         let _ = write!(
             text,
-            "\n## `{prefix}`\n\n{}\n\n| fact | shape | what it is | where it is read |\n|---|---|---|---|\n",
+            "\n## `{prefix}`\n\n{}\n\n| fact | type | description | source |\n|---|---|---|---|\n",
             doc_comment(&section.attrs)
         );
         for (field, shape, what) in public_fields(section) {
@@ -47,11 +47,11 @@ pub fn markdown(root: &Path) -> Result<String, String> {
             let _ = writeln!(text, "| `{fact}` | {shape} | {what} | {source} |");
         }
     }
-    text.push_str("\n## Other variables\n\n| fact | where it is read |\n|---|---|\n");
+    text.push_str("\n## Other variables\n\n| fact | source |\n|---|---|\n");
     for fact in ["objects", "manifests", "since", "rehearsed", "drilled"] {
         let _ = writeln!(text, "| `{fact}` | {} |", table_cell(source_of(fact)?));
     }
-    text.push_str("\n## Shapes\n");
+    text.push_str("\n## Types\n");
     let has_section = |name: &String| SECTIONS.iter().any(|(_, section)| section == name);
     for (name, item) in structs.iter().filter(|(name, _)| !has_section(name)) {
         let fields = public_fields(item);
@@ -59,7 +59,7 @@ pub fn markdown(root: &Path) -> Result<String, String> {
             continue;
         }
         let about = doc_comment(&item.attrs);
-        let _ = write!(text, "\n### {name}\n\n{about}\n\n| field | shape | what it is |\n|---|---|---|\n");
+        let _ = write!(text, "\n### {name}\n\n{about}\n\n| field | type | description |\n|---|---|---|\n");
         for (field, shape, what) in fields {
             let _ = writeln!(text, "| `{field}` | {} | {} |", table_cell(&shape), table_cell(&what));
         }
@@ -122,7 +122,7 @@ fn shape(ty: &Type) -> String {
         "Box" => first.to_owned(),
         "BTreeMap" => format!("{{{}}}", inner.join(": ")),
         "String" => "text".to_owned(),
-        "bool" => "yes or no".to_owned(),
+        "bool" => "boolean".to_owned(),
         "u8" | "u16" | "u32" | "u64" | "usize" | "i32" | "i64" => "number".to_owned(),
         "Timestamp" => "time".to_owned(),
         other => other.to_owned(),

@@ -13,7 +13,7 @@ pub struct Prevented {
 
 pub const PREVENTED: [Prevented; 8] = [
     Prevented {
-        case: "a download that is not the release",
+        case: "a download that does not match the release",
         how: "Belay finds the checksum by the exact file name, and never keeps or runs a file that does not match it",
         file: "edge/releases/src/release.rs",
         test: "what_is_not_what_its_sum_says_never_enters_the_cache",
@@ -25,38 +25,38 @@ pub const PREVENTED: [Prevented; 8] = [
         test: "a_swap_exchanges_names_and_never_writes_into_the_file_that_runs",
     },
     Prevented {
-        case: "a binary that is cut short",
-        how: "Belay checks length and hash of a release after it has read the file again from the disk",
+        case: "a truncated binary",
+        how: "Belay reads the file back from disk, and verifies its length and hash",
         file: "edge/helper/src/tests/stage.rs",
         test: "truncated_endless_and_mislabelled_artifacts_are_refused_and_leave_nothing",
     },
     Prevented {
         case: "a backup without its token",
-        how: "a backup contains the token, and its receipt says whether that opens the cluster's keys",
+        how: "a backup contains the token, and its verification record shows whether the token decrypts the cluster's keys",
         file: "edge/helper/src/tests/backup.rs",
         test: "a_receipt_says_decrypts_only_where_the_saved_token_opens_the_cluster_keys",
     },
     Prevented {
         case: "a datastore that a restore has removed",
-        how: "no step removes a datastore: Belay exchanges the two states of a server and keeps the other one beside it",
+        how: "no step removes a datastore: Belay exchanges the two states of a server and keeps the replaced one",
         file: "edge/helper/src/tests/restore.rs",
         test: "a_restore_is_put_back_to_the_present_exactly",
     },
     Prevented {
-        case: "a script of K3s that removes volumes",
-        how: "Belay runs no script of K3s, and removes only files that it made itself",
+        case: "a K3s script that removes volumes",
+        how: "Belay runs no K3s scripts, and removes only files that it created",
         file: "xtask/src/checks/construction.rs",
         test: "the_product_starts_no_script_of_k3s_and_no_kubectl",
     },
     Prevented {
         case: "a version in the wrong notation",
-        how: "a single type holds versions, and each place that needs another notation converts it",
+        how: "all versions use a single type, which is converted wherever another notation is needed",
         file: "core/facts/src/version.rs",
         test: "a_tag_reads_back_as_itself",
     },
     Prevented {
         case: "a drain that hangs",
-        how: "Belay drains only on request, through the API and with a deadline; it runs kubectl only to make a new version extract its files",
+        how: "Belay drains only on request, through the API and with a timeout; it runs kubectl only to make a new version extract its files",
         file: "xtask/src/checks/construction.rs",
         test: "the_product_starts_no_script_of_k3s_and_no_kubectl",
     },

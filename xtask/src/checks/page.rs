@@ -10,13 +10,13 @@ pub fn markdown(row: &RuleRow) -> String {
     let scope = match row.scope {
         Scope::Node => "checks each node",
         Scope::Cluster => "checks the cluster",
-        Scope::Edge => "checks the step to the target version",
+        Scope::Edge => "checks the upgrade to the target version",
     };
     let target = if row.needs_target { ", only with `--to`" } else { "" };
     let objects = if row.needs_objects { ", only with `--objects`" } else { "" };
     let folders = if row.needs_manifests { ", only with `--manifests DIR`" } else { "" };
     let acceptable =
-        if row.acceptable { "can be accepted with a reason and an end date" } else { "cannot be accepted" };
+        if row.acceptable { "can be accepted with a reason and an expiry date" } else { "cannot be accepted" };
     let sources: String = row.sources.iter().map(|source| format!("- {source}\n")).collect();
     format!(
         "# {}\n\n`{}` · {} · {scope}{target}{objects}{folders} · {acceptable}\n\n{}\n\n## What to do\n\n{}\n\n\
