@@ -38,12 +38,12 @@ func (x *box) hasFaultyHooks() {
 
 	x.hasHook("20-app", "#!/bin/sh\necho first; echo the till is open >&2; exit 7\n")
 	x.shell("chmod o+w " + hooksDir + "20-app")
-	expectWords(t, x.run(1, shortUpgrade...).Refusal, "20-app on n1", "other users than root")
+	expectWords(t, x.run(1, shortUpgrade...).Refusal, "20-app on n1", "users other than root")
 	x.shell("chmod o-w " + hooksDir + "20-app")
-	expectWords(t, x.run(3, shortUpgrade...).Report.End.Why, "20-app", "exit code 7: the till is open")
+	expectWords(t, x.run(3, shortUpgrade...).Report.End.Why, "20-app", "exited with code 7: the till is open")
 
 	x.hasHook("20-app", "#!/bin/sh\n# belay-deadline: 2s\n[ $1 = after ] || exec sleep infinity\n")
-	expectWords(t, x.run(3, shortUpgrade...).Report.End.Why, "20-app", "did not end within 2s")
+	expectWords(t, x.run(3, shortUpgrade...).Report.End.Why, "20-app", "did not finish within 2s")
 	if now := x.life(); now != life {
 		t.Fatalf("K3s was touched: %s, and now %s", life, now)
 	}
@@ -65,7 +65,7 @@ func (x *box) hasFaultyHooks() {
 		t.Errorf("the calls were:\n%s", calls)
 	}
 	expectWords(t, x.shell("cat /root/input"), `"node":"n1"`, `"to":"`+labtest.To, `"outcome":"committed"`, `"servers":1`)
-	expectWords(t, r.Stdout, "20-app on n1, before the stop: the till is closed", "10-log on n1, after the run: logged after")
+	expectWords(t, r.Stdout, "20-app on n1, before K3s stops: the till is closed", "10-log on n1, after the run: logged after")
 }
 
 // losesPowerInAHook: a node that returns to a snapshot meets the same state, so

@@ -92,7 +92,7 @@ func (x *addOnBox) commitsWithoutPulling(accepted ...string) {
 	x.t.Helper()
 	r := x.upgradesTruly(0, labtest.To, accepted...)
 	x.hasAddOns(labtest.To)
-	expectWords(x.t, fmt.Sprint(r.Report.Steps), "not pulled ahead")
+	expectWords(x.t, fmt.Sprint(r.Report.Steps), "not pre-pulled")
 	pulled := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Pulling", "-o", "jsonpath={.items[*].message}")
 	expectWords(x.t, pulled, strings.TrimPrefix(release.Image(release.CoreDNS, labtest.To), "docker.io/"))
 }

@@ -61,25 +61,25 @@ func (x *box) installsFrom(mirror string) {
 		t.Helper()
 		expectWords(t, x.types(install(from, shell)+" || echo refused"), words, "refused")
 	}
-	refuses("changed", debian, "amd64.deb differs from its checksum")
-	refuses("forged", debian, "signature of the checksums is wrong")
-	refuses("changed", busybox, "tar.gz differs from its checksum")
-	refuses("forged", busybox, "not those of this release")
+	refuses("changed", debian, "amd64.deb does not match its checksum")
+	refuses("forged", debian, "signature of the checksums is invalid")
+	refuses("changed", busybox, "tar.gz does not match its checksum")
+	refuses("forged", busybox, "checksums do not match this release")
 	x.types("test ! -e /usr/bin/belay", "test ! -e /opt/belay")
-	expectWords(t, x.types(install("good", busybox), install("good", busybox), "belay status"), "is in /usr/local/bin", labtest.From)
+	expectWords(t, x.types(install("good", busybox), install("good", busybox), "belay status"), "is installed in /usr/local/bin", labtest.From)
 	x.types("rm -r /opt/belay /usr/local/bin/belay")
 
 	locked := "#!/bin/sh\nmkdir /root/locked/once || exec /usr/bin/dpkg \"$@\"\necho 'dpkg: error: dpkg frontend lock was locked by another process' >&2; exit 2\n"
 	if err := x.n.PutString(t.Context(), "/root/locked/dpkg", 0o755, locked); err != nil {
 		t.Fatal(err)
 	}
-	expectWords(t, x.types(install("good", "PATH=/root/locked:$PATH sh")), "Waiting for it", "is in /usr/bin")
+	expectWords(t, x.types(install("good", "PATH=/root/locked:$PATH sh")), "Waiting for it", "is installed in /usr/bin")
 
 	x.upgradesBy(install("good", debian))
 	// Without its last record, the run is open again.
 	x.types("cp -a "+belay.State+"/runs .", "sed -i '$d' "+belay.State+"/runs/*/journal")
-	refuses("good", debian, "a run is open")
-	expectWords(t, x.types("cp -a runs "+belay.State, install("good", debian)), "is in /usr/bin")
+	refuses("good", debian, "a run is unfinished")
+	expectWords(t, x.types("cp -a runs "+belay.State, install("good", debian)), "is installed in /usr/bin")
 }
 
 // TestInstalledByCargo: the two programs that `cargo install --git` leaves alone upgrade a server.
@@ -110,7 +110,7 @@ func (x *box) upgradesBy(installation string) {
 	said := x.types(installation, "export BELAY_MIRROR="+x.b.Mirror, "belay check --to "+labtest.To, "echo UPGRADE",
 		"belay upgrade --to "+labtest.To+" --soak 5s --yes")
 	x.t.Log(said)
-	expectWords(x.t, said, "committed")
+	expectWords(x.t, said, "Upgrade to "+labtest.To+" succeeded")
 	// A slow machine adds lines of progress.
 	if _, run, _ := strings.Cut(said, "UPGRADE"); strings.Count(run, "\n")-strings.Count(run, " … ") > 35 {
 		x.t.Error("the upgrade has printed more than 35 lines")

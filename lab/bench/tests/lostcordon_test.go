@@ -34,7 +34,7 @@ func TestResumeWithoutTheCordon(t *testing.T) {
 			x.kubectl("rollout", "status", "deployment/late", "--timeout=120s")
 			x.kubectl("uncordon", "n1")
 
-			expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon")
+			expectWords(t, x.run(3, "resume").Stdout, "a1 was uncordoned after it was drained")
 			if x.startOfTheAgent() != before {
 				t.Fatal("K3s on a1 was stopped")
 			}
@@ -54,7 +54,17 @@ func (x *box) losesTheCordonAtTheStop() {
 	x.killedAfter("outcome", "a1.arm-guard", append(shortUpgrade, "--drain")...)
 	x.kubectl("taint", "node", "a1", "node.kubernetes.io/lab:PreferNoSchedule")
 	x.kubectl("uncordon", "a1")
-	expectWords(t, x.run(3, "resume").Stdout, "a1 has lost its cordon", "a1 went back: the step a1.stop failed")
+	r := x.run(3, "resume")
+	expectWords(t, r.Stdout, "a1 was uncordoned after it was drained")
+	wentBack := false
+	for _, own := range r.Report.PerNode {
+		if turn := own.Report.Turn; turn != nil && turn.Step != nil && *turn.Step == "a1.stop" {
+			wentBack = own.Report.State() == "restored"
+		}
+	}
+	if !wentBack {
+		t.Errorf("a1 should have gone back at a1.stop: %s", r.Report.Verdict)
+	}
 	if x.startOfTheAgent() != before {
 		t.Error("K3s on a1 was stopped")
 	}
@@ -87,7 +97,7 @@ func (x *box) rebootsNoNodeAfterAnEnd() {
 	}
 
 	wentDown := bootsAgain(t, x.agents...)
-	expectWords(t, x.run(3, "resume").Stdout, "a1 was not rebooted", "the run had ended before the node got the request", "Belay did not stop K3s")
+	expectWords(t, x.run(3, "resume").Stdout, "a1 was not rebooted", "the run ended before the node received the reboot request", "Belay did not stop K3s")
 	if down := wentDown(); down != "" {
 		t.Errorf("down went: %s", down)
 	}

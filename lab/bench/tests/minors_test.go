@@ -83,7 +83,7 @@ func (x *box) goesTo(tag, etcdBefore, etcd string) {
 	x.before = nil // what the last upgrade brought belongs to the cluster now
 	x.rehearsalHolds("rehearse", "--to", tag, "--soak", "1s")
 	plan := x.run(0, "plan", "--to", tag)
-	if says := strings.Contains(plan.Stdout, "etcd goes from "+etcdBefore+" to "+etcd); says != (x.datastore == k3s.Etcd && etcdBefore != etcd) {
+	if says := strings.Contains(plan.Stdout, "etcd changes from "+etcdBefore+" to "+etcd); says != (x.datastore == k3s.Etcd && etcdBefore != etcd) {
 		t.Errorf("the plan says that etcd's minor changes: %v\n%s", says, clip(plan.Stdout, 3000))
 	}
 	x.witness()
@@ -119,7 +119,7 @@ func (x *box) etcdIs(minor string) {
 // files, which the old one refuses, and dies. The old one is back on its own.
 func TestBadReleaseOverAnotherMinorOfEtcd(t *testing.T) {
 	t.Parallel()
-	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: "k3s.service"}
+	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: "restart"}
 	keepsEtcd := func(h hop) bool { return h.from.etcd == h.to.etcd }
 	for _, h := range labtest.Some(1, slices.DeleteFunc(hopsOfTheWay(), keepsEtcd)) {
 		t.Run(h.from.etcd+" to "+h.to.etcd, func(t *testing.T) {

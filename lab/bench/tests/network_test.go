@@ -43,7 +43,7 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 	x.hasShortDeadlines()
 	x.soaking()
 	for _, r := range x.journal() {
-		if r.Name == "network" && r.Step == "n1.baseline" && !strings.Contains(r.Says, "reaches 1 of") {
+		if r.Name == "network" && r.Step == "n1.baseline" && !strings.Contains(r.Says, "can reach 1 of") {
 			t.Fatalf("before the stop: %s", r.Says)
 		}
 	}

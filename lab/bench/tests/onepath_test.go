@@ -36,6 +36,6 @@ func TestOnePath(t *testing.T) {
 	// The first rung of the ladder goes through, and the second one meets the refusal.
 	u.b.Env = append(usual, "BELAY_REFUSE="+secondRung)
 	r := u.run(1, "upgrade", secondRung, "--soak", "1s", "--yes")
-	expectWords(t, r.Refusal, "the next upgrade cannot begin", "a test refuses "+secondRung)
+	expectWords(t, r.Refusal, "the next hop cannot start", "a test refuses "+secondRung)
 	u.runsVersion(firstRung)
 }

@@ -19,7 +19,7 @@ func TestPolicyFile(t *testing.T) {
 	u := newUnattended(t, labtest.From, lab.Options{})
 	u.lives()
 	life := u.life()
-	expectWords(t, u.types(commandsOf(t, "docs/manual/automate.md", "**As a file**")...), "The policy is on", "the policy wants 7", "Next: S")
+	expectWords(t, u.types(commandsOf(t, "docs/manual/automate.md", "**As a file**")...), "The policy is enabled", "the policy requires 7", "Next: S")
 	u.types("belay --state /root/other tend", "systemctl is-active belay.timer")
 
 	day := func(n int) string { return u.at(n, 0).Format(time.DateOnly) }
@@ -28,24 +28,24 @@ func TestPolicyFile(t *testing.T) {
 	u.setClock(u.at(1, 2))
 	u.passes(0, "waiting", "first seen 0 days ago")
 	u.setClock(u.at(4, 3))
-	u.passes(0, "waiting", "first seen 3 days ago, the policy wants 7")
+	u.passes(0, "waiting", "first seen 3 days ago, the policy requires 7")
 	u.setClock(u.at(8, 3))
-	first := u.passes(0, "needs-approval", "waits: the plan is not approved.").Run
+	first := u.passes(0, "needs-approval", "waiting: the plan is not approved.").Run
 	u.passes(0, "needs-approval")
 	u.run(0, "plan", "show", first)
 	u.run(0, "approve", first)
 	u.put("/etc/belay/checks.yaml", "checks: [{name: till, command: [/bin/true]}]")
 	second := u.passes(0, "needs-approval").Run
-	expectWords(t, u.run(1, "approve", first).Refusal, "is not the plan that waits")
+	expectWords(t, u.run(1, "approve", first).Refusal, "is not the plan that is waiting")
 	u.run(0, "approve", belay.State+"/auto/"+second+".yaml")
 
 	u.setClock(u.at(10, 3))
-	u.passes(0, "waiting", "waits: frozen until "+day(10)+" (harvest).")
+	u.passes(0, "waiting", "waiting: frozen until "+day(10)+" (harvest).")
 	u.run(0, "auto", "pause", "36h")
 	u.setClock(u.at(11, 3))
-	u.passes(0, "waiting", "waits: paused until")
+	u.passes(0, "waiting", "waiting: paused until")
 	u.setClock(u.at(11, 20))
-	next := u.passes(0, "waiting", "waits: outside the window.").NextStart
+	next := u.passes(0, "waiting", "waiting: outside the maintenance window.").NextStart
 	u.setClock(next)
 	u.outlookOf(u.run(0, "tend", "--dry-run"), "due")
 	u.stable.Store("nothing")
@@ -58,14 +58,14 @@ func TestPolicyFile(t *testing.T) {
 	u.losesPower()
 	life = u.life()
 	u.setClock(u.at(12, 9))
-	next = u.passes(3, "waiting", "outside the window").NextStart
+	next = u.passes(3, "waiting", "outside the maintenance window").NextStart
 	u.keeps(life)
 	u.tidy()
 
 	u.setClock(next)
 	u.types("touch /var/lib/not-a-folder")
 	u.follows("channel: stable", atNight, "backupTo: /var/lib/not-a-folder/belay")
-	next = u.passes(3, "blocked", "copy-backup", "Another attempt waits: this window has had its run").NextStart
+	next = u.passes(3, "blocked", "copy-backup", "The retry is waiting: a run already took place").NextStart
 	u.keeps(life)
 	u.follows(keys...)
 	u.run(0, "approve", u.passes(0, "needs-approval").Run)
@@ -83,8 +83,8 @@ func TestPolicyFile(t *testing.T) {
 	u.types("mount --bind -o ro " + belay.State + " " + belay.State)
 	u.passes(4, "needs-human", "Read-only")
 	u.passes(4, "needs-human")
-	u.hasTold("waiting", "needs-approval", "needs-approval", "waiting", "unchanged", "waiting",
-		"unchanged", "blocked", "needs-approval", "committed", "needs-human")
+	u.hasTold("waiting", "needs approval", "needs approval", "waiting", "run stopped, K3s unchanged", "waiting",
+		"run stopped, K3s unchanged", "blocked", "needs approval", "run succeeded", "needs manual intervention")
 	u.types("umount "+belay.State, "belay auto disable", "test ! -e /etc/systemd/system/belay.timer")
 	u.lostNoWrite()
 }
@@ -163,14 +163,14 @@ func TestPolicyWithAnAgent(t *testing.T) {
 	u.setClock(u.at(2, 4))
 	p := u.passesUntil("outcome", "n1.stop")
 	u.setClock(u.at(2, 5))
-	next := u.outlookOf(u.ends(p, 3), "waiting", "outside the window").NextStart
+	next := u.outlookOf(u.ends(p, 3), "waiting", "outside the maintenance window").NextStart
 	u.allRun(labtest.To, labtest.From)
 	life := u.life()
 	u.setClock(next)
 	u.passes(0, "up-to-date")
 	u.allRun(labtest.To, labtest.To)
 	u.keeps(life)
-	u.hasTold("blocked", "waiting", "halted", "waiting", "committed")
+	u.hasTold("blocked", "waiting", "run halted, mixed versions", "waiting", "run succeeded")
 }
 
 // TestPolicyClimbs: over two minor versions, each window has one rung. A release that a user takes back stays away.
@@ -179,8 +179,8 @@ func TestPolicyClimbs(t *testing.T) {
 	u := newUnattended(t, "v1.34.12+k3s1", lab.Options{})
 	u.follows("version: v1.36.5+k3s1", atNight)
 	u.setClock(u.at(1, 2))
-	u.passes(0, "waiting", "this window has had its run")
-	next := u.passes(0, "waiting", "this window has had its run").NextStart
+	u.passes(0, "waiting", "already took place in this maintenance window")
+	next := u.passes(0, "waiting", "already took place in this maintenance window").NextStart
 	u.runsVersion("v1.35.9+k3s1")
 	u.setClock(next)
 	u.passes(0, "up-to-date")

@@ -63,12 +63,12 @@ func TestPolicyObject(t *testing.T) {
 	u.waitFor("", "outcome", "n1.start", 3*time.Minute)
 	u.soonLists("upgradepolicies")
 	u.isJudged("Running", status.InProgressStatus, "Progressing")
-	u.passes(0, "running", "another pass")
+	u.passes(0, "running", "another reconciliation")
 	u.types("rm closed")
 	u.outlookOf(u.ends(p, 0), "up-to-date")
 	u.isJudged("UpToDate", status.CurrentStatus, "Healthy")
 	u.runsVersion(labtest.Next)
-	u.hasTold("waiting", "invalid", "needs-human", "restored", "went-back", "committed")
+	u.hasTold("waiting", "invalid policy", "needs manual intervention", "rolled back", "upgrade rolled back", "run succeeded")
 }
 
 // needsAHuman: the way back cannot remove a file of the run, until a human has repaired that.

@@ -21,7 +21,7 @@ func TestPolicyIsNeverSilent(t *testing.T) {
 		}
 	}
 	u.follows("version: " + labtest.From)
-	expectWords(t, u.types("https_proxy=http://127.0.0.1:1 belay auto enable"), "the timer does not see https_proxy")
+	expectWords(t, u.types("https_proxy=http://127.0.0.1:1 belay auto enable"), "https_proxy is set in this shell, but not for belay.timer")
 	u.types("! systemctl show -p After belay.timer belay.service | grep time-sync || exit 1")
 	u.passes(0, "up-to-date")
 	u.passes(0, "up-to-date")
@@ -37,7 +37,7 @@ func TestPolicyIsNeverSilent(t *testing.T) {
 	u.types("echo '  - nfty: https://ntfy.sh/typo' >>/etc/belay/notify.yaml")
 	u.passes(0, "up-to-date")
 	u.runsVersion(labtest.To)
-	expectWords(t, u.types("belay auto status"), "not everybody hears of upgrades", "line 4")
+	expectWords(t, u.types("belay auto status"), "some recipients are not notified", "line 4")
 	events := ""
 	for _, one := range in.of("/hook/" + token) {
 		events += one.Event + " " + one.State + "\n"

@@ -20,7 +20,7 @@ var postureHoles = []struct {
 	accept string
 }{
 	{bad.OpensPort, "port 10255/tcp is open", "belay-posture-port-10255"},
-	{bad.Anonymous, "the API lets anonymous requests in", "belay-posture-api-anonymous"},
+	{bad.Anonymous, "the API server accepts anonymous requests", "belay-posture-api-anonymous"},
 }
 
 // takesAHoleBack: each hole is named with the option that accepts
@@ -90,7 +90,7 @@ func (x *box) rehearsesAHole() {
 	t := x.t
 	x.offerBad(bad.Spec{Kind: bad.Anonymous, Tag: labtest.To})
 	r := x.run(1, "rehearse", "--to", labtest.To, "--soak", "1s").Report
-	if !strings.Contains(r.Verdict, "would go back") || !strings.Contains(r.Verdict, "anonymous") {
+	if !strings.Contains(r.Verdict, "would be rolled back") || !strings.Contains(r.Verdict, "anonymous") {
 		t.Errorf("the verdict: %s", r.Verdict)
 	}
 	if next := strings.Join(r.Next, "\n"); !strings.Contains(next, "belay-posture-api-anonymous") {
