@@ -86,7 +86,7 @@ func (x *box) rebooted(row reboot) {
 		x.t.Fatal(err)
 	}
 	x.t.Logf("it shut down in %s", time.Since(begun).Round(100*time.Millisecond))
-	if r := x.end(waitForADeath); r.Code != left || !r.Says("goes on after the boot") {
+	if r := x.end(waitForADeath); r.Code != left || !r.Says("continues after the next boot") {
 		x.t.Errorf("belay in a shutdown: %s", clip(r.String(), 3000))
 	}
 	if err := x.n.Boot(x.t.Context()); err != nil {

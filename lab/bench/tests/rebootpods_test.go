@@ -28,7 +28,7 @@ func TestRebootMindsPods(t *testing.T) {
 	reboot := []string{"reboot", "--all", "--without", "n1", "--soak", "2s", "--yes"}
 
 	x.hasShortDeadlines()
-	expectWords(t, x.run(3, reboot...).Stdout, "a1 was not rebooted", "the budget web allows no eviction")
+	expectWords(t, x.run(3, reboot...).Stdout, "a1 was not rebooted", "PodDisruptionBudget web allows no eviction")
 	x.expectCordoned("")
 
 	x.b.Env = nil

@@ -102,7 +102,7 @@ func (x *box) editedPlan() {
 	x.t.Helper()
 	x.run(0, "plan", "--to", labtest.To, "--soak", "90s", "-o", "/root/plan.yaml")
 	labtest.Must(x.t, x.n, "sh", "-ec", "grep -q 'for: 90s' /root/plan.yaml; sed -i 's/for: 90s/for: 1s/' /root/plan.yaml")
-	x.says(1, "the plan was edited after it was made", "belay plan --to TAG -o plan.yaml", "apply", "/root/plan.yaml")
+	x.says(1, "the plan was edited", "belay plan --to TAG -o plan.yaml", "apply", "/root/plan.yaml")
 }
 
 func (x *box) stalePlan() {

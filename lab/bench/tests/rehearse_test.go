@@ -239,12 +239,12 @@ func TestRehearsalNamesTheCause(t *testing.T) {
 	}{
 		{spec: bad.Spec{Kind: bad.RefusesFlag, Key: "gone-flag"}, words: "unknown flag: --gone-flag"},
 		{spec: bad.Spec{Kind: bad.CannotDecode, Key: "widgets.example.com"}, words: "widgets.example.com (1 stored)"},
-		{spec: bad.Spec{Kind: bad.Works}, check: onlyOld, words: "gate checks: stock: exit code 1"},
+		{spec: bad.Spec{Kind: bad.Works}, check: onlyOld, words: "health check checks: Application check failed: stock: exit code 1"},
 		{spec: bad.Spec{Kind: bad.NoStart}, words: "this release does not start"},
 		{spec: bad.Spec{Kind: bad.RefusesKey, Key: "disable-helm-controller"}, words: "-disable-helm-controller"},
-		{spec: bad.Spec{Kind: bad.EmptyDatastore}, words: "the UID of kube-system was"},
-		{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, words: "result signal"},
-		{spec: bad.Spec{Kind: bad.NeverReady}, words: "not ready when the deadline passed"},
+		{spec: bad.Spec{Kind: bad.EmptyDatastore}, words: "the UID of kube-system changed"},
+		{spec: bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second}, words: "killed by a signal"},
+		{spec: bad.Spec{Kind: bad.NeverReady}, words: "did not become ready in time"},
 	}) {
 		t.Run(string(row.spec.Kind), func(t *testing.T) {
 			y := x.on(t)
@@ -286,7 +286,7 @@ func TestRehearsalStays(t *testing.T) {
 	if version := labtest.Must(t, x.n, "env", said, k3s.Binary, "kubectl", "get", "--raw", "/version"); !strings.Contains(version, labtest.To) {
 		t.Errorf("%s leads to %s", said, version)
 	}
-	if r := x.run(1, "drill"); !r.Says("has a clone on this machine") {
+	if r := x.run(1, "drill"); !r.Says("is running a clone on this machine") {
 		t.Errorf("a second clone: %s", r)
 	}
 	x.run(0, "halt")

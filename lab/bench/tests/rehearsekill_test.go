@@ -45,7 +45,7 @@ func (x *box) losesItsRehearsal(step, fault string) {
 	switch {
 	case fault == "power":
 		x.boot()
-	case fault == "helper" && (r.Code != 1 || !r.Says("the clone is lost")):
+	case fault == "helper" && (r.Code != 1 || !r.Says("the clone was lost")):
 		t.Errorf("belay should say that its clone is lost: %s", clip(r.String(), 2000))
 	case x.life() != life:
 		t.Error("the live K3s was restarted")

@@ -41,7 +41,7 @@ func (x *box) checksWithFewRights() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said := res.Stdout + res.Stderr; res.Code != 1 || !strings.Contains(said, "needs root") || strings.Contains(said, token) {
+	if said := res.Stdout + res.Stderr; res.Code != 1 || !strings.Contains(unwrapped(said), "needs root") || strings.Contains(said, token) {
 		t.Errorf("without root: exit %d\n%s", res.Code, said)
 	}
 }

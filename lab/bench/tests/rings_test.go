@@ -60,7 +60,7 @@ func TestRings(t *testing.T) {
 	for _, shop := range []*unattended{byFile, byWeb} {
 		shop.setClock(shop.at(1, 2))
 		shop.passes(2, "invalid", "the channel file cannot be used")
-		shop.hasTold("invalid")
+		shop.hasTold("invalid policy")
 	}
 	byFile.put(broughtTo, "<html>Sign in</html>")
 	byFile.passes(2, "invalid", "it is not JSON")
@@ -76,14 +76,14 @@ func TestRings(t *testing.T) {
 	office.setClock(office.at(9, 2))
 	office.passes(0, "up-to-date", labtest.To)
 	office.setClock(office.at(12, 1))
-	expectWords(t, office.run(0, "tend").Stdout, "nothing is worse")
+	expectWords(t, office.run(0, "tend").Stdout, "No regressions")
 	shopsStay()
 	office.setClock(office.at(12, 3))
 	office.passes(0, "up-to-date")
 	expectWords(t, carry(), labtest.To)
 
 	byFile.hasMirror(badReleaseOf(t, bad.Spec{Kind: bad.Works, Tag: labtest.To}))
-	byFile.passes(0, "blocked", "another binary")
+	byFile.passes(0, "blocked", "binary does not match the channel file")
 	byWeb.passes(0, "up-to-date", labtest.To)
 	byWeb.runsVersion(labtest.To)
 
@@ -109,10 +109,10 @@ func TestWorseFollowUpHolds(t *testing.T) {
 	})
 	u.follows("version: v1.36.40+k3s1", atNight, "publishAfter: 1d")
 	u.setClock(u.at(3, 9))
-	run := u.passes(0, "blocked", "found something worse").Run
+	run := u.passes(0, "blocked", "found a regression").Run
 	u.types("! grep k3s1 office.json")
 	u.run(0, "auto", "approve", run)
-	u.passes(0, "waiting", "outside the window")
+	u.passes(0, "waiting", "outside the maintenance window")
 	expectWords(t, u.types("cat office.json"), labtest.To)
 	u.resumesTheWithdrawal()
 }
@@ -131,7 +131,7 @@ func (u *unattended) resumesTheWithdrawal() {
 	expectWords(u.t, u.run(0, "status").Stdout, "has yet to update the channel file", "belay resume")
 	closing := u.types("ls -t $(find /var/lib/belay -name closing) | head -1")
 	u.types("cp "+closing+" whole", "sed s/withdraw/withdrew/ whole | cat - whole >"+closing)
-	expectWords(u.t, u.run(0, "status").Stdout, "cannot read what this run still owes", "remove "+closing)
+	expectWords(u.t, u.run(0, "status").Stdout, "cannot read the pending tasks", "remove "+closing)
 	u.types("cp whole " + closing)
 	expectWords(u.t, u.run(1, "resume").Stderr, "could not update", "to try again")
 	u.types("mkdir -p /srv/shops")

@@ -65,7 +65,7 @@ func TestBackupsInS3(t *testing.T) {
 	fails := func(settings string) {
 		t.Helper()
 		const read = `set -a; . <(tr -d '\r' </etc/belay/s3.conf)`
-		expectWords(t, u.types(read, settings+" /usr/share/belay/extras/backup-to-s3 || echo failed"), "The earlier copies stay there.\nfailed")
+		expectWords(t, u.types(read, settings+" /usr/share/belay/extras/backup-to-s3 || echo failed"), "The earlier copies there are kept.\nfailed")
 	}
 	u.run(0, "backup")
 	fails("S3_ENCRYPT_TO=age1mistyped")

@@ -51,7 +51,7 @@ func TestSeparateRights(t *testing.T) {
 	}
 
 	logsInWith(root.SSHKey())
-	x.saysNo("nobody has approved the binary", "apply", at("plan.yaml"))
+	x.saysNo("has not been approved", "apply", at("plan.yaml"))
 	x.run(0, "approve", at("plan.yaml"), "--key", at("other"))
 	x.saysNo("no key in /etc/belay/approvers has signed", "apply", at("plan.yaml"))
 	x.run(0, "approve", at("plan.yaml"), "--key", at("anna"))
@@ -62,7 +62,7 @@ func TestSeparateRights(t *testing.T) {
 	back := []string{"rollback", run, "--soak", "2s"}
 	x.run(0, append(back, "--discard-writes-since", sinceOf(x.run(1, back...)))...)
 	x.allRun(labtest.From, labtest.From)
-	x.saysNo("run "+run+" has used the approval", "upgrade", labtest.To, "--yes", "--approval", at("plan.yaml.approval"))
+	x.saysNo("run "+run+" has already used the approval", "upgrade", labtest.To, "--yes", "--approval", at("plan.yaml.approval"))
 }
 
 // auditFindsARewrite changes the times in the agent's journal and makes its chain anew, as root could.
@@ -96,7 +96,7 @@ func (x *box) auditFindsARewrite(run string, nodes []*node.Node) {
 	x.run(0, "journal", "verify", run)
 	x.saysNo(`"rewritten"`, "journal", "verify", run, "--audit", file)
 	labtest.Must(t, agent, "rm", path)
-	x.saysNo("The journal on a1 is gone", "journal", "verify", run, "--audit", file)
+	x.saysNo("The journal on a1 is missing", "journal", "verify", run, "--audit", file)
 	if err := agent.PutString(t.Context(), path, 0o600, chained(journal)); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func (x *box) asksASecondWitness() {
 	withKey := append(plan[:len(plan):len(plan)], "--release-key", at("own.pub"))
 	x.saysNo("there is no such file", withKey...)
 	onHost(t, dir, "minisign -S -s other.key -m mirror/*/sha256sum-amd64.txt")
-	x.saysNo("another key has made it", withKey...)
+	x.saysNo("made with another key", withKey...)
 	onHost(t, dir, "minisign -S -s own.key -m mirror/*/sha256sum-amd64.txt")
 	x.run(0, withKey...)
 
@@ -142,5 +142,5 @@ func (x *box) asksASecondWitness() {
 	x.saysNo("contradicts", "approve", at("plan.yaml"), "--key", at("anna"), "--witness", honest)
 	x.saysNo("contradicts", "apply", at("plan.yaml"), "--dry-run", "--witness", honest)
 	x.saysNo("does not encrypt the backup to the keys", "apply", at("plan.yaml"), "--dry-run", "--encrypt-to", onHost(t, dir, "age-keygen | age-keygen -y"))
-	x.saysNo("another key has made it", "apply", at("plan.yaml"), "--dry-run", "--release-key", at("other.pub"))
+	x.saysNo("made with another key", "apply", at("plan.yaml"), "--dry-run", "--release-key", at("other.pub"))
 }

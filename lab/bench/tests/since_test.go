@@ -45,7 +45,7 @@ func TestWorseSinceTheUpgrade(t *testing.T) {
 	code := 0
 	for _, rule := range rulesOf(t, calm.Stdout) {
 		switch {
-		case rule == "belay-since-shortage" && calm.Says("waited for the CPU"):
+		case rule == "belay-since-shortage" && calm.Says("stalled on CPU"):
 			code = 1 // A node sees the pressure of its host, where other tests run.
 		case rule != "belay-since-new-errors":
 			t.Errorf("nothing has happened yet, and belay check --since finds %s", rule)

@@ -119,7 +119,7 @@ func TestSitesThatAreForgotten(t *testing.T) {
 	}
 	no, _ := x.journal().Find("gate", "n1.soak")
 	site := fmt.Sprintf("http://shop.example:%d/", 8080)
-	if want := site + " answered 200 before, and answers 404 now"; !strings.Contains(no.Says, want) || no.Name != "routes" {
+	if want := site + " returned 200 before, and now returns 404"; !strings.Contains(no.Says, want) || no.Name != "routes" {
 		t.Errorf("the soak says %q of %s, wanted %q", no.Says, no.Name, want)
 	}
 	// The old version serves it again.

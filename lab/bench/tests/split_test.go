@@ -56,7 +56,7 @@ func splitByPolicy(t *testing.T) {
 	pass := u.passesUntil("outcome", "c1.stop")
 	u.run(0, "auto", "pause", "36h")
 	u.ends(pass, 3)
-	expectWords(t, u.run(0, "tend").Stderr, "waits to roll back the servers with only etcd: the policy is paused")
+	expectWords(t, u.run(0, "tend").Stderr, "waiting to roll back the etcd-only servers: the policy is paused")
 	if got := u.versionOf("n1"); got != labtest.To {
 		t.Fatalf("n1 runs %s during the pause", got)
 	}

@@ -204,7 +204,7 @@ func (x *box) rollsBackAfterACut() {
 	labtest.Must(t, x.n, "sh", "-c", "systemctl stop ssh; pkill -KILL -x sshd || true")
 	r := x.end(180 * time.Second)
 	x.check(r, 4, "upgrade", "(cut off)")
-	if !strings.Contains(r.Refusal, "went away") || !r.Says("belay resume") {
+	if !strings.Contains(r.Refusal, "the connection to node n1 was lost") || !r.Says("belay resume") {
 		t.Errorf("cut off: %s", r)
 	}
 	life := x.life()

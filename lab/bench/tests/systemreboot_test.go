@@ -76,7 +76,7 @@ func (x *box) rebootsItself(args ...string) belay.Result {
 	}
 	r := x.waited(p)
 	x.check(r, left, args...)
-	expectWords(x.t, r.Stdout+r.Stderr, "n1 reboots now", "belay watch")
+	expectWords(x.t, r.Stdout+r.Stderr, "n1 is rebooting", "belay watch")
 	labtest.Until(x.t, 8*time.Minute, "the run to end by itself", func() bool {
 		run, err := x.b.LastRun(x.t.Context())
 		return err == nil && textOf(x.n, belay.RunDir(run)+"/report.json") != ""
@@ -94,7 +94,7 @@ func TestRebootOfOneServer(t *testing.T) {
 	x := newBoxOver(t, lab.Options{}, local)
 	boot, update := bootOf(t, x.n), []string{"reboot", "--update", "--soak", "2s", "--yes"}
 	x.shell(`mkdir -p /etc/belay; umask 77; echo 'notify: [{command: "tee -a /root/told"}]' > /etc/belay/notify.yaml`)
-	expectWords(t, x.run(0, "reboot", "--yes").Stdout, "no node asks for a reboot")
+	expectWords(t, x.run(0, "reboot", "--yes").Stdout, "no node requires a reboot")
 	expectWords(t, x.run(1, update...).Refusal, "no hook", "updates the system on n1")
 
 	hasUpdate(t, x.n, "kernel")
@@ -113,7 +113,7 @@ func TestRebootOfOneServer(t *testing.T) {
 
 	x.hasHook("lock", "#!/bin/sh\nk3s kubectl -n kube-system get ds kured -o jsonpath={.metadata.annotations} > /root/lock-$1\n")
 	x.shell("mv /srv/repo /srv/away; echo UPDATE_RETRY_SECONDS=0 > " + hooksDir + "update-apt.conf")
-	expectWords(t, x.run(3, update...).Stdout, "apt could not read its lists", "Belay did not stop K3s")
+	expectWords(t, x.run(3, update...).Stdout, "apt could not update its package lists", "Belay did not stop K3s")
 	x.shell("mv /srv/away /srv/repo; rm /root/told")
 	if now := bootOf(t, x.n); now != boot {
 		t.Fatal("it has rebooted after a failed update")
@@ -128,7 +128,7 @@ func TestRebootOfOneServer(t *testing.T) {
 	if lock := x.lockOfKured(); strings.Contains(lock, kuredLock) {
 		t.Errorf("kured's lock is left: %s", lock)
 	}
-	if told := x.shell("sed -n 's/^Belay: //p' /root/told"); told != "committed" {
+	if told := x.shell("sed -n 's/^Belay: //p' /root/told"); told != "run succeeded" {
 		t.Errorf("people were told: %s", x.shell("cat /root/told"))
 	}
 	x.serves(labtest.From)
@@ -158,8 +158,8 @@ func TestNodeStaysDown(t *testing.T) {
 		labtest.Must(t, n, "touch", "/run/reboot-required")
 	}
 	r := x.run(4, "reboot", "--drain", "--soak", "2s", "--yes")
-	expectWords(t, r.Stdout, "a1 is not back after", "Not begun: a2")
-	expectWords(t, x.shell("cat /root/told"), "a1 needs a human: it did not come back")
+	expectWords(t, r.Stdout, "a1 did not finish rebooting within", "Not started: a2")
+	expectWords(t, x.shell("cat /root/told"), "a1 needs manual intervention. It did not come up")
 	if x.agents[0].Running() || !x.agents[1].Running() {
 		t.Fatal("only a1 should be down")
 	}

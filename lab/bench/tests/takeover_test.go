@@ -49,12 +49,12 @@ func (u *unattended) takesOver() {
 	u.applies(sucDefinition)
 	u.soonLists("plans")
 	u.applies(sucPlan("servers", "Exists", "n1") + sucPlan("agents", "DoesNotExist", ""))
-	expectWords(t, u.run(1, "auto", "import", "--take-over").Refusal, "Plan default/servers is at work on n1")
+	expectWords(t, u.run(1, "auto", "import", "--take-over").Refusal, "Plan default/servers is in progress on n1")
 	u.applies(sucPlan("servers", "Exists", ""))
 
 	lines := commandsOf(t, "docs/manual/coming-from.md", "**From the system-upgrade-controller**")
 	expectWords(t, u.types(lines[0], lines[1]+" --dry-run", "test ! -e /etc/belay/policy.yaml"), "channel: stable", "America/Chicago")
 	selects(len(u.nodes()))
-	expectWords(t, u.types(lines[1:]...), "can leave Git now", "Next: Sat")
+	expectWords(t, unwrapped(u.types(lines[1:]...)), "remove the Plans from Git", "Next: Sat")
 	selects(0)
 }

@@ -78,7 +78,7 @@ func (in *inbox) of(path string) (found []told) {
 func (x *box) upgradesAndTells() *belay.Report {
 	t := x.t
 	in := x.tells()
-	if r := x.run(1, "notify"); !r.Says("no answer within") {
+	if r := x.run(1, "notify"); !r.Says("no response within") {
 		t.Errorf("belay notify: %s", r)
 	}
 	labtest.Must(t, x.n, "chmod", "644", "/etc/belay/notify.yaml")
@@ -88,7 +88,7 @@ func (x *box) upgradesAndTells() *belay.Report {
 	labtest.Must(t, x.n, "chmod", "600", "/etc/belay/notify.yaml")
 
 	r := x.run(0, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
-	if !strings.Contains(r.Stdout, "webhook at 127.0.0.1 did not get the message") {
+	if !strings.Contains(r.Stdout, "webhook at 127.0.0.1 was not notified") {
 		t.Errorf("the report does not say who was not told: %s", clip(r.Stdout, 3000))
 	}
 	hook := in.of("/hook/" + token)

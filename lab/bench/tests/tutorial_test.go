@@ -44,7 +44,7 @@ func TestTutorial(t *testing.T) {
 			}
 		}
 	}
-	expectWords(t, printed["upgrade"], "The plan is ready", "Type yes")
+	expectWords(t, printed["upgrade"], "The plan is ready", "Enter yes")
 	expectWords(t, printed["rollback"], "Press Ctrl-C", "1 …")
 	expectWords(t, printed["status"], "All nodes are ready", labtest.From)
 	x.serves(labtest.From)

@@ -28,7 +28,7 @@ func TestServerWithWaves(t *testing.T) {
 		labtest.Must(t, agent, "sh", "-ec", "systemctl daemon-reload; systemctl restart k3s-agent; touch /root/hold")
 	}
 	waitForAll(t, held)
-	x.saysNo("is no agent of this upgrade", "upgrade", "--to", labtest.To, "--canary", "site=office", "--dry-run")
+	x.saysNo("is not an agent in this upgrade", "upgrade", "--to", labtest.To, "--canary", "site=office", "--dry-run")
 	x.kubectl("label", "node", "a3", "site=office")
 	upgrade := []string{"upgrade", "--to", labtest.To, "--soak", "40s", "--canary", "site=office", "--at-once", "34%"}
 	x.run(0, append(upgrade, "--dry-run")...)
@@ -50,7 +50,7 @@ func TestServerWithWaves(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.check(r, 3, "upgrade")
-	expectWords(t, r.Report.Verdict, "a1 is back on "+labtest.From)
+	expectWords(t, r.Report.Verdict, "was rolled back. a1 runs "+labtest.From)
 	t.Log(r.Report.Verdict)
 
 	var stopped []string
