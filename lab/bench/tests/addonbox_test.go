@@ -112,7 +112,7 @@ func (x *addOnBox) upgradesTruly(code int, tag string, accepted ...string) belay
 
 // jobsRunAgain counts how often Belay says that it had a chart's job run again, on the node where it says so most often.
 func jobsRunAgain(r *belay.Report) int {
-	n := strings.Count(fmt.Sprintf("%s", r.Notes), "has K3s run it again")
+	n := strings.Count(fmt.Sprintf("%s", r.Notes), "so that K3s runs it again")
 	for _, node := range r.PerNode {
 		n = max(n, jobsRunAgain(&node.Report))
 	}

@@ -56,14 +56,14 @@ func TestAlertsInARun(t *testing.T) {
 		labtest.Until(t, 2*time.Minute, words, func() bool { return strings.Contains(u.types(command+" || echo exit $?"), words) })
 	}
 	ask := check + " http://127.0.0.1:9090/ "
-	soonPrints(ask+"cephhealtherror Typo", "CephHealthError fires; Prometheus has no alert Typo\nexit 1")
+	soonPrints(ask+"cephhealtherror Typo", "CephHealthError is firing; Prometheus has no alert Typo\nexit 1")
 	life := u.life()
-	u.saysNo("CephHealthError fires", "upgrade", labtest.To, "--yes")
+	u.saysNo("CephHealthError is firing", "upgrade", labtest.To, "--yes")
 	u.keeps(life)
 
 	u.put("/root/rules.yml", rulesWithCeph("vector(0) > 1"))
 	u.types("systemctl kill -s HUP prometheus")
-	soonPrints(ask+"CephHealthError KubePersistentVolumeFillingUp", "none of these alerts fires")
+	soonPrints(ask+"CephHealthError KubePersistentVolumeFillingUp", "none of these alerts is firing")
 	const loud = `curl -s '127.0.0.1:9093/api/v2/alerts?silenced=false' | jq -r '[.[].labels | select(.node // .instance) | join(" ")] | sort | join(", ")'`
 	const all = "DiskDies n1, KubeNodeNotReady n1, KubeNodeNotReady n10, KubeNodeUnreachable n1:9100"
 	soonPrints(loud, all)
@@ -76,6 +76,6 @@ func TestAlertsInARun(t *testing.T) {
 	}
 
 	u.types("systemctl stop prometheus alertmanager")
-	expectWords(t, u.types(ask+"CephHealthError || echo exit $?"), "did not answer", "exit 2")
-	expectWords(t, u.types("HOOK_RUN=r HOOK_NODE=n1 ALERTMANAGER_URL=http://127.0.0.1:9093 "+hook+" before"), "took no silence")
+	expectWords(t, u.types(ask+"CephHealthError || echo exit $?"), "Prometheus request failed", "exit 2")
+	expectWords(t, u.types("HOOK_RUN=r HOOK_NODE=n1 ALERTMANAGER_URL=http://127.0.0.1:9093 "+hook+" before"), "may not be silenced")
 }

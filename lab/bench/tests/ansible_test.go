@@ -47,9 +47,9 @@ func TestAnsibleWithAnAgent(t *testing.T) {
 	t.Parallel()
 	c := newControl(newBoxOver(t, lab.Options{Agents: 1}, overSSH))
 	c.wants("v1.33.1+k3s1")
-	expectWords(t, c.shell(2, c.play+" --limit server"), "no --limit")
+	expectWords(t, c.shell(2, c.play+" --limit server"), "does not support --limit")
 	expectWords(t, c.shell(2, c.play), "belay-path-downgrade", "Next, on localhost:")
-	c.upgradesOnce(bad.Spec{Kind: bad.KubeletNever, Tag: labtest.To}, "gate kubelet")
+	c.upgradesOnce(bad.Spec{Kind: bad.KubeletNever, Tag: labtest.To}, "health check kubelet")
 }
 
 func (c *control) upgradesOnce(broken bad.Spec, cause string) {

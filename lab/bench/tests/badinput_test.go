@@ -39,9 +39,9 @@ func TestWithoutK3s(t *testing.T) {
 	x.says(1, none, elsewhere, "upgrade", "--to", labtest.To, "--yes")
 	x.says(1, none, elsewhere, "plan", "--to", labtest.To)
 	const first = "belay upgrade --to TAG"
-	x.says(1, "no run was ever made here", first, "resume")
-	x.says(1, "no run was ever made here", first, "rollback")
-	x.says(1, "no run was ever made here", first, "report")
+	x.says(1, "there are no runs", first, "resume")
+	x.says(1, "there are no runs", first, "rollback")
+	x.says(1, "there are no runs", first, "report")
 	x.says(1, "there is no run 2026-01-01-0000", first, "report", "2026-01-01-0000")
 	if left := labtest.Must(t, n, "sh", "-c", "ls -A "+belay.State+" 2>/dev/null; true"); strings.Contains(left, "runs") {
 		t.Errorf("refusals left something: %s", left)
@@ -96,7 +96,8 @@ func TestBadInput(t *testing.T) {
 			}
 		}
 		// What only root may read is unknown, and the rest is judged.
-		if said := nobody("check", "--details", "--to", labtest.To); !strings.Contains(said, "needs root") || !strings.Contains(said, "--kubeconfig") {
+		if said := nobody("check", "--details", "--to", labtest.To); !strings.Contains(unwrapped(said), "needs root") ||
+			!strings.Contains(said, "--kubeconfig") {
 			t.Errorf("belay check: %s", said)
 		}
 	})
@@ -107,7 +108,7 @@ func TestBadInput(t *testing.T) {
 			t.Fatal(err)
 		}
 		said := res.Stdout + res.Stderr
-		if res.Code != 1 || !strings.Contains(said, "process 1 of this node is sh") || !strings.Contains(said, "next:") {
+		if res.Code != 1 || !strings.Contains(said, "PID 1 on this node is sh") || !strings.Contains(said, "next:") {
 			t.Errorf("exit %d: %s", res.Code, clip(said, 2000))
 		}
 	})

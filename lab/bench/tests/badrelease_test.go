@@ -3,6 +3,7 @@ package tests
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -64,27 +65,28 @@ func lost(name string) string {
 // kills such a release itself.
 const whenKilled = time.Hour
 
+// crashed is what the gate says of a killed K3s, before or after systemd has started it again.
+const crashed = "K3s crashed|K3s restarted unexpectedly"
+
 var badReleases = []badRelease{
 	// It takes as long as Belay gives a start.
-	{spec: bad.Spec{Kind: bad.NeverReady}, step: "n1.start", words: "not ready when the deadline passed"},
+	{spec: bad.Spec{Kind: bad.NeverReady}, step: "n1.start", words: "did not become ready in time"},
 	// Killed in the soak.
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: "k3s.service"},
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: crashed},
 	{spec: bad.Spec{Kind: bad.KubeletNever}, step: "n1.gate", gate: "kubelet", words: "lease", green: true},
 	// It ends at once, again and again.
 	{spec: bad.Spec{Kind: bad.NoStart}, step: "n1.start", words: "this release does not start"},
 	// The box's own config.yaml has a key that the target knows no longer.
 	{spec: bad.Spec{Kind: bad.RefusesKey, Key: "disable-helm-controller"}, step: "n1.start", words: "-disable-helm-controller"},
 	// Green in everything; only who the cluster is gives it away.
-	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "the UID of kube-system was", leaves: lost("db.lost")},
+	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "UID of kube-system", leaves: lost("db.lost")},
 	// The old release cannot read what the new one wrote: a way back that left
 	// the data in place would leave K3s down.
 	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled, Newer: true}, before: bad.RefusesNewer,
-		step: "n1.soak", gate: "invocation", words: "k3s.service", leaves: lost("db/lab-newer")},
+		step: "n1.soak", gate: "invocation", words: crashed, leaves: lost("db/lab-newer")},
 	// The datastore lies on another disk, and comes back there.
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Linked, step: "n1.soak", gate: "invocation",
-		words: "k3s.service"},
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Mounted, step: "n1.soak", gate: "invocation",
-		words: "k3s.service"},
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Linked, step: "n1.soak", gate: "invocation", words: crashed},
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Mounted, step: "n1.soak", gate: "invocation", words: crashed},
 }
 
 func (row badRelease) name() string {
@@ -177,7 +179,7 @@ func (row badRelease) named(t *testing.T, r *belay.Report, cluster string) {
 	}
 	if row.gate != "" {
 		// Who the cluster was is what the gate knows it by.
-		if g := noByGate(t, r, row.gate, row.words); row.gate == "identity" && !strings.Contains(g.Says, "was "+cluster) {
+		if g := noByGate(t, r, row.gate, row.words); row.gate == "identity" && !strings.Contains(g.Says, "from "+cluster) {
 			t.Errorf("it does not name the cluster %s: %s", cluster, g.Says)
 		}
 		return
@@ -208,7 +210,7 @@ func (x *box) wereGreen(seen []light, verdict time.Time) {
 }
 
 // noByGate demands that exactly this gate said no on the way forward, with
-// words that tell a person what it is.
+// words that tell a person what it is. A "|" separates alternative words.
 func noByGate(t *testing.T, r *belay.Report, gate, words string) belay.GateReport {
 	t.Helper()
 	for _, g := range r.Gates {
@@ -218,7 +220,8 @@ func noByGate(t *testing.T, r *belay.Report, gate, words string) belay.GateRepor
 		if g.Name != gate || g.Verdict != "no" {
 			t.Errorf("gate %s said %s: %s; wanted a no of %s", g.Name, g.Verdict, g.Says, gate)
 		}
-		if !strings.Contains(g.Says, words) || !strings.Contains(r.Turn.Why, gate) {
+		isSaid := func(words string) bool { return strings.Contains(g.Says, words) }
+		if !slices.ContainsFunc(strings.Split(words, "|"), isSaid) || !strings.Contains(r.Turn.Why, gate) {
 			t.Errorf("the cause is not named: %q, %q", g.Says, r.Turn.Why)
 		}
 		return g

@@ -56,7 +56,7 @@ func TestWayBackBinary(t *testing.T) {
 func (x *box) rolledBackByBinary() {
 	t := x.t
 	x.witness()
-	p := x.soakingTo(patchTo, "--way-back", "binary")
+	p := x.soakingTo(patchTo, "--rollback-mode", "binary-only")
 	x.followed()
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func (x *box) swapsBackByItself() {
 	x.offerBad(bad.Spec{Kind: bad.NeverReady, Tag: patchTo})
 	x.hasShortDeadlines()
 	x.witness()
-	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "5s", "--yes", "--way-back", "binary")
+	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "5s", "--yes", "--rollback-mode", "binary-only")
 	x.wentBackBy(r.Report, "binary", "started")
 	x.serves(patchFrom)
 	x.tidy()
@@ -97,7 +97,7 @@ func (x *box) swapsBackAtTheBoot() {
 	t := x.t
 	x.needCrash()
 	x.witness()
-	p := x.soakingTo(patchTo, "--way-back", "binary")
+	p := x.soakingTo(patchTo, "--rollback-mode", "binary-only")
 	x.followed()
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestKeepFollowsBinary(t *testing.T) {
 	x.settle()
 	x.offerBad(bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second, Newer: true, Tag: patchTo})
 	x.witness()
-	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "60s", "--yes", "--way-back", "binary")
+	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "60s", "--yes", "--rollback-mode", "binary-only")
 	x.wentBackBy(r.Report, "keep", "started", "swapped-back")
 	if fall := r.Report.Fall; fall == nil || fall.Step == nil || *fall.Step != "n1.back.start" {
 		t.Errorf("why the stopped copy followed: %+v", fall)
@@ -155,6 +155,6 @@ func TestKeepFollowsBinary(t *testing.T) {
 // touched. On real releases nothing else can be seen of the class.
 func (x *box) refusedBinary() {
 	next := "belay plan --to " + labtest.To
-	x.says(1, "Kubernetes goes from", next, "plan", "--to", labtest.To, "--way-back", "binary")
-	x.says(1, "no way back of class binary", next, "upgrade", "--to", labtest.To, "--yes", "--way-back", "binary")
+	x.says(1, "Kubernetes changes from", next, "plan", "--to", labtest.To, "--rollback-mode", "binary-only")
+	x.says(1, "`binary-only` is not possible", next, "upgrade", "--to", labtest.To, "--yes", "--rollback-mode", "binary-only")
 }

@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -82,8 +83,9 @@ func (x *box) bootsItsBackup() {
 	x.t.Helper()
 	life := x.life()
 	r := x.run(0, "backup", "--boot")
-	if !strings.Contains(r.Report.Verdict, "proven: K3s starts with it") {
-		x.t.Errorf("the backup was not booted: %s", r.Report.Verdict)
+	var report struct{ Receipt struct{ Level string } }
+	if err := json.Unmarshal(r.Report.JSON, &report); err != nil || r.Report.State() != "committed" || report.Receipt.Level != "boots" {
+		x.t.Errorf("the backup was not booted: its level is %q (%v): %s", report.Receipt.Level, err, r.Report.Verdict)
 	}
 	if x.life() != life {
 		x.t.Error("the clone restarted the live K3s")

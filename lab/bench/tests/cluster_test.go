@@ -107,7 +107,7 @@ func TestClusterWithoutResume(t *testing.T) {
 		labtest.Until(t, time.Minute, "a node to tell "+want, func() bool { return kubeletOf(x, x.agents[i].Name) == want })
 	}
 	r := x.run(3, "resume") // it takes over what the nodes did alone
-	if cause := "its coordinator was silent for"; !strings.Contains(r.Stdout, cause) || strings.Contains(r.Stderr, cause) {
+	if cause := "had not contacted the node for"; !strings.Contains(r.Stdout, cause) || strings.Contains(r.Stderr, cause) {
 		t.Errorf("the report must have the cause, and the log must not repeat it:\n%s", clip(r.String(), 3000))
 	}
 	x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
@@ -177,7 +177,7 @@ func goesBackOnTheFirstAgent(t *testing.T, kind bad.Kind) {
 	x.offer(spoilt)
 	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "10s", "--yes")
 	t.Logf("verdict: %s", r.Report.Verdict)
-	if !strings.Contains(r.Report.Verdict, "a1 is back on "+labtest.From) {
+	if !strings.Contains(r.Report.Verdict, "failed and was rolled back. a1 runs "+labtest.From) {
 		t.Errorf("the verdict does not say what became of a1: %s", r.Report.Verdict)
 	}
 	x.servesFrom(spoilt, labtest.To)

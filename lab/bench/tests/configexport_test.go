@@ -94,7 +94,7 @@ func TestConfigExport(t *testing.T) {
 	// A node that cannot export leaves all files as they are, until it is left out.
 	labtest.Must(t, x.n, "sh", "-ec", plantInChart, "plant", "marmalade", k3s.DataDir)
 	labtest.Must(t, agent, "rm", "/etc/rancher/node/password")
-	x.saysNo("no safe key", "config", "export", first)
+	x.saysNo("safe key for digests", "config", "export", first)
 	labtest.Must(t, agent, "sed", "-i", "/^restrict/d", "/root/.ssh/authorized_keys")
 	x.saysNo("1 of 2 nodes", "config", "export", first)
 	expectDrift("")

@@ -69,7 +69,7 @@ func (x *box) refusesOn(server string, kind bad.Kind, more ...string) {
 	x.offerBad(bad.Spec{Kind: kind, Tag: labtest.To, Host: server})
 	client := x.steadyClient()
 	r := x.run(3, append([]string{"upgrade", "--to", labtest.To, "--soak", "2s", "--yes"}, more...)...)
-	if !strings.Contains(r.Report.Verdict, server+" is back on "+labtest.From) {
+	if !strings.Contains(r.Report.Verdict, "failed and was rolled back. "+server+" runs "+labtest.From) {
 		x.t.Errorf("the verdict is: %s", r.Report.Verdict)
 	}
 	x.expectServed(client)
@@ -174,11 +174,11 @@ func (x *box) losesPowerInTheExchange(restore []string) {
 // refusesWhileAKineRuns leaves a server out that Belay cannot see, but that still works on the database.
 func (x *box) refusesWhileAKineRuns(backup string) {
 	x.t.Helper()
-	x.says(1, "K3s still runs on n2", "systemctl stop k3s", "restore", backup, "--without", "n2")
+	x.says(1, "K3s is still running on n2", "systemctl stop k3s", "restore", backup, "--without", "n2")
 	labtest.Must(x.t, x.servers[1], "nft", "add table inet hidden { chain in { type filter hook input priority 0; tcp dport { 22, 6443 } reject with tcp reset; }; }")
 	args := []string{"restore", backup, "--without", "n2", "--soak", "2s"}
 	r := x.run(3, append(args, "--discard-writes-since", sinceOf(x.run(1, args...)))...)
-	if !r.Says("a kine is still connected to the database, from " + x.servers[1].Address) {
+	if !r.Says("kine is still connected to the database from " + x.servers[1].Address) {
 		x.t.Errorf("the run does not name the cause:\n%s", clip(r.String(), 3000))
 	}
 	if err := k3s.Wait(x.t.Context(), x.n); err != nil {
@@ -298,7 +298,7 @@ func (x *box) databaseGoesInTheBackup(service string, upgrade []string) {
 		x.t.Fatal(err)
 	}
 	x.check(r, 3, upgrade...)
-	if r.Report.State() != "unchanged" || !r.Says("could not be read to its end") {
+	if r.Report.State() != "unchanged" || !r.Says("could not be read completely") {
 		x.t.Errorf("the run does not name the cause:\n%s", clip(r.String(), 3000))
 	}
 	x.t.Log(r.Report.End.Why)
@@ -317,7 +317,7 @@ func upgradesOnExternalEtcd(t *testing.T) {
 	if r := x.run(0, "report", run); !r.Says(`"decrypts"`) || !r.Says("etcdutl snapshot restore") {
 		x.t.Errorf("the report lacks the proof or the commands:\n%s", clip(r.String(), 3000))
 	}
-	x.says(1, "not K3s' own", "etcdutl snapshot restore", "restore", run)
+	x.says(1, "does not restore an external etcd", "etcdutl snapshot restore", "restore", run)
 }
 
 func (x *box) database() *node.Node {

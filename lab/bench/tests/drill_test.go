@@ -18,11 +18,11 @@ func TestDrill(t *testing.T) {
 	x := newBoxOver(t, lab.Options{DiskMB: cloneDisk}, local)
 	life := x.life()
 	labtest.Must(t, x.n, "sh", "-c", "cp -p /etc/systemd/system/k3s.service /root; echo '# edited' >>/etc/systemd/system/k3s.service")
-	if r := x.run(1, "drill", "--weekly"); !r.Says("systemd has not read it yet") {
+	if r := x.run(1, "drill", "--weekly"); !r.Says("systemd has not reloaded it yet") {
 		t.Errorf("a drill must not put an edit into effect: %s", r)
 	}
 	labtest.Must(t, x.n, "sh", "-c", "cp -p /root/k3s.service /etc/systemd/system; fallocate -l $(($(df --output=avail /var/lib | tail -1) - 400000))K /var/lib/full")
-	if r := x.run(1, "drill"); !r.Says("too little disk") {
+	if r := x.run(1, "drill"); !r.Says("not enough disk space for a clone") {
 		t.Errorf("on a disk that is nearly full: %s", clip(r.String(), 2000))
 	}
 	labtest.Must(t, x.n, "rm", "/var/lib/full")

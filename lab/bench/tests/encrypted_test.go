@@ -109,10 +109,10 @@ func TestEncryptedCopies(t *testing.T) {
 	x.run(0, "drill", "--backup", at("nas"), "--identity", at("key"))
 
 	x.newDisk()
-	x.saysNo("you have named no key", "restore", "--backup", at("nas"))
-	x.saysNo("encrypted to another key", "restore", "--backup", at("nas"), "--identity", at("other"))
+	x.saysNo("no key was specified", "restore", "--backup", at("nas"))
+	x.saysNo("encrypted to a different key", "restore", "--backup", at("nas"), "--identity", at("other"))
 	onHost(t, dir, `head -c -70000 "$1" > cut.tar.age`, file)
-	x.saysNo("cut off or damaged", "restore", "--backup", at("cut.tar.age"), "--identity", at("key"))
+	x.saysNo("truncated or damaged", "restore", "--backup", at("cut.tar.age"), "--identity", at("key"))
 	if r := x.run(0, "prune", "--dry-run"); !r.Says(run + ".partial") {
 		t.Errorf("prune does not list what the cut copy has left:\n%s", r)
 	}
@@ -121,7 +121,7 @@ func TestEncryptedCopies(t *testing.T) {
 	x.saysNo("this is not the backup that run "+run+" made", "restore", "--backup", at("forged.tar.age"), "--identity", at("key"))
 	x.saysNo("this is not the backup that run "+run+" made", "restore", "--backup", at("plain"))
 	onHost(t, dir, `cp -r nas mixed; mv "plain/$1" plain/2099-01-01-aaaa; tar c --mtime=2099-01-01 -C plain 2099-01-01-aaaa | age -r "$2" > mixed/new.tar.age`, run, public)
-	x.saysNo("no journal on this machine vouches for the newest copy", "restore", "--backup", at("mixed"), "--identity", at("key"))
+	x.saysNo("no journal on this machine has a record of the newest copy", "restore", "--backup", at("mixed"), "--identity", at("key"))
 
 	if err := os.RemoveAll(state); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestEncryptedCopies(t *testing.T) {
 	if n := hits(t, markers, state); n != 0 {
 		t.Errorf("the restore has left %d markers on the coordinator", n)
 	}
-	if r := x.run(0, "backup", "--dry-run"); !r.Says("It holds all Secrets, the token and the keys of the CAs") {
+	if r := x.run(0, "backup", "--dry-run"); !r.Says("It contains all Secrets, the token and the CA keys") {
 		t.Errorf("no warning of a copy in clear:\n%s", r.Stderr)
 	}
 }

@@ -77,7 +77,7 @@ func TestEnrolment(t *testing.T) {
 	u.soonLists("plans")
 	u.applies(sucPlan("servers", "Exists", "") + sucPlan("agents", "DoesNotExist", ""))
 
-	expectWords(t, u.types("belay auto enrol --dry-run"), "the cluster admits its pod", `from="`+u.n.Address+`"`)
+	expectWords(t, unwrapped(u.types("belay auto enrol --dry-run")), "the cluster admits the enrolment pod", `from="`+u.n.Address+`"`)
 	u.saysNo("add --yes", "auto", "enrol")
 	u.types("test ! -e " + ownKey)
 	u.hasKeys(a1, before)
@@ -179,10 +179,10 @@ func TestEnrolmentTroubles(t *testing.T) {
 
 	on(t, a1, "rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh")
 	u.setClock(u.at(5, 0))
-	u.passes(0, "blocked", "a1: its host key has changed")
+	u.passes(0, "blocked", "a1 with its key: its host key has changed")
 	expectWords(t, u.types("cat told"), "--new-host-key a1")
 	u.saysNo("--new-host-key a1", "auto", "enrol", "--yes")
-	u.saysNo("mend it: belay auto enrol", "upgrade", labtest.To, "--dry-run")
+	u.saysNo("fix it: belay auto enrol", "upgrade", labtest.To, "--dry-run")
 	u.hasKeys(a1, enrolled)
 	u.run(0, "auto", "enrol", "--yes", "--new-host-key", "A1")
 	u.passes(0, "up-to-date")
@@ -190,7 +190,7 @@ func TestEnrolmentTroubles(t *testing.T) {
 	u.run(0, "auto", "enrol", "--remove", "--yes")
 
 	u.applies(noPrivilegedPods)
-	dryRunSays("refuses the pod")
+	dryRunSays("rejected the pod")
 	fails("no-host-network", "--print")
 	var printed struct{ Line string }
 	if err := json.Unmarshal([]byte(u.run(0, "auto", "enrol", "--print").Stdout), &printed); err != nil {

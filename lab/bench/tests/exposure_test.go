@@ -24,7 +24,8 @@ func TestChartThatDropsSourceRanges(t *testing.T) {
 	life := x.life()
 	x.saysNo(rule, "plan", "--to", labtest.To)
 	// Belay's tables do not know of sessionAffinity, so only the release's own chart can have told.
-	expectWords(t, x.types("! belay plan --to "+labtest.To+" --mirror "+x.b.Mirror), "service.loadBalancerSourceRanges", "service.sessionAffinity")
+	expectWords(t, x.types("! belay plan --details --to "+labtest.To+" --mirror "+x.b.Mirror),
+		"service.loadBalancerSourceRanges", "service.sessionAffinity")
 	x.keeps(life)
 
 	r := x.upgradesTruly(3, labtest.To, rule).Report

@@ -32,13 +32,13 @@ func TestGoodBackupStays(t *testing.T) {
 
 func (x *box) getsANamespaceBack(good string) {
 	x.types("k3s kubectl delete namespace books", "k3s kubectl label secret key -n shop new=yes", "k3s kubectl create configmap since")
-	expectWords(x.t, x.asksFirst("belay restore "+good), "2 objects of yours come back, 1 gets its earlier content, 1 goes away",
-		"comes back: configmaps books/ledger", "gets its earlier content: secrets shop/key", "goes away: configmaps default/since")
+	expectWords(x.t, x.asksFirst("belay restore "+good), "2 of your objects are recreated, 1 is reverted,", " 1 is deleted",
+		"configmaps books/ledger is recreated", "secrets shop/key is reverted", "configmaps default/since is deleted")
 	r := x.restores(good).Report
 	x.judgeReport(r, oracle.Truth{Written: []string{"configmaps default/since"}})
 	x.kubectl("get", "configmap", "ledger", "-n", "books")
 	for _, text := range []string{x.types("belay report"), x.types("belay report --out report.html", "cat report.html")} {
-		if text = unwrapped(text); !strings.Contains(text, "2 objects of yours come back") || strings.Contains(text, "no longer in the cluster") {
+		if text = unwrapped(text); !strings.Contains(text, "2 of your objects are recreated") || strings.Contains(text, "Discarded writes") {
 			x.t.Errorf("the report does not say that the objects are back:\n%s", clip(text, 3000))
 		}
 	}
@@ -48,7 +48,7 @@ func (x *box) getsANamespaceBack(good string) {
 
 func (x *box) getsTheClusterBack(good string) {
 	x.losesItsData()
-	expectWords(x.t, unwrapped(x.types("belay status || true")), "another cluster", "belay restore "+good)
+	expectWords(x.t, unwrapped(x.types("belay status || true")), "a different cluster", "belay restore "+good)
 	x.run(0, "backup", "--backup-to", share)
 	x.keepsAsGood(good, true)
 	question := x.asksFirst("belay restore --backup " + share)
@@ -102,7 +102,7 @@ func unwrapped(text string) string { return strings.Join(strings.Fields(text), "
 func (x *box) asksFirst(command string) string {
 	x.t.Helper()
 	question := unwrapped(x.types(command + " || echo exit $?"))
-	expectWords(x.t, question, "if you go back to", "exit 1")
+	expectWords(x.t, question, "needs your confirmation", "exit 1")
 	return question
 }
 

@@ -54,7 +54,7 @@ func TestCoordinatorPausedForLongerThanItsLease(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := x.end(120 * time.Second)
-	if late.Code != 4 || !late.Says("has left the node alone") || !late.Says("belay resume "+run) {
+	if late.Code != 4 || !late.Says("made no further changes") || !late.Says("belay resume "+run) {
 		t.Errorf("the coordinator that was late: %s", late)
 	}
 	life := x.life()
@@ -90,7 +90,7 @@ func TestCoordinatorGoneForGood(t *testing.T) {
 	}
 	x.guarded(run)
 	x.soonServes(labtest.From)
-	if said := people.waitForEvent(t, "alone", 60*time.Second); said.Run != run || !strings.Contains(said.Text, "acted alone") {
+	if said := people.waitForEvent(t, "alone", 60*time.Second); said.Run != run || !strings.Contains(said.Text, "took over") {
 		t.Errorf("people were told %+v", said)
 	}
 	if j := x.journal(); j.Last().Event == "end" || j.Count("resumed", "") > 0 {
@@ -103,7 +103,7 @@ func TestCoordinatorGoneForGood(t *testing.T) {
 func (x *box) tellsOfTheGuard(r belay.Result) {
 	x.t.Helper()
 	report := x.run(0, "report")
-	for _, words := range []string{"the guard of n1 acted at 20", "its coordinator was silent for", "the lease is"} {
+	for _, words := range []string{"watchdog on n1 took over at 20", "had not contacted the node for", "the limit is"} {
 		if !strings.Contains(report.Stdout, words) {
 			x.t.Errorf("the report does not say %q:\n%s", words, clip(report.Stdout, 3000))
 		}
