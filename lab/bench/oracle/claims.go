@@ -36,6 +36,7 @@ type report struct {
 	} `json:"add-ons"`
 	Advisories *balance
 	Lost       *lostList
+	WentBackBy string `json:"went-back-by"`
 }
 
 type nodeResult struct{ Node, From, To, Result string }
@@ -104,20 +105,26 @@ func (h *hearing) versions() {
 	}
 }
 
+// claimsFullRollback is true if a single server was rolled back, and the verdict admits no remaining problem. With several nodes,
+// the others may keep the new version and its add-ons.
+func (r report) claimsFullRollback() bool {
+	return r.Result == "restored" && len(r.PerNode) == 0 && !strings.Contains(r.Verdict, "not healthy yet")
+}
+
 // asItWas leaves out what controllers and K3s write: a restart alone replaces jobs and pods of add-ons.
 func (h *hearing) asItWas() {
-	if h.Before == nil || !strings.Contains(h.said.Verdict, "as it was") {
+	if h.Before == nil || !h.said.claimsFullRollback() {
 		return
 	}
 	for name, was := range h.Before.AddOns {
 		if is := h.After.AddOns[name]; !slices.Equal(was.Runs, is.Runs) {
-			h.refute("as it was: %s ran %v, and runs %v", name, was.Runs, is.Runs)
+			h.refute("rollback: %s ran %v, and runs %v", name, was.Runs, is.Runs)
 		}
 	}
 	if !maps.Equal(h.Before.Charts, h.After.Charts) {
-		h.refute("as it was: the charts were %+v, and are %+v", h.Before.Charts, h.After.Charts)
+		h.refute("rollback: the charts were %+v, and are %+v", h.Before.Charts, h.After.Charts)
 	}
-	if strings.Contains(h.said.Verdict, "written meanwhile") {
+	if h.said.WentBackBy == "binary" { // a binary-only rollback keeps all writes
 		return
 	}
 	for _, d := range Diff(others(h.Before.Objects), others(h.After.Objects)) {
@@ -127,7 +134,7 @@ func (h *hearing) asItWas() {
 			if resource == "secrets" {
 				d.Fields = []string{"it differs"}
 			}
-			h.refute("as it was: %s", d)
+			h.refute("rollback: %s", d)
 		}
 	}
 }

@@ -75,8 +75,8 @@ func (h *hearing) arrivals() {
 		if !admitted[name] {
 			h.refute("left open: the report does not say that %s has not arrived: %s", name, why)
 		}
-		if strings.Contains(h.said.Verdict, "every gate said yes") {
-			h.refute("verdict: \"every gate said yes\", but %s has not arrived", name)
+		if strings.Contains(h.said.Verdict, "passed all health checks") {
+			h.refute("verdict: \"passed all health checks\", but %s has not arrived", name)
 		}
 		if h.said.advisesNothing() {
 			h.refute("next: \"nothing\", but %s has not arrived", name)
@@ -93,8 +93,14 @@ type openThing struct{ What, Name, Says string }
 // leftOpen demands that a reader of only the summary learns of it too.
 func (h *hearing) leftOpen() {
 	open := h.said.LeftOpen
-	// After a way back, the verdict's own sentence names the first thing.
-	isUntold := func(it openThing) bool { return it.Says == "" || !strings.Contains(h.said.Verdict, it.Says) }
+	// The headline names the nodes that were left out, and after a rollback the first thing that is unhealthy.
+	_, leftOut, _ := strings.Cut(h.said.Verdict, "Left out: ")
+	isUntold := func(it openThing) bool {
+		if it.What == "node" {
+			return !strings.Contains(leftOut, it.Name) && !strings.Contains(leftOut, " more")
+		}
+		return it.Says == "" || !strings.Contains(h.said.Verdict, strings.TrimRight(it.Says, "."))
+	}
 	hasList := strings.Contains(h.said.Verdict, "Left open:")
 	if hasList && len(open) == 0 || !hasList && slices.ContainsFunc(open, isUntold) {
 		h.refute("verdict: %q, and left open are %v", h.said.Verdict, open)
