@@ -38,6 +38,6 @@ func upgrade(to k3s.Release, more ...string) []string {
 var Goals = []Goal{
 	{Name: "upgrade", To: good, Argv: upgrade(good), End: "committed"},
 	{Name: "back", To: other, Argv: upgrade(other), End: "restored"},
-	{Name: "binary", To: near, Argv: upgrade(near, "--way-back", "binary"), End: "restored", Data: true},
+	{Name: "binary", To: near, Argv: upgrade(near, "--rollback-mode", "binary-only"), End: "restored", Data: true},
 	{Name: "undo", To: good, Before: upgrade(good), Argv: []string{"rollback", "--soak", "0s", "--discard-writes-since", "COMMIT"}, End: "committed"},
 }

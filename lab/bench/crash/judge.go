@@ -355,7 +355,9 @@ func (g *game) order() {
 	}
 	generation, untold := 0, false
 	for _, r := range g.journal() {
-		untold = untold || r.Event == "note" && strings.Contains(r.Says, "could not be told")
+		// Released programs write the second text.
+		isUntold := strings.Contains(r.Says, "rollback could not be recorded") || strings.Contains(r.Says, "could not be told")
+		untold = untold || r.Event == "note" && isUntold
 		// Killed before its first record, a run is opened by its first resume.
 		if r.Event == "resumed" && r.Seq > 2 && r.Generation <= generation {
 			g.wrong("a resume acts with generation %d, as the one before it", r.Generation)

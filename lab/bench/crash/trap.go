@@ -73,9 +73,9 @@ func Traps() []Trap {
 	takeCopy, bringCopy := moved(dataDir + "/server.belay-RUN")
 	block, clear := inTheWay(dataDir + "/.belay-reserve-RUN")
 	return []Trap{
-		{Name: "the stopped copy is gone", Goal: goal("back"), Kills: []string{"after turn n1.gate"}, Spoil: takeCopy, Mend: bringCopy, End: "restored"},
+		{Name: "the rollback copy is missing", Goal: goal("back"), Kills: []string{"after turn n1.gate"}, Spoil: takeCopy, Mend: bringCopy, End: "restored"},
 		{Name: "the old version does not start", Goal: goal("back"), Kills: []string{"after turn n1.gate"}, Spoil: refuse, Mend: accept, Down: "6443", End: "restored"},
-		{Name: "tidying up fails", Goal: goal("upgrade"), Kills: []string{"before intent n1.commit"}, Spoil: block, Mend: clear, End: "committed"},
+		{Name: "the cleanup fails", Goal: goal("upgrade"), Kills: []string{"before intent n1.commit"}, Spoil: block, Mend: clear, End: "committed"},
 		{Name: "resumed too often", Goal: goal("upgrade"), Kills: append([]string{"before intent n1.arm-guard"}, slices.Repeat([]string{"after resumed"}, 29)...), Spoil: nothing, Mend: nothing, End: "committed"},
 		{Name: "killed too often in one step", Goal: goal("back"), Kills: slices.Repeat([]string{"after intent n1.back.put-back"}, 3), Spoil: nothing, Mend: nothing, End: "restored"},
 		{Name: "what is restored does not start", Goal: overDamage("restore", "RUN"), Spoil: damage, Mend: accept, Down: "6443", End: "committed"},
@@ -173,6 +173,10 @@ func (g *game) fall(trap Trap) string {
 	if trap.Down == "" && d.State != "active" {
 		g.wrong("it needs a human, K3s is %s, and nothing outside of Belay keeps it down", d.State)
 	}
+	// A summary that has no room for all next steps refers to the full report.
+	if strings.Contains(d.Out, "`belay report "+g.run+"`") {
+		d = g.say([]string{"report", g.run})
+	}
 	return d.Out + d.Err
 }
 
@@ -225,11 +229,11 @@ func (s *Suite) Trap() (bool, error) {
 	for i, r := range results {
 		t, way := traps[i/len(ways)], ways[i%len(ways)]
 		if len(r.Wrong) == 0 {
-			fmt.Fprintf(s.Out, "needs a human: %s; out by %s\n", t.Name, way)
+			fmt.Fprintf(s.Out, "needs manual intervention: %s; resolved by %s\n", t.Name, way)
 			continue
 		}
 		ok = false
-		fmt.Fprintf(s.Out, "FAILED %s; out by %s: %s\n%s\n", t.Name, way, strings.Join(r.Wrong, "\n       "), strings.Join(r.Log, "\n"))
+		fmt.Fprintf(s.Out, "FAILED %s, with %s: %s\n%s\n", t.Name, way, strings.Join(r.Wrong, "\n       "), strings.Join(r.Log, "\n"))
 	}
 	fmt.Fprintf(s.Out, "%d schedules\n", len(results))
 	return ok, nil

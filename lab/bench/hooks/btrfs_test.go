@@ -42,16 +42,16 @@ func TestBtrfsOnALoopDisk(t *testing.T) {
 	}
 
 	m.call(false, "MiB free", "before", first, "SNAPSHOT_MIN_FREE_MIB=2048")
-	m.call(true, "is taken", "before", first)
-	m.call(true, "is taken", "before", second)
+	m.call(true, "was created", "before", first)
+	m.call(true, "was created", "before", second)
 	both(first, second)
 	sh(`cd 'a disk'; for file in bin/k3s data/server/db/state.db data/added 'data/volumes[1]/file' mounted/file; do printf new >"$file"; done`)
-	m.call(true, "is taken", "before", second)
-	line := m.call(true, "stays", "after", second, "HOOK_OUTCOME=restored")
+	m.call(true, "was created", "before", second)
+	line := m.call(true, "is kept", "after", second, "HOOK_OUTCOME=restored")
 	both(second)
 
 	// The command runs as it is printed, without the two ends that would stop this machine.
-	_, command, _ := strings.Cut(line, "type: k3s-killall.sh && ")
+	_, command, _ := strings.Cut(line, "run: k3s-killall.sh && ")
 	command, found := strings.CutSuffix(command, " && reboot")
 	if !found || strings.Contains(command, "&&") {
 		t.Fatalf("no way back in: %s", line)
@@ -61,7 +61,7 @@ func TestBtrfsOnALoopDisk(t *testing.T) {
 		test "$(cat 'data/volumes[1]/file' mounted/file)" = newnew; test "$(stat -c %a 'data/volumes[1]')" = 710`)
 	both(second)
 
-	m.call(true, "is taken", "before", third)
+	m.call(true, "was created", "before", third)
 	m.call(true, "removed", "after", third, "HOOK_OUTCOME=committed")
 	both()
 }

@@ -102,20 +102,20 @@ func (m *machine) lives(wayBack, foreign string) {
 	m.has(foreign, m.name(first))
 
 	m.call(false, "MiB free", "before", second, tooMuch...)
-	m.call(true, "no whole snapshot", "after", second, "HOOK_OUTCOME=unchanged")
+	m.call(true, "no complete snapshot", "after", second, "HOOK_OUTCOME=unchanged")
 	m.has(foreign, m.name(first))
 
 	m.call(true, "belay restore "+second, "before", second, "HOOK_SERVERS=3")
 	m.has(foreign, m.name(first), m.name(second))
 	for range 2 {
 		line := m.call(true, "belay restore "+second, "after", second, "HOOK_OUTCOME=needs-human", "HOOK_SERVERS=3")
-		if strings.Contains(line, "To return") {
+		if strings.Contains(line, "To restore it") {
 			m.Fatalf("one of three servers is told to go back alone: %s", line)
 		}
 		m.has(foreign, m.name(second))
 	}
 
-	m.call(true, "is taken", "before", third)
+	m.call(true, "was created", "before", third)
 	for range 2 {
 		m.call(true, "removed", "after", third, "HOOK_OUTCOME=committed")
 		m.has(foreign)
@@ -155,9 +155,9 @@ func TestLVM(t *testing.T) {
 
 func TestAFullLVMSnapshotIsNoWayBack(t *testing.T) {
 	m := withStandIns(t, "lvm", "root-belay-")
-	m.call(true, "is taken", "before", first)
-	m.call(true, "is taken", "before", second)
-	m.call(true, "is lost", "after", second, "HOOK_OUTCOME=restored", "ATTR=swi-I-s---")
+	m.call(true, "was created", "before", first)
+	m.call(true, "was created", "before", second)
+	m.call(true, "is no longer usable", "after", second, "HOOK_OUTCOME=restored", "ATTR=swi-I-s---")
 	m.has(m.name(first), m.name(second))
 }
 

@@ -26,7 +26,7 @@ func TestUpdateWithDnf(t *testing.T) {
 	asks := func() bool { _, err := os.Stat(state + "/sign"); return err == nil }
 	m.call(false, "with 'update'", "before", first)
 	m.call(false, "dnf failed", "update", first, "UPGRADE=1")
-	m.call(true, "No package had an update", "update", first, "RESTART=No such command: needs-restarting")
+	m.call(true, "No package updates were available", "update", first, "RESTART=No such command: needs-restarting")
 	if asks() {
 		t.Error("an error of dnf asks for a reboot")
 	}
@@ -55,7 +55,7 @@ func TestAnUpdateThatAptKeepsBackIsNamed(t *testing.T) {
 		env: []string{"PATH=" + state + ":" + os.Getenv("PATH"), "STATE=" + state}}
 	const unused = `LISTS=The following package was automatically installed and is no longer required:\n  libold\n`
 	const kept = unused + `The following packages have been kept back:\n  linux-image-amd64 libc6\n  sudo\n`
-	m.call(true, "No package had an update.", "update", first, unused)
+	m.call(true, "No package updates were available.", "update", first, unused)
 	m.call(true, "No package was updated. apt kept back: linux-image-amd64 libc6 sudo. To", "update", first, kept)
 	m.call(true, "Packages updated: 1 (curl). apt kept back: linux-image-amd64", "update", first, kept, `NEWS=ii  curl 8\n`)
 }

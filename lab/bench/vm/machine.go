@@ -52,7 +52,7 @@ func (m *Machine) Boot() error {
 		return err
 	}
 	if err := qemu.Start(); err != nil {
-		return fmt.Errorf("%w; type: ./dev install qemu", err)
+		return fmt.Errorf("%w; run: ./dev install qemu", err)
 	}
 	m.qemu, m.to, m.from = qemu, to, bufio.NewReader(from)
 	return m.awaitBoot()

@@ -71,7 +71,7 @@ func (s *server) bootsANewerKernel() {
 	s.shell(`dpkg --compare-versions "$(uname -r)" gt ` + old)
 	s.until("[ -s " + lastRun + "/report.json ] && ! pgrep -x belay")
 	s.expectEnd("committed", s.release)
-	s.expectWords(s.shell(typed+"report"), "n1 was updated and rebooted", "Packages updated: 2", "It does not cover /boot", "The snapshot is removed")
+	s.expectWords(s.shell(typed+"report"), "n1 was updated and rebooted", "Packages updated: 2", "It does not cover /boot", "The snapshot was removed")
 	if left := s.shell("lvs --noheadings @belay-snapshot"); left != "" {
 		s.t.Errorf("a snapshot is left: %s", left)
 	}
