@@ -16,18 +16,20 @@ import (
 
 const usage = `usage: ./dev demo [--real] [--keep]
 
-Belay upgrades a test server while a visitor asks its DNS. Then it meets a bad
-release, and goes back by itself. The two reports stay in the present directory.
+Belay upgrades a test server while a client queries the cluster's DNS. Then it
+tries a bad release, and rolls back automatically. Both reports are saved in the
+current directory.
 
-  --real    two real releases, downloaded from K3s (needs the internet), and no others if they fail
-  --keep    leave the server for a look: ./dev lab sh demo/n1
+  --real    use only official K3s releases (needs internet access), and do not
+            fall back to the lab's releases
+  --keep    keep the server running; open a shell with: ./dev lab sh demo/n1
 `
 
 const onYourServer = `
 On your own server, with Belay installed (docs/manual/install.md):
-  belay versions             # what you can upgrade to
+  belay versions             # lists the available upgrades
   belay check --to VERSION   # lists the risks; changes nothing
-  belay upgrade --to VERSION # shows its plan, and asks first
+  belay upgrade --to VERSION # shows the plan and asks for confirmation
 `
 
 func main() {
@@ -74,7 +76,7 @@ func demoWithFallback(ctx context.Context, official string, keep bool) error {
 		return err
 	}
 	say(fmt.Sprintf("the official K3s does not work in this test server: %v", err))
-	say("continuing with the lab's own releases. Their first build takes some minutes")
+	say("continuing with the lab's own releases. The first build takes a few minutes")
 	if err := os.Unsetenv("BELAY_LAB_RELEASES"); err != nil {
 		return err
 	}
@@ -107,9 +109,9 @@ func demo(ctx context.Context, real, keep bool) error {
 	l.Progress = say
 	shown := show(ctx, l, cast)
 	if keep {
-		say("the server stays: ./dev lab sh demo/n1. To remove it: ./dev lab down --lab demo")
+		say("the server is still running: ./dev lab sh demo/n1. To remove it: ./dev lab down --lab demo")
 	} else if err := l.Down(context.WithoutCancel(ctx)); err != nil {
-		return errors.Join(shown, fmt.Errorf("take the node away: %w", err))
+		return errors.Join(shown, fmt.Errorf("remove the test server: %w", err))
 	}
 	if shown == nil {
 		fmt.Print(onYourServer)

@@ -36,8 +36,8 @@ func download(ctx context.Context) (cast, error) {
 	c.broken = c.to // two releases are enough
 	for _, tag := range []string{c.from, c.to} {
 		if err := fetchRelease(ctx, dir, tag); err != nil {
-			return c, fmt.Errorf("%w\n--real needs K3s' releases from the internet. Without it: put them into a directory, "+
-				"a folder per tag with k3s, %s and %s, and type BELAY_LAB_RELEASES=DIR ./dev demo --real", err, release.Sums, images)
+			return c, fmt.Errorf("%w\n--real downloads the official K3s releases. Without internet access, create a directory with "+
+				"one folder per tag that contains k3s, %s and %s, then run: BELAY_LAB_RELEASES=DIR ./dev demo --real", err, release.Sums, images)
 		}
 	}
 	return c, nil
@@ -52,7 +52,7 @@ func fetchRelease(ctx context.Context, dir release.Dir, tag string) error {
 		if _, err := os.Stat(path); err == nil {
 			continue
 		}
-		say(fmt.Sprintf("downloading %s of %s", name, tag))
+		say(fmt.Sprintf("downloading %s for %s", name, tag))
 		if err := fetch(ctx, mirror.URL(upstream, tag, name), path); err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func fetchRelease(ctx context.Context, dir release.Dir, tag string) error {
 			return err
 		}
 		if !strings.Contains(string(sums), sum+"  "+name) {
-			return errors.Join(fmt.Errorf("%s is not what %s of %s says; removed", name, release.Sums, tag), os.Remove(path))
+			return errors.Join(fmt.Errorf("%s does not match its checksum in %s for %s, and was removed", name, release.Sums, tag), os.Remove(path))
 		}
 	}
 	return os.Chmod(filepath.Join(dir.Folder(tag), "k3s"), 0o755)

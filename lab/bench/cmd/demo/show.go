@@ -78,7 +78,7 @@ func show(ctx context.Context, l *lab.Lab, c cast) error {
 		return err
 	}
 	good := act{tag: c.to, report: "belay-demo-upgrade.html"}
-	broken := act{tag: c.broken, broken: true, report: "belay-demo-way-back.html"}
+	broken := act{tag: c.broken, broken: true, report: "belay-demo-rollback.html"}
 	acts := []act{good, broken}
 	if c.broken == c.to {
 		// Two releases only: what fails has to come before what succeeds.
@@ -148,22 +148,24 @@ func (s scene) offer(ctx context.Context, a act, mirror release.Dir) error {
 	return s.b.Offer(ctx, mirror)
 }
 
-// play runs one upgrade, shows its steps, and says what came of it.
+// play runs one upgrade, shows its steps and its summary, and confirms the result without Belay.
 func (s scene) play(ctx context.Context, a act, mirror release.Dir) error {
-	title, soak, wanted := "A good release.", "5s", 0
+	title, soak, wanted := "A good release:", "5s", 0
 	if a.broken {
-		title, soak, wanted = "A bad release: it starts well, and crashes some seconds later.", "60s", 3
+		title, soak, wanted = "A bad release, which starts normally and crashes a few seconds later:", "60s", 3
 	}
 	if err := s.offer(ctx, a, mirror); err != nil {
 		return err
 	}
 	args := []string{"upgrade", "--to", a.tag, "--soak", soak, "--yes"}
-	fmt.Printf("\n%s The demo shows only the steps.\nroot@n1:~# belay %s\n", title, strings.Join(args, " "))
-	cmd, err := s.n.Command(ctx, append([]string{"env", "BELAY_MIRROR=" + s.b.Mirror, belay.Program}, args...)...)
+	fmt.Printf("\n%s\nroot@n1:~# belay %s\n", title, strings.Join(args, " "))
+	// With a dumb terminal, Belay would print other marks.
+	program := []string{"env", "BELAY_MIRROR=" + s.b.Mirror, "COLUMNS=80", "TERM=xterm", belay.Program}
+	cmd, err := s.n.Command(ctx, append(program, args...)...)
 	if err != nil {
 		return err
 	}
-	screen := &stepsOnly{to: os.Stdout}
+	screen := &stepsAndSummary{to: os.Stdout}
 	cmd.Stdout, cmd.Stderr = screen, screen
 	leave := dns.Visitor(ctx, s.n)
 	err = cmd.Run()
@@ -175,13 +177,13 @@ func (s scene) play(ctx context.Context, a act, mirror release.Dir) error {
 		return err
 	}
 	if code := cmd.ProcessState.ExitCode(); code != wanted {
-		return fmt.Errorf("%s\nbelay upgrade --to %s ended with %d, not %d", &screen.whole, a.tag, code, wanted)
+		return fmt.Errorf("%s\nbelay upgrade --to %s exited with %d instead of %d", &screen.whole, a.tag, code, wanted)
 	}
 	if err := s.fetchReport(ctx, a); err != nil {
 		return err
 	}
 	if s.hasDNS {
-		fmt.Printf("A visitor asked the cluster's DNS all the time: %d of %d questions failed.\n", visit.Failed, visit.Asked)
+		fmt.Printf("A client queried the cluster's DNS throughout: %d of %d queries failed.\n", visit.Failed, visit.Asked)
 	}
 	return nil
 }
@@ -189,10 +191,6 @@ func (s scene) play(ctx context.Context, a act, mirror release.Dir) error {
 // fetchReport brings the report out of the node before the node goes.
 func (s scene) fetchReport(ctx context.Context, a act) error {
 	run, err := s.b.LastRun(ctx)
-	if err != nil {
-		return err
-	}
-	report, err := s.b.StoredReport(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -204,6 +202,6 @@ func (s scene) fetchReport(ctx context.Context, a act) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("The server runs %s. API gap: %s.\n", version, report.API.Sentence())
+	fmt.Printf("\nkubectl confirms that the server runs %s.\n", version)
 	return os.WriteFile(a.report, html, 0o644)
 }

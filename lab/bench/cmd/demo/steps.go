@@ -7,16 +7,18 @@ import (
 	"regexp"
 )
 
-// stepsOnly shows those of Belay's lines that end a step or turn the run, and keeps all for the case of an error.
-type stepsOnly struct {
+// stepsAndSummary shows the results of Belay's steps and the summary of the run. It keeps all output for the case of an error.
+type stepsAndSummary struct {
 	to    io.Writer
 	whole bytes.Buffer
 	shown int
+	// The summary starts at the first empty line after a step.
+	hasSteps, isInSummary bool
 }
 
-var result = regexp.MustCompile(`^\d\d:\d\d:\d\d ([✓✗↩].*)`)
+var result = regexp.MustCompile(`^\d\d:\d\d:\d\d ([✓✗↩!].*)`)
 
-func (s *stepsOnly) Write(text []byte) (int, error) {
+func (s *stepsAndSummary) Write(text []byte) (int, error) {
 	s.whole.Write(text)
 	for {
 		line, _, isWhole := bytes.Cut(s.whole.Bytes()[s.shown:], []byte("\n"))
@@ -24,8 +26,12 @@ func (s *stepsOnly) Write(text []byte) (int, error) {
 			return len(text), nil
 		}
 		s.shown += len(line) + 1
-		if found := result.FindSubmatch(line); found != nil {
-			fmt.Fprintf(s.to, "  %s\n", found[1])
+		s.isInSummary = s.isInSummary || s.hasSteps && len(line) == 0
+		if s.isInSummary {
+			fmt.Fprintf(s.to, "%s\n", line)
+		} else if found := result.FindSubmatch(line); found != nil {
+			s.hasSteps = true
+			fmt.Fprintf(s.to, "%s\n", found[1])
 		}
 	}
 }

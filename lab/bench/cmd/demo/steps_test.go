@@ -5,18 +5,20 @@ import (
 	"testing"
 )
 
-func TestOnlyTheEndsOfStepsAreShown(t *testing.T) {
+func TestOnlyTheEndsOfStepsAndTheSummaryAreShown(t *testing.T) {
+	const summary = "\n↩ Upgrade to v2 failed and was rolled back.\n\n  Cause     K3s crashed.\n"
 	var shown strings.Builder
-	screen := &stepsOnly{to: &shown}
+	screen := &stepsAndSummary{to: &shown}
 	for _, part := range []string{
-		"  steps  fence · stage\n22:02:14   n1.gate … (at most 60 s)\n22:02:16 ✓ n1.ga",
-		"te 3.5 s: 10 gates yes\n22:02:17 ✗ n1.soak gate dns: no\n✓ 2 of 2 sites answer\n",
+		"✓ The plan is ready, with 0 warnings.\n\n22:02:14   Upgrade: run 1\n22:02:16 ✓ Stopped",
+		" K3s (2.1 s)\n           Start K3s … in progress\n22:02:17 ✗ Start K3s failed\n",
+		summary,
 	} {
 		if _, err := screen.Write([]byte(part)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if want := "  ✓ n1.gate 3.5 s: 10 gates yes\n  ✗ n1.soak gate dns: no\n"; shown.String() != want {
+	if want := "✓ Stopped K3s (2.1 s)\n✗ Start K3s failed\n" + summary; shown.String() != want {
 		t.Errorf("shown:\n%s", &shown)
 	}
 }
