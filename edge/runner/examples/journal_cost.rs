@@ -235,9 +235,9 @@ fn table(model: &Value) -> String {
     format!(
         "| | median | worst of {} |\n|---|---|---|\n\
          | one record: write and fsync | {:.2} ms | {:.2} ms |\n\
-         | all {} records of the coordinator and {} of the node | {:.1} ms | {:.1} ms |\n\
+         | all {} records of the Belay process and {} of the node | {:.1} ms | {:.1} ms |\n\
          | of a run of {:.1} s without its soak | {} | {} (bound {}) |\n\
-         | `resume`: read, verify and fold the journal, and decide | {:.2} ms | {:.2} ms |\n",
+         | `resume`: read, verify and replay the journal, and decide | {:.2} ms | {:.2} ms |\n",
         number("/runs"),
         number("/record-ms/median"),
         number("/record-ms/max"),

@@ -200,7 +200,7 @@ func (b *Bench) rehearsal(ctx context.Context) error {
 	if r.Report.Rehearsal == nil || r.Report.Rehearsal.Outcome != "held" {
 		return errors.New(r.Report.Verdict)
 	}
-	fmt.Printf("rehearsal: held in %.0f s, with %d objects\n", r.Took.Seconds(), r.Report.Rehearsal.Objects.Stored)
+	fmt.Printf("rehearsal: passed in %.0f s, with %d objects\n", r.Took.Seconds(), r.Report.Rehearsal.Objects.Stored)
 	return nil
 }
 

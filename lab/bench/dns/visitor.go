@@ -48,7 +48,7 @@ type Visit struct {
 func (v Visit) Away() time.Duration { return time.Duration(v.Failed) * Every }
 
 func (v Visit) String() string {
-	return fmt.Sprintf("%d of %d questions to DNS failed (%s)", v.Failed, v.Asked, v.Away())
+	return fmt.Sprintf("%d of %d DNS queries failed (%s)", v.Failed, v.Asked, v.Away())
 }
 
 // Visitor asks from a node until stop is called or the context ends.

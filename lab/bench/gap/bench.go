@@ -137,7 +137,7 @@ func (b *Bench) Round(ctx context.Context, record *Record, cold bool, round int)
 			if err := record.Add(run); err != nil {
 				return err
 			}
-			b.Progress(fmt.Sprintf("%-7s round %2d %s  gap %5.2f s in %d, returned after %5.1f s, Ready after %5.1f s%s",
+			b.Progress(fmt.Sprintf("%-7s round %2d %s  downtime %5.2f s in %d outages, returned after %5.1f s, Ready after %5.1f s%s",
 				kind, round+1, Series(cold), run.Gap, run.Outages, run.Returned, run.Ready, map[bool]string{false: " (machine was busy)"}[run.Quiet]))
 		}
 	}
@@ -233,7 +233,7 @@ func (b *Bench) measure(ctx context.Context, kind Kind, cold bool) (Run, error) 
 		run.DNS = new(visited())
 	}
 	if run.Outages = len(outages); run.Outages == 0 {
-		return run, errors.New("the API never went away: nothing was measured")
+		return run, errors.New("the API was never down: nothing was measured")
 	}
 	for _, outage := range outages {
 		run.Gap += outage.Seconds()
@@ -257,7 +257,7 @@ func (b *Bench) keepLog(ctx context.Context, run Run) error {
 		return err
 	}
 	path := filepath.Join(dir, "gap-"+string(run.Kind)+"-"+strings.ReplaceAll(run.At, ":", "")+".log")
-	b.Progress("the API was away more than once, or the node was not Ready for long: " + path)
+	b.Progress("the API was down more than once, or the node took long to become Ready: " + path)
 	return os.WriteFile(path, []byte(k3s.Log(ctx, b.Node, 5000)), 0o600)
 }
 

@@ -40,7 +40,7 @@ func Plot(r *Record) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" font-family="sans-serif" font-size="12">`+"\n", width, height)
 	fmt.Fprintf(&b, `<rect width="100%%" height="100%%" fill="#fff"/>`+"\n")
-	fmt.Fprintf(&b, `<text x="%.0f" y="18" font-weight="bold">API gap in seconds: a dot per run, a bar at the median</text>`+"\n", left)
+	fmt.Fprintf(&b, `<text x="%.0f" y="18" font-weight="bold">API downtime in seconds: a dot per run, a bar at the median</text>`+"\n", left)
 	bottom := top + rowHeight*float64(len(rows))
 	for v := 0.0; v <= furthest; v += step {
 		fmt.Fprintf(&b, `<line x1="%.1f" x2="%.1f" y1="%.0f" y2="%.0f" stroke="#e5e7eb"/><text x="%.1f" y="%.0f" text-anchor="middle" fill="#374151">%g</text>`+"\n",

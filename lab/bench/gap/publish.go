@@ -54,13 +54,13 @@ func Table(r *Record) string {
 			title = "Page cache dropped before every run"
 		}
 		fmt.Fprintf(&b, "\n**%s** (%d restarts, %d naive swaps, %d upgrades by Belay)\n\n", title, counts[0], counts[1], counts[2])
-		b.WriteString("| | API gap | DNS away | until the command returned | until the node was Ready |\n|---|---|---|---|---|\n")
-		names := map[Kind]string{Restart: "bare restart", Naive: "naive swap", Belay: "Belay, without its soak"}
+		b.WriteString("| | API downtime | DNS downtime | until the command returned | until the node was Ready |\n|---|---|---|---|---|\n")
+		names := map[Kind]string{Restart: "plain restart", Naive: "naive swap", Belay: "Belay, without its soak"}
 		for _, kind := range Kinds {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", names[kind],
 				spread(r.Of(cold, kind, gapOf)), dnsAway(r, cold, kind), spread(r.Of(cold, kind, totalOf)), spread(r.Of(cold, kind, readyOf)))
 		}
-		b.WriteString("\nBelay's steps in the gap, median: " + steps(r, cold, "stop", "keep", "swap", "start") + ". Before it: " +
+		b.WriteString("\nBelay's steps during the downtime, median: " + steps(r, cold, "stop", "keep", "swap", "start") + ". Before it: " +
 			steps(r, cold, "plan", "stage", "backup", "prove-backup", "baseline") + ". After it: " + steps(r, cold, "gate", "commit") + ".\n")
 		b.WriteString("\n| ratio of medians | | 95 % bound | goal | |\n|---|---|---|---|---|\n")
 		for _, c := range comparisons {
@@ -68,10 +68,10 @@ func Table(r *Record) string {
 			fmt.Fprintf(&b, "| %s | %.3f | %.3f | %s | %s |\n", c.name, ratio.Median, ratio.High, c.goal, c.verdict(ratio))
 		}
 		if slices.Min(counts) < Enough {
-			fmt.Fprintf(&b, "\nFewer than %d of each: this shows that the bench works, nothing more.\n", Enough)
+			fmt.Fprintf(&b, "\nFewer than %d runs of each method: too few to be conclusive.\n", Enough)
 		}
 		if busy := len(r.Of(cold, Restart, gapOf)) + len(r.Of(cold, Naive, gapOf)) + len(r.Of(cold, Belay, gapOf)) - quietOnes(r, cold); busy > 0 {
-			fmt.Fprintf(&b, "\n%d of these runs began on a busy machine.\n", busy)
+			fmt.Fprintf(&b, "\n%d of these runs started on a busy machine.\n", busy)
 		}
 	}
 	b.WriteString("\n" + workloads(r) + "\n")
@@ -97,7 +97,7 @@ func workloads(r *Record) string {
 		c := counts[kind]
 		parts = append(parts, fmt.Sprintf("%s %d of %d (%d runs, at most %d in one)", kind, c.lost, c.asked, c.runs, c.worst))
 	}
-	return "Requests to a pod that got no answer, of 20 a second from before the change until the API is well again: " +
+	return "Failed requests to a pod, at 20 per second from before the change until the API is healthy again: " +
 		strings.Join(parts, ", ") + "."
 }
 
@@ -115,8 +115,8 @@ type comparison struct {
 // The total has no goal: Belay spends its extra seconds on gates and proofs,
 // while the API is there.
 var comparisons = []comparison{
-	{"gap, Belay / restart", gapOf, gapOf, Restart, "≤ 1.10", func(r Ratio) bool { return r.High <= 1.10 }},
-	{"gap, Belay / naive", gapOf, gapOf, Naive, "< 1", func(r Ratio) bool { return r.High < 1 }},
+	{"downtime, Belay / restart", gapOf, gapOf, Restart, "≤ 1.10", func(r Ratio) bool { return r.High <= 1.10 }},
+	{"downtime, Belay / naive", gapOf, gapOf, Naive, "< 1", func(r Ratio) bool { return r.High < 1 }},
 	{"total, Belay / naive until Ready", totalOf, readyOf, Naive, "", nil},
 }
 

@@ -29,9 +29,9 @@ func series(n int) *Record {
 func TestTheTableSaysWhatWasMetAndWhatNot(t *testing.T) {
 	text := Table(series(Enough))
 	for _, words := range []string{
-		"| gap, Belay / restart | 1.0", "≤ 1.10 | met |", "< 1 | met |",
+		"| downtime, Belay / restart | 1.0", "≤ 1.10 | met |", "< 1 | met |",
 		"| total, Belay / naive until Ready | 1.333 | 1.333 |  |  |",
-		"| bare restart | 5.02 s (5.00–5.04)", "15 restarts", "were not measured",
+		"| plain restart | 5.02 s (5.00–5.04)", "15 restarts", "were not measured",
 	} {
 		if !strings.Contains(text, words) {
 			t.Errorf("the table lacks %q:\n%s", words, text)
@@ -46,7 +46,7 @@ func TestTheTableSaysWhatWasMetAndWhatNot(t *testing.T) {
 	if text := Table(slow); !strings.Contains(text, "≤ 1.10 | not met |") || !strings.Contains(text, "< 1 | not met |") {
 		t.Errorf("a long gap misses both goals, and the table says:\n%s", text)
 	}
-	if strings.Contains(text, "nothing more") || !strings.Contains(Table(series(2)), "nothing more") {
+	if strings.Contains(text, "too few") || !strings.Contains(Table(series(2)), "too few") {
 		t.Error("few runs, and only few, are said to be few")
 	}
 }
@@ -84,7 +84,7 @@ func TestPublishKeepsTheRestOfThePage(t *testing.T) {
 	}
 	text, _ := os.ReadFile(page)
 	if s := string(text); !strings.HasPrefix(s, "# A\n") || !strings.HasSuffix(s, end+"\n# B\n"+other+"\nnone\n"+otherEnd+"\n") ||
-		strings.Contains(s, "old") || strings.Count(s, begin) != 1 || !strings.Contains(s, "bare restart") {
+		strings.Contains(s, "old") || strings.Count(s, begin) != 1 || !strings.Contains(s, "plain restart") {
 		t.Error(s)
 	}
 	if list, _ := os.ReadFile(filepath.Join(root, "bench", "gap.csv")); strings.Count(string(list), "\n") != 1+len(r.Runs) {

@@ -96,7 +96,7 @@ func OpenRecord(path string, setting Setting) (*Record, error) {
 	}
 	now, _ := json.Marshal(setting)
 	if was, _ := json.Marshal(r.Setting); string(was) != string(now) {
-		return nil, fmt.Errorf("%s holds runs of another setting; begin anew with --fresh\n  was %s\n  is  %s", path, was, now)
+		return nil, fmt.Errorf("%s contains runs with different settings; start again with --fresh\n  was %s\n  is  %s", path, was, now)
 	}
 	return r, nil
 }

@@ -18,7 +18,7 @@ func (s Shape) Marks() (begin, end string) {
 
 var names = map[Way]string{
 	Script: "script: copy, restart, wait until Ready", Controller: "order of the system-upgrade-controller", Belay: "Belay",
-	Restart: "only a restart of each, in turn",
+	Restart: "plain rolling restart",
 }
 
 // Table is the Markdown of some runs. It needs one of each way.
@@ -32,7 +32,7 @@ func (s Shape) Table(runs []Run) string {
 	disturbed := func(r Run) float64 { return float64(r.Disturbed) }
 	script := gap.Median(of(Script, seconds))
 	var b strings.Builder
-	b.WriteString("| | first stop to the end | ratio to the script | preparation | pods disturbed | nodes away at once |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| | first stop to the end | ratio to the script | preparation | pods disturbed | nodes down at once |\n|---|---|---|---|---|---|\n")
 	for _, way := range s.Ways() {
 		times := of(way, seconds)
 		fmt.Fprintf(&b, "| %s | %.0f s (%.0f–%.0f) | %.2f | %.0f s | %.0f of %d | %.0f |\n", names[way], gap.Median(times),
@@ -55,7 +55,7 @@ func numbers(runs []Run, way Way, number func(Run) float64) []float64 {
 // servedTable is about what clients notice, of which an upgrade of several servers has to spare them.
 func servedTable(ways []Way, runs []Run) string {
 	var b strings.Builder
-	b.WriteString("| | total time | failed requests | slowest answer | longest gap of one server | nodes away at once |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| | total time | failed requests | slowest response | longest downtime of one server | nodes down at once |\n|---|---|---|---|---|---|\n")
 	for _, way := range ways {
 		of := func(number func(Run) float64) []float64 { return numbers(runs, way, number) }
 		times := of(func(r Run) float64 { return r.Seconds })

@@ -9,7 +9,7 @@ import (
 )
 
 // WavesHead begins the table to which MeasureWaves adds a row.
-const WavesHead = "| agents | total time | processor time of `belay` | its peak memory | nodes away at once |\n|---|---|---|---|---|\n"
+const WavesHead = "| agents | total time | CPU time of `belay` | its peak memory | nodes down at once |\n|---|---|---|---|---|\n"
 
 // MeasureWaves lets Belay upgrade the cluster with its usual soak.
 func (b *Bench) MeasureWaves(ctx context.Context) (row string, err error) {

@@ -32,10 +32,10 @@ while a client that knows all servers reads and writes.
 waves: Belay upgrades one server and many agents with its usual soak.
 database: Belay backs up 500,000 rows from PostgreSQL, and from MariaDB.
 
-  --runs N      of each way (3)
+  --runs N      of each method (3)
   --publish     write the table into docs/performance.md
   --agents N    how many (20)
-  --released    measure the programs of commit 6013cfd3
+  --released    measure the binaries of commit 6013cfd3
 `
 
 const labName = "rollout"
@@ -106,7 +106,7 @@ func measure(ctx context.Context, shape rollout.Shape, runs int, publish bool) e
 	if runs < 3 {
 		spread = "Too few runs for a median"
 	}
-	table := fmt.Sprintf("%s to %s, %s; servers: %d, agents: %d, runs of each way: %d; %s. %s.\n\n%s",
+	table := fmt.Sprintf("%s to %s, %s; servers: %d, agents: %d, runs of each method: %d; %s. %s.\n\n%s",
 		labtest.From, labtest.To, releases, shape.Servers, shape.Agents, runs, gap.Machine(), spread, shape.Table(made))
 	fmt.Println(table)
 	if !publish {
@@ -171,7 +171,7 @@ func makeRuns(ctx context.Context, b *rollout.Bench, shape rollout.Shape, runs i
 				return nil, err
 			}
 			made = append(made, run)
-			line := fmt.Sprintf("run %d of %d, %-10s %5.1f s, %d of %d pods disturbed, %d nodes away at once",
+			line := fmt.Sprintf("run %d of %d, %-10s %5.1f s, %d of %d pods disturbed, %d nodes down at once",
 				i+1, runs, run.Way, run.Seconds, run.Disturbed, run.Pods, run.AtOnce)
 			if shape.Servers > 1 {
 				line += "; " + run.Served.String()

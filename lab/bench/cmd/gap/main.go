@@ -23,19 +23,19 @@ import (
 
 const usage = `usage: ./dev bench gap [--runs N] [--series warm|cold|both] [--datastore sqlite|etcd] [--objects N] [--freeze CGROUP] [--fresh] [--publish]
 
-On one node, alternating: a bare restart of the target, the naive swap (stop,
-copy, start), an upgrade by Belay. A prober outside asks the API 20 times
-a second, and a visitor in the node's network asks DNS five times a second.
-Every run is written down at once; called again, it makes what is missing.
+On one node, alternating: a plain restart of the target, the naive swap (stop,
+copy, start), an upgrade by Belay. An external client queries the API 20 times
+per second, and a client in the node's network queries DNS five times per second.
+Each run is saved immediately; run the command again to add the missing ones.
 
-  --runs N      of each kind in each series (15)
+  --runs N      of each method in each series (15)
   --series S    warm: as it comes; cold: page cache dropped before every run;
                 both (default)
   --datastore D sqlite (default) or etcd, each with a record and a table of its own
   --objects N   ConfigMaps of 4 KiB in the datastore (2000)
-  --freeze DIR  a freezer cgroup whose processes stand still while a run is
-                measured: builds that go on beside it
-  --fresh       forget the runs made so far
+  --freeze DIR  a freezer cgroup whose processes are paused while a run is
+                measured, such as parallel builds
+  --fresh       discard the saved runs
   --publish     write docs/performance.md, docs/gap.svg and bench/gap.{json,csv}
                 (gap-etcd for etcd); with --runs 0 only that
 `
@@ -101,7 +101,7 @@ func measure(ctx context.Context, o options, colds []bool) error {
 	}
 	if missing := missing(record, o.runs, colds); len(missing) > 0 {
 		if err := run(ctx, o, setting, record, missing); err != nil {
-			return fmt.Errorf("%w\n%d runs are kept in %s; the same command goes on", err, len(record.Runs), path)
+			return fmt.Errorf("%w\n%d runs are kept in %s; run the same command to continue", err, len(record.Runs), path)
 		}
 	}
 	fmt.Println(gap.Table(record))

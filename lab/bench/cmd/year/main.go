@@ -24,7 +24,7 @@ const (
 func main() {
 	programs := flag.String("programs", "", "the directory with belay, belay-helper and the stub")
 	days := flag.Int("days", 2*year, "how many days; the growth is judged from 730 on")
-	step := flag.Int("step", 1, "make a pass only every so many days, for a slow machine")
+	step := flag.Int("step", 1, "reconcile only every N days, for a slow machine")
 	binary := flag.Int("binary", 8, "the size of K3s' binary in MB; the real one has about 75")
 	flag.Parse()
 	if err := run(crash.Programs{Dir: *programs}, max(*days, 1), max(*step, 1), *binary*mb); err != nil {
@@ -101,7 +101,7 @@ func measure(s *crash.Server, command string) error {
 	}
 	slices.Sort(took)
 	slices.Sort(cpu)
-	fmt.Printf("belay %s, median of %d: %.2f s, %.2f s of processor time; at most %.0f MB (goals 1 s, 100 MB)\n",
+	fmt.Printf("belay %s, median of %d: %.2f s, %.2f s of CPU time; at most %.0f MB (goals 1 s, 100 MB)\n",
 		command, times, took[times/2].Seconds(), cpu[times/2].Seconds(), float64(peak)*1024/mb)
 	return nil
 }
@@ -118,7 +118,7 @@ func oneMoreBackup(s *crash.Server) error {
 	all, data = size(s, allFiles...)-all, size(s, datastores)-data
 	fmt.Printf("one more backup: its datastore of %.2f MB, and %.2f MB more (bound 1 MB)\n", data/mb, (all-data)/mb)
 	if all-data > mb {
-		return errors.New("a backup takes too much room")
+		return errors.New("a backup takes too much space")
 	}
 	return nil
 }
