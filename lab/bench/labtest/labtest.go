@@ -54,7 +54,7 @@ func RemoveLabsAtSignal() {
 		labs.Lock()
 		for number := 1; number <= labs.made; number++ {
 			if err := lab.Remove(context.Background(), labName(number)); err != nil {
-				fmt.Fprintf(os.Stderr, "%v; type: ./dev lab down --all\n", err)
+				fmt.Fprintf(os.Stderr, "%v; run: ./dev lab down --all\n", err)
 			}
 		}
 		os.Exit(130)

@@ -15,7 +15,7 @@ func EnsureDebian13(ctx context.Context, progress func(string)) (string, error) 
 	}
 	dir := usual + "-trixie"
 	return dir, once(dir, func(lock *os.File) error {
-		progress("making the root of the nodes with Debian 13 (once, about a minute)")
+		progress("building the Debian 13 root file system for test servers (once, about a minute)")
 		return build(ctx, dir, lock, "trixie", func(root string) error {
 			const keys = `cp -a "$0"/root/.ssh "$1"/root/; cp -a "$0"/etc/ssh/ssh_host_* "$1"/etc/ssh/`
 			if out, err := exec.CommandContext(ctx, "sh", "-ec", keys, usual, root).CombinedOutput(); err != nil {

@@ -51,7 +51,7 @@ func Path() string { return filepath.Join(cache.Dir(), "root-"+Key()) }
 func Ensure(ctx context.Context, progress func(string)) (string, error) {
 	dir := Path()
 	return dir, once(dir, func(lock *os.File) error {
-		progress("making the Debian root of the nodes (once, about a minute)")
+		progress("building the Debian root file system for test servers (once, about a minute)")
 		return build(ctx, dir, lock, suite, nil)
 	})
 }

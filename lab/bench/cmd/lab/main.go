@@ -16,28 +16,28 @@ const usage = `usage: ./dev lab COMMAND
      [--datastore sqlite|etcd|postgres|mariadb|external-etcd]
      [--layout plain|linked|mounted|endpoint] [--log FILE] [--images N]
      [--servers N] [--agents N] [--add-ons] [--debian-13]
-                               make and boot a node; with K3s of TAG unless --bare.
+                               create and boot a node; with K3s of TAG unless --bare.
                                All layouts but plain have the datastore on a second disk;
                                each image archive takes 10 s to import, at every start.
                                Servers n2, n3… join the first one, by default over etcd;
                                agents are nodes a1, a2… of the same cluster.
-                               --add-ons brings CoreDNS and a chart of Traefik
-  down [--lab L] [NAME…]       take nodes away, or the whole lab
+                               --add-ons installs CoreDNS and a Traefik chart
+  down [--lab L] [NAME…]       remove nodes, or the whole lab
   down --all                   every lab, and whatever crashed ones left behind
   status                       labs, nodes, leftovers
   sh NAME [COMMAND…]           a shell, or a command, in a node
-  boot|stop|power-cut NAME     power; power-cut is SIGKILL to all of it at once
-  save|reset NAME STATE        keep the disk under a name; put it back (cuts the power)
+  boot|stop|power-cut NAME     power on or off; power-cut kills all processes at once
+  save|reset NAME STATE        save the disk under a name, or restore it (cuts the power)
   put NAME FILE PATH [MODE]    copy a file into a node
   get NAME PATH                print a file of a node
-  belay NAME BELAY HELPER      place the two programs in a node
+  belay NAME BELAY HELPER      install the two binaries in a node
   mirror [--listen A] [--releases DIR]   serve releases over HTTP
-  bad KIND GOOD-TAG TAG DIR [SECONDS]    make a bad release in DIR/TAG
+  bad KIND GOOD-TAG TAG DIR [SECONDS]    build a bad release in DIR/TAG
                                kinds: never-ready dies-after kubelet-never no-start
                                       empty-datastore refuses-newer wrong-version
                                       refuses-key refuses-flag cannot-decode reaches-out
                                       (each of $BELAY_LAB_BAD_KEY)
-                               BELAY_LAB_BAD_ONLY=agent makes one that is good on servers
+                               BELAY_LAB_BAD_ONLY=agent builds one that fails only on agents
 
 NAME is a node of lab "dev", or LAB/NODE. Releases are in $BELAY_LAB_RELEASES,
 else in ~/.cache/belay/releases.

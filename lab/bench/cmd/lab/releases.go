@@ -49,6 +49,6 @@ func makeBad(ctx context.Context, args []string) error {
 	if err := bad.Make(spec, good, out); err != nil {
 		return err
 	}
-	say(fmt.Sprintf("%s made of %s lies in %s", spec.Kind, args[2], out.Folder(spec.Tag)))
+	say(fmt.Sprintf("built %s from %s in %s", spec.Kind, args[2], out.Folder(spec.Tag)))
 	return nil
 }

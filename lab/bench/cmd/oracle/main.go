@@ -28,15 +28,15 @@ const usage = `usage: oracle COMMAND
   judge     --log F --after F [--before F] [--losses F] [--upgraded]
             [--stop T] [--stopped T] [--kept REVISION] [--back T]   T as RFC 3339
   look      --kubeconfig F --out F               versions, add-ons, charts and objects
-  report    --kubeconfig F [OPTIONS] REPORT.json is what a report claims true now?
+  report    --kubeconfig F [OPTIONS] REPORT.json check a report's claims against the cluster
             --before F       what "look" wrote before the run
             --images F       k3s-images.txt of the release
             --skipped NAME   an add-on that the user has skipped or disabled
-            --written KEY    made in the soak, such as "configmaps shop/prices"
+            --written KEY    created during the soak, such as "configmaps shop/prices"
             --knowledge DIR  the lists of advisories, if not those of this clone
 
 --node [LAB/]NAME takes the kubeconfig from a server of the lab.
-Exit codes: 0 as promised, 1 not, 2 usage.
+Exit codes: 0 passed, 1 failed, 2 usage error.
 `
 
 func main() {
