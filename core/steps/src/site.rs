@@ -165,7 +165,7 @@ mod tests {
         assert!(site(Some(true)).is_worse() && !site(Some(false)).is_worse() && !site(None).is_worse());
         assert_eq!(
             site(Some(true)).describe_change(),
-            "https://shop.example/ over IPv6 answered 200 before, and answers 200 with a certificate for another name now"
+            "https://shop.example/ over IPv6 returned 200 before, and now returns 200 with a certificate for another name"
         );
     }
 }

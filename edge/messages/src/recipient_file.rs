@@ -174,7 +174,7 @@ mod tests {
             ("?to=me@home", "", 4, "to=YOU"),
             ("?to=me@home", "?to=me@home&tls=none", 4, "tls"),
             ("smtps://", "mailto:", 4, "smtps://"),
-            ("apprise -c /etc", "apprise 'c", 7, "open quote"),
+            ("apprise -c /etc", "apprise 'c", 7, "unclosed quote"),
             ("apprise -c", "echo hi | tee", 7, "[sh, -c, "),
             ("me:secret@", "me:secret#1@", 4, "%23"),
             ("me:secret@", "me:1/secret@", 4, "%2F"),

@@ -58,7 +58,7 @@ fn a_baseline_with_a_renamed_field_is_an_error_and_no_empty_list() {
     for field in ["answers", "workloads", "ready", "evidence", "sites", "url", "reached", "reading"] {
         let renamed = baseline().to_string().replace(&format!("\"{field}\":"), "\"other\":").parse().unwrap();
         let error = expected(StepKind::Gate, &[("baseline", renamed)]).expect_err(field);
-        assert!(error.starts_with("the journal's proof of n1.baseline cannot be read"), "{error}");
+        assert!(error.starts_with("the result of n1.baseline in the journal cannot be read"), "{error}");
     }
 }
 

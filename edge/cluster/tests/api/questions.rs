@@ -66,7 +66,7 @@ async fn only_facts_that_could_not_be_read_are_missing() {
     assert!(workloads[1].images.is_empty());
     assert_eq!(facts.upgrade_tools, Some(vec![]));
     assert_eq!(facts.deprecated_apis, None);
-    assert_eq!(gathered.notes, ["asking /metrics: HTTP 500: broken"]);
+    assert_eq!(gathered.notes, ["requesting /metrics: HTTP 500: broken"]);
 }
 
 /// Pods are only read for the preview, so a check must not fail because of them.

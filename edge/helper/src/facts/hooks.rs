@@ -200,6 +200,6 @@ mod tests {
         write(&places.hook("b"), SCRIPT, 0o755);
         write(&places.hook_settings("b"), "A=b", 0o666);
         let faults: Vec<String> = hooks(&places).into_iter().map(|hook| hook.fault.unwrap()).collect();
-        assert!(faults[0].contains("open; type") && faults[1].contains("b.conf; type"), "{faults:?}");
+        assert!(faults[0].contains("open; run") && faults[1].contains("b.conf; run"), "{faults:?}");
     }
 }

@@ -191,7 +191,7 @@ fn a_refused_run_learns_who_holds_the_node_and_whether_that_process_still_runs()
     stat("T");
     assert!(loses(&node).contains("which is paused"));
     fs::remove_dir_all(node.path("proc/7")).unwrap();
-    assert!(loses(&node).contains("which has ended"));
+    assert!(loses(&node).contains("which has exited"));
 
     // Another coordinator takes over, from a machine that this node cannot look into. From then on the first one is too
     // late.

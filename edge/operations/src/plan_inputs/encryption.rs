@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(keys(&format!("\u{feff}# the office\r\n{KEY}\r\n"), 0o644).unwrap(), [KEY]);
         assert!(keys(KEY, 0o666).unwrap_err().ends_with("other users can change who can read the backups"));
         assert!(keys("# nobody\n", 0o644).unwrap_err().ends_with("has no key"));
-        assert!(keys(&KEY[..50], 0o644).unwrap_err().contains("line 1: it is no public key"));
+        assert!(keys(&KEY[..50], 0o644).unwrap_err().contains("line 1: it is not a valid age public key"));
         let secret = public_keys(&["AGE-SECRET-KEY-1CANARY".to_owned()]).unwrap_err().message;
         assert!(secret.contains("secret key") && !secret.contains("CANARY"), "{secret}");
     }

@@ -37,10 +37,10 @@ fn the_policy_takes_its_local_backup_and_reports_the_share() {
             let policy = Operation::Policy("{backupTo: /mnt/nas, backups: {every: 1d}}".to_owned());
             let first = World::new(Cluster::of_servers(1)).run(&policy);
             assert_eq!((first.exit, backups(&first)), (Some(Exit::Done), 1), "{}", first.output);
-            assert!(first.output.contains("/mnt/nas does not answer"), "{}", first.output);
+            assert!(first.output.contains("/mnt/nas is not responding"), "{}", first.output);
             let next = first.world.run(&policy);
             assert_eq!((next.exit, backups(&next)), (Some(Exit::Done), 0), "{}", next.output);
-            assert!(next.output.contains("/mnt/nas does not answer"), "{}", next.output);
+            assert!(next.output.contains("/mnt/nas is not responding"), "{}", next.output);
         });
     });
 }
@@ -52,7 +52,7 @@ fn no_upgrade_starts_without_the_copy_that_the_user_asked_for() {
         with_dead_share(|| {
             let policy = Operation::Policy(format!("{{backupTo: /mnt/nas, version: {}}}", crate::cluster::NEW));
             let ending = World::new(Cluster::of_servers(1)).run(&policy);
-            assert!(ending.output.contains("/mnt/nas does not answer"), "{}", ending.output);
+            assert!(ending.output.contains("/mnt/nas is not responding"), "{}", ending.output);
             assert!(!ending.world.cluster.was_disrupted());
         });
     });

@@ -29,7 +29,7 @@ fn an_unreadable_inventory_entry_does_not_hide_a_live_majority() {
     in_sandbox(|| {
         let world = with_first_stopped();
         let restore = confirmed_restore(&world, &["n2", "n3"], Some(TEMPLATED));
-        assert_refused(&world.run(&restore), "n2, n3 would go on as the old cluster");
+        assert_refused(&world.run(&restore), "n2, n3 would keep running as the old cluster");
         // Their ports are silent, but the inventory may lead to them by another route.
         let lost = world.with(|cluster| ["n2", "n3"].into_iter().for_each(|name| cluster.lose(name)));
         assert_refused(&lost.run(&restore), "{{ admin }}");
@@ -43,7 +43,10 @@ fn servers_that_joined_after_the_backup_count_too() {
         let joined = ["n2", "n3"];
         let world =
             with_first_stopped().with(|it| joined.into_iter().for_each(|name| it.node(name).joined_later = true));
-        assert_refused(&world.run(&confirmed_restore(&world, &[], None)), "n2, n3 would go on as the old cluster");
+        assert_refused(
+            &world.run(&confirmed_restore(&world, &[], None)),
+            "n2, n3 would keep running as the old cluster",
+        );
         // The hint says to stop them, and to name them.
         let stopped = world.with(|cluster| joined.into_iter().for_each(|name| cluster.node(name).is_running = false));
         let ending = stopped.run(&confirmed_restore(&stopped, &joined, None));

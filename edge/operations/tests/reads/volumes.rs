@@ -64,6 +64,6 @@ fn a_workload_that_does_not_start_is_left_open_and_the_rollback_stays() {
         assert_eq!((ending.exit, ending.world.cluster.nodes[0].version.as_str()), (Some(Exit::Done), OLD));
         let open = ending.output.split_once("Left open: ").unwrap_or_default().1;
         assert!(open.contains("Deployment shop/db") && open.contains(MOUNT_ERROR), "{}", ending.output);
-        assert!(!ending.output.contains("every gate said yes"), "{}", ending.output);
+        assert!(!ending.output.contains("passed all health checks"), "{}", ending.output);
     });
 }

@@ -168,7 +168,7 @@ fn resume_with_damaged_baseline(killed_in: &str) -> (String, Vec<String>) {
     drop(journal);
     let said = scene.output_of("resume", None);
     let Some(Event::End { why, .. }) = scene.events().pop() else { panic!("{said}") };
-    assert!(why.ends_with("the journal's proof of a1.baseline cannot be read: it lacks the workloads"), "{why}");
+    assert!(why.ends_with("the result of a1.baseline in the journal cannot be read: it lacks the workloads"), "{why}");
     (said, scene.requests().iter().filter_map(|it| Some(it.strip_prefix("a1.")?.to_owned())).collect())
 }
 

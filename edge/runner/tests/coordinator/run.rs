@@ -296,7 +296,7 @@ pub fn a_broken_journal_with_k3s_up_stops_everything() {
     // The first two records of a resume are the event and a note. The third, with the result of the probe, cannot be
     // written.
     let said = scene.output_of("resume", Some(before + 3));
-    assert!(said.contains("could not be made durable"), "{said}");
+    assert!(said.contains("could not be synced to disk"), "{said}");
     assert_eq!(scene.requests().last().unwrap(), "probe n1.stage");
 }
 

@@ -31,8 +31,13 @@ fn plain(story: &story::Story, style: Style) -> String {
     String::from_utf8(written).unwrap().replace(&story.plan.id, "2026-11-23-3fa9")
 }
 
-fn live(story: &story::Story) -> String {
-    let mut lines = RecordLines::new(&story.plan, Style::default());
+/// The default style of the command line, on a narrow terminal.
+fn brief() -> Style {
+    Style { brief: true, width: 80, ..Style::default() }
+}
+
+fn live(story: &story::Story, style: Style) -> String {
+    let mut lines = RecordLines::new(&story.plan, style);
     let shown: Vec<String> = story.records.iter().flat_map(|record| lines.live(record)).collect();
     shown.join("\n").replace(&story.plan.id, "2026-11-23-3fa9")
 }
@@ -54,36 +59,41 @@ fn plain_lines_of_a_run_that_goes_back() {
 }
 
 #[test]
+fn brief_log_of_a_run_that_goes_back() {
+    assert_golden("plain-brief", &plain(&story::kubelet_no(), brief()));
+}
+
+#[test]
 fn a_brief_log_has_a_line_for_each_step_and_the_cause_once() {
-    let brief = Style { brief: true, ..Style::default() };
     let story = story::committed();
     let steps = story.records.iter().filter(|it| matches!(it.event, Event::Outcome { .. })).count();
-    assert_eq!(plain(&story, brief).lines().count(), steps + 2);
+    assert_eq!(plain(&story, brief()).lines().count(), steps + 1, "the title and the steps; the summary has the end");
     let mut story = story::kubelet_no();
     for record in &mut story.records {
         if let Event::Outcome { fault: Some(fault), .. } = &mut record.event {
             fault.message += " Its log says: no room";
         }
     }
-    let shown = plain(&story, brief);
-    assert!(shown.contains("n1.gate 32.1 s: Its log says: no room\n"), "{shown}");
+    let shown = plain(&story, brief());
+    assert!(shown.contains("16:40:57   Its log says: no room\n"), "{shown}");
     assert_eq!(shown.matches("lease was not renewed").count(), 1, "{shown}");
-    assert!(shown.contains("going back to v1.35.4") && shown.ends_with("restored\n"), "{shown}");
+    assert!(shown.contains("Rolling back to v1.35.4+k3s1\n"), "{shown}");
+    assert!(shown.lines().last().unwrap().contains("✓ Cleaned up"), "{shown}");
 }
 
 #[test]
 fn only_the_log_of_a_single_server_says_why_its_guard_went_back() {
-    let says = "the guard of n1 acted: its coordinator was silent for 212s";
+    let says = "the rollback watchdog on n1 took over: Belay had not contacted the node for 212s";
     let story = story::guarded(says);
     let single = Plan::of_one(story.plan.clone());
     let one_of_a_cluster = Plan { belay: "plan/v2".to_owned(), ..single.clone() };
     for (plan, times) in [(single, 1), (one_of_a_cluster, 0)] {
         for show in [RecordLines::logged, RecordLines::live] {
-            let mut lines = lines_of_nodes(&plan, Style { brief: true, ..Style::default() }).remove("n1").unwrap();
+            let mut lines = lines_of_nodes(&plan, brief()).remove("n1").unwrap();
             let shown: Vec<String> = story.records.iter().flat_map(|record| show(&mut lines, record)).collect();
             let shown = shown.join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
             assert_eq!(shown.matches(says).count(), times, "{shown}");
-            assert!(shown.contains("going back to v1.35.4"), "{shown}");
+            assert!(shown.contains("Rolling back to v1.35.4"), "{shown}");
         }
     }
 }
@@ -96,9 +106,9 @@ fn every_screen_says_that_a_step_is_repeated() {
             *attempt = if step == "n1.gate" { 2 } else { 1 };
         }
     }
-    for shown in [plain(&story, Style { brief: true, ..Style::default() }), live(&story)] {
+    for shown in [plain(&story, brief()), live(&story, brief()), live(&story, Style::default())] {
         let repeated: Vec<&str> = shown.lines().filter(|line| line.contains("attempt")).collect();
-        assert!(matches!(repeated[..], [line] if line.contains("gate") && line.contains("attempt 2")), "{shown}");
+        assert!(matches!(repeated[..], [line] if line.ends_with("Run health checks: retrying, attempt 2")), "{shown}");
     }
 }
 
@@ -115,12 +125,19 @@ fn only_a_node_that_has_committed_counts_as_done() {
 
 #[test]
 fn live_lines_of_a_run_that_goes_back() {
-    assert_golden("live", &live(&story::kubelet_no()));
+    assert_golden("live", &live(&story::kubelet_no(), Style::default()));
+}
+
+#[test]
+fn brief_live_lines_of_a_run_that_goes_back() {
+    let shown = live(&story::kubelet_no(), brief());
+    assert_golden("live-brief", &shown);
+    assert!(shown.lines().all(|line| line.chars().count() <= brief().width), "{shown}");
 }
 
 #[test]
 fn live_lines_of_a_run_that_was_resumed() {
-    assert_golden("resumed", &live(&story::resumed()));
+    assert_golden("resumed", &live(&story::resumed(), Style::default()));
 }
 
 #[test]
@@ -135,12 +152,13 @@ fn plain_output_has_one_line_per_record_and_can_be_ascii() {
 #[test]
 fn the_live_display_shows_every_gate_that_did_not_say_yes() {
     let story = story::kubelet_no();
-    let shown = live(&story);
+    let (detailed, shown) = (live(&story, Style::default()), live(&story, brief()));
     for record in &story.records {
         if let Event::Gate { answer, .. } = &record.event
             && answer.verdict != Verdict::Yes
         {
-            assert!(shown.contains(&format!("gate {}: no", answer.name)), "{shown}");
+            assert!(detailed.contains(&format!("health check {} failed", answer.name)), "{detailed}");
+            assert!(shown.contains(&format!("Health check \"{}\" failed", answer.name.title())), "{shown}");
         }
     }
 }
@@ -166,24 +184,24 @@ fn the_api_line_shows_the_current_outage_and_then_the_last_one() {
     let mut api = ApiWatch::default();
     assert_eq!(api.status_line(), "");
     api.record_probe(true, Span::seconds(1));
-    assert_eq!(api.status_line(), "API up · no outage so far");
+    assert_eq!(api.status_line(), "API up · no downtime so far");
     api.record_probe(false, Span::seconds(10));
     api.record_probe(false, Span::seconds(14));
     assert_eq!(api.status_line(), "API down for about 4 s");
     api.record_probe(true, Span::millis(16_200));
-    assert_eq!(api.status_line(), "API up · last outage about 6 s");
+    assert_eq!(api.status_line(), "API up · last downtime about 6 s");
 }
 
 #[test]
 fn one_of_several_nodes_has_one_line_and_prints_only_its_trouble() {
     let shown = |story: &story::Story| {
         let mut lines = RecordLines::new(&story.plan, Style::default()).with_node_names(2);
-        assert!(lines.idle_line().ends_with("waits"));
+        assert!(lines.idle_line().ends_with("waiting"));
         let printed: Vec<String> = story.records.iter().flat_map(|record| lines.live(record)).collect();
         (printed, lines.idle_line().split_whitespace().collect::<Vec<_>>().join(" "))
     };
     assert_eq!(shown(&story::committed()), (Vec::new(), "✓ n1 committed".to_owned()));
     let (printed, line) = shown(&story::kubelet_no());
-    assert!(printed[0].starts_with("✗ n1: gate kubelet: no"), "{printed:?}");
-    assert_eq!(line, "↩ n1 restored");
+    assert!(printed[0].starts_with("✗ n1: health check kubelet failed"), "{printed:?}");
+    assert_eq!(line, "↩ n1 rolled back");
 }

@@ -78,7 +78,7 @@ fn refuses_unreadable_and_edited_plans() {
     workspace.refuses(1, "there is no plan file none.yaml", write, &["plan", "show", "none.yaml"]);
     for (name, content, reason) in [
         ("broken.yaml", "{ a: [", "broken.yaml: the plan could not be read"),
-        ("later.yaml", "belay: plan/v9\n", "later.yaml: the plan is of format `plan/v9`"),
+        ("later.yaml", "belay: plan/v9\n", "later.yaml: the plan has format `plan/v9`"),
         ("empty.yaml", "", "empty.yaml: the plan could not be read"),
     ] {
         let file = workspace.write(name, content);
@@ -87,7 +87,7 @@ fn refuses_unreadable_and_edited_plans() {
     let plan = story::plan().to_yaml().unwrap();
     assert!(plan.contains("for: 60s"), "{plan}");
     let edited = workspace.write("edited.yaml", &plan.replace("for: 60s", "for: 1s"));
-    workspace.refuses(1, "the plan was edited after it was made", write, &["plan", "show", &edited]);
+    workspace.refuses(1, "the plan was edited after it was created", write, &["plan", "show", &edited]);
     let whole = workspace.write("whole.yaml", &plan);
     assert_eq!(workspace.belay(&["plan", "show", &whole]).code, 0);
 }
@@ -136,12 +136,12 @@ fn refuses_nodes_without_a_k3s_service_of_systemd() {
         without(facts);
         facts["nodes"][0]["init"] = json!("openrc-init");
     });
-    workspace.refuses(1, "process 1 of this node is openrc-init", "upgrade it by hand", &["check", "--facts", &openrc]);
+    workspace.refuses(1, "PID 1 on this node is openrc-init", "upgrade it manually", &["check", "--facts", &openrc]);
     let rootless = workspace.facts(|facts| {
         without(facts);
         facts["nodes"][0]["around"]["foreign_k3s"] = json!("user");
     });
-    workspace.refuses(1, "for a user, without root", "systemctl --user stop", &["check", "--facts", &rootless]);
+    workspace.refuses(1, "K3s runs rootless here", "systemctl --user stop", &["check", "--facts", &rootless]);
     workspace
         .finds("belay-init-not-systemd", &workspace.facts(|facts| facts["nodes"][0]["init"] = json!("openrc-init")));
 }
@@ -165,7 +165,7 @@ fn one_unreadable_file_is_one_finding() {
     let facts = workspace.facts(|facts| facts["nodes"][0]["config"]["unreadable"] = json!([why]));
     let said = workspace.finds("belay-config-unreadable", &facts);
     assert!(said.out.lines().count() < 60, "{}", said.out);
-    let blocking = said.out.lines().filter(|line| line.starts_with("✗ block")).count();
+    let blocking = said.out.lines().filter(|line| line.starts_with("✗ blocker")).count();
     assert_eq!(blocking, 1, "{}", said.out);
     assert!(said.out.contains("rules could not be checked because of /etc/rancher/k3s/config.yaml"), "{}", said.out);
 }
@@ -179,7 +179,7 @@ fn without_a_channel_server_belay_uses_its_own_table_and_says_so() {
     let said =
         workspace.belay(&["check", "--facts", &workspace.facts(|_| ()), "--to", "1.36", "--channels", &channels]);
     assert_eq!(said.code, 0, "{}{}", said.out, said.err);
-    assert!(said.err.contains("from its table of"), "{}", said.err);
+    assert!(said.err.contains("from its release data of"), "{}", said.err);
 }
 
 #[test]
@@ -213,8 +213,8 @@ fn unread_facts_are_reported_as_unknown() {
     workspace.belay(&["check", "--to", "v1.36.3+k3s1", "--facts", &facts, "--write-baseline", baseline]);
     let known = workspace.belay(&["check", "--to", "v1.36.3+k3s1", "--facts", &facts, "--baseline", baseline]).out;
     let known = known.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(known.contains("known n1: The helper does not run as root"), "{known}");
-    assert!(known.contains("known cannot be ruled out, a fact is missing: n1: "), "{known}");
+    assert!(known.contains("in the baseline: n1: The helper does not run as root"), "{known}");
+    assert!(known.contains("in the baseline: could not be checked: n1: "), "{known}");
     for verb in ["diff", "fix"] {
         let said = workspace.belay(&["config", verb, "--to", "v1.36.3+k3s1", "--facts", &facts]);
         assert_eq!(said.code, 1, "{}{}", said.out, said.err);
@@ -254,7 +254,7 @@ fn refuses_unknown_releases_and_accepts_every_spelling_of_a_tag() {
 fn refuses_runs_that_do_not_exist() {
     let workspace = Workspace::new();
     let first = "belay upgrade --to TAG";
-    workspace.refuses(1, "no run was ever made here", first, &["report"]);
+    workspace.refuses(1, "there are no runs on this machine", first, &["report"]);
     for args in [["report", "x"].as_slice(), &["journal", "show", "x"], &["journal", "verify", "x"]] {
         workspace.refuses(1, "there is no run x", first, args);
     }
@@ -273,7 +273,7 @@ fn refuses_runs_that_do_not_exist() {
 fn the_list_of_runs_includes_those_that_cannot_be_read() {
     let workspace = Workspace::new();
     let none = workspace.belay(&["report", "--list"]);
-    assert!(none.code == 0 && none.out.contains("No run was ever made here"), "{}{}", none.out, none.err);
+    assert!(none.code == 0 && none.out.contains("There are no runs on this machine"), "{}{}", none.out, none.err);
     assert_eq!(workspace.belay(&["report", "--list", "--output", "json"]).out, "[]\n");
 
     let state = belay_runner::StateDir::new(workspace.path("state"));
@@ -289,7 +289,7 @@ fn the_list_of_runs_includes_those_that_cannot_be_read() {
     let lines: Vec<&str> = said.out.lines().collect();
     assert_eq!((said.code, lines.len()), (0, 4), "{}{}", said.out, said.err);
     for (line, parts) in lines.iter().zip([
-        [story.plan.id.as_str(), "2026-11-23 16:40:02 UTC", "restored", "v1.35.4+k3s1 → v1.36.3+k3s1 on n1"],
+        [story.plan.id.as_str(), "2026-11-23 16:40:02 UTC", "rolled back", "v1.35.4+k3s1 → v1.36.3+k3s1 on n1"],
         [begun.id.as_str(), "no records yet", "running", "v1.35.4+k3s1 → v1.35.5+k3s1 on n1"],
         ["2026-11-25-0002", "no records yet", "cannot be read", "the plan of run"],
     ]) {
@@ -354,7 +354,7 @@ fn refuses_inventories_that_it_cannot_read_and_names_the_line() {
     }
     workspace.refuses(1, "could not read the inventory from none", next, &["check", "--inventory", "none"]);
     let twice = ["check", "--host", "n2=a", "--host", "n2=b"];
-    workspace.refuses(2, "--host names two addresses for n2: a and b", "--host n2=a", &twice);
+    workspace.refuses(2, "--host specifies two addresses for n2: a and b", "--host n2=a", &twice);
 }
 
 #[test]

@@ -114,13 +114,13 @@ fn refused_bundles_change_nothing() {
     let bundle = workspace.bundle(3, "2026-11-25", "belay-disk-space");
     workspace
         .update(&bundle, &[])
-        .has(1, "`belay-disk-space` is there already, and only the project's key may replace it");
+        .has(1, "`belay-disk-space` already exists, and only the project's key may replace it");
     let bundle = workspace.bundle(3, "2026-11-25", "ours-filer");
     workspace.belay(&["knowledge", "update", "--from", &bundle]).has(1, "is not signed by the project's key");
     workspace.belay(&["knowledge", "update", "--from", &bundle]).has(1, "--key FILE|RW...");
     workspace
         .belay(&["knowledge", "update", "--from", &bundle, "--key", "no.pub"])
-        .has(1, "is not a public key of minisign");
+        .has(1, "is not a minisign public key");
     workspace.belay(&["knowledge", "update", "--from", "/nowhere.toml"]).has(1, "could not read /nowhere.toml");
     fs::remove_file(workspace.path("bundle.toml.minisig")).unwrap();
     workspace.update(&bundle, &[]).has(1, "has no signature");
@@ -160,18 +160,18 @@ fn an_osv_file_of_the_user_opens_an_advisory_and_a_broken_one_is_named() {
     assert_eq!(before["advisories"]["opens"], json!([]));
     workspace
         .check(&[])
-        .has(0, &format!("advisories: closes {} ·", before["advisories"]["closes"].as_array().unwrap().len()));
+        .has(0, &format!("advisories: fixes {} ·", before["advisories"]["closes"].as_array().unwrap().len()));
     let affected =
         json!([{"package": {"ecosystem": "Go", "name": "github.com/k3s-io/k3s"}, "versions": ["v1.36.3+k3s1"]}]);
     let record = json!({"id": "OURS-1", "database_specific": {"severity": "CRITICAL"}, "affected": affected});
     fs::write(workspace.path("advisories/ours.JSON"), format!("\u{feff}{record}\r\n")).unwrap();
     fs::write(workspace.path("advisories/cut.json"), "{").unwrap();
     let checked = workspace.check(&[]);
-    checked.has(0, "opens 1 (1 critical): OURS-1");
-    checked.has(0, "and 1 record of yours");
+    checked.has(0, "introduces 1 (1 critical): OURS-1");
+    checked.has(0, "and 1 custom record");
     checked.has(0, "[belay-advisory-opened]");
     checked.has(0, "cut.json are not used: it is not JSON");
-    workspace.check(&["--output", "markdown"]).has(0, "opens 1 (1 critical): OURS-1");
+    workspace.check(&["--output", "markdown"]).has(0, "introduces 1 (1 critical): OURS-1");
     workspace.belay(&["knowledge", "show"]).has(0, "that are about K3s: 1");
 }
 

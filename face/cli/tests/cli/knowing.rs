@@ -119,7 +119,9 @@ fn a_check_for_a_target_previews_the_effect_on_workloads() {
     let with = |more: &[&str]| belay(&[&check[..], more].concat());
 
     let brief = with(&["v1.36.3+k3s1"]).out;
-    assert!(brief.starts_with("! 1 warning.") && brief.lines().count() <= 24, "{brief}");
+    // The number of warnings depends on the age of the built-in release data.
+    assert!(brief.starts_with("! Ready to upgrade to v1.36.3+k3s1: no blockers, "), "{brief}");
+    assert!(brief.matches("! warning: ").count() == 1 && brief.lines().count() <= 24, "{brief}");
     let text = with(&["--details", "--to", "v1.36.3+k3s1"]);
     assert!(text.code == 0 && text.out.contains("What happens to workloads on n1"), "{}{}", text.out, text.err);
     assert!(text.out.contains("StatefulSet shop/db: data-db-0 in /var/lib/rancher/k3s/storage/"), "{}", text.out);
@@ -149,12 +151,11 @@ fn with_a_baseline_only_new_findings_fail_the_check() {
     assert_eq!(with(&["--write-baseline", baseline]).code, 1);
     assert_eq!(with(&["--fail-on", "never"]).code, 0);
     let known = with(&["--baseline", baseline]);
-    assert!(
-        known.code == 0 && known.out.contains("known n1:") && known.out.contains("nothing new"),
-        "{}{}",
-        known.out,
-        known.err
-    );
+    assert_eq!(known.code, 0, "{}{}", known.out, known.err);
+    let text = known.out.split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in ["Compared with the baseline: no blockers", "still block an upgrade", "in the baseline: n1:"] {
+        assert!(text.contains(part), "{part} is missing: {}", known.out);
+    }
     let model = json_of(&with(&["--baseline", baseline, "--output", "json"]));
     assert_eq!(model["findings"], json!([]));
     assert!(!model["known"].as_array().unwrap().is_empty());

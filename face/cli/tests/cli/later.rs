@@ -69,7 +69,7 @@ fn reports_show_the_later_steps_and_halt_names_the_version_to_use() {
     let (code, out, err) = belay(temp.path(), &["report", &run]);
     assert_eq!(code, 0, "{err}");
     for word in
-        ["backup", "defrag", "Belay 0.9.0 has worked on this run", "the step n1.defrag", "take Belay 0.9.0 or later"]
+        ["backup", "defrag", "Belay 0.9.0 has continued this run", "the step n1.defrag", "Use Belay 0.9.0 or later"]
     {
         assert!(out.contains(word), "{word}: {out}");
     }

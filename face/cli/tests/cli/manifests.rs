@@ -80,7 +80,7 @@ fn with_a_cluster_findings_name_the_file_and_the_line() {
         "[belay-folder-api-deprecated]",
         "[belay-folder-unread]",
         "Who must change what: who what from → to served",
-        "✗ git/old/pdb web.yaml:3 PodDisruptionBudget shop/web policy/v1beta1 → v1 not from 1.25",
+        "✗ git/old/pdb web.yaml:3 PodDisruptionBudget shop/web policy/v1beta1 → v1 removed in 1.25",
         "! git/soon.json:2 ServiceCIDR networking.k8s.io/v1beta1 → v1 until 1.36",
     ] {
         assert!(text.contains(part), "{part} is missing: {}", said.out);
@@ -118,7 +118,7 @@ fn sarif_junit_and_markdown_name_the_file_and_the_line() {
     let table = with("markdown").out;
     assert!(
         table.contains(
-            "| git/old/pdb web.yaml:3 | PodDisruptionBudget shop/web | policy/v1beta1 → policy/v1 | not from 1.25 |"
+            "| git/old/pdb web.yaml:3 | PodDisruptionBudget shop/web | policy/v1beta1 → policy/v1 | removed in 1.25 |"
         ),
         "{table}"
     );
@@ -148,10 +148,11 @@ fn without_k3s_belay_checks_only_the_folders() {
     let dir = folder();
     let said = belay(dir.path(), &["check", TO[0], TO[1], "--manifests", "git/old", "--manifests", "git/good.yaml"]);
     assert_eq!(said.code, 1, "{}{}", said.out, said.err);
-    assert!(said.out.contains("this machine has no K3s, so only the folders were judged"), "{}", said.out);
-    assert!(said.out.contains("1 blocking") && !said.out.contains("cannot be ruled out"), "{}", said.out);
+    assert!(said.out.contains("this machine has no K3s, so only the manifests were checked"), "{}", said.out);
+    assert!(said.out.contains(": 1 blocker,") && !said.out.contains("could not be checked"), "{}", said.out);
+    // A plan does not read these folders, so they do not block the upgrade itself.
     assert!(
-        said.out.contains("which a plan does not use") && !said.out.contains("Belay makes no plan"),
+        said.out.starts_with("✗ Your manifests are not ready for") && !said.out.contains("Cannot upgrade"),
         "{}",
         said.out
     );

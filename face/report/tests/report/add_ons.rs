@@ -31,7 +31,7 @@ fn the_plan_names_the_add_ons_that_are_replaced_or_says_that_it_cannot() {
         known.contains("add-ons K3s replaces coredns (1.14.2 → 1.14.4) images 1 image must be on the node"),
         "{known}"
     );
-    assert!(shown(None).contains("images pulled only after the stop; an add-on is away while its pull lasts"));
+    assert!(shown(None).contains("images pulled only after the stop; an add-on is down until its image is pulled"));
 }
 
 #[test]
@@ -43,11 +43,13 @@ fn every_form_of_the_report_says_how_long_dns_was_away() {
         }
     }
     let report = report(&story);
-    let says = "DNS was away for 2.4 s: 12 of 483 questions failed";
+    let says = "DNS was down for 2.4 s: 12 of 483 queries failed";
     assert!(words(&text(&report, Style::default(), None)).contains(says));
     assert!(markdown(&report).contains(says));
-    assert!(html(&report).contains("12 of 483 questions failed"));
     assert_eq!(serde_json::to_value(&report).unwrap()["dns"]["failed"], 12);
+    let page = words(&html(&report));
+    assert!(page.contains("DNS 2.4 s"));
+    assert!(page.contains("12 of 483 queries failed"));
 }
 
 #[test]
@@ -66,14 +68,14 @@ fn a_way_back_does_not_call_the_cluster_as_it_was_while_a_site_is_away_and_print
     }
     let report = report(&story);
     let shown = words(&text(&report, Style::default(), None));
-    assert!(shown.contains("The cluster is not well yet: https://shop.example/ is still away."), "{shown}");
-    assert!(!shown.contains("as it was") && !report.verdict.contains("as it was") && !shown.contains('{'), "{shown}");
-    assert!(report.next[0].starts_with("find out why https://shop.example/ is away"));
+    assert!(shown.contains("the cluster is not healthy yet: https://shop.example/ is still down."), "{shown}");
+    assert!(!shown.contains("is healthy") && !report.verdict.contains("is healthy") && !shown.contains('{'), "{shown}");
+    assert!(report.next[0].starts_with("find out why https://shop.example/ is down"));
 }
 
 #[test]
 fn an_add_on_that_did_not_arrive_stands_in_every_form_and_in_next() {
-    let says = "traefik runs 3.6.9, not 3.7.1";
+    let says = "Traefik runs 3.6.9, not 3.7.1";
     for (mut story, last) in [(story::committed(), "n1.soak"), (story::kubelet_no(), "n1.back.gate")] {
         for record in &mut story.records {
             if let Event::Outcome { step, proof, .. } = &mut record.event
@@ -87,7 +89,7 @@ fn an_add_on_that_did_not_arrive_stands_in_every_form_and_in_next() {
             [report.verdict.clone(), words(&text(&report, Style::default(), None)), markdown(&report), html(&report)]
         {
             assert!(
-                form.contains(says) && !form.contains("every gate said yes") && !form.contains("is as it was"),
+                form.contains(says) && !form.contains("passed all health checks") && !form.contains("is healthy"),
                 "{form}"
             );
         }

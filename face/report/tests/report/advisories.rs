@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::story::{self, Story};
 
-const LINE: &str = "closes 2 (1 critical) · leaves 1 · opens 4: CVE-4, CVE-5, CVE-6 and 1 more · not counted, version \
-                    unknown: runc · list of 2026-08-21 (12 days ago)";
+const LINE: &str = "fixes 2 (1 critical) · 1 remain · introduces 4: CVE-4, CVE-5, CVE-6 and 1 more · not counted, \
+                    version unknown: runc · data as of 2026-08-21 (12 days ago)";
 
 fn balance() -> AdvisoryBalance {
     let one = |number: u32| {
@@ -30,12 +30,12 @@ fn words(text: &str) -> String {
 
 #[test]
 fn a_run_that_went_back_or_saw_nothing_afterwards_claims_no_closed_advisories() {
-    assert_eq!(words(&advisories_text(&balance(), Style::default())), format!("! advisories: {LINE}"));
+    assert_eq!(words(&advisories_text(&balance(), Style::default())), format!("! security advisories: {LINE}"));
     for (story, holds) in [(story::committed(), true), (story::committed(), false), (story::kubelet_no(), false)] {
         let report = report(&story, holds);
         assert_eq!(words(&text(&report, Style::default(), None)).contains(LINE), holds);
-        assert_eq!(markdown(&report).contains("closes 2"), holds);
-        assert_eq!(html(&report).contains("holds only once"), !holds);
+        assert_eq!(markdown(&report).contains("fixes 2"), holds);
+        assert_eq!(html(&report).contains("applies only once"), !holds);
     }
 }
 

@@ -117,7 +117,7 @@ fn markdown_lists_open_findings_first_and_escapes_all_texts() {
     assert!(text.contains("&lt;&amp;\\|>") && !text.contains("<&|>"), "{text}");
     let none = CheckReport { findings: &[], known: &[], ..report };
     assert!(check_markdown(&none).contains("No new problems were found"));
-    assert!(known_text(&known, Style::default()).contains("known n1: title of belay-etcd-alarm"));
+    assert!(known_text(&known, Style::default()).contains("in the baseline: n1: title of belay-etcd-alarm"));
 }
 
 #[test]
@@ -153,14 +153,14 @@ fn the_table_of_api_users_fits_the_screen_and_counts_hidden_rows() {
         let text = api_users_text(&users, Style { width, ..Style::default() });
         assert!(text.lines().all(|line| line.chars().count() <= width), "{width}: {text}");
         assert!(text.lines().count() < 30 && text.contains("and 18 more"), "{text}");
-        assert!(text.contains("00.yaml:7") && text.contains("policy/v1") && text.contains("not from 1.25"), "{text}");
+        assert!(text.contains("00.yaml:7") && text.contains("policy/v1") && text.contains("removed in 1.25"), "{text}");
     }
     assert_eq!(api_users_text(&[], Style::default()), "");
     let mut moved = user(0, ApiFate::Gone);
     (moved.user, moved.api) = ("git/a.yaml".to_owned(), "extensions/v1beta1 Ingress".to_owned());
     moved.successor = Some("networking.k8s.io/v1".to_owned());
     let text = api_users_text(&[moved], Style::default());
-    assert!(text.contains("extensions/v1beta1 → networking.k8s.io/v1  not from 1.25"), "{text}");
+    assert!(text.contains("extensions/v1beta1 → networking.k8s.io/v1  removed in 1.25"), "{text}");
     let mut odd = user(0, ApiFate::Deprecated);
     odd.user = "a|b<c>\n\u{1b}[2J".to_owned();
     let text = api_users_text(&[odd.clone()], Style::default());

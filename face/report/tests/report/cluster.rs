@@ -45,14 +45,14 @@ fn text(report: &Report) -> String {
 #[test]
 fn an_interrupted_run_claims_no_gap_and_names_the_guard() {
     let killed = text(&report(&[story::open(), on("a1", 0, Story::begin())]));
-    assert!(killed.contains("API gap not measured."), "{killed}");
-    assert!(killed.contains("n1 has a guard: the node goes back by itself after "), "{killed}");
+    assert!(killed.contains("API not measured\n"), "{killed}");
+    assert!(killed.contains("n1 rolls back automatically 3 min 30 s after the interruption"), "{killed}");
     let mut server = story::resumed();
     let end = server.records.pop().unwrap();
     server.measured(&[(20_000, 5_000)]);
     server.records.push(end);
     let resumed = text(&report(&[server, on("a1", 0, story::committed())]));
-    assert!(resumed.contains(", without the time in which the run was interrupted."), "{resumed}");
+    assert!(resumed.contains("API at least 5.0 s"), "{resumed}");
 }
 
 #[test]
@@ -69,15 +69,13 @@ fn only_a_guard_that_would_go_back_is_named() {
 #[test]
 fn a_release_that_never_ran_is_not_blamed() {
     let report = report(&[story::committed(), on("a1", 500, story::refused_at_the_stop())]);
-    assert_eq!(
-        report.verdict,
-        "a1 went back: the step a1.stop failed. It runs v1.35.4+k3s1. 1 of 2 nodes run v1.36.3+k3s1."
-    );
+    let cause = "Cause: Could not stop K3s: the cordon is gone.";
+    let headline =
+        "On a1, the upgrade to v1.36.3+k3s1 failed and was rolled back. a1 runs v1.35.4+k3s1 and is healthy.";
+    assert_eq!(report.verdict, format!("{headline} 1 of 2 nodes runs v1.36.3+k3s1. {cause}"));
     let alone = story::refused_at_the_stop();
-    assert_eq!(
-        alone.report().verdict,
-        "n1 is back on v1.35.4+k3s1: the step n1.stop failed. The cluster is as it was."
-    );
+    let headline = "Upgrade to v1.36.3+k3s1 failed and was rolled back. n1 runs v1.35.4+k3s1 and is healthy.";
+    assert_eq!(alone.report().verdict, format!("{headline} {cause}"));
 }
 
 #[test]
@@ -86,7 +84,7 @@ fn the_command_for_the_rest_keeps_the_drain() {
         let step = &mut node.steps[0];
         (step.kind, step.deadline) = (Some(StepKind::Drain), Some(Span::seconds(45)));
     });
-    assert!(text(&report).ends_with("belay upgrade --to v1.36.3+k3s1 --drain=45s\n"), "{:?}", report.next);
+    assert!(text(&report).contains(" belay upgrade --to v1.36.3+k3s1 --drain=45s\n"), "{:?}", report.next);
 }
 
 #[test]
@@ -94,15 +92,18 @@ fn a_node_that_went_back_decides_sign_headline_and_next() {
     let report = report(&[story::committed(), on("a1", 500, story::kubelet_no())]);
     assert_eq!((report.exit_code, report.result, report.state()), (Some(3), Some("halted"), Some(EndState::Restored)));
     assert_eq!(serde_json::json!(report)["nodes"], serde_json::json!(["n1", "a1"]));
-    let verdict = "v1.36.3+k3s1 failed on a1: the gate kubelet said no. a1 is back on v1.35.4+k3s1. \
-                   1 of 2 nodes run v1.36.3+k3s1.";
-    assert_eq!(report.verdict, verdict);
+    let headline = "On a1, the upgrade to v1.36.3+k3s1 failed and was rolled back. a1 runs v1.35.4+k3s1 and is healthy. \
+                    1 of 2 nodes runs v1.36.3+k3s1.";
+    let cause = "After K3s started: The node's lease was not renewed within 30 s of the start, although the API server \
+                 is ready.";
+    assert_eq!(report.verdict, format!("{headline} Cause: {cause}"));
     let text = text(&report);
-    assert!(text.contains(&format!("↩ {verdict} Took 9 min 35 s. API gap 8.1 s.")), "{text}");
-    assert!(text.contains("✗ a1 gate kubelet: no."), "{text}");
-    assert!(text.ends_with("goes on with the rest:\n        belay upgrade --to v1.36.3+k3s1\n"), "{text}");
+    assert!(text.starts_with(&format!("↩ {headline}\n")), "{text}");
+    assert!(text.contains("Downtime  API 8.1 s\n") && text.contains("took 9 min 35 s"), "{text}");
+    assert!(text.contains("✗ a1: health check \"Kubelet\" [kubelet] failed"), "{text}");
+    assert!(text.contains("options as before:\n            belay upgrade --to v1.36.3+k3s1\n"), "{text}");
     let markdown = belay_report::markdown(&report);
-    assert!(markdown.contains("· halted ·") && markdown.contains("| a1.gate | failed |"), "{markdown}");
+    assert!(markdown.contains(headline) && markdown.contains("| a1: Run health checks | failed |"), "{markdown}");
     let junit = belay_report::junit(&report).unwrap();
     assert!(junit.contains("classname=\"belay.a1\"") && junit.contains(" type=\"restored\">"), "{junit}");
 }
@@ -113,8 +114,11 @@ fn a_node_that_needs_a_human_comes_before_all_others() {
     let report = report(&[story::committed(), on("a1", 100, story::kubelet_no()), on("a2", 100, story::needs_human())]);
     assert_eq!((report.exit_code, report.state()), (Some(4), Some(EndState::NeedsHuman)));
     let text = text(&report);
-    assert!(text.contains("✗ a2 needs a human: neither") && text.contains("See also a1 (restored)."), "{text}");
-    assert!(text.contains("Next: put the former token back") && text.contains("look at the unit on a2 "), "{text}");
+    assert!(
+        text.starts_with("✗ a2 needs manual intervention.") && text.contains("affected: a1 (rolled back)."),
+        "{text}"
+    );
+    assert!(text.contains("Next      Restore the previous token") && text.contains("Inspect K3s on a2,"), "{text}");
     assert!(belay_report::html(&report).contains("<header class=\"bad\">"));
 }
 
@@ -124,7 +128,8 @@ fn a_run_is_open_while_one_node_is() {
     waits.forward(StepKind::Baseline);
     let report = report(&[story::committed(), on("a1", 0, waits), on("a2", 100, story::open())]);
     assert_eq!((report.end.as_ref(), report.exit_code, report.result), (None, None, None));
-    assert!(report.verdict.contains("interrupted on a2 at a2.swap. 1 of 3 nodes run"), "{}", report.verdict);
+    let says = "interrupted on a2 at the step \"Replace the binary\". It is not finished. 1 of 3 nodes runs";
+    assert!(report.verdict.contains(says), "{}", report.verdict);
     assert!(report.next[1].starts_with("K3s may be down"), "{:?}", report.next);
 }
 
@@ -132,7 +137,10 @@ fn a_run_is_open_while_one_node_is() {
 fn the_page_has_a_lane_the_steps_and_the_log_of_each_node() {
     let agents = (1..20).map(|number| on(&format!("a{number}"), number * 100, story::committed()));
     let report = report(&std::iter::once(story::committed()).chain(agents).collect::<Vec<_>>());
-    assert_eq!(report.verdict, "20 of 20 nodes run v1.36.3+k3s1, and every gate said yes.");
+    assert_eq!(
+        report.verdict,
+        "Upgrade to v1.36.3+k3s1 succeeded. 20 of 20 nodes run v1.36.3+k3s1 and passed all health checks."
+    );
     assert!(report.title().ends_with("on n1, a1, a2 and 17 more"));
     let page = belay_report::html(&report);
     assert_eq!(page.matches("<g class=\"lane\">").count(), 20);
@@ -184,7 +192,7 @@ fn an_interrupted_run_claims_no_gap_and_counts_its_resume_once() {
 #[test]
 fn markdown_keeps_mentions_and_links_as_text() {
     let mut report = report(&[story::committed()]);
-    report.verdict = "@channel [l](http://e)".into();
+    report.headline = "@channel [l](http://e)".into();
     let markdown = belay_report::markdown(&report);
     assert!(markdown.contains("@\u{200b}channel [l]\u{200b}(http://e)"), "{markdown}");
 }

@@ -37,7 +37,7 @@ fn every_run_has_a_valid_journal_and_the_right_end() {
 fn a_running_run_is_not_called_interrupted() {
     let running = report(&story::open()).in_progress("process 4711 on n1");
     let began = belay_report::clock(story::open().records.last().unwrap().at);
-    let step = format!("The step n1.swap began at {began} UTC.");
+    let step = format!("n1: the step \"Replace the binary\" started at {began} UTC.");
     assert_eq!(running.verdict, format!("This run is in progress: process 4711 on n1 is running it. {step}"));
     assert!(running.next.iter().all(|next| next.contains("belay watch") && !next.contains("resume")));
     let ended = report(&story::committed());
@@ -83,7 +83,6 @@ fn the_class_of_the_way_back_and_the_failure_of_another_are_reported() {
     assert_eq!(way_back(&story::swapped_back()), (Some(WayClass::Binary), None, false));
     let fell = report(&story::fell());
     assert_eq!(way_back(&story::fell()), (Some(WayClass::Keep), Some("n1.back.gate".into()), true));
-    assert!(fell.verdict.contains("the gate datastore said no, so the stopped copy was put back"), "{}", fell.verdict);
     let ids: Vec<&str> = fell.nodes[0].steps.iter().filter(|step| step.back).map(|step| step.id.as_str()).collect();
     assert_eq!(ids.len(), 10, "{ids:?}");
     assert!(
@@ -91,8 +90,15 @@ fn the_class_of_the_way_back_and_the_failure_of_another_are_reported() {
         "the plan knows every step that the journal names"
     );
     let page = belay_report::html(&fell);
-    assert!(page.contains("Why the stopped copy was put back") && page.contains("because binary failed"));
-    assert!(belay_report::markdown(&fell).contains("restored by class keep"));
+    assert!(page.contains("Why the datastore was restored too") && page.contains("the binary-only rollback failed"));
+    assert!(belay_report::markdown(&fell).contains("The binary-only rollback failed, so the datastore was restored."));
+}
+
+/// Notifications and `belay status` show only the verdict, and this user has asked for a rollback that keeps the data.
+#[test]
+fn the_verdict_says_that_the_datastore_was_restored_after_a_failed_binary_only_rollback() {
+    let verdict = report(&story::fell()).verdict;
+    assert!(verdict.contains("the datastore was restored"), "{verdict}");
 }
 
 #[test]
@@ -154,7 +160,7 @@ fn the_gap_of_an_interrupted_run_is_marked_as_incomplete() {
     assert_eq!((part.killed, part.down), (true, true), "killed in the swap");
     assert_eq!(api.sentence(), "none seen (not measured until the run was resumed, and K3s was down then)");
     assert!(belay_report::html(&report(&story::resumed())).contains("; K3s was down at that time."));
-    let guarded = report(&story::guarded("the guard of n1 acted")).nodes[0].clone().api;
+    let guarded = report(&story::guarded("the rollback watchdog on n1 took over")).nodes[0].clone().api;
     assert_eq!(guarded.sentence(), "none seen (not measured until the run was resumed)");
     assert_eq!(report(&story::open()).nodes[0].api.sentence(), "not measured");
     assert!(!report(&story::needs_human()).nodes[0].api.complete, "the API was still down when the probe ended");
@@ -241,8 +247,8 @@ fn an_unreadable_list_of_lost_objects_is_marked_as_incomplete() {
     }
     let report = report(&story);
     assert!(!report.nodes[0].lost.as_ref().unwrap().complete);
-    let shown = belay_report::text(&report, belay_report::Style::default(), None);
-    assert!(shown.contains("is incomplete"), "{shown}");
+    let shown = belay_report::text(&report, belay_report::Style { width: 400, ..Default::default() }, None);
+    assert!(shown.contains("could not all be listed"), "{shown}");
     assert!(belay_report::html(&report).contains("this list is incomplete"));
 }
 

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 
 use crate::story::{self, Story};
 
+const HEADING: &str = "Security posture</h2>";
+
 /// An upgrade whose gate found nothing, and whose soak found these changes.
 fn story() -> Story {
     let change = |says: &str| json!([{ "control": "a-control", "says": says }]);
@@ -35,16 +37,17 @@ fn every_form_shows_the_last_comparison() {
     let report = report(&story());
     let shown = text(&report, Style::default(), None);
     for line in [
-        "security settings: 1 worse, 1 better, 1 different, 40 as before, 1 not read",
+        "security settings: 1 worse, 1 better, 1 changed, 40 unchanged, 1 not read",
         "worse: port <10255> is open; accepted",
         "better: a lock",
-        "different: a list",
+        "changed: a list",
     ] {
         assert!(shown.contains(line), "{line} is not in:\n{shown}");
     }
     assert!(markdown(&report).contains("\n- better: a lock\n"));
     let page = html(&report);
     assert!(page.contains("<td>port &lt;10255&gt; is open; accepted</td>") && page.contains("Unknown: proxy-metrics"));
+    assert!(page.contains(HEADING));
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!([&json["posture"][0]["node"], &json["posture"][0]["worse"][0]["effect"]], ["n1", "accepted"]);
 }
@@ -66,6 +69,6 @@ fn nodes_with_the_same_change_share_a_line() {
 #[test]
 fn a_run_without_a_comparison_says_nothing_about_security() {
     let report = report(&story::committed());
-    assert!(!html(&report).contains("Security posture"));
+    assert!(!html(&report).contains(HEADING));
     assert_eq!(serde_json::to_value(&report).unwrap()["posture"], Value::Null);
 }

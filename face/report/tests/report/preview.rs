@@ -96,7 +96,7 @@ fn restarted_and_replaced_pods_are_reported() {
     assert_eq!(found.replaced, [format!("default/{replaced}"), format!("shop/{}", deleted.name)]);
     assert_eq!(report_with(None).disturbed, None);
     let page = html(&Report { preview: Some(preview(&before, &[])), ..report_with(Some(&after)) });
-    assert!(page.contains("Of 12 pods that ran before, 1 had a restart of a container"), "{page}");
+    assert!(page.contains("Of 12 pods that ran before, 1 had a container restart"), "{page}");
 }
 
 #[test]

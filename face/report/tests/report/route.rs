@@ -19,9 +19,9 @@ fn the_text_names_every_rung_its_reason_and_the_first_command() {
     }
     for part in [
         "v1.33.6+k3s1 → v1.37.1+k3s1: 5 upgrades",
-        "not at once: v1.37.1+k3s1 is 4 minors newer than v1.33.6+k3s1",
-        "3.5.26 may be followed by 3.6.14",
-        "not     v1.33.11+k3s1: etcd 3.5.21 must not go to 3.6.7",
+        "no direct upgrade: v1.37.1+k3s1 is 4 minor versions newer than v1.33.6+k3s1",
+        "3.5.26 can be upgraded to 3.6.14",
+        "not     v1.33.11+k3s1: etcd 3.5.21 must not be upgraded to 3.6.7",
         "First: belay upgrade --to v1.33.10+k3s1",
         "--datastore sqlite",
     ] {

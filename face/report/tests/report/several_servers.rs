@@ -19,13 +19,13 @@ fn three_servers_keep_the_api_up() {
         "{text}"
     );
     assert!(text.contains("The API stays up"), "{text}");
-    assert!(!text.contains("no server can go back"), "{text}");
+    assert!(!text.contains("no server can be rolled back"), "{text}");
 }
 
 #[test]
 fn the_point_of_no_return_is_named() {
     let etcd = Part { name: "etcd".into(), from: Some("3.6".into()), to: Some("3.7".into()) };
     let text = text(vec![etcd]);
-    assert!(text.contains("Once n3 has started, no server can go back"), "{text}");
-    assert!(text.contains("3.6 does not start on them any more"), "{text}");
+    assert!(text.contains("Once n3 has started, no server can be rolled back"), "{text}");
+    assert!(text.contains("3.6 can no longer start on it"), "{text}");
 }

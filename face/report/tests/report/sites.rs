@@ -17,7 +17,8 @@ fn shown(story: &Story, seconds: u64) -> (String, String) {
 }
 
 fn assert_away(page: &str, words: &str) {
-    for place in [format!("<td>{words}</td></tr>"), format!("<dt>DNS away</dt><dd>{words}</dd>")] {
+    let page = page.replace('\u{a0}', " ");
+    for place in [format!("<td>{words}</td></tr>"), format!(" · DNS {words} · ")] {
         assert!(page.contains(&place), "{place}");
     }
 }
@@ -25,20 +26,20 @@ fn assert_away(page: &str, words: &str) {
 #[test]
 fn a_whole_run_states_its_outages() {
     let (text, page) = shown(&story::committed(), 0);
-    assert!(text.contains("1 of 1 site answers as before; no probe failed\n"), "{text}");
-    assert_away(&page, "never");
+    assert!(text.contains("1 of 1 Ingress route responds as before; no probe failed\n"), "{text}");
+    assert_away(&page, "none");
     let (text, page) = shown(&story::committed(), 4);
-    assert!(text.contains("as before; the longest outage was 4.0 s\n"), "{text}");
+    assert!(text.contains("as before; the longest downtime was 4.0 s\n"), "{text}");
     assert_away(&page, "4.0 s");
 }
 
 /// Regression: a power cut took a site away for 42 s, and the report said "the longest outage was 4.1 s".
 #[test]
 fn an_interrupted_run_claims_no_longest_outage() {
-    let unwatched = "Belay did not watch them while the run was interrupted";
+    let unwatched = "not measured while the run was interrupted";
     let (text, page) = shown(&story::resumed(), 0);
     assert!(text.contains(&format!("as before; {unwatched}\n")), "{text}");
-    assert_away(&page, "not seen");
+    assert_away(&page, "none seen");
     let (text, page) = shown(&story::resumed(), 4);
     assert!(text.contains(&format!("was at least 4.0 s; {unwatched}\n")) && page.contains(unwatched), "{text}");
     assert_away(&page, "at least 4.0 s");

@@ -82,9 +82,9 @@ fn only_a_marker_that_belay_has_seen_holds_k3s_down() {
         status.run = Some(RunStatus { open, ..status.run.clone().unwrap() });
         belay_report::status_text(&status, belay_report::Style::default())
     };
-    assert!(shown(None).contains("K3s is held down"));
+    assert!(shown(None).contains("K3s is blocked from starting"));
     let in_run = shown(Some(Life::Gone));
-    assert!(in_run.contains("K3s is down in this run") && !in_run.contains("held down"), "{in_run}");
+    assert!(in_run.contains("K3s is down (unfinished run)") && !in_run.contains("blocked"), "{in_run}");
 }
 
 #[test]

@@ -3,10 +3,16 @@
 use crate::story;
 
 use belay_checks::{Finding, Severity, Verdict};
-use belay_report::{Report, Style, findings_text, markdown, plan_text, text, versions_text};
+use belay_report::{CheckVerdict, Report, Style, findings_text, markdown, plan_text, text, versions_text};
 use story::Story;
 
 const HTML_PATH: &str = "/var/lib/belay/runs/2026-11-23-3fa9/report.html";
+const WATCHDOG: &str = "the rollback watchdog on n1 took over at 2026-11-23 17:20:01 UTC: Belay had not contacted the \
+                        node for 212s (the limit is 210s)";
+
+fn brief() -> Style {
+    Style { brief: true, ..Style::default() }
+}
 
 fn report(story: &Story) -> Report {
     story.report()
@@ -14,9 +20,30 @@ fn report(story: &Story) -> Report {
 
 fn shown(story: &Story) -> String {
     let text = text(&report(story), Style::default(), Some(HTML_PATH));
-    assert!(text.lines().count() <= 24, "one screen:\n{text}");
     // The id contains a part of the plan's digest. Replace it, so that the snapshots do not change with the plan.
     text.replace(&story.plan.id, "2026-11-23-3fa9")
+}
+
+#[test]
+fn a_brief_report_fits_on_one_screen() {
+    let stories = [
+        story::committed(),
+        story::kubelet_no(),
+        story::never_ready(),
+        story::asked_back(),
+        story::guarded(WATCHDOG),
+        story::halted(&belay_engine::Halt::CtrlC),
+        story::halted(&belay_engine::Halt::Command { by: "root on n1 (process 4711)".to_owned() }),
+        story::swapped_back(),
+        story::fell(),
+        story::unchanged(),
+        story::needs_human(),
+        story::open(),
+        story::resumed(),
+    ];
+    let texts = stories.iter().map(|story| text(&report(story), brief(), Some(HTML_PATH)));
+    let too_long: Vec<String> = texts.filter(|text| text.lines().count() > 24).collect();
+    assert!(too_long.is_empty(), "{}", too_long.join("\n"));
 }
 
 #[test]
@@ -37,20 +64,23 @@ fn restored_after_it_was_never_ready() {
 #[test]
 fn restored_because_a_person_asked() {
     insta::assert_snapshot!(shown(&story::asked_back()));
+    let text = shown(&story::asked_back());
+    assert!(text.contains("mara@laptop"), "the report must say who asked:\n{text}");
 }
 
 /// The report must say who went back, when and why.
 #[test]
 fn restored_by_the_guard_of_the_node() {
-    let says =
-        "the guard of n1 acted at 2026-11-23 17:20:01 UTC: its coordinator was silent for 212s, and the lease is 210s";
-    let story = story::guarded(says);
+    let story = story::guarded(WATCHDOG);
+    // The report starts a sentence with it.
+    let says = WATCHDOG.trim_start_matches("the ");
     let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(matches!(text.matches(says).count(), 1 | 2), "{text}");
     assert!(!report(&story).next.concat().contains(says), "the lines above have the cause");
     let ticket = markdown(&report(&story));
-    assert!(ticket.contains("n1 is back on v1.35.4+k3s1: the guard of n1 acted"), "{ticket}");
-    assert!(!ticket.contains("failed on n1"), "the release was not tested: {ticket}");
+    assert!(ticket.contains("was interrupted and was rolled back. n1 runs v1.35.4+k3s1"), "{ticket}");
+    assert!(ticket.contains(&format!("**Cause:** The {says}")), "{ticket}");
+    assert!(!ticket.contains("failed"), "the release was not tested: {ticket}");
 }
 
 /// After Ctrl-C the report must not advise to fix the release.
@@ -60,19 +90,20 @@ fn after_a_halt_the_release_is_not_blamed() {
     for halt in [belay_engine::Halt::CtrlC, belay_engine::Halt::Command { by }] {
         let story = story::halted(&halt);
         let report = report(&story);
-        assert_eq!(report.verdict, format!("n1 is back on v1.35.4+k3s1: it was {halt}. The cluster is as it was."));
+        let headline = "Upgrade to v1.36.3+k3s1 was stopped and was rolled back. n1 runs v1.35.4+k3s1 and is healthy.";
+        assert_eq!(report.verdict, format!("{headline} Cause: The run was {halt}."));
         assert_eq!(
             (report.exit_code, report.nodes[0].clone().journal.unsound),
             (Some(3), None),
             "the upgrade did not happen"
         );
         let text = shown(&story).split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(text.contains(&format!("Next: nothing was at fault: it was {halt}.")), "{text}");
-        assert!(text.contains("you can run `belay upgrade --to v1.36.3+k3s1` again with the same options."), "{text}");
-        assert!(!text.contains("the cause is mended"), "{text}");
+        assert!(text.contains(&format!("Cause The run was {halt}.")), "{text}");
+        assert!(text.contains("To try again, run `belay upgrade --to v1.36.3+k3s1` with the same options."), "{text}");
+        assert!(!text.to_lowercase().contains("fix the cause"), "{text}");
     }
-    let guarded = report(&story::guarded("the guard of n1 acted")).next.join(" ");
-    assert!(guarded.contains("belay upgrade --to v1.36.3+k3s1") && !guarded.contains("fixing"), "{guarded}");
+    let guarded = report(&story::guarded(WATCHDOG)).next.join(" ");
+    assert!(guarded.contains("belay upgrade --to v1.36.3+k3s1") && !guarded.contains("fix"), "{guarded}");
 }
 
 #[test]
@@ -134,9 +165,9 @@ fn colours_do_not_change_the_words() {
 #[test]
 fn a_plan() {
     let plan = story::plan();
-    let shown = plan_text(&plan, Style::default());
-    assert!(shown.lines().count() <= 24, "one screen:\n{shown}");
-    let shown = shown.replace(&plan.id, "2026-11-23-3fa9");
+    let short = plan_text(&plan, brief());
+    assert!(short.lines().count() <= 24, "one screen:\n{short}");
+    let shown = plan_text(&plan, Style::default()).replace(&plan.id, "2026-11-23-3fa9");
     let digests = [plan.digest.short(12), plan.parent.short(12)];
     insta::assert_snapshot!(digests.iter().fold(shown, |text, digest| text.replace(digest, "0123456789ab")));
 }
@@ -149,12 +180,12 @@ fn the_brief_log_keeps_each_caveat_of_the_plan() {
     plan.way_back.point_of_no_return = Some("start".into());
     let shown = belay_report::caveats_text(&belay_plan::Plan::of_one(plan), Style::default());
     let rows = [
-        "not asked  gate charts · gate dns",
-        "unwatched  shop.example/",
-        "skipped    till",
-        "accepted   belay-unknown-release",
-        "no return  after start on n1",
-        "trust      sums over https",
+        "skipped     health check Cluster DNS · health check Helm charts",
+        "untested    shop.example/",
+        "skipped     till",
+        "accepted    belay-unknown-release",
+        "no rollback after the step start on n1",
+        "verified by sums over https",
     ];
     assert_eq!(shown.lines().map(str::trim).collect::<Vec<_>>(), rows);
 }
@@ -164,10 +195,10 @@ fn the_plan_of_class_binary_explains_its_way_back() {
     let shown = plan_text(&story::within_a_minor(), Style::default()).replace('\u{a0}', " ");
     let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
-        "way back binary (only the binary is put back, the data stay), about 20 s.",
-        "Kubernetes 1.35, etcd 1.2, kine 1.2, containerd 1.2 are in both releases",
-        "put back (class keep) if a gate then says no",
-        "loses nothing;",
+        "restores only the previous binary, and keeps the data (about 20 s).",
+        "both releases have Kubernetes 1.35, etcd 1.2, kine 1.2, containerd 1.2",
+        "A rollback copy is still taken, and is restored if a health check fails after the binary was rolled back",
+        "discards nothing, unless",
         "possible until the commit",
     ] {
         assert!(shown.contains(part), "{part}:\n{shown}");
@@ -218,15 +249,18 @@ fn findings() {
         accepted,
     ];
     insta::assert_snapshot!(findings_text(&findings, false, Style::default()));
-    insta::assert_snapshot!("findings_none", findings_text(&[], false, Style::default()));
+    assert_eq!(findings_text(&[], false, Style::default()), "");
 }
 
 #[test]
 fn brief_findings_lead_with_the_verdict_and_fit_on_a_screen() {
     let many: Vec<_> =
         (0..40).map(|rule| finding(&format!("belay-{rule}"), Severity::Block, Verdict::Yes, &["seen"])).collect();
-    let text = findings_text(&many, false, Style { brief: true, ..Style::default() });
-    assert!(text.starts_with("✗ 40 blocking.") && text.lines().count() <= 18, "{text}");
+    let facts = story::facts("v1.35.4+k3s1", 3);
+    let verdict =
+        CheckVerdict { to: None, facts: &facts, findings: &many, known: &[], unreached: &[], other_warnings: 0 };
+    let text = verdict.text(brief()) + "\n" + &findings_text(&many, false, brief());
+    assert!(text.starts_with("✗ Cannot upgrade yet: 40 blockers,") && text.lines().count() <= 18, "{text}");
     let shown = text.matches("[belay-").count();
     assert!(text.contains("  fix ") && text.ends_with(&format!("and {} more\n", 40 - shown)), "{text}");
 }

@@ -19,7 +19,7 @@ fn each_problem_names_the_command_that_mends_it() {
             true,
             "ssh-copy-id pi@192.0.2.7;",
         ),
-        (SshError::HostKeyUnknown { to: to(), says: says("") }, true, "log in once by hand: ssh pi@192.0.2.7"),
+        (SshError::HostKeyUnknown { to: to(), says: says("") }, true, "log in once manually: ssh pi@192.0.2.7"),
         (SshError::HostKeyChanged { to: to(), says: says("") }, true, "ssh-keygen -R '192.0.2.7'"),
         (SshError::Sudo { to: to(), says: says("a password is required") }, true, "NOPASSWD: ALL"),
         (timeout(), false, "start agent-1, or keep it at v1.35.4+k3s1 with --without agent-1"),

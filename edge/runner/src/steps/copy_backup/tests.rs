@@ -102,7 +102,7 @@ fn on_a_share_a_rename_replaces_no_file_and_an_exchange_fails_with_the_reason() 
     }
     assert_eq!(durable::rename(&at("a"), &at("b")).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
     let refused = durable::exchange(&at("a"), &at("b")).unwrap_err();
-    assert!(refused.to_string().contains("cannot exchange two names"), "{refused}");
+    assert!(refused.to_string().contains("cannot exchange two paths atomically"), "{refused}");
     assert_eq!((fs::read(at("a")).unwrap(), fs::read(at("b")).unwrap()), (b"a".to_vec(), b"b".to_vec()));
     durable::rename(&at("a"), &at("c")).unwrap();
     assert!(!at("a").exists() && at("c").exists());

@@ -6,27 +6,30 @@ pub fn answer(gate: GateName) -> (&'static str, Value) {
     match gate {
         GateName::Objects => ("244 objects of 57 kinds are served", json!({"objects": 244, "kinds": 57})),
         GateName::Identity => {
-            ("It is the same cluster, CA and nodes.", json!({"cluster": "ab434ebf", "nodes": ["n1"]}))
+            ("The kube-system UID, the CA and the nodes are unchanged", json!({"cluster": "ab434ebf", "nodes": ["n1"]}))
         }
-        GateName::Invocation => {
-            ("Started once; what runs is what was staged.", json!({"invocation": "i2", "restarts": 0}))
-        }
-        GateName::Readyz => ("/readyz says ok.", json!({"failing": []})),
+        GateName::Invocation => (
+            "k3s.service is running the expected binary and has not restarted",
+            json!({"invocation": "i2", "restarts": 0}),
+        ),
+        GateName::Readyz => ("The API server is ready (/readyz)", json!({"failing": []})),
         GateName::Kubelet => {
             ("The lease was renewed, and the kubelet reports its version.", json!({"lease_renewed": true}))
         }
-        GateName::Peers => ("3 servers share one etcd.", json!({"servers": ["n2", "n3"]})),
-        GateName::Datastore => ("A write came back as it was written.", json!({"revision": 4720})),
-        GateName::CanaryPod => ("A new pod was scheduled and answered.", json!({"node": "n1", "ready_after": "3s"})),
+        GateName::Peers => ("This server sees writes from n2", json!({"servers": ["n2", "n3"]})),
+        GateName::Datastore => ("A test write to the datastore was read back", json!({"revision": 4720})),
+        GateName::CanaryPod => {
+            ("A canary pod was scheduled, became ready and responded", json!({"node": "n1", "ready_after": "3s"}))
+        }
         GateName::Workloads => ("2 of 2 workloads are as ready as before.", json!({"worse": []})),
-        GateName::Charts => ("No chart waits to be installed.", json!({})),
+        GateName::Charts => ("No Helm chart is pending.", json!({})),
         GateName::Network => ("n1 reaches everything that it reached before.", json!({})),
-        GateName::Routes => ("2 sites answer as before.", json!({})),
+        GateName::Routes => ("2 Ingress routes respond as before.", json!({})),
         GateName::Checks => ("yes: shop", json!({"checks": ["shop"]})),
         GateName::Probe => ("No further outage.", json!({"outages": 1})),
 
-        GateName::Posture => ("Security controls: 50 as before.", Value::Null),
-        GateName::Dns => ("The cluster's DNS answers.", Value::Null),
+        GateName::Posture => ("Security controls: 50 unchanged", Value::Null),
+        GateName::Dns => ("Cluster DNS resolves kubernetes.default", Value::Null),
         _ => ("It is as before.", Value::Null),
     }
 }

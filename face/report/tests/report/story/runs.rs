@@ -11,7 +11,7 @@ pub fn committed() -> Story {
     story.forward(StepKind::Release);
     let stop = story.began("n1.stop");
     story.measured(&[(stop + 200, 8_120)]);
-    story.end(EndState::Committed, "every gate said yes through the soak");
+    story.end(EndState::Committed, "all health checks passed throughout the soak");
     story
 }
 
@@ -27,7 +27,7 @@ pub fn kubelet_no() -> Story {
         story.gate(gate, name, Verdict::Yes, says, evidence, 700);
     }
     story.now += 30_000;
-    let says = "The node's lease was not renewed within 30 s of READY, though /readyz is ok and systemd says active.";
+    let says = "The node's lease was not renewed within 30 s of the start, although the API server is ready.";
     let evidence = json!({"lease_renewed": false, "since_ready": "30s", "readyz": "ok", "unit": "active",
         "containerd": "never opened its socket", "log": ["containerd.log, last line 16:41:34"]});
     story.gate(gate, GateName::Kubelet, Verdict::No, says, evidence, 30_000);
@@ -73,7 +73,7 @@ pub fn unchanged() -> Story {
     story.forward(StepKind::Stage);
     let message =
         "the artifact k3s of v1.36.3+k3s1 has digest sha256:0000, the plan pins another: nothing was executed";
-    let refused = fault(FaultKind::Refused, message, Some("download it again, or take another mirror with `--mirror`"));
+    let refused = fault(FaultKind::Refused, message, Some("download it again, or use another mirror with `--mirror`"));
     story.fails("n1.stage", 8_200, refused.clone());
     let why = format!("n1.stage: {message}");
     story.turn(Reached::Prepared, Some("n1.stage"), &why, Some(refused));
@@ -86,20 +86,15 @@ pub fn unchanged() -> Story {
 pub fn needs_human() -> Story {
     let mut story = Story::begin();
     story.forward(StepKind::Start);
-    let late = fault(FaultKind::Deadline, "K3s did not say READY within 120 s of its start", None);
+    let late = fault(FaultKind::Deadline, "K3s did not become ready within 120 s", None);
     story.fails("n1.start", 120_000, late.clone());
-    story.turn(
-        Reached::Started,
-        Some("n1.start"),
-        "n1.start: K3s did not say READY within 120 s of its start",
-        Some(late),
-    );
+    story.turn(Reached::Started, Some("n1.start"), "n1.start: K3s did not become ready within 120 s", Some(late));
     story.done("n1.back.stop", 2_020);
-    let human = "the token in /etc/rancher/k3s/config.yaml is not the one of the kept server directory: put-back would start a server that cannot read its own data";
+    let human = "the token in the configuration does not match the token that the stored datastore was written with";
     story.fails(
         "n1.back.put-back",
         40,
-        fault(FaultKind::Human, human, Some("put the former token back into config.yaml")),
+        fault(FaultKind::Human, human, Some("restore the previous token in config.yaml")),
     );
     let stop = story.began("n1.stop");
     story.measured(&[(stop + 200, 125_000)]);
@@ -125,15 +120,15 @@ pub fn resumed() -> Story {
     story.generation = 8;
     story.now += 9 * 3_600_000;
     story.event(Event::Resumed { by: "mara@laptop".to_owned(), belay: "0.1.1".to_owned(), back: false });
-    let says = "the path names the new binary".to_owned();
+    let says = "the new binary is in place".to_owned();
     story.event(Event::Probed { step: "n1.swap".to_owned(), state: ProbeState::Done, proof: proof("n1.swap"), says });
-    story.event(Event::Note { says: "K3s was down for 9 h while nobody went on".to_owned() });
+    story.event(Event::Note { says: "K3s was down for 9 h while the run was interrupted".to_owned() });
     story.done("n1.start", 5_230);
     story.gates_yes("n1.gate", 12_400);
     story.gates_yes("n1.soak", 60_020);
     story.done("n1.commit", 210);
     story.measured(&[]);
-    story.end(EndState::Committed, "every gate said yes through the soak");
+    story.end(EndState::Committed, "all health checks passed throughout the soak");
     story
 }
 
@@ -155,18 +150,13 @@ pub fn refused_at_the_stop() -> Story {
 pub fn never_ready() -> Story {
     let mut story = Story::begin();
     story.forward(StepKind::Start);
-    let late = fault(FaultKind::Deadline, "K3s did not say READY within 120 s of its start", None);
+    let late = fault(FaultKind::Deadline, "K3s did not become ready within 120 s", None);
     story.fails("n1.start", 120_000, late.clone());
-    story.turn(
-        Reached::Started,
-        Some("n1.start"),
-        "n1.start: K3s did not say READY within 120 s of its start",
-        Some(late),
-    );
+    story.turn(Reached::Started, Some("n1.start"), "n1.start: K3s did not become ready within 120 s", Some(late));
     story.back();
     let stop = story.began("n1.stop");
     story.measured(&[(stop + 200, 131_000)]);
-    story.end(EndState::Restored, "n1.start: K3s did not say READY within 120 s of its start");
+    story.end(EndState::Restored, "n1.start: K3s did not become ready within 120 s");
     story
 }
 
@@ -211,7 +201,7 @@ pub fn swapped_back() -> Story {
 /// Class binary fails: the old version does not work with the data of the new one, so the stopped copy is put back.
 pub fn fell() -> Story {
     let mut story = back_to_old_binary(Story::with_plan(within_a_minor()));
-    let says = "A write did not come back when it was read";
+    let says = "A test write to the datastore could not be read back";
     let gate = "n1.back.gate";
     story.intent(gate);
     story.gate(gate, GateName::Datastore, Verdict::No, says, json!({"read-back": false}), 900);
@@ -236,7 +226,7 @@ pub fn fell() -> Story {
 fn back_to_old_binary(mut story: Story) -> Story {
     story.forward(StepKind::Gate);
     story.intent("n1.gate");
-    let says = "The node's lease was not renewed within 30 s of READY";
+    let says = "The node's lease was not renewed within 30 s of the start";
     story.now += 30_000;
     story.gate("n1.gate", GateName::Kubelet, Verdict::No, says, json!({"lease_renewed": false}), 30_000);
     let no = fault(FaultKind::GateNo, &format!("gate kubelet: {says}."), None);
@@ -252,7 +242,7 @@ fn back_to_old_binary(mut story: Story) -> Story {
 fn finished(mut story: Story) -> Story {
     let (stop, back) = (story.began("n1.stop"), story.began("n1.back.stop"));
     story.measured(&[(stop + 200, 8_120), (back + 150, 7_910)]);
-    let why = "n1.gate: gate kubelet: The node's lease was not renewed within 30 s of READY.";
+    let why = "n1.gate: gate kubelet: The node's lease was not renewed within 30 s of the start.";
     story.end(EndState::Restored, why);
     story
 }
