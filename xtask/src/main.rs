@@ -14,6 +14,7 @@ mod layers;
 mod options;
 mod releases;
 mod sources;
+mod words;
 mod writes;
 
 const HELP: &str = "\
@@ -21,6 +22,7 @@ usage: cargo xtask <task>
 
   layers   check that crates, and folders inside a crate, use only those below them (ARCHITECTURE.md)
   writes   check that every write to the disk goes through belay_journal::durable (ADR 0011)
+  words    check that messages and docs use the terms of the Kubernetes docs
   checks   print the table of rules, and check that each rule has its fixtures
   docs     write the generated pages: docs/steps.md, docs/facts.md, docs/risks.md, docs/checks/
   dist     build, prove and pack a release: tarball, deb, rpm, bill of materials, sums [--out DIR]
@@ -37,6 +39,7 @@ fn main() -> ExitCode {
     let outcome = match task.as_str() {
         "layers" => layers::run().and_then(|crates| Ok(format!("{crates}\n{}", floors::run()?))),
         "writes" => writes::run(),
+        "words" => words::run(),
         "checks" => checks::run(),
         "docs" => docs::run(),
         "advisories" => advisories::run(&arguments.collect::<Vec<_>>()),

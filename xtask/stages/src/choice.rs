@@ -51,7 +51,7 @@ pub fn by_names(table: &[Stage], names: &[&str]) -> Result<Vec<Stage>, String> {
             Some((test, _)) if test.starts_with("Test") => find(test).map(|whole| lab::subtest(whole, name)),
             _ => find(name).cloned(),
         };
-        stage.ok_or_else(|| format!("there is no stage `{name}`. Type: ./dev test --list"))
+        stage.ok_or_else(|| format!("there is no stage `{name}`. Run: ./dev test --list"))
     };
     Ok(with_needs(table, names.iter().map(named).collect::<Result<Vec<_>, _>>()?.into_iter()))
 }

@@ -162,7 +162,7 @@ fn quick() -> Vec<Stage> {
     let format = "cargo fmt --check; rustfmt --check --edition 2024 core/steps/src/*.rs edge/runner/src/gates/*.rs
         gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*
         shellcheck install.sh extras/backup-to-s3 extras/check-alerts edge/operations/src/enrolment/*.sh";
-    let layers = r#"for task in layers writes; do "$BIN/under-test/xtask" $task; done"#;
+    let layers = r#"for task in layers writes words; do "$BIN/under-test/xtask" $task; done"#;
     vec![
         Stage::new(Always, "format", Fetch, Check, format),
         Stage::new(Always, "layers", Cargo, Check, layers).after(&["tools"]),
