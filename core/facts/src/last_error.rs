@@ -19,7 +19,9 @@ pub fn last_error(lines: &[String]) -> Option<String> {
         .collect();
     // K3s logs each error that it answers to a client, such as one that asks too early.
     let is_error = |text: &&&str| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/");
-    let line = own.iter().rfind(|text| is_fatal(text)).or_else(|| own.iter().rfind(is_error)).or(own.last())?;
+    // The end of a stack explains nothing.
+    let last = own.last().filter(|_| !own.iter().any(|text| text.starts_with("goroutine ")));
+    let line = own.iter().rfind(|text| is_fatal(text)).or_else(|| own.iter().rfind(is_error)).or(last)?;
     Some(without_fields(line))
 }
 
@@ -46,8 +48,8 @@ fn without_fields(text: &str) -> String {
     let Some((_, message)) = text.split_once(" msg=").filter(|_| text.starts_with("time=")) else {
         return text.trim().to_owned();
     };
-    let unquoted = message.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|it| !it.contains("\" "));
-    unquoted.unwrap_or(message).replace("\\\"", "\"")
+    // JSON and the log quote a text in the same way.
+    serde_json::from_str(message).unwrap_or_else(|_| message.to_owned())
 }
 
 #[cfg(test)]
@@ -78,6 +80,7 @@ mod tests {
     fn a_panic_is_named_and_not_its_stack() {
         let stack = ["panic: nil map", "", "goroutine 1 [running]:", "main.main()", REMAINS];
         assert_eq!(last(&stack).unwrap(), "panic: nil map");
+        assert_eq!(last(&stack[1..]), None);
         assert_eq!(
             last(&["F1230 12:49:47.1 1 a.go:1] no cgroup", "more"]).unwrap(),
             "F1230 12:49:47.1 1 a.go:1] no cgroup"

@@ -80,8 +80,8 @@ impl BackupMemory {
     #[must_use]
     pub fn trouble(&self, now: Timestamp) -> Option<String> {
         let overdue =
-            || format!("the regular backup is overdue: none was taken since {:.0}", self.last.unwrap_or(self.since));
-        let failed = self.failure.as_ref().map(|why| format!("the regular backup failed: {why}"));
+            || format!("the scheduled backup is overdue: none was taken since {:.0}", self.last.unwrap_or(self.since));
+        let failed = self.failure.as_ref().map(|why| format!("the scheduled backup failed: {why}"));
         failed.or_else(|| (now > self.overdue_at()).then(overdue))
     }
 }

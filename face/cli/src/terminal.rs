@@ -130,7 +130,7 @@ fn verdict_text(prepared: &Prepared) -> String {
         let line = |it: &&Finding| {
             // Only the evidence says what is wrong with a release.
             let evidence = it.evidence.iter().filter(|_| it.rule == RELEASE_HAZARD);
-            let evidence: String = evidence.map(|problem| style.paragraph(Mark::Plain, problem)).collect();
+            let evidence: String = evidence.map(|problem| style.row("-", 2, without_source(problem))).collect();
             style.paragraph(Mark::Unsure, &belay_report::statement(it)) + &evidence
         };
         // `belay check` does not show those of a reboot, and nothing leads back from one.
@@ -144,6 +144,11 @@ fn verdict_text(prepared: &Prepared) -> String {
         text += &belay_report::findings_text(findings, true, style);
     }
     text
+}
+
+/// `--details` has the link and the releases with the fix.
+fn without_source(problem: &str) -> &str {
+    problem.split_once(" (http").map_or(problem, |(what, _)| what)
 }
 
 fn series_text(Prepared { plan, later, .. }: &Prepared) -> String {

@@ -13,13 +13,13 @@ pub fn advisories_text(balance: &AdvisoryBalance, style: Style) -> String {
     style.paragraph(if balance.opens.is_empty() { Mark::Known } else { Mark::Unsure }, &advisories_sentence(balance))
 }
 
-/// `advisories: fixes 9 (1 critical) · 2 remain · introduces 1: CVE-2025-46599`, and what that rests on.
+/// `advisories: fixes 9 (1 critical) · leaves 2 · introduces 1: CVE-2025-46599`, and what that rests on.
 pub(crate) fn advisories_sentence(balance: &AdvisoryBalance) -> String {
     let AdvisoryBalance { to, closes, leaves, opens, .. } = balance;
     let mut parts = match to {
         Some(_) => vec![
             format!("fixes {}", number(closes)),
-            format!("{} remain", number(leaves)),
+            format!("leaves {}", number(leaves)),
             format!("introduces {}{}", number(opens), named(opens)),
         ],
         None => vec![format!("{} affect the running version", number(leaves))],

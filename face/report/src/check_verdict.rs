@@ -88,6 +88,7 @@ impl CheckVerdict<'_> {
         let is_blocked =
             self.findings.iter().chain(self.known).filter(blocks).any(|it| !it.rule.starts_with("belay-folder-"));
         let verdict = match self.to {
+            _ if tally.blockers == 0 && !self.known.is_empty() => "Compared with the baseline".to_owned(),
             Some(to) if is_blocked => format!("Cannot upgrade to {to} yet"),
             Some(to) if tally.blockers > 0 => format!("Your manifests are not ready for {to}"),
             Some(to) if self.facts.has_only_manifests() => format!("Your manifests are ready for {to}"),
@@ -96,10 +97,10 @@ impl CheckVerdict<'_> {
             None if is_blocked => "Cannot upgrade yet".to_owned(),
             None => "Checked the current state".to_owned(),
         };
-        let new = if self.known.is_empty() {
-            String::new()
-        } else {
-            format!(", besides {} in the baseline", self.known.len())
+        let new = match (self.known.len(), is_blocked && tally.blockers == 0) {
+            (0, _) => String::new(),
+            (known, false) => format!("; {known} more in the baseline"),
+            (known, true) => format!("; {known} more in the baseline, which still block an upgrade"),
         };
         let mark = match tally.mark() {
             Mark::Yes if is_blocked || !is_complete => Mark::Unsure,

@@ -124,6 +124,9 @@ fn head(report: &Report) -> Markup {
                 }
             }
             dl.figures {
+                @if let Some(dns) = report.dns {
+                    (figure("DNS queries", &dns.asked.to_string(), &format!("{} of {} queries failed", dns.failed, dns.asked)))
+                }
                 @if let Some(took) = report.took {
                     @let expected = report.single_server().map(|own| format!("expected about {}", planned_duration(own.expect.duration)));
                     (figure("Took", &duration(took), expected.as_deref().unwrap_or("in total")))

@@ -5,7 +5,6 @@ use belay_facts::{Author, Span};
 use belay_plan::{Goal, StepKind, WayClass};
 
 use crate::model::{Lost, NodeReport, Report, StepOutcome, yours_counted};
-use crate::wording::capitalised;
 use crate::{count, dns_text, duration, sites_text};
 
 /// Such as `API 12.8 s · DNS none · shop.example none`.
@@ -19,6 +18,10 @@ pub(crate) fn downtime(report: &Report) -> String {
             Some(format!("API of {} {}", own.node, own.api.sentence()))
         }
         (Some(own), _) => Some(format!("API {}", own.api.sentence())),
+        (None, Some(gap)) if gap.interrupted && !gap.outages.is_empty() => {
+            Some(format!("API {} (not measured while the run was interrupted)", gap.figure()))
+        }
+        (None, Some(gap)) if report.has_several_servers() => Some(format!("API {} (with failover)", gap.figure())),
         (None, Some(gap)) => Some(format!("API {}", gap.figure())),
         (None, None) => Some("API none (no server was stopped)".to_owned()),
     };
@@ -51,22 +54,20 @@ pub(crate) fn measured(downtime: Span, is_complete: bool) -> String {
 pub(crate) fn data(report: &Report) -> String {
     let Some(first) = report.nodes.first() else { return String::new() };
     if let Some(lost) = report.lost() {
-        let fall =
-            if first.fall.is_some() { "The binary-only rollback failed, so the datastore was restored. " } else { "" };
-        return format!("{fall}{}", lost.given_up_sentence().unwrap_or_else(|| discarded(lost)));
+        return lost.given_up_sentence().unwrap_or_else(|| discarded(lost));
     }
     let replaces_data = |kind| matches!(kind, Some(StepKind::PutBack | StepKind::Restore | StepKind::ExchangeRows));
     let exchanges = || report.steps().filter(|step| replaces_data(step.kind) && step.state != StepOutcome::NotReached);
-    let is_whole =
+    let was_refused =
         |step: &crate::StepReport| step.fault().is_some_and(|it| it.kind == belay_engine::FaultKind::Refused);
     match report.state() {
         _ if report.goal == Goal::Backup => backup_data(first),
         Some(EndState::Unchanged) => "Unchanged".to_owned(),
-        Some(EndState::Committed | EndState::Restored) if exchanges().all(is_whole) => "Nothing was lost".to_owned(),
+        Some(EndState::Committed | EndState::Restored) if exchanges().all(was_refused) => "Nothing was lost".to_owned(),
         Some(EndState::Committed | EndState::Restored) => {
             "The earlier datastore was restored; the discarded writes are not known".to_owned()
         }
-        _ if exchanges().all(is_whole) => format!("Nothing was discarded so far{}", unfinished(first)),
+        _ if exchanges().all(was_refused) => format!("Nothing was discarded so far{}", unfinished(first)),
         _ => format!("The datastore was being restored; Belay has deleted neither version{}", backup_note(first)),
     }
 }
@@ -96,7 +97,7 @@ fn backup_note(report: &NodeReport) -> String {
 }
 
 /// The writes that an automatic rollback has discarded.
-pub(crate) fn discarded(lost: &Lost) -> String {
+fn discarded(lost: &Lost) -> String {
     let (yours, copy) = (lost.by(Author::User).count(), format!("A copy is kept in {}", lost.abandoned));
     let (named, more) = lost.first(1);
     let example =
@@ -106,7 +107,7 @@ pub(crate) fn discarded(lost: &Lost) -> String {
         (true, _, 0) => format!("Writes to {} were discarded{example}. {copy}", yours_counted(yours)),
         (true, _, more) => {
             let more = count(usize::try_from(more).unwrap_or(usize::MAX), "unlisted object", "unlisted objects");
-            capitalised(&format!("writes to {} and {more} were discarded. {copy}", yours_counted(yours)))
+            format!("Writes to {} and {more} were discarded. {copy}", yours_counted(yours))
         }
         (false, ..) => format!("Writes since the restart were discarded, and could not all be listed. {copy}"),
     }

@@ -84,4 +84,5 @@ pub use since_text::since_text;
 pub use status_text::status_text;
 pub use style::{Mark, Style};
 pub use text::{outcome_text, text};
+pub use verdict::step_failure;
 pub use versions_text::{hazards_text, versions_text};

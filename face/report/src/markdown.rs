@@ -69,7 +69,7 @@ fn steps(report: &NodeReport) -> String {
         let took = step.took.map(duration).unwrap_or_default();
         format!(
             "| {} | {} | {took} | {} |\n",
-            cell(&format!("{}: {}", step.node, step.title())),
+            cell(&format!("{}{}: {}", step.node, if step.back { ", rollback" } else { "" }, step.title())),
             step.state.name(),
             cell(&step.says)
         )

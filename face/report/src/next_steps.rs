@@ -109,9 +109,11 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
                 .map(|_| format!(" To undo this restore: `belay restore {}`", report.run));
             vec![format!("nothing.{}", back.unwrap_or_default())]
         }
-        EndState::Committed => {
+        // Only `belay rollback` itself can tell whether several servers can still be rolled back.
+        EndState::Committed if report.left_open.is_empty() && matches!(report.way_back.class, WayClass::Keep | WayClass::Binary) => {
             vec![format!("nothing. To undo this run: `belay rollback {run}`")]
         }
+        EndState::Committed => vec!["nothing.".to_owned()],
         EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(TurnReport::is_without_fault) => {
             let halted = report.turn.as_ref().is_some_and(|turn| turn.halted.is_some());
             let untested = (!halted && report.goal == Goal::Upgrade).then(|| "it is not known whether the release works.".to_owned());
@@ -178,12 +180,12 @@ fn repair(report: &NodeReport) -> Vec<String> {
     let mut next: Vec<String> = failed.and_then(|fault| fault.hint.clone()).into_iter().collect();
     let node = &report.node;
     let run = &report.run;
-    next.push(format!("inspect K3s on {node}, which may be down: `journalctl -u 'k3s*'`"));
-    next.push(format!("fix the cause, then retry: `belay resume {run}`"));
+    next.push(format!("fix the cause on {node}, then retry: `belay resume {run}`"));
     next.push(match backup_to_restore(report) {
         Some(backup) => format!("or restore the backup: `belay abandon {run}`, then `belay restore {backup}`"),
         None => format!("or end the run, so that others can start: `belay abandon {run}`"),
     });
+    next.push(format!("K3s may be down on {node}. Read its log there: `journalctl -u 'k3s*'`"));
     let kept: Vec<String> = report.steps.iter().filter_map(kept_for_way_back).collect();
     if !kept.is_empty() {
         next.push(format!("do not delete these until K3s is healthy: {}.", kept.join(", ")));

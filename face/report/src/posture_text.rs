@@ -9,7 +9,7 @@ const SHOWN: usize = 8;
 
 /// Each change with its direction, the worse ones first.
 pub(crate) fn directed(comparison: &Comparison) -> impl Iterator<Item = (&'static str, &Change)> {
-    let lists = [("worse", &comparison.worse), ("better", &comparison.better), ("different", &comparison.different)];
+    let lists = [("worse", &comparison.worse), ("better", &comparison.better), ("changed", &comparison.different)];
     lists.into_iter().flat_map(|(direction, list)| list.iter().map(move |change| (direction, change)))
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn summary_rows(report: &Report) -> Vec<(&'static str, String)> {
     let invalid = report.unsound().map(|why| format!("The journal is not valid: {why}"));
     let rows = [
         ("Cause", report.cause.clone()),
-        ("Left open", report.left_open_sentence().map(|says| capitalised(&says))),
+        ("Left open", report.left_open_sentence()),
         ("Warning", invalid),
         ("Downtime", Some(impact_text::downtime(report))),
         ("Data", Some(impact_text::data(report))),
@@ -49,11 +49,14 @@ pub(crate) fn outcome_mark(report: &Report) -> Mark {
     }
 }
 
-/// The lines of a text, and how few of them are enough.
+/// The lines behind one label.
 struct Block {
     label: &'static str,
     lines: Vec<String>,
-    least: usize,
+}
+
+fn length(blocks: &[Block]) -> usize {
+    blocks.iter().map(|block| block.lines.len()).sum()
 }
 
 fn next_blocks(report: &Report, style: Style) -> Vec<Block> {
@@ -64,7 +67,7 @@ fn next_blocks(report: &Report, style: Style) -> Vec<Block> {
         let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
         let words = capitalised(step.trim_end_matches(command.unwrap_or("\n")));
         let lines: Vec<String> = wrapped(&words, style).into_iter().chain(command.map(|it| style.plain(it))).collect();
-        Block { label: if index == 0 { "Next" } else { "" }, least: lines.len(), lines }
+        Block { label: if index == 0 { "Next" } else { "" }, lines }
     };
     report.next.iter().enumerate().map(block).collect()
 }
@@ -90,43 +93,42 @@ pub(crate) fn next_text(report: &Report, style: Style) -> String {
 /// `place` is the path of the HTML report. With `is_limited`, the text has at most ten lines, and refers to `belay report`
 /// for what does not fit.
 pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, is_limited: bool) -> String {
-    let block = |label, text: &str| {
-        let least = if label == "Cause" { 2 } else { 1 };
-        Block { label, lines: wrapped(text, style), least }
-    };
+    let block = |label, text: &str| Block { label, lines: wrapped(text, style) };
     let headline = style.paragraph(outcome_mark(report), &report.headline);
-    let mut blocks: Vec<Block> = summary_rows(report).iter().map(|(label, text)| block(label, text)).collect();
-    blocks.extend(noticed(report).filter(|_| is_limited).map(|text| block("Noticed", &text)));
-    let facts = blocks.len();
-    blocks.extend(next_blocks(report, style));
-    let length = |blocks: &[Block]| blocks.iter().map(|block| block.lines.len()).sum::<usize>();
+    let mut facts: Vec<Block> = summary_rows(report).iter().map(|(label, text)| block(label, text)).collect();
+    let mut next = next_blocks(report, style);
     let room = if is_limited { MAX_LINES.saturating_sub(headline.lines().count()) } else { usize::MAX };
-    if length(&blocks) > room {
-        shorten(&mut blocks, facts, room.saturating_sub(1), style);
-        blocks.push(block("More", &format!("`belay report {}`", report.run)));
-    } else if let Some(place) = place.filter(|_| length(&blocks) < room) {
-        blocks.push(Block { label: "Report", lines: vec![style.plain(place)], least: 1 });
+    facts.extend(noticed(report).filter(|_| is_limited).map(|text| block("Noticed", &text)));
+    if length(&facts) + length(&next) > room {
+        // An unfinished run needs all of its first steps, and any other run needs its cause more.
+        let essential = if matches!(report.state(), None | Some(EndState::NeedsHuman)) { 3 } else { 1 };
+        shorten(&mut facts, &mut next, essential, room.saturating_sub(1), style);
+        next.push(block("More", &format!("`belay report {}`", report.run)));
+    } else if let Some(place) = place.filter(|_| length(&facts) + length(&next) < room) {
+        next.push(Block { label: "Report", lines: vec![style.plain(place)] });
     }
-    let gap = if length(&blocks) < room { "\n" } else { "" };
-    format!("{headline}{gap}{}", print(&blocks, style))
+    let gap = if length(&facts) + length(&next) < room { "\n" } else { "" };
+    format!("{headline}{gap}{}{}", print(&facts, style), print(&next, style))
 }
 
-/// Removes lines until they fit: first the last of three or more next steps, then the ends of long facts, then all next
-/// steps but the first. The first `facts` blocks are facts.
-fn shorten(blocks: &mut Vec<Block>, facts: usize, room: usize, style: Style) {
-    let excess = |blocks: &[Block]| blocks.iter().map(|block| block.lines.len()).sum::<usize>().saturating_sub(room);
-    while excess(blocks) > 0 && blocks.len() > facts + 2 {
-        blocks.pop();
+/// Removes lines until they fit: first the next steps after the `essential` ones, then the ends of the facts, the cause last,
+/// and then all next steps but the first.
+fn shorten(facts: &mut [Block], next: &mut Vec<Block>, essential: usize, room: usize, style: Style) {
+    let drop_steps = |facts: &[Block], next: &mut Vec<Block>, kept: usize| {
+        while next.len() > kept && length(facts) + length(next) > room {
+            next.pop();
+        }
+    };
+    drop_steps(facts, next, essential);
+    let mut excess = (length(facts) + length(next)).saturating_sub(room);
+    for block in facts.iter_mut().rev() {
+        let least = if block.label == "Cause" { 2 } else { 1 };
+        let removed = block.lines.len().saturating_sub(least).min(excess);
+        if removed > 0 {
+            let rest = block.lines.split_off(block.lines.len() - removed - 1);
+            block.lines.push(style.cut(&rest.join(" "), style.width.saturating_sub(LABEL_WIDTH + 2)));
+            excess -= removed;
+        }
     }
-    for index in (0..facts).rev() {
-        let excess = excess(blocks);
-        let Some(block) = blocks.get_mut(index).filter(|block| excess > 0 && block.lines.len() > block.least) else {
-            continue;
-        };
-        let rest = block.lines.split_off(block.lines.len().saturating_sub(excess).max(block.least) - 1);
-        block.lines.push(style.cut(&rest.join(" "), style.width.saturating_sub(LABEL_WIDTH + 2)));
-    }
-    while excess(blocks) > 0 && blocks.len() > facts + 1 {
-        blocks.pop();
-    }
+    drop_steps(facts, next, 1);
 }

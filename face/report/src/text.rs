@@ -35,9 +35,9 @@ pub fn outcome_text(report: &Report, style: Style, place: Option<&str>) -> Strin
 
 fn details(report: &Report, style: Style) -> String {
     let mut out = match report.single_server() {
-        Some(own) => finished_steps(own, false, style) + &trouble(own, style),
+        Some(own) => finished_steps(own, false, style) + &trouble(own, true, style),
         None => {
-            let troubles = nodes_text::with_trouble(report).map(|own| trouble(own, style));
+            let troubles = nodes_text::with_trouble(report).map(|own| trouble(own, false, style));
             std::iter::once(nodes_text::table(report, style)).chain(troubles).collect()
         }
     };
@@ -59,11 +59,11 @@ fn details(report: &Report, style: Style) -> String {
     out + &follow_ups_text(&report.follow_ups, style)
 }
 
-/// The steps that have failed, and those of the rollback.
-fn trouble(report: &NodeReport, style: Style) -> String {
+/// The steps that have failed, and those of the rollback. `is_summarised`: the summary has this node's cause.
+fn trouble(report: &NodeReport, is_summarised: bool, style: Style) -> String {
     let failures = |back| -> String {
         let failed = report.steps.iter().filter(|step| step.back == back && step.state == StepOutcome::Failed);
-        failed.map(|step| failure(report, step, style)).collect()
+        failed.map(|step| failure(report, step, is_summarised, style)).collect()
     };
     failures(false) + &finished_steps(report, true, style) + &failures(true)
 }
@@ -111,7 +111,7 @@ fn finished_steps(report: &NodeReport, back: bool, style: Style) -> String {
 }
 
 /// The health checks that failed in a step, else its fault.
-fn failure(report: &NodeReport, step: &StepReport, style: Style) -> String {
+fn failure(report: &NodeReport, step: &StepReport, is_summarised: bool, style: Style) -> String {
     let is_failed = |gate: &&GateReport| gate.step == step.id && gate.answer.verdict != Verdict::Yes;
     let mut gates: Vec<&GateReport> = report.gates.iter().filter(is_failed).collect();
     // Each attempt repeats the health checks. Only the last result of each counts.
@@ -120,8 +120,13 @@ fn failure(report: &NodeReport, step: &StepReport, style: Style) -> String {
     gates.dedup_by_key(|gate| gate.answer.name);
     if gates.is_empty() {
         let message = step.fault().map_or("its outcome is not known", |fault| fault.message.as_str());
-        let title = crate::wording::uncapitalised(step.title());
-        return style.paragraph(Mark::No, &format!("{}: could not {title}: {message}", step.node));
+        let failure = crate::step_failure(step.title(), message);
+        let is_in_summary = is_summarised && report.cause.as_ref().is_some_and(|cause| cause.contains(&failure));
+        return if is_in_summary {
+            String::new()
+        } else {
+            style.paragraph(Mark::No, &format!("{}: {failure}", step.node))
+        };
     }
     gates.iter().map(|gate| failed_gate(&step.node, gate, style)).collect()
 }

@@ -40,6 +40,9 @@ pub(crate) fn headline(report: &NodeReport) -> String {
         }
         EndState::Committed => format!("{operation} succeeded. {node} passed all health checks."),
         EndState::Restored => format!("{operation} {}. {}", how_it_was_undone(report), state_after_rollback(report)),
+        EndState::Unchanged if report.goal == Goal::Backup && report.begun(StepKind::CopyBackup).is_some() => {
+            format!("Backup of {node} is verified, but its copy {}.", how_it_ended(report))
+        }
         EndState::Unchanged if report.goal == Goal::Backup => {
             format!("Backup of {node} {}. K3s was not changed.", how_it_ended(report))
         }
@@ -64,7 +67,9 @@ fn backup_headline(report: &NodeReport) -> String {
     let path = receipt.and_then(|receipt| receipt.path.as_deref()).unwrap_or("an unknown place");
     let verified = if receipt.is_some_and(|it| it.level.is_some()) { "verified" } else { "not verified" };
     let copied = report.copied.as_ref().map_or_else(String::new, |copied| format!(" and in {copied}"));
-    format!("Backup of {} succeeded and is {verified}. It is stored in {path}{copied}.", report.node)
+    let boots =
+        if receipt.is_some_and(|it| it.level.as_deref() == Some("boots")) { ": K3s starts from it" } else { "" };
+    format!("Backup of {} succeeded and is {verified}{boots}. It is stored in {path}{copied}.", report.node)
 }
 
 fn how_it_ended(report: &NodeReport) -> &'static str {
@@ -110,9 +115,9 @@ pub(crate) fn unavailable_routes(report: &NodeReport) -> Vec<String> {
     report.sites.iter().filter(|site| site.is_worse()).map(ToString::to_string).collect()
 }
 
-/// Why the run did not reach its goal, in sentences. `None` if it did, or if the user requested the rollback.
+/// Why the run did not reach its goal, in sentences. `None` if it did.
 pub(crate) fn cause(report: &NodeReport) -> Option<String> {
-    let first = report.turn.as_ref().filter(|turn| !turn.asked).map(|turn| cause_of_turn(report, turn));
+    let first = report.turn.as_ref().map(|turn| cause_of_turn(report, turn));
     match (report.state(), first) {
         (Some(EndState::Committed), _) => None,
         (Some(EndState::NeedsHuman), first) => {
@@ -126,13 +131,19 @@ pub(crate) fn cause(report: &NodeReport) -> Option<String> {
         (Some(EndState::Unchanged | EndState::Restored), None) if report.turn.is_none() => {
             Some(sentence(&capitalised(report.why())))
         }
+        (_, first) if report.fall.is_some() && report.state() == Some(EndState::Restored) => {
+            first.map(|first| format!("{first} The binary-only rollback failed, so the datastore was restored."))
+        }
         (_, first) => first,
     }
 }
 
-pub(crate) fn cause_of_turn(report: &NodeReport, turn: &TurnReport) -> String {
+fn cause_of_turn(report: &NodeReport, turn: &TurnReport) -> String {
     if let Some(halted) = &turn.halted {
         return sentence(&format!("The run was {halted}"));
+    }
+    if turn.asked {
+        return sentence(&format!("Requested: {}", turn.why));
     }
     let step = turn.step.as_ref().and_then(|id| report.steps.iter().find(|step| step.id == *id));
     match (step, &turn.fault) {
@@ -152,6 +163,16 @@ fn last_failure(report: &NodeReport) -> String {
     failure(step, report.gates.iter().filter(|gate| gate.step == step.id).rfind(is_quoted), &fault.message)
 }
 
+/// What a step could not do, and why. Most messages already say both.
+#[must_use]
+pub fn step_failure(title: &str, message: &str) -> String {
+    let first_clause = message.split(": ").next().unwrap_or(message);
+    if ["could not", "did not"].iter().any(|words| first_clause.contains(words)) {
+        return capitalised(message);
+    }
+    format!("Could not {}: {message}", uncapitalised(title))
+}
+
 fn says_of(gate: &GateReport) -> &str {
     gate.answer.says.trim_end_matches('.')
 }
@@ -159,7 +180,7 @@ fn says_of(gate: &GateReport) -> &str {
 /// `message` is the step's fault. After a failed health check it may add K3s' last error to that check's result.
 fn failure(step: &StepReport, gate: Option<&GateReport>, message: &str) -> String {
     let Some(gate) = gate else {
-        return sentence(&format!("Could not {}: {message}", uncapitalised(step.title())));
+        return sentence(&step_failure(step.title(), message));
     };
     let when = match step.kind {
         _ if step.back => "After the rollback".to_owned(),

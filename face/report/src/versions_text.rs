@@ -19,7 +19,7 @@ pub fn versions_text(survey: &Survey, style: Style) -> String {
     }
     let mirror = survey.minors.iter().any(|line| line.in_mirror.is_some());
     let heading = format!(
-        "{:7}{:16}{:12}{:24}{}hazards",
+        "{:7}{:16}{:12}{:24}{}known issues",
         "minor",
         "newest",
         "released",
@@ -37,19 +37,19 @@ pub fn versions_text(survey: &Survey, style: Style) -> String {
         }
     }
     if !hazards.is_empty() {
-        out.push_str(&format!("\n{}\n", style.bold("hazards")));
+        out.push_str(&format!("\n{}\n", style.bold("known issues")));
     }
     out.push_str(&hazards_text(hazards, style));
     let as_of = format!(
-        "Support and known problems as of {}. `belay check --to TAG` checks a release for this node.",
+        "Support and known issues as of {}. `belay check --to TAG` checks a release for this node.",
         survey.as_of
     );
-    let more = "Known problems of a release: belay versions --hazards TAG";
+    let more = "Known issues of a release: belay versions --hazards TAG";
     out.push_str(&format!("\n{}\n{}\n", style.dim(&as_of), style.dim(more)));
     out
 }
 
-/// The known problems of releases, one paragraph each.
+/// The known issues of releases, one paragraph each.
 #[must_use]
 pub fn hazards_text<'a>(hazards: impl IntoIterator<Item = &'a Hazard>, style: Style) -> String {
     let mut out = String::new();

@@ -216,7 +216,7 @@ func recovers(s *Server) error {
 		return err
 	}
 	copies, _ := filepath.Glob(s.Path(Share + "/*/*"))
-	if !strings.Contains(d.Out, "succeeded and is verified") || strings.Contains(d.Out, "the regular backup") {
+	if !strings.Contains(d.Out, "succeeded and is verified") || strings.Contains(d.Out, "the scheduled backup failed") || strings.Contains(d.Out, "the scheduled backup is overdue") {
 		return fmt.Errorf("the next day has no backup, or names a trouble: %s", tail(d.Out, 700)+tail(d.Err, 700))
 	}
 	backups, _ := filepath.Glob(s.Path(state + "/backups/*"))

@@ -30,5 +30,5 @@ func TestDemoFallsBack(t *testing.T) {
 	t.Log(string(said))
 	expectWords(t, string(said), "K3s v1.35.4+k3s1 did not come up", "failed to find memory cgroup", "continuing with the lab's own releases",
 		"✓ Committed", "↩ Rolling back to", "✓ Cleaned up")
-	onHost(t, reports, "test -s belay-demo-upgrade.html; test -s belay-demo-way-back.html")
+	onHost(t, reports, "test -s belay-demo-upgrade.html; test -s belay-demo-rollback.html")
 }

@@ -43,7 +43,7 @@ pub enum RunError {
     OpenRun(Box<Holding>),
     #[error("there are no runs on this machine")]
     NoRuns,
-    #[error("run {run} has ended ({state}), so it cannot be resumed")]
+    #[error("run {run} has ended ({state}), so there is nothing to resume or roll back")]
     Ended { run: String, state: String },
     #[error("run {run} {later}")]
     LaterVersion { run: String, later: LaterVersion },

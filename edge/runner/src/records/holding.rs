@@ -131,6 +131,8 @@ fn event_clause(event: &Event) -> Option<String> {
         Event::Outcome { step, .. } => format!("{step} not done"),
         Event::Turn { .. } => "rollback started".to_owned(),
         Event::Superseded { .. } => "another process took over its node".to_owned(),
+        Event::End { state: EndState::NeedsHuman, .. } => "needs manual intervention".to_owned(),
+        Event::End { state: EndState::Restored, .. } => "rolled back".to_owned(),
         Event::End { state, .. } => format!("ended: {state}"),
         _ => return None,
     })

@@ -44,7 +44,7 @@ pub fn copy_and_verify(
     let partial = parent.join(format!("{run}.partial"));
     let failed = |path: &Path, error: &io::Error| {
         let kind = if error.kind() == io::ErrorKind::StorageFull { FaultKind::Space } else { FaultKind::Failed };
-        copy_fault(kind, format!("the backup could not be copied to {}: {} {error}", to.display(), path.display()))
+        copy_fault(kind, format!("the backup could not be copied to {}: {}: {error}", to.display(), path.display()))
     };
     let mut expected: BTreeMap<String, Digest> = receipt.files.iter().cloned().collect();
     expected.insert(receipt.kind.stored_name().to_owned(), receipt.digest);

@@ -164,7 +164,7 @@ fn print_result(halted: &Halted, no_wait: bool) -> Result<Exit, Error> {
         (None, OutputFormat::Text) => {
             let text = match (halted.state, &halted.why) {
                 (Some(state), Some(why)) => {
-                    format!("Run {run} has halted and left no step half done ({state}): {why}\n")
+                    format!("Run {run} has halted and left no step unfinished ({state}): {why}\n")
                 }
                 _ => format!("To follow the run until it ends: belay watch {run}\n"),
             };

@@ -49,7 +49,7 @@ pub async fn follow(dir: &RunDir, plan: &Plan, until_released: bool) -> Result<(
         if !noted_release && !dir.is_held() {
             noted_release = true;
             output::print_note(&format!(
-                "No process works on this run now. Continue with: belay resume {0}    Go back with: belay rollback {0}",
+                "The run was interrupted. Continue with `belay resume {0}`, or roll back with `belay rollback {0}`",
                 dir.id()
             ));
         }

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use belay_engine::{EndState, Event, Fault, GateAnswer, ProbeState, Record, TurnCause, Unknown, Verdict};
 use belay_facts::Span;
 use belay_plan::{Goal, NodePlan, Reached, StepKind, WayClass};
-use belay_report::{Mark, Style, clock, count, duration, end_name, planned_duration, proof_summary, title};
+use belay_report::{
+    Mark, Style, clock, count, duration, end_name, planned_duration, proof_summary, step_failure, title,
+};
 use belay_runner::Progress;
 use belay_steps::Declaration;
 
@@ -134,7 +136,7 @@ impl RecordLines {
                 .filter(|added| !added.is_empty())
                 .map(|added| (Mark::Plain, added)),
             Event::Outcome { step, fault, .. } => {
-                Some((Mark::No, with_detail(&format!("{} failed", self.step_title(step)), &fault_text(fault.as_ref()))))
+                Some((Mark::No, step_failure(self.step_title(step), &fault_text(fault.as_ref()))))
             }
             Event::Probed { step, state, says, .. } => {
                 let (mark, result) = probe_result(*state);

@@ -32,11 +32,6 @@ impl TurnReport {
         self.asked || Halt::from_cause(&self.why).is_some_and(|halt| halt != Halt::OutsideWindow)
     }
 
-    /// Whether the run went back before it started the new version.
-    pub(crate) fn is_before_start(&self) -> bool {
-        self.reached < Reached::Started
-    }
-
     /// Whether the release was not at fault: a user halted the run, or no step caused the turn, but the guard of the
     /// node or a missing journal.
     #[must_use]

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::story::{self, Story};
 
-const LINE: &str = "fixes 2 (1 critical) · 1 remain · introduces 4: CVE-4, CVE-5, CVE-6 and 1 more · not counted, \
+const LINE: &str = "fixes 2 (1 critical) · leaves 1 · introduces 4: CVE-4, CVE-5, CVE-6 and 1 more · not counted, \
                     version unknown: runc · data as of 2026-08-21 (12 days ago)";
 
 fn balance() -> AdvisoryBalance {

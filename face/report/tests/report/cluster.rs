@@ -118,7 +118,7 @@ fn a_node_that_needs_a_human_comes_before_all_others() {
         text.starts_with("✗ a2 needs manual intervention.") && text.contains("affected: a1 (rolled back)."),
         "{text}"
     );
-    assert!(text.contains("Next      Restore the previous token") && text.contains("Inspect K3s on a2,"), "{text}");
+    assert!(text.contains("Next      Restore the previous token") && text.contains("K3s may be down on a2."), "{text}");
     assert!(belay_report::html(&report).contains("<header class=\"bad\">"));
 }
 

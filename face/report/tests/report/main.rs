@@ -5,6 +5,7 @@
 mod add_ons;
 mod advisories;
 mod check;
+mod check_verdict;
 mod cluster;
 mod html;
 mod junit;
@@ -16,4 +17,5 @@ mod several_servers;
 mod sites;
 mod status;
 mod story;
+mod summary;
 mod text;

@@ -1,0 +1,76 @@
+//! Tests the summary at the end of a run.
+
+use belay_engine::Event;
+use belay_report::{Style, outcome_text};
+
+use crate::story::{self, Story};
+
+fn summary(story: &Story, width: usize) -> String {
+    outcome_text(
+        &story.report(),
+        Style { width, brief: true, ..Style::default() },
+        Some("/var/lib/belay/runs/r/report.html"),
+    )
+}
+
+fn words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn every_end_answers_the_four_questions_in_ten_lines() {
+    let failed = [
+        story::kubelet_no(),
+        story::unchanged(),
+        story::needs_human(),
+        story::never_ready(),
+        story::swapped_back(),
+        story::fell(),
+        story::asked_back(),
+    ];
+    let stories = failed.iter().map(|story| (story, true));
+    for (story, has_cause) in
+        stories.chain([(&story::committed(), false), (&story::resumed(), false), (&story::open(), false)])
+    {
+        for width in [60, 80, 120] {
+            let text = summary(story, width);
+            assert!(text.lines().count() <= 10 && text.lines().all(|line| line.chars().count() <= width), "{text}");
+            let labels: Vec<&str> =
+                text.lines().filter_map(|line| line.strip_prefix("  ")?.split("  ").next()).collect();
+            let asked: Vec<&str> =
+                labels.into_iter().filter(|it| ["Cause", "Downtime", "Data", "Next"].contains(it)).collect();
+            assert_eq!(asked, ["Cause", "Downtime", "Data", "Next"][usize::from(!has_cause)..], "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_long_cause_is_cut_and_the_report_is_named() {
+    let mut story = story::never_ready();
+    for record in &mut story.records {
+        if let Event::Turn { cause, .. } = &mut record.event {
+            cause.fault.as_mut().unwrap().message = "very long ".repeat(200);
+        }
+    }
+    let text = summary(&story, 80);
+    assert_eq!(text.lines().count(), 10, "{text}");
+    assert!(
+        text.contains("…\n") && words(&text).ends_with(&format!("More `belay report {}`", story.plan.id)),
+        "{text}"
+    );
+    assert_eq!(story.report().verdict.matches("very long").count(), 200, "JSON has all of it");
+}
+
+#[test]
+fn manual_intervention_and_an_interruption_keep_the_command_that_continues() {
+    for story in [story::needs_human(), story::open()] {
+        let text = summary(&story, 80);
+        assert!(text.contains(&format!("`belay resume {}`", story.plan.id)), "{text}");
+    }
+}
+
+#[test]
+fn discarded_writes_are_never_called_no_loss() {
+    assert!(words(&summary(&story::kubelet_no(), 120)).contains("Data Writes to 2 of your objects were discarded"));
+    assert!(words(&summary(&story::swapped_back(), 120)).contains("Data Nothing was lost"));
+}
