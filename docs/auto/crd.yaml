@@ -24,18 +24,18 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Tells Belay, which runs on a server of this cluster, when to upgrade K3s.
+        description: Specifies when Belay, which runs on a server of this cluster, upgrades K3s.
         properties:
           spec:
-            description: Which release of K3s the cluster should run, and when Belay may upgrade it.
+            description: Which K3s release the cluster should run, and when Belay may upgrade it.
             properties:
               accept:
-                description: Risks that do not block an upgrade, each as RULE=REASON@DATE.
+                description: Accepted risks, which do not block an upgrade, each as RULE=REASON@DATE.
                 items:
                   type: string
                 type: array
               approval:
-                description: If true, Belay writes the plan and waits for `belay auto approve`.
+                description: If true, Belay creates the plan and waits for `belay auto approve`.
                 nullable: true
                 type: boolean
               atOnce:
@@ -43,52 +43,52 @@ spec:
                 nullable: true
                 x-kubernetes-int-or-string: true
               backupTo:
-                description: A directory of the server that gets a second copy of the backup.
+                description: A directory on the server in which a second copy of the backup is stored.
                 nullable: true
                 type: string
               backups:
                 description: >-
-                  Regular backups, at any time of day. With this key, Belay also removes old
-                  ones. A policy may have it without a release.
+                  Regular backups, taken at any time of day. Belay also prunes old backups. Can
+                  be set without channel or version.
                 nullable: true
                 properties:
                   every:
-                    description: "How often, from 1h to 31d. Default: 1d."
+                    description: "The interval between backups, from 1h to 31d. Default: 1d."
                     nullable: true
                     type: string
                   keepDaily:
-                    description: "For how many days the last backup of each stays. Default: 7."
+                    description: "The number of days for which the last backup of each day is kept. Default: 7."
                     format: int32
                     nullable: true
                     type: integer
                   keepMonthly:
-                    description: "The same for months. Default: 6."
+                    description: "The number of months for which the last backup of each month is kept. Default: 6."
                     format: int32
                     nullable: true
                     type: integer
                   keepWeekly:
-                    description: "The same for weeks. Default: 4."
+                    description: "The number of weeks for which the last backup of each week is kept. Default: 4."
                     format: int32
                     nullable: true
                     type: integer
                 type: object
               canary:
-                description: "The agents that go first: names, or label selectors such as site=office. Default: one of each processor and system."
+                description: "Agents to upgrade first: names, or label selectors such as site=office. Default: one per architecture and OS."
                 items:
                   type: string
                 type: array
               channel:
                 description: >-
-                  The channel to follow, such as stable or v1.36, or file for what another
-                  cluster publishes. Name either this or version.
+                  The channel to follow, such as stable or v1.36, or file to follow another
+                  cluster. Set either this or version.
                 nullable: true
                 type: string
               drain:
-                description: "Drains each node before it is stopped, for at most this long, such as 5m. Default: no drain."
+                description: "Drains each node before K3s is stopped, with this timeout, such as 5m. Default: no drain."
                 nullable: true
                 type: string
               freeze:
-                description: Days without upgrades, in the time zone of the window.
+                description: Days without upgrades, in the time zone of the maintenance window.
                 items:
                   properties:
                     from:
@@ -98,7 +98,7 @@ spec:
                       description: The last day.
                       type: string
                     why:
-                      description: The reason, for messages.
+                      description: The reason, shown in the status and in notifications.
                       nullable: true
                       type: string
                   required:
@@ -107,7 +107,7 @@ spec:
                   type: object
                 type: array
               minimumAge:
-                description: "How long a release waits after the server first saw it. Default: 7d for a channel, 0s for a version."
+                description: "How long to wait after this server first sees a release. Default: 7d for a channel, 0s for a version."
                 nullable: true
                 type: string
               publishAfter:
@@ -116,24 +116,22 @@ spec:
                 type: string
               reboot:
                 description: >-
-                  If true, Belay also reboots the nodes that ask for it, in a window without an
-                  upgrade.
+                  If true, Belay also reboots the nodes that require it, in a maintenance window
+                  without an upgrade.
                 nullable: true
                 type: boolean
               rehearse:
                 description: >-
-                  If true, Belay tries the upgrade on a clone before the window, and does not
-                  upgrade if that fails.
+                  If true, Belay rehearses the upgrade on a clone before the window, and upgrades
+                  only if the rehearsal passes.
                 nullable: true
                 type: boolean
               soak:
-                description: "How long all gates must keep saying yes before a run commits. Default: 60s."
+                description: "How long all health checks must keep passing before a run commits. Default: 60s."
                 nullable: true
                 type: string
               update:
-                description: >-
-                  If true, each node first updates its system with its hook for that. It needs
-                  `reboot`.
+                description: If true, each node first runs its system update hook. Requires `reboot`.
                 nullable: true
                 type: boolean
               version:
@@ -141,7 +139,7 @@ spec:
                 nullable: true
                 type: string
               window:
-                description: "When an upgrade may stop K3s. Default: at any time."
+                description: "The maintenance window in which an upgrade may stop K3s. Default: any time."
                 nullable: true
                 properties:
                   days:
@@ -151,13 +149,13 @@ spec:
                     nullable: true
                     type: array
                   endTime:
-                    description: When it closes. A time before startTime is on the next day.
+                    description: When the window closes. A time before startTime is on the next day.
                     type: string
                   startTime:
-                    description: When it opens, such as "02:00".
+                    description: When the window opens, such as "02:00".
                     type: string
                   timeZone:
-                    description: "A name such as Europe/Berlin. Default: UTC."
+                    description: "A time zone name such as Europe/Berlin. Default: UTC."
                     nullable: true
                     type: string
                 required:
@@ -165,7 +163,7 @@ spec:
                 - startTime
                 type: object
               without:
-                description: Nodes that keep their version, such as one that is switched off at night.
+                description: Nodes to exclude from upgrades, such as one that is powered off at night.
                 items:
                   type: string
                 type: array
@@ -173,13 +171,13 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What Belay has made of the policy.
+            description: The state of the policy, as last observed by Belay.
             nullable: true
             properties:
               conditions:
                 description: >-
-                  Ready, also while Belay waits; Reconciling in a run; Stalled if a run went back
-                  or cannot begin.
+                  Ready, also while Belay is waiting; Reconciling during a run; Stalled if a run
+                  was rolled back or cannot start.
                 items:
                   properties:
                     lastTransitionTime:
@@ -209,15 +207,15 @@ spec:
                 nullable: true
                 type: string
               observedGeneration:
-                description: The generation that Belay has read last; -1 if it has read none.
+                description: The generation that Belay last read; -1 if it has not read the policy yet.
                 format: int64
                 type: integer
               release:
-                description: The release that the policy wants.
+                description: The target release of the policy.
                 nullable: true
                 type: string
               run:
-                description: The run, or the plan that waits for its approval.
+                description: The run, or the plan that is waiting for approval.
                 nullable: true
                 type: string
             required:
