@@ -7,15 +7,12 @@ const FATAL: [&str; 4] = ["panic: ", "fatal error: ", "Error: ", "SIG"];
 /// from `journalctl -o short-iso` or from K3s' log file. The result has neither time nor host.
 #[must_use]
 pub fn last_error(lines: &[String]) -> Option<String> {
-    // What the previous version logged while it was stopped explains nothing.
-    let of_systemd = |line: &String, what: &str| source_and_text(line).0 == Some("systemd") && line.contains(what);
-    let stopped = lines.iter().rposition(|line| of_systemd(line, "Stopping "));
-    let since_stop = lines.iter().skip(stopped.unwrap_or(0));
-    let since_start = since_stop.skip_while(|line| stopped.is_some() && !of_systemd(line, "Starting "));
-    let own: Vec<&str> = since_start
-        .map(|line| source_and_text(line))
+    let (journal, file): (Vec<_>, Vec<_>) =
+        lines.iter().map(|line| source_and_text(line)).partition(|(source, _)| source.is_some());
+    let own = since_last_version(&file).iter().chain(since_requested_start(&journal));
+    let own: Vec<&str> = own
         .filter(|(source, text)| *source != Some("systemd") && !text.trim().is_empty())
-        .map(|(_, text)| text)
+        .map(|(_, text)| *text)
         .collect();
     // K3s logs each error that it answers to a client, such as one that asks too early.
     let is_error = |text: &&&str| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/");
@@ -23,6 +20,34 @@ pub fn last_error(lines: &[String]) -> Option<String> {
     let last = own.last().filter(|_| !own.iter().any(|text| text.starts_with("goroutine ")));
     let line = own.iter().rfind(|text| is_fatal(text)).or_else(|| own.iter().rfind(is_error)).or(last)?;
     Some(without_fields(line))
+}
+
+/// The source of a line, if it is from the journal, and its text.
+type Line<'a> = (Option<&'a str>, &'a str);
+
+/// An automatic restart is no boundary: the error that caused it is still the answer.
+fn since_requested_start<'a>(journal: &'a [Line<'a>]) -> &'a [Line<'a>] {
+    let (mut start, mut is_automatic) = (0, false);
+    for (index, (_, text)) in journal.iter().enumerate().filter(|(_, (source, _))| *source == Some("systemd")) {
+        if text.contains("Scheduled restart job") {
+            is_automatic = true;
+        } else if text.starts_with("Starting ") && !std::mem::take(&mut is_automatic) {
+            start = index;
+        }
+    }
+    journal.get(start..).unwrap_or_default()
+}
+
+/// K3s' own file has no lines of systemd, but each start names its version.
+fn since_last_version<'a>(file: &'a [Line<'a>]) -> &'a [Line<'a>] {
+    let (mut start, mut running) = (0, None);
+    for (index, (_, text)) in file.iter().enumerate() {
+        let version = text.split_once("Starting k3s ").map(|(_, version)| version);
+        if version.is_some() && version != running {
+            (start, running) = (index, version);
+        }
+    }
+    file.get(start..).unwrap_or_default()
 }
 
 fn is_fatal(text: &str) -> bool {
@@ -34,7 +59,7 @@ fn is_fatal(text: &str) -> bool {
 }
 
 /// Splits `2026-12-30T12:49:48+0000 n1 k3s[1310]: text`.
-fn source_and_text(line: &str) -> (Option<&str>, &str) {
+fn source_and_text(line: &str) -> Line<'_> {
     let parts = || {
         let [time, _host, source, text] = <[&str; 4]>::try_from(line.splitn(4, ' ').collect::<Vec<_>>()).ok()?;
         let name = source.strip_suffix("]:")?.split_once('[')?.0;
@@ -93,6 +118,25 @@ mod tests {
         let lines =
             ["systemd Stopping k3s.service...", old, "systemd Starting k3s.service...", "Starting k3s v2", REMAINS];
         assert_eq!(last(&lines).unwrap(), "Starting k3s v2");
+    }
+
+    #[test]
+    fn a_crash_counts_after_an_automatic_restart_but_not_after_a_rollback() {
+        let (start, restart) =
+            ("systemd Starting k3s.service...", "systemd k3s.service: Scheduled restart job, restart counter is at 1.");
+        assert_eq!(last(&[start, "panic: new", restart, start, "loading"]).unwrap(), "panic: new");
+        assert_eq!(last(&[start, "panic: new", restart, start, "panic: new", start, "waiting"]).unwrap(), "waiting");
+    }
+
+    #[test]
+    fn the_log_file_of_k3s_counts_from_the_start_of_the_last_version() {
+        let journal = "2026-12-30T12:49:48+0000 n1 systemd[1]: Starting k3s.service...";
+        let mut lines =
+            ["Starting k3s v1", "level=fatal old", "Starting k3s v2", "level=error new", "Starting k3s v2", journal]
+                .map(str::to_owned);
+        assert_eq!(last_error(&lines).unwrap(), "level=error new");
+        lines.rotate_right(1);
+        assert_eq!(last_error(&lines).unwrap(), "level=error new");
     }
 
     #[test]

@@ -17,9 +17,7 @@ pub fn show_error(error: &Error, as_json: bool) -> Exit {
     match error.detail.as_deref() {
         Some(Detail::Blocked { findings, notes, .. }) if output::is_text() => {
             let tally = Tally::of(findings).with_warnings(output::warnings_printed());
-            print(
-                &(style.paragraph(Mark::No, &format!("Preflight checks failed: {tally}. Nothing was changed.")) + "\n"),
-            );
+            print(&(style.paragraph(Mark::No, &format!("Preflight checks failed: {tally}.")) + "\n"));
             print(&(findings_text(findings, !style.brief, style) + &unread_text(notes)));
         }
         Some(Detail::LostWrites(loss)) if output::is_text() => {
@@ -76,7 +74,10 @@ fn print_lost_objects(loss: &LostWrites) {
     // What is lost comes first.
     objects.sort_by_key(|object| !object.can_be_applied());
     for object in objects.iter().take(MAX_SHOWN) {
-        print(&style.paragraph(Mark::Plain, &format!("{} {}", object.display(), object.effect())));
+        print(&style.paragraph(
+            Mark::Plain,
+            &format!("{}: {}", object.effect().replacen("is ", "to be ", 1), object.display()),
+        ));
     }
     let more = objects.len().saturating_sub(MAX_SHOWN) as u64 + lost.unlisted;
     if more > 0 {

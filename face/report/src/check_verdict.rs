@@ -91,7 +91,7 @@ impl CheckVerdict<'_> {
             _ if tally.blockers == 0 && !self.known.is_empty() => "Compared with the baseline".to_owned(),
             Some(to) if is_blocked => format!("Cannot upgrade to {to} yet"),
             Some(to) if tally.blockers > 0 => format!("Your manifests are not ready for {to}"),
-            Some(to) if self.facts.has_only_manifests() => format!("Your manifests are ready for {to}"),
+            Some(to) if self.facts.has_only_manifests() && is_complete => format!("Your manifests are ready for {to}"),
             Some(to) if is_complete => format!("Ready to upgrade to {to}"),
             Some(to) => format!("Incomplete check for {to}"),
             None if is_blocked => "Cannot upgrade yet".to_owned(),
@@ -112,7 +112,9 @@ impl CheckVerdict<'_> {
     /// Which nodes were checked, and whether that is all of them.
     fn coverage(&self) -> (String, bool) {
         if self.facts.has_only_manifests() {
-            return ("No cluster was checked.".to_owned(), true);
+            let is_complete = self.facts.manifests.iter().flatten().all(|folder| folder.unread.is_empty());
+            let unread = if is_complete { "" } else { "Some files could not be read. " };
+            return (format!("{unread}No cluster was checked."), is_complete);
         }
         let seen: Vec<&str> = self.facts.nodes.iter().map(|node| node.name.as_str()).collect();
         let listed = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.name);

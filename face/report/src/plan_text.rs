@@ -200,7 +200,7 @@ pub(crate) const fn rollback_method(class: WayClass) -> Option<&'static str> {
         WayClass::Binary => "restores only the previous binary, and keeps the data",
         WayClass::Swap => "restores the previous binary; the node has no datastore",
         WayClass::Member => "restores the previous binary, and keeps the data, which all servers share",
-        WayClass::LastMember => "restores the previous binary, but only until the new version has started",
+        WayClass::LastMember => "the previous binary can be restored only until the new version starts",
         WayClass::External => "restores the previous binary, and leaves the database unchanged",
         WayClass::Untouched | WayClass::Aside => return None,
     })
@@ -217,7 +217,12 @@ fn rollback(plan: &NodePlan, style: Style) -> String {
     };
     let why = if style.brief { String::new() } else { format!(". Reason: {}", plan.way_back.why) };
     let time = planned_duration(plan.way_back.estimate).replace(' ', "\u{a0}");
-    format!("automatic if a health check fails; {method} (about {time}){why}")
+    let when = if plan.way_back.class == WayClass::LastMember {
+        "impossible after a failed health check"
+    } else {
+        "automatic if a health check fails"
+    };
+    format!("{when}; {method} (about {time}){why}")
 }
 
 /// When the run goes back by itself, and until when it can.

@@ -98,14 +98,16 @@ pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, i
     let mut facts: Vec<Block> = summary_rows(report).iter().map(|(label, text)| block(label, text)).collect();
     let mut next = next_blocks(report, style);
     let room = if is_limited { MAX_LINES.saturating_sub(headline.lines().count()) } else { usize::MAX };
-    facts.extend(noticed(report).filter(|_| is_limited).map(|text| block("Noticed", &text)));
-    if length(&facts) + length(&next) > room {
+    let noticed = noticed(report).filter(|_| is_limited).map(|text| block("Noticed", &text));
+    if length(&facts) + length(&next) + length(noticed.as_slice()) > room {
         // An unfinished run needs all of its first steps, and any other run needs its cause more.
         let essential = if matches!(report.state(), None | Some(EndState::NeedsHuman)) { 3 } else { 1 };
         shorten(&mut facts, &mut next, essential, room.saturating_sub(1), style);
         next.push(block("More", &format!("`belay report {}`", report.run)));
-    } else if let Some(place) = place.filter(|_| length(&facts) + length(&next) < room) {
-        next.push(Block { label: "Report", lines: vec![style.plain(place)] });
+    } else {
+        facts.extend(noticed);
+        let place = place.filter(|_| length(&facts) + length(&next) < room);
+        next.extend(place.map(|place| Block { label: "Report", lines: vec![style.plain(place)] }));
     }
     let gap = if length(&facts) + length(&next) < room { "\n" } else { "" };
     format!("{headline}{gap}{}{}", print(&facts, style), print(&next, style))

@@ -42,6 +42,19 @@ fn details(report: &Report, style: Style) -> String {
         }
     };
     out.push_str(&lost_objects(report.lost(), style));
+    let discarded = report.lost().filter(|lost| !lost.given_up && (!lost.complete || !lost.objects.is_empty()));
+    out.extend(
+        discarded.map(|lost| {
+            style.paragraph(Mark::Known, &format!("The discarded datastore is kept in {}", lost.abandoned))
+        }),
+    );
+    out.extend(
+        report
+            .single_server()
+            .filter(|_| !style.brief)
+            .and_then(api_sentence)
+            .map(|says| style.paragraph(Mark::Known, &says)),
+    );
     out.extend(both_starts(report).map(|says| style.paragraph(Mark::Known, &says)));
     let port = report.single_server().and_then(|own| own.api.on_node.as_ref());
     out.extend(port.map(|port| style.paragraph(Mark::Known, &port.sentence())));
@@ -66,6 +79,13 @@ fn trouble(report: &NodeReport, is_summarised: bool, style: Style) -> String {
         failed.map(|step| failure(report, step, is_summarised, style)).collect()
     };
     failures(false) + &finished_steps(report, true, style) + &failures(true)
+}
+
+/// Each part of the downtime, beside the plan's estimate.
+fn api_sentence(report: &NodeReport) -> Option<String> {
+    report.begun(StepKind::Stop).filter(|_| report.end.is_some())?;
+    let expected = crate::planned_duration(report.expect.api_gap);
+    Some(format!("API downtime {} (expected about {expected} per restart)", report.api.sentence()))
 }
 
 /// What the node was short of during the run.

@@ -2,7 +2,7 @@
 
 use belay_engine::{EndState, Verdict};
 use belay_facts::CopyKind;
-use belay_plan::{Goal, StepKind};
+use belay_plan::{GateName, Goal, StepKind};
 use belay_steps::Impact;
 use serde::Deserialize as _;
 
@@ -46,8 +46,14 @@ pub(crate) fn headline(report: &NodeReport) -> String {
         EndState::Unchanged if report.goal == Goal::Backup => {
             format!("Backup of {node} {}. K3s was not changed.", how_it_ended(report))
         }
+        EndState::Unchanged if report.begun(StepKind::Stop).is_some_and(|stop| stop.state == StepOutcome::Done) => {
+            let ended = how_it_ended(report);
+            format!(
+                "{operation} {ended} before it replaced anything on {node}. K3s was stopped there, and may still be down."
+            )
+        }
         EndState::Unchanged => {
-            format!("{operation} {} before it changed K3s. {node} still runs {from}.", how_it_ended(report))
+            format!("{operation} {} before it changed {node}, which still runs {from}.", how_it_ended(report))
         }
         EndState::NeedsHuman => {
             let failed = match (&report.turn, report.goal) {
@@ -93,6 +99,10 @@ pub(crate) fn state_after_rollback(report: &NodeReport) -> String {
     let (node, from) = (&report.node, &report.from);
     match remaining_problem(report) {
         Some(problem) => sentence(&format!("{node} runs {from}, but the cluster is not healthy yet: {problem}")),
+        // A rollback does not repeat them, because no other version could help.
+        None if report.turn.iter().flat_map(|turn| &turn.gates).any(|gate| gate.answer.name == GateName::Checks) => {
+            format!("{node} runs {from} and is healthy, but your application checks were not repeated.")
+        }
         None => format!("{node} runs {from} and is healthy."),
     }
 }
@@ -124,6 +134,7 @@ pub(crate) fn cause(report: &NodeReport) -> Option<String> {
             // What is wrong now matters more than what started the rollback.
             let last = last_failure(report);
             Some(match first.filter(|first| *first != last) {
+                Some(first) if report.turn.as_ref().is_some_and(|turn| turn.asked) => format!("{last} {first}"),
                 Some(first) => format!("{last} Reason for the rollback: {first}"),
                 None => last,
             })
@@ -143,7 +154,7 @@ fn cause_of_turn(report: &NodeReport, turn: &TurnReport) -> String {
         return sentence(&format!("The run was {halted}"));
     }
     if turn.asked {
-        return sentence(&format!("Requested: {}", turn.why));
+        return format!("The rollback was requested ({}).", turn.why);
     }
     let step = turn.step.as_ref().and_then(|id| report.steps.iter().find(|step| step.id == *id));
     match (step, &turn.fault) {

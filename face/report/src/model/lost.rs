@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use belay_engine::EndState;
 use belay_facts::Author;
 use belay_plan::StepKind;
 use belay_steps::ExchangeRows;
@@ -210,7 +211,8 @@ impl Report {
         });
         lost.saved = Some(saved);
         let more: Vec<String> = apply.into_iter().chain(lacks).collect();
-        if self.next.first().is_some_and(|first| first.starts_with("nothing.")) {
+        // They can be applied only to a cluster that works.
+        if matches!(self.state(), Some(EndState::Committed | EndState::Restored)) && self.left_open.is_empty() {
             put_first(&mut self.next, more)
         } else {
             self.next.extend(more)

@@ -74,3 +74,13 @@ fn discarded_writes_are_never_called_no_loss() {
     assert!(words(&summary(&story::kubelet_no(), 120)).contains("Data Writes to 2 of your objects were discarded"));
     assert!(words(&summary(&story::swapped_back(), 120)).contains("Data Nothing was lost"));
 }
+
+#[test]
+fn an_interrupted_run_does_not_deny_what_the_watchdog_may_have_discarded() {
+    let mut story = Story::begin();
+    story.forward(belay_plan::StepKind::Gate);
+    assert!(
+        words(&summary(&story, 120)).contains("Data Intact up to the restart. A rollback may discard later writes")
+    );
+    assert!(words(&summary(&story::open(), 120)).contains("Data Nothing was discarded"), "the new version has not run");
+}
