@@ -356,7 +356,7 @@ impl Measures {
             estimate: whole_seconds(self.api_gap() + USUAL_GATES_TIME),
             point_of_no_return: None,
             why,
-            loses: "what the new version wrote; the report lists it".to_owned(),
+            loses: "all changes to objects since the restart, including yours; the report lists them".to_owned(),
         })
     }
 }

@@ -200,7 +200,7 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
             why: "single server: the rollback copy is taken while K3s is stopped, so a rollback restores the current \
                 state exactly"
                 .to_owned(),
-            loses: "what the restored version wrote; the report lists it".to_owned(),
+            loses: "all changes to objects since the restart, including yours; the report lists them".to_owned(),
         },
         Some(unread) => WayBack {
             class: WayClass::Aside,

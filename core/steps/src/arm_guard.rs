@@ -18,7 +18,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
     request: |given| Some(Op::ArmGuard(ArmGuard { lease: given.lease? })),
-    shows: &[Shown::span("lease", "it acts after {} without contact")],
+    shows: &[Shown::span("lease", "timeout {}")],
 };
 
 /// Asks the node to go back by itself if its coordinator is silent for longer than the lease.

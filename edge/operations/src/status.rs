@@ -107,10 +107,16 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
     let open = (held.is_some() || !owed.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
     let is_interrupted = open.as_ref().is_some_and(|holding| holding.life == Life::Gone);
     let says = match read_report(&dir) {
-        Ok(report) => match report.nodes.iter().find_map(NodeReport::guard_sentence).filter(|_| is_interrupted) {
-            Some(guard) => format!("{} {guard}", report.verdict),
-            None => report.verdict,
-        },
+        Ok(report) if is_interrupted && report.end.is_none() && !report.goal.is_on_clone() => {
+            let guard = report.nodes.iter().find_map(NodeReport::guard_sentence);
+            [report.verdict.clone()]
+                .into_iter()
+                .chain(guard)
+                .chain([report.data_sentence()])
+                .collect::<Vec<_>>()
+                .join(" ")
+        }
+        Ok(report) => report.verdict,
         Err(error) => error.message,
     };
     // A pass repeats a withdrawal that has failed, and its own line tells of that.

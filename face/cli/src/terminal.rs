@@ -128,8 +128,8 @@ fn verdict_text(prepared: &Prepared) -> String {
     };
     if style.brief {
         let line = |it: &&Finding| {
-            // Only the evidence says what is wrong with a release.
-            let evidence = it.evidence.iter().filter(|_| it.rule == RELEASE_HAZARD);
+            // Only the evidence says which workload is meant, or what is wrong with a release.
+            let evidence = it.evidence.iter().take(if it.rule == RELEASE_HAZARD { usize::MAX } else { 1 });
             let evidence: String = evidence.map(|problem| style.row("-", 2, without_source(problem))).collect();
             style.paragraph(Mark::Unsure, &belay_report::statement(it)) + &evidence
         };

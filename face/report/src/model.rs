@@ -161,6 +161,12 @@ impl Report {
         self
     }
 
+    /// Whether objects were lost, as a sentence.
+    #[must_use]
+    pub fn data_sentence(&self) -> String {
+        crate::wording::sentence(&format!("Data: {}", crate::impact_text::data(self)))
+    }
+
     /// The end state; `None` while the run is open.
     #[must_use]
     pub fn state(&self) -> Option<EndState> {

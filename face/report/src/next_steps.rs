@@ -111,7 +111,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         }
         // Only `belay rollback` itself can tell whether several servers can still be rolled back.
         EndState::Committed if report.left_open.is_empty() && matches!(report.way_back.class, WayClass::Keep | WayClass::Binary) => {
-            vec![format!("nothing. To undo this run: `belay rollback {run}`")]
+            vec![format!("nothing. To preview a rollback: `belay rollback {run}`")]
         }
         EndState::Committed => vec!["nothing.".to_owned()],
         EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(TurnReport::is_without_fault) => {
@@ -180,7 +180,8 @@ fn repair(report: &NodeReport) -> Vec<String> {
     let mut next: Vec<String> = failed.and_then(|fault| fault.hint.clone()).into_iter().collect();
     let node = &report.node;
     let run = &report.run;
-    next.push(format!("fix the cause on {node}, then retry: `belay resume {run}`"));
+    let what = if report.turn.is_some() { " the rollback" } else { "" };
+    next.push(format!("fix the cause on {node}, then retry{what}: `belay resume {run}`"));
     next.push(match backup_to_restore(report) {
         Some(backup) => format!("or restore the backup: `belay abandon {run}`, then `belay restore {backup}`"),
         None => format!("or end the run, so that others can start: `belay abandon {run}`"),

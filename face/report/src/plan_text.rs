@@ -94,9 +94,9 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
     }
     if let Some(artifact) = plan.artifacts.first() {
         if plan.goal == Goal::Restore {
-            sheet.detail("verified by", &artifact.trust)
+            sheet.detail("binary", &artifact.trust)
         } else {
-            sheet.row("verified by", &artifact.trust)
+            sheet.row("binary", &format!("verified by {}", artifact.trust))
         }
     }
     if let Some(to) = &plan.backup_to {
@@ -150,7 +150,7 @@ pub fn caveats_text(plan: &Plan, style: Style) -> String {
                 })
                 .collect(),
         ),
-        ("verified by", nodes().filter_map(|node| Some(node.artifacts.first()?.trust.clone())).collect()),
+        ("binary", nodes().filter_map(|node| Some(format!("verified by {}", node.artifacts.first()?.trust))).collect()),
     ];
     let filled = rows.into_iter().filter(|(_, all)| !all.is_empty());
     filled.map(|(label, all)| style.row(label, 12, &Vec::from_iter(all).join(" · "))).collect()

@@ -50,7 +50,7 @@ pub(crate) fn level_words(level: &str) -> &str {
 fn kept_files(kind: StepKind, paths: &[Value]) -> Option<String> {
     let (binary, data) = match kind {
         StepKind::Commit => ("previous binary", "rollback copy"),
-        _ => ("unused binary", "discarded data"),
+        _ => ("unused binary", "a copy of the discarded data"),
     };
     let name = |path: &str| match path.rsplit('/').next()? {
         name if name.starts_with(".k3s.belay-") => Some(binary),

@@ -133,8 +133,7 @@ pub(crate) fn cause(report: &NodeReport) -> Option<String> {
         (Some(EndState::NeedsHuman), first) => {
             // What is wrong now matters more than what started the rollback.
             let last = last_failure(report);
-            Some(match first.filter(|first| *first != last) {
-                Some(first) if report.turn.as_ref().is_some_and(|turn| turn.asked) => format!("{last} {first}"),
+            Some(match first.filter(|first| *first != last && report.turn.as_ref().is_some_and(|turn| !turn.asked)) {
                 Some(first) => format!("{last} Reason for the rollback: {first}"),
                 None => last,
             })

@@ -65,8 +65,8 @@ pub fn warn_of_clear_copies(plan: &Plan, own: &Path, is_remote: impl Fn(&str) ->
     let places: Vec<String> = in_clear().find_map(|node| node.backup_to.clone()).into_iter().chain(here).collect();
     if !places.is_empty() {
         log::warn!(
-            "the backup is copied unencrypted to {}. It contains all Secrets, the token and the CA keys; to encrypt \
-             it: --encrypt-to",
+            "the backup will be copied unencrypted to {}. It contains all Secrets, the token and the CA keys; to encrypt \
+             it: --encrypt-to AGE_PUBLIC_KEY",
             places.join(" and ")
         );
     }

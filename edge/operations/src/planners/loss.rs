@@ -54,9 +54,9 @@ pub async fn ensure_loss_is_confirmed(
     let node = server.filter(|_| copy.what == CopyKind::Backup).map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
-    let effect = format!("It restores {} and the datastore {state}: {what}.", copy.version);
+    let effect = format!("If you confirm, Belay restores {} and the datastore {state}. Then {what}.", copy.version);
     Err(Error::refused(format!("Nothing was changed yet: this {verb} needs your confirmation.{wrong_time} {effect}"))
-        .with_hint(format!("to continue, confirm with the time of the {moment}: {command}"))
+        .with_hint(format!("to confirm, run: {command}"))
         .with_hint("Belay backs up the current state first, if it is readable. To see the plan, add --dry-run")
         .with_detail(Detail::LostWrites(Box::new(loss))))
 }

@@ -4,12 +4,13 @@ use belay_runner::Progress;
 
 /// The width of the progress bar, in characters.
 const BAR_WIDTH: u64 = 16;
+/// The room that the activity needs to say something.
+const MIN_ACTIVITY: usize = 12;
 
 /// The line of the current step: its name, its duration and time limit, what it is doing, and a progress bar if the
 /// total is known.
 pub(super) fn current_step_line(style: Style, name: &str, column: usize, progress: Option<&Progress>) -> String {
-    let name = format!("{name:column$}");
-    let Some(progress) = progress else { return style.bold(&name) };
+    let Some(progress) = progress else { return style.bold(name) };
     let elapsed = format!("{:>9}", duration(progress.elapsed));
     let limit = if progress.deadline == Span::ZERO {
         String::new()
@@ -19,8 +20,14 @@ pub(super) fn current_step_line(style: Style, name: &str, column: usize, progres
     let dimmed_limit = style.dim(&limit);
     let bar = progress_bar(progress.done, progress.total).map_or_else(String::new, |bar| format!("  {bar}"));
     // The spinner and a space take two more columns before the line.
-    let used = column + 1 + elapsed.chars().count() + limit.chars().count() + bar.chars().count() + 4;
-    let doing = style.cut(&progress.doing, style.width.saturating_sub(used));
+    let beside_name = 1 + elapsed.chars().count() + limit.chars().count() + 2;
+    // On a narrow terminal the alignment gives way first, and then the bar.
+    let is_aligned = column + beside_name + bar.chars().count() + MIN_ACTIVITY <= style.width;
+    let name = format!("{name:width$}", width = if is_aligned { column } else { 0 });
+    let used = name.chars().count() + beside_name;
+    let bar = if used + bar.chars().count() <= style.width { bar } else { String::new() };
+    let room = style.width.saturating_sub(used + bar.chars().count() + 2);
+    let doing = if room < MIN_ACTIVITY / 2 { String::new() } else { style.cut(&progress.doing, room) };
     let doing = if doing.is_empty() { String::new() } else { format!("  {doing}") };
     format!("{} {elapsed}{dimmed_limit}{doing}{bar}", style.bold(&name))
 }
@@ -68,8 +75,18 @@ mod tests {
     fn a_narrow_terminal_shortens_the_activity_and_keeps_the_bar() {
         let narrow = Style { width: 74, ..Style::default() };
         let shown = current_step_line(narrow, "backup", 12, Some(&progress(1, 2)));
-        assert_eq!(shown, "backup           0.8 s of at most 60 s  copying…  ━━━━━━━━────────  50 %");
+        assert_eq!(shown, "backup     0.8 s of at most 60 s  copying the…  ━━━━━━━━────────  50 %");
         assert!(shown.chars().count() + 2 <= narrow.width, "{}", shown.chars().count());
+    }
+
+    #[test]
+    fn no_title_makes_the_line_wider_than_the_terminal() {
+        for (width, title) in
+            [60, 80, 100].into_iter().flat_map(|width| [(width, "Commit"), (width, "Check health before the stop")])
+        {
+            let shown = current_step_line(Style { width, ..Style::default() }, title, 30, Some(&progress(1, 2)));
+            assert!(shown.starts_with(title) && shown.chars().count() + 2 <= width, "{width}: {shown}");
+        }
     }
 
     #[test]

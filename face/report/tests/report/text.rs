@@ -185,7 +185,7 @@ fn the_brief_log_keeps_each_caveat_of_the_plan() {
         "skipped     till",
         "accepted    belay-unknown-release",
         "no rollback after the step start on n1",
-        "verified by sums over https",
+        "binary      verified by sums over https",
     ];
     assert_eq!(shown.lines().map(str::trim).collect::<Vec<_>>(), rows);
 }

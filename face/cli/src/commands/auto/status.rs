@@ -26,6 +26,10 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Err
     }
     show_switch(switch)?;
     let section = |title: &str, text: &str| output::print(&format!("\n{}\n{text}", output::style().bold(title)));
+    section(if switch.enabled { "Now" } else { "Now, if the policy were enabled" }, &format!("  {now}"));
+    if switch.enabled && now.state == State::Due {
+        output::print("  The policy is reconciled every 15 minutes. To reconcile it now: belay tend\n");
+    }
     if let Some(source) = source {
         let text = write_policy_file(&source.spec);
         section(&format!("Policy, from {}", source.name()), text.split_once("spec:\n").map_or("", |(_, spec)| spec));
@@ -35,10 +39,6 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Err
             section(&format!("Last reconciliation, {}", date_and_time(pass.at)), &format!("  {}", pass.outlook))
         }
         None => section("Last reconciliation", "  none yet\n"),
-    }
-    section(if switch.enabled { "Now" } else { "Now, if the policy were enabled" }, &format!("  {now}"));
-    if switch.enabled && now.state == State::Due {
-        output::print("  The policy is reconciled every 15 minutes. To reconcile it now: belay tend\n");
     }
     Ok(exit)
 }
