@@ -37,7 +37,7 @@ const HELP: &str = "face/cli/src/args";
 const PAGES: [&str; 4] = ["README.md", "CHANGELOG.md", "SECURITY.md", "ansible/README.md"];
 
 /// Parts of paths that are not checked.
-const SKIPPED: [&str; 10] = [
+const SKIPPED: [&str; 8] = [
     // Only developers read these.
     "/tests",
     "/examples/",
@@ -49,9 +49,6 @@ const SKIPPED: [&str; 10] = [
     "face/report/src/route_dot.rs",
     // It explains the names in JSON and journals.
     "docs/manual/glossary.md",
-    // A helper compares the units that earlier versions have installed with its own, byte for byte.
-    "edge/helper/src/node/interlock.rs",
-    "edge/helper/src/node/timer.rs",
 ];
 
 /// # Errors

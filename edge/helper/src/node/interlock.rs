@@ -75,8 +75,12 @@ pub(crate) fn install_interlock(step: &Step<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Descriptions do not count: earlier versions wrote others, and a unit that works must not be rewritten on a full disk.
 pub(crate) fn is_text(path: &Path, text: &str) -> bool {
-    fs::read(path).is_ok_and(|content| content == text.as_bytes())
+    let matters = |line: &&str| !line.starts_with("Description=");
+    let is_same =
+        |content: String| content.split_inclusive('\n').filter(matters).eq(text.split_inclusive('\n').filter(matters));
+    fs::read_to_string(path).is_ok_and(is_same)
 }
 
 /// Uses `AssertPathExists`, not `ConditionPathExists`: systemd reports an unmet condition as success, and nobody would
@@ -100,7 +104,7 @@ pub(crate) fn boot_unit_text(step: &Step<'_>) -> String {
         format!("{} {}", own.map(|path: &Path| quoted(&path.to_string_lossy())).join(" "), mounts_of_data(step));
     format!(
         "# Written by Belay for run {run}; removed when it ends.\n\
-         [Unit]\nDescription=Belay: finish an open way back\nRequiresMountsFor={paths}\nBefore={unit}\n\n\
+         [Unit]\nDescription=Belay: finish an interrupted rollback\nRequiresMountsFor={paths}\nBefore={unit}\n\n\
          [Service]\nType=oneshot\nExecStart={helper} recover\nTimeoutStartSec=1800\n\n\
          [Install]\nWantedBy=multi-user.target\n",
         run = step.mutation.run,
@@ -118,4 +122,23 @@ pub(crate) fn mounts_of_data(step: &Step<'_>) -> String {
 pub(crate) fn quoted(path: &str) -> String {
     let path = path.replace('%', "%%");
     if path.contains([' ', '\t']) { format!("\"{path}\"") } else { path }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_unit_of_an_earlier_version_is_the_same_if_only_its_description_differs() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "[Unit]\nDescription=Belay: finish an open way back\nBefore=k3s.service\n").unwrap();
+        assert!(is_text(
+            file.path(),
+            "[Unit]\nDescription=Belay: finish an interrupted rollback\nBefore=k3s.service\n"
+        ));
+        assert!(!is_text(
+            file.path(),
+            "[Unit]\nDescription=Belay: finish an open way back\nBefore=k3s-agent.service\n"
+        ));
+    }
 }

@@ -27,13 +27,13 @@ fn units(step: &Step<'_>) -> [(PathBuf, String); 2] {
     let paths = format!("{} {}", quoted(&step.places.state.to_string_lossy()), mounts_of_data(step));
     let service = format!(
         "# Written by Belay for run {run}; removed when it ends.\n\
-         [Unit]\nDescription=Belay: go back when the coordinator is silent past its lease\nRequiresMountsFor={paths}\n\n\
+         [Unit]\nDescription=Belay: roll back if the Belay process has stopped responding\nRequiresMountsFor={paths}\n\n\
          [Service]\nType=oneshot\nExecStart={helper} guard\nTimeoutStartSec=3600\n\
          # It looks every few seconds, and only what it does is worth a line.\nSyslogLevel=notice\nLogLevelMax=notice\n"
     );
     let timer = format!(
         "# Written by Belay for run {run}; removed when it ends.\n\
-         [Unit]\nDescription=Belay: look whether the coordinator is silent past its lease\n\n\
+         [Unit]\nDescription=Belay: rollback watchdog\n\n\
          [Timer]\nOnActiveSec=5s\nOnUnitInactiveSec=5s\nAccuracySec=1s\nUnit={LEASE_UNIT}\n\n\
          [Install]\nWantedBy=timers.target\n"
     );
