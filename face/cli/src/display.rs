@@ -20,6 +20,7 @@ mod current;
 pub mod follow;
 mod live;
 pub mod meter;
+mod phrases;
 mod told;
 
 #[cfg(test)]

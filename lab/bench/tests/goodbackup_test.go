@@ -33,7 +33,7 @@ func TestGoodBackupStays(t *testing.T) {
 func (x *box) getsANamespaceBack(good string) {
 	x.types("k3s kubectl delete namespace books", "k3s kubectl label secret key -n shop new=yes", "k3s kubectl create configmap since")
 	expectWords(x.t, x.asksFirst("belay restore "+good), "2 of your objects are recreated, 1 is reverted,", " 1 is deleted",
-		"configmaps books/ledger is recreated", "secrets shop/key is reverted", "configmaps default/since is deleted")
+		"to be recreated: configmaps books/ledger", "to be reverted: secrets shop/key", "to be deleted: configmaps default/since")
 	r := x.restores(good).Report
 	x.judgeReport(r, oracle.Truth{Written: []string{"configmaps default/since"}})
 	x.kubectl("get", "configmap", "ledger", "-n", "books")

@@ -175,7 +175,7 @@ func TestNodeStaysDown(t *testing.T) {
 	hasUpdate(t, x.agents[1], "editor")
 	wentDown := bootsAgain(t, x.agents...)
 	r = x.run(0, "reboot", "--update", "--drain", "--without", "n1", "--soak", "2s", "--yes")
-	expectWords(t, r.Stdout, "a1 was updated without a reboot", "a2 was updated and rebooted", "left out, because the node asks for no reboot")
+	expectWords(t, r.Stdout, "a1 was updated without a reboot", "a2 was updated and rebooted", "skipped, because the node requires no reboot")
 	if down := wentDown(); down != "a2" {
 		t.Errorf("down went: %s", down)
 	}

@@ -21,7 +21,7 @@ use crate::steps::on_node::read_answer;
 use crate::steps::quorum::ensure_fresh_quorum;
 
 const POLL: Duration = Duration::from_secs(2);
-pub const NEEDLESS: &str = "left out, because the node asks for no reboot";
+pub const NEEDLESS: &str = "skipped, because the node requires no reboot";
 /// For one answer. A machine that goes down may leave its connection open.
 const ANSWER_TIME: Span = Span::seconds(30);
 

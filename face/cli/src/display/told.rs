@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{EndState, Event, Fault, GateAnswer, ProbeState, Record, TurnCause, Unknown, Verdict};
+use belay_engine::{EndState, Event, Fault, Record, TurnCause, Verdict};
 use belay_facts::Span;
 use belay_plan::{Goal, NodePlan, Reached, StepKind, WayClass};
 use belay_report::{
@@ -15,6 +15,9 @@ use belay_runner::Progress;
 use belay_steps::Declaration;
 
 use super::current::current_step_line;
+use super::phrases::{
+    end_mark, failed_check_text, fault_text, gate_text, probe_result, unknown_record_text, verdict, with_detail,
+};
 
 /// The column for names of steps, as wide as the longest.
 const NAME_WIDTH: usize = 14;
@@ -368,55 +371,4 @@ impl RecordLines {
 
 fn paragraph(style: Style, mark: Mark, text: &str) -> Vec<String> {
     style.paragraph(mark, text).lines().map(str::to_owned).collect()
-}
-
-fn with_detail(head: &str, detail: &str) -> String {
-    if detail.is_empty() { head.to_owned() } else { format!("{head}: {detail}") }
-}
-
-fn fault_text(fault: Option<&Fault>) -> String {
-    match fault {
-        Some(Fault { message, hint: Some(hint), .. }) => format!("{} ({hint})", message.trim_end_matches('.')),
-        Some(Fault { message, .. }) => message.clone(),
-        None => String::new(),
-    }
-}
-
-/// A record that only a later version knows. Its kind and its step have the same form in every version.
-fn unknown_record_text(record: &Unknown) -> String {
-    let step = record.step().map_or_else(String::new, |step| format!("{step} "));
-    format!("{step}{} (from a later Belay; --output json shows its content)", record.name())
-}
-
-fn gate_text(answer: &GateAnswer) -> String {
-    let (name, result) = (answer.name, verdict(answer.verdict).1);
-    format!("health check {name} {result} after {}. {}", duration(answer.after), answer.says)
-}
-
-fn failed_check_text(answer: &GateAnswer) -> String {
-    format!("Health check \"{}\" {}: {}", answer.name.title(), verdict(answer.verdict).1, answer.says)
-}
-
-const fn verdict(verdict: Verdict) -> (Mark, &'static str) {
-    match verdict {
-        Verdict::Yes => (Mark::Yes, "passed"),
-        Verdict::No => (Mark::No, "failed"),
-        Verdict::Inconclusive => (Mark::Unsure, "timed out"),
-    }
-}
-
-const fn probe_result(state: ProbeState) -> (Mark, &'static str) {
-    match state {
-        ProbeState::Done => (Mark::Yes, "was already done"),
-        ProbeState::NotDone => (Mark::Unsure, "was not done"),
-        ProbeState::Partial => (Mark::Unsure, "was partly done"),
-    }
-}
-
-const fn end_mark(state: EndState) -> Mark {
-    match state {
-        EndState::Committed => Mark::Yes,
-        EndState::Restored | EndState::Unchanged | EndState::Abandoned => Mark::Back,
-        EndState::NeedsHuman => Mark::No,
-    }
 }
