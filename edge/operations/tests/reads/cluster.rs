@@ -48,6 +48,7 @@ pub struct Node {
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub has_etcd: bool,
+    pub is_helm_working: bool,
     pub defect: Option<Defect>,
     /// Objects besides those that every mock cluster has, by resource, namespace and name.
     pub objects: BTreeMap<(String, String, String), Value>,

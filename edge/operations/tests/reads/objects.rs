@@ -19,10 +19,17 @@ pub fn objects(cluster: &Cluster, at: &Node, resource: &str) -> Vec<Value> {
         "deployments" => vec![deployment("kube-system", "coredns", true), deployment("shop", "web", is_web_ready)],
         "pods" => vec![pod("kube-system", "coredns", true), pod("shop", "web", is_web_ready)],
         "services" => vec![dns_service(cluster.any_has_defect(Defect::ExposesService))],
+        "secrets" if cluster.is_helm_working => vec![pending_release()],
         _ => Vec::new(),
     };
     all.extend(cluster.objects.iter().filter(|(key, _)| key.0 == resource).map(|(_, object)| object.clone()));
     all
+}
+
+/// It is always new, because Belay ignores an old pending record and a sweep can take hours.
+fn pending_release() -> Value {
+    let labels = json!({ "owner": "helm", "name": "shop", "status": "pending-upgrade", "version": "2" });
+    json!({ "metadata": { "namespace": "shop", "name": "v2", "labels": labels, "creationTimestamp": now() } })
 }
 
 fn node(node: &Node) -> Value {

@@ -51,16 +51,14 @@ fn with_unhealthy_member(world: &World) -> World {
 }
 
 fn with_helm_at_work(world: &World) -> World {
-    let created = belay_runner::Clock::of_this_machine().wall() + jiff::SignedDuration::from_mins(63);
-    let labels = json!({ "owner": "helm", "name": "shop", "status": "pending-upgrade", "version": "2" });
-    let record =
-        json!({ "metadata": { "namespace": "shop", "name": "v2", "labels": labels, "creationTimestamp": created } });
     let chart = json!({
         "apiVersion": "helm.cattle.io/v1", "kind": "HelmChart", "metadata": { "namespace": "shop", "name": "shop" },
         "spec": { "chart": "shop" },
     });
-    let objects = [(key_of("secrets", &record), record), (key_of("helmcharts", &chart), chart)];
-    world.clone().with(|cluster| cluster.objects.extend(objects))
+    world.clone().with(|cluster| {
+        cluster.objects.insert(key_of("helmcharts", &chart), chart);
+        cluster.is_helm_working = true;
+    })
 }
 
 pub fn upgrades(servers: usize) -> Vec<Scenario> {
