@@ -187,7 +187,7 @@ mod tests {
             .map(|state| Event::End { state, why: String::new() });
         let events = [(Some("a1"), &begun), (None, &committed), (Some("a1"), &human), (Some("a1"), &restored)];
         let clauses = [0, 2, 3, 4].map(|count| last_clause(events.into_iter().take(count)));
-        assert_eq!(clauses, ["nothing was done yet", "a1.drain started", "ended: needs-human", "ended: restored"]);
+        assert_eq!(clauses, ["nothing was done yet", "a1.drain started", "needs manual intervention", "rolled back"]);
     }
 
     #[test]
