@@ -49,7 +49,7 @@ pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
     next
 }
 
-/// What Belay leaves to people: the restore of an external etcd, and the rows that a restore has kept in a database.
+/// What Belay leaves to the user: the restore of an external etcd, and the rows that a restore has kept in a database.
 fn next_for_external_datastore(report: &NodeReport) -> Option<String> {
     if let Some(path) = snapshot_of_external_etcd(report) {
         let commands = etcd_restore_commands(&format!("{path}/{}", DatastoreKind::ExternalEtcd.stored_name()));
@@ -65,7 +65,7 @@ fn snapshot_of_external_etcd(report: &NodeReport) -> Option<&str> {
     report.receipt.as_ref().filter(|receipt| receipt.kind.as_deref() == Some("external-etcd"))?.path.as_deref()
 }
 
-/// What to do about a site that the way back did not bring back.
+/// What to do about a route that is still down after the rollback.
 pub(crate) fn next_for_sites(report: &NodeReport) -> Option<String> {
     let site = unavailable_routes(report).into_iter().next().filter(|_| report.state() == Some(EndState::Restored))?;
     Some(format!("find out why {site} is down. Start with `k3s kubectl get pods -A`"))
@@ -174,7 +174,7 @@ fn how_to_repeat(report: &NodeReport) -> String {
     }
 }
 
-/// What to do after a run that needs a human.
+/// What to do after a run that needs manual intervention.
 fn repair(report: &NodeReport) -> Vec<String> {
     let failed = report.steps.iter().rev().find_map(|step| step.fault());
     let mut next: Vec<String> = failed.and_then(|fault| fault.hint.clone()).into_iter().collect();
@@ -201,7 +201,7 @@ fn backup_to_restore(report: &NodeReport) -> Option<&str> {
     own.or_else(|| report.restore.as_ref().map(|source| source.run.as_str()))
 }
 
-/// The path of a file that a step left on the node and that a repair may need: the backup, the stopped copy or the
+/// The path of a file that a step left on the node and that a repair may need: the backup, the rollback copy or the
 /// other binary.
 fn kept_for_way_back(step: &StepReport) -> Option<String> {
     let backup = step.proof_of::<ProveBackup>().map(|proof| proof.receipt.path);
