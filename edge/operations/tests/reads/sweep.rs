@@ -135,7 +135,14 @@ fn judge(scenario: &Scenario, usual: &Ending, fault: &Fault, ending: &Ending) ->
         |node: &crate::cluster::Node| !node.is_running && cluster.changes.contains(&format!("{} stop", node.name));
     ensure(is_cut_off || !cluster.nodes.iter().any(is_left_down), "K3s was left down")?;
     if scenario.expected == Expected::RollsBack {
-        return ensure(is_cut_off || cluster.nodes.iter().all(|node| node.version != NEW), "the bad release stays");
+        // To stop a server that still votes, while the quorum is unknown, could take the whole cluster down.
+        let protects_quorum = fault.is_persistent
+            && fault.read.name == "helper etcd"
+            && cluster.nodes.len() > 1
+            && exit == Some(Exit::NeedsHuman)
+            && ending.output.contains("was not stopped");
+        let is_rolled_back = cluster.nodes.iter().all(|node| node.version != NEW);
+        return ensure(is_cut_off || protects_quorum || is_rolled_back, "the bad release stays");
     }
     let has_failed_before_commit = cluster.reads.has_failed && !is_after_last_decision(usual, &fault.read);
     let passed_unread = fault.is_persistent && has_failed_before_commit && exit == Some(Exit::Done);
