@@ -80,7 +80,8 @@ impl StoredCopy {
             }
             level = next;
         }
-        found.sort_unstable_by(|a, b| (a.taken_at_unix, &a.run).cmp(&(b.taken_at_unix, &b.run)));
+        found
+            .sort_by_cached_key(|it| (it.taken_at_unix, it.origin.as_ref().map(|origin| origin.order), it.run.clone()));
         Ok(found)
     }
 
@@ -240,6 +241,20 @@ fn files(root: &Path) -> std::io::Result<Vec<(String, u64)>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn copies_of_the_same_second_are_listed_in_the_order_in_which_they_were_taken() {
+        let root = tempfile::tempdir().unwrap();
+        for (run, order) in [("2026-12-01-ffff", 10), ("2026-12-01-0000", 11)] {
+            let dir = root.path().join(run);
+            std::fs::create_dir(&dir).unwrap();
+            let receipt = serde_json::json!({ "taken-at-unix": 10, "origin": { "order": order } });
+            std::fs::write(dir.join(RECEIPT), receipt.to_string()).unwrap();
+            std::fs::write(dir.join(MANIFEST), "{}").unwrap();
+        }
+        let found = StoredCopy::find_in(root.path(), &Identities::default()).unwrap();
+        assert_eq!(Vec::from_iter(found.iter().map(|copy| &copy.run)), ["2026-12-01-ffff", "2026-12-01-0000"]);
+    }
 
     #[test]
     fn copies_are_found_from_each_of_the_three_directories() {

@@ -21,10 +21,12 @@ use crate::node::step::needs_others;
 
 /// All restorable states, oldest first.
 pub(crate) fn restorables(places: &Places) -> Vec<Restorable> {
-    let runs = known_runs(places);
+    let mut runs = known_runs(places);
+    // Backups are dated in whole seconds, and run ids are random within a day.
+    runs.sort_by(|a, b| (a.last_wall, &a.id).cmp(&(b.last_wall, &b.id)));
     let mut found: Vec<Restorable> =
         runs.iter().flat_map(|run| [restorable_backup(places, run), restorable_copy(places, run)]).flatten().collect();
-    found.sort_unstable_by(|a, b| (a.taken_at_unix, a.what, &a.run).cmp(&(b.taken_at_unix, b.what, &b.run)));
+    found.sort_by_key(|it| (it.taken_at_unix, it.what));
     found
 }
 

@@ -36,6 +36,17 @@ fn spare_backups(node: &Node) -> Vec<String> {
 }
 
 #[test]
+fn backups_of_the_same_second_are_listed_in_the_order_in_which_they_were_taken() {
+    let mut node = committed();
+    let taken = ["e", "d", "c", "b", "a"];
+    for run in taken {
+        back_up(&mut node, run);
+    }
+    let listed: Vec<String> = restorables(&node.places).into_iter().map(|it| it.run).collect();
+    assert_eq!(listed[listed.len() - taken.len()..], taken);
+}
+
+#[test]
 fn backups_share_one_binary_and_the_next_one_mends_it() {
     let mut node = committed();
     let (first, second) = (back_up(&mut node, "first").binary, back_up(&mut node, "second").binary);
