@@ -11,6 +11,13 @@ pub enum ObjectFacts {
     },
 }
 
+/// What rules need of Helm's records. The fields are those of an `Inventory`, and `None` if the records could not be read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HelmReleases {
+    pub pending_releases: Option<Vec<HelmRelease>>,
+    pub releases: Option<Vec<ReleaseApis>>,
+}
+
 /// A summary of the objects, with what rules need and without their content. All lists are sorted by the first fields
 /// of their entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,9 +38,9 @@ pub struct Inventory {
     pub definitions: Vec<CustomDefinition>,
     pub webhooks: Vec<AdmissionWebhook>,
     pub nodes: Vec<StoredNode>,
-    /// `None` if the records of Helm are encrypted.
+    /// Helm releases that have been pending for longer than Helm works; `None` if Helm's records could not be read.
     pub pending_releases: Option<Vec<HelmRelease>>,
-    /// Helm releases that use APIs that are not stable; `None` if the records of Helm are encrypted.
+    /// Helm releases that use APIs that are not stable; `None` if Helm's records could not be read.
     pub releases: Option<Vec<ReleaseApis>>,
     /// PodDisruptionBudgets that select pods and allow no disruption now.
     pub blocking_budgets: Sample<DisruptionBudget>,
@@ -121,10 +128,13 @@ pub struct AdmissionWebhook {
     pub fails_closed: bool,
     /// Such as `system/webhook`; empty if the webhook is called by URL.
     pub service: String,
-    /// The endpoints of that service; `None` if the webhook is called by URL.
+    /// The endpoints of that service; `None` if the webhook is called by URL or by an `ExternalName`.
     pub backend: Option<ServiceBackend>,
     /// The webhook selects namespaces or objects by labels.
     pub is_selective: bool,
+    /// None of its rules matches pods, so it cannot prevent the replacement of its own pod.
+    #[serde(default)]
+    pub ignores_pods: bool,
 }
 
 /// The ready endpoints of a service, from its EndpointSlices.
@@ -146,7 +156,7 @@ pub struct StoredNode {
     pub etcd_removal: bool,
 }
 
-/// A Helm release whose newest revision is pending.
+/// One revision of a Helm release.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HelmRelease {
     pub namespace: String,

@@ -68,9 +68,9 @@ pub use hindrance::{Hindrance, HindranceKind};
 pub use hook::HookFacts;
 pub use image_name::ImageName;
 pub use inventory::{
-    AdmissionWebhook, CustomDefinition, DisruptionBudget, HelmRelease, HostPath, Inventory, InventoryKind,
-    InventorySource, KindCount, LargeObject, LocalVolume, NamedApi, ObjectFacts, PlacedPod, ReleaseApis, Sample,
-    SelectedLabel, ServiceBackend, StoredNode, TerminatingPod,
+    AdmissionWebhook, CustomDefinition, DisruptionBudget, HelmRelease, HelmReleases, HostPath, Inventory,
+    InventoryKind, InventorySource, KindCount, LargeObject, LocalVolume, NamedApi, ObjectFacts, PlacedPod, ReleaseApis,
+    Sample, SelectedLabel, ServiceBackend, StoredNode, TerminatingPod,
 };
 pub use last_error::last_error;
 pub use manifests::{ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};

@@ -1,12 +1,15 @@
 //! What rules ask of some kinds, one function a kind. Numbers of fields: `generated.proto` of `k8s.io/api`.
 
 use belay_facts::{
-    AdmissionWebhook, CustomDefinition, DisruptionBudget, HostPath, LocalVolume, PlacedPod, StoredNode, TerminatingPod,
+    AdmissionWebhook, CustomDefinition, DisruptionBudget, HelmRelease, HostPath, LocalVolume, PlacedPod, StoredNode,
+    TerminatingPod,
 };
 
-use crate::tally::{self, Note, RELEASE, short, title};
-use crate::value::{Field, Key, Value};
-use crate::{Meta, Object, Tally, release};
+use crate::meta::METADATA;
+use crate::selectors;
+use crate::tally::{self, short, title};
+use crate::value::{Field, Value};
+use crate::{HELM_RECORD, Meta, Object, Tally};
 
 const SPEC: Field = Field(2, "spec");
 const STATUS: Field = Field(3, "status");
@@ -20,6 +23,7 @@ pub(crate) fn note(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
     match (group, object.kind) {
         ("", "Pod") => pod(tally, body, meta),
         ("", "Secret" | "ConfigMap") => revision(tally, object, meta),
+        ("", "Service") => external_name(tally, body, meta),
         ("", "Node") => node(tally, body, meta),
         ("", "PersistentVolume") => volume(tally, body, meta),
         ("apps", "Deployment" | "StatefulSet") => {
@@ -40,7 +44,7 @@ pub(crate) fn note(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
             webhooks(tally, object, meta);
         }
         ("apiextensions.k8s.io", "CustomResourceDefinition") => definition(tally, body, meta),
-        _ => custom(tally, object, meta),
+        _ => selectors::of_custom_object(tally, object, meta),
     }
 }
 
@@ -93,7 +97,7 @@ fn pod(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
     } else if meta.owner.is_none() && !is_mirror() {
         let (namespace, name, node) = place();
         tally.lists.bare_pods.add(PlacedPod { namespace, name, node });
-        selectors(tally, spec, &|| owner(meta));
+        selectors::of_pod(tally, spec, &|| owner(meta));
     }
     for volume in spec.all(Field(1, "volumes")).filter_map(|volume| volume.inlined(Field(2, ""))) {
         for (key, source) in volume.fields() {
@@ -116,50 +120,33 @@ fn pod(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
 
 fn template(tally: &mut Tally, spec: Option<Value<'_>>, kind: &str, meta: &Meta<'_>) {
     if let Some(spec) = spec {
-        selectors(tally, spec, &|| format!("{kind} {}", title(meta)));
-    }
-}
-
-/// Labels under `kubernetes.io` that a pod must find on its node.
-fn selectors(tally: &mut Tally, spec: Value<'_>, who: &dyn Fn() -> String) {
-    let mut select = |label: &[u8]| {
-        if let Some(label) = std::str::from_utf8(label).ok().filter(|label| label.contains("kubernetes.io/")) {
-            tally.select(label, who);
-        }
-    };
-    spec.pairs(Field(7, "nodeSelector"), |label, _| select(label));
-    let required = Field(1, "requiredDuringSchedulingIgnoredDuringExecution");
-    let Some(required) = spec.at(&[Field(18, "affinity"), Field(1, "nodeAffinity"), required]) else { return };
-    for requirement in
-        required.all(Field(1, "nodeSelectorTerms")).flat_map(|term| term.all(Field(1, "matchExpressions")))
-    {
-        let operator = requirement.get(Field(2, "operator")).map_or(&b""[..], Value::raw);
-        if matches!(operator, b"In" | b"Exists") {
-            select(requirement.get(Field(1, "key")).map_or(&b""[..], Value::raw));
-        }
+        selectors::of_pod(tally, spec, &|| format!("{kind} {}", title(meta)));
     }
 }
 
 /// Helm keeps a Secret, or where it was told so a ConfigMap, for each revision of a release.
 fn revision(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
-    if !meta.name.starts_with(RELEASE) {
+    if !meta.name.starts_with(HELM_RECORD.as_bytes()) {
         return;
     }
-    let label = |name| String::from_utf8_lossy(meta.label(name).unwrap_or_default());
-    let revision = label("version").parse().unwrap_or(0);
-    let name = [meta.namespace, b"\0", label("name").as_bytes()].concat();
-    let Some(newest) = tally::note(&mut tally.releases, &name, tally::ALL) else { return };
-    if newest.texts.is_empty() || newest.number <= revision {
-        let status = label("status").into_owned();
-        // What was uninstalled with its history kept is never written again.
-        let mut texts = vec![status];
-        if texts.first().is_some_and(|status| status != "uninstalled") {
-            // As Helm wrote it. A Secret in JSON, which has it in base64 once more, is not what an apiserver stores.
-            let record = object.body().pair(Field(2, "data"), "release").map(Value::raw);
-            let apis = record.and_then(|record| release::apis(record, &mut tally.inflated));
-            texts.extend(apis.unwrap_or_else(|| vec![String::new()]));
-        }
-        *newest = Note { number: revision, texts };
+    let label = |name: &str| short(meta.label(name).unwrap_or_default()).into_owned();
+    let labels = HelmRelease {
+        namespace: short(meta.namespace).into_owned(),
+        name: label("name"),
+        revision: label("version").parse().unwrap_or(0),
+        status: label("status"),
+    };
+    let created = object.body().at(&[METADATA, Field(8, "creationTimestamp")]).and_then(|time| match time {
+        Value::Json(_) => time.text().parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_second),
+        _ => time.get(Field(1, "seconds")).map(Value::number),
+    });
+    // As Helm wrote it. A Secret in JSON, which has it in base64 once more, is not what an apiserver stores.
+    tally.releases.add(labels, created, object.body().pair(Field(2, "data"), "release").map(Value::raw));
+}
+
+fn external_name(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
+    if body.at(&[SPEC, Field(4, "type")]).is_some_and(|it| it.raw() == b"ExternalName") {
+        tally.external_names.insert(title(meta));
     }
 }
 
@@ -250,8 +237,15 @@ fn webhooks(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
             service: service(webhook.get(Field(2, "clientConfig"))),
             backend: None,
             is_selective: selects(Field(5, "namespaceSelector")) || selects(Field(object_selector, "objectSelector")),
+            ignores_pods: !webhook.all(Field(3, "rules")).filter_map(|it| it.inlined(Field(2, ""))).any(matches_pods),
         });
     }
+}
+
+fn matches_pods(rule: Value<'_>) -> bool {
+    let lists =
+        |field: Field, names: &[&str]| rule.all(field).any(|it| names.iter().any(|name| it.raw() == name.as_bytes()));
+    lists(Field(1, "apiGroups"), &["", "*"]) && lists(Field(3, "resources"), &["pods", "*", "*/*"])
 }
 
 fn definition(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
@@ -265,7 +259,9 @@ fn definition(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
                 served.push(text(value.get(NAME)));
             }
             _ if key.is(Field(9, "conversion")) => {
-                conversion = service(value.at(&[Field(2, "webhook"), Field(2, "clientConfig")]));
+                // The second is its place in v1beta1, in which the API server stores it.
+                let config = value.at(&[Field(2, "webhook"), Field(2, "clientConfig")]);
+                conversion = service(config.or_else(|| value.get(Field(2, "webhookClientConfig"))));
             }
             _ => {}
         }
@@ -278,35 +274,4 @@ fn definition(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
         conversion,
         backend: None,
     });
-}
-
-/// Roles of nodes are labels that came and went; operators have them in selectors of their own making.
-const ROLE: &str = "node-role.kubernetes.io/";
-
-/// A custom object, always JSON: whether it names the role of a node anywhere but where it tolerates one.
-fn custom(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
-    let Value::Json(json) = object.body() else { return };
-    if json.contains(ROLE) {
-        roles(tally, object.body(), 0, &|| format!("{} {}", object.kind, title(meta)));
-    }
-}
-
-fn roles(tally: &mut Tally, object: Value<'_>, depth: u32, who: &dyn Fn() -> String) {
-    let role = |text: &str| {
-        let (_, after) = text.split_once(ROLE)?;
-        let end = after.find(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or(after.len());
-        after.get(..end).filter(|role| !role.is_empty()).map(|role| format!("{ROLE}{role}"))
-    };
-    for (key, value) in object.fields() {
-        let Key::Name(name) = key else { return };
-        if matches!(&*name, "metadata" | "status" | "tolerations" | "taints") {
-            continue;
-        }
-        for label in [role(&name), role(&value.text())].into_iter().flatten() {
-            tally.select(&label, who);
-        }
-        if depth < 32 {
-            roles(tally, value, depth + 1, who);
-        }
-    }
 }

@@ -13,6 +13,8 @@ mod meta;
 mod newest;
 mod object;
 mod release;
+mod release_tally;
+mod selectors;
 mod tally;
 mod value;
 
@@ -26,5 +28,6 @@ pub use meta::{Manager, Meta, Owner};
 pub use newest::Newest;
 pub use object::{Object, Undecoded};
 pub use release::named_apis;
+pub use release_tally::{HELM_RECORD, ReleaseTally};
 pub use tally::Tally;
 pub use value::{Field, Fields, Key, Value};

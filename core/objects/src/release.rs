@@ -22,7 +22,8 @@ const MOST: usize = 200;
 /// As much of a record as is looked at.
 #[derive(Deserialize)]
 struct Record<'a> {
-    #[serde(borrow)]
+    /// Helm leaves it out if the chart has no objects.
+    #[serde(borrow, default)]
     manifest: Cow<'a, str>,
 }
 

@@ -1,20 +1,19 @@
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{
-    AdmissionWebhook, CustomDefinition, HelmRelease, Inventory, InventorySource, KindCount, NamedApi, ReleaseApis,
-    Sample, SelectedLabel, ServiceBackend, StoredNode,
+    AdmissionWebhook, CustomDefinition, HelmReleases, Inventory, InventorySource, KindCount, NamedApi, Sample,
+    SelectedLabel, ServiceBackend, StoredNode,
 };
 
 use crate::kinds;
-use crate::{Meta, Object, Undecoded, release};
+use crate::{HELM_RECORD, Meta, Object, ReleaseTally, Undecoded, release};
 
 /// Where Kubernetes keeps its objects, and where K3s keeps its CAs and keys.
 const REGISTRY: &[u8] = b"/registry/";
 const BOOTSTRAP: &[u8] = b"/bootstrap/";
 /// The apiserver's probe of the datastore.
 const PROBE: &[u8] = b"health";
-pub(crate) const RELEASE: &[u8] = b"sh.helm.release.v1.";
 
 /// etcd takes 1.5 MiB, and something that grows is noticed before that.
 const LARGE: usize = 512 * 1024;
@@ -41,13 +40,11 @@ pub struct Tally {
     pub(crate) definitions: Vec<CustomDefinition>,
     pub(crate) webhooks: Vec<AdmissionWebhook>,
     pub(crate) nodes: Vec<StoredNode>,
-    /// Of a release of Helm, by namespace and name: its newest revision, the status of that, and its APIs; one that is empty where they could not be
-    /// read.
-    pub(crate) releases: Notes,
-    /// Bytes that their records became.
-    pub(crate) inflated: usize,
+    pub(crate) releases: ReleaseTally,
     /// Of a service, by `namespace/name`: its ready endpoints, and their nodes.
     pub(crate) backends: Notes,
+    /// Services of the type `ExternalName`, which work without endpoints.
+    pub(crate) external_names: BTreeSet<String>,
     pub(crate) lists: Lists,
     scratch: Vec<u8>,
 }
@@ -120,7 +117,7 @@ impl Tally {
             Err(Undecoded::Encrypted) => {
                 self.encrypted += 1;
                 let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-                self.encrypted_releases |= name.starts_with(RELEASE);
+                self.encrypted_releases |= name.starts_with(HELM_RECORD.as_bytes());
             }
             Err(Undecoded::Foreign) => self.undecoded += 1,
         }
@@ -169,11 +166,11 @@ impl Tally {
     /// What it all is.
     #[must_use]
     pub fn finish(self, source: InventorySource) -> Inventory {
-        let Self { mut definitions, mut webhooks, mut nodes, backends, releases, lists, .. } = self;
+        let Self { mut definitions, mut webhooks, mut nodes, backends, external_names, releases, lists, .. } = self;
         let backend = |service: &str| {
             let found = backends.get(service.as_bytes());
             let found = found.map(|note| ServiceBackend { ready: note.number, nodes: note.texts.clone() });
-            (!service.is_empty()).then(|| found.unwrap_or_default())
+            (!service.is_empty() && !external_names.contains(service)).then(|| found.unwrap_or_default())
         };
         for definition in &mut definitions {
             definition.backend = backend(&definition.conversion);
@@ -186,20 +183,10 @@ impl Tally {
         nodes.sort_unstable();
         definitions.truncate(MOST);
         webhooks.truncate(MOST);
-        let (mut pending, mut told) = (Vec::new(), Vec::new());
-        for (name, note) in releases {
-            let ([namespace, name, _], revision) = (parts(&name), note.number);
-            let mut texts = note.texts.into_iter();
-            let status = texts.next().unwrap_or_default();
-            let apis: Vec<String> = texts.collect();
-            if let Some(first) = apis.first() {
-                let apis = (!first.is_empty()).then_some(apis);
-                told.push(ReleaseApis { namespace: namespace.clone(), name: name.clone(), revision, apis });
-            }
-            if status.starts_with("pending-") {
-                pending.push(HelmRelease { namespace, name, revision, status });
-            }
-        }
+        let helm = match self.encrypted_releases {
+            true => HelmReleases::default(),
+            false => releases.finish(source.taken_at_unix.cast_signed()),
+        };
         Inventory {
             source,
             objects: self.objects,
@@ -211,8 +198,8 @@ impl Tally {
             definitions,
             webhooks,
             nodes,
-            pending_releases: (!self.encrypted_releases).then_some(pending),
-            releases: (!self.encrypted_releases).then_some(told),
+            pending_releases: helm.pending_releases,
+            releases: helm.releases,
             blocking_budgets: lists.blocking_budgets,
             single_replicas: lists.single_replicas,
             bare_pods: lists.bare_pods,

@@ -3,6 +3,8 @@ use belay_facts::{Inventory, InventoryKind, InventorySource, ServiceBackend};
 use crate::testing::{bytes, entry, meta, number, stored};
 use crate::{Object, Tally, Undecoded};
 
+mod false_alarms;
+
 pub(crate) fn told(objects: &[(&str, Vec<u8>)]) -> Inventory {
     let mut tally = Tally::default();
     for (key, value) in objects {

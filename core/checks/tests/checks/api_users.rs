@@ -106,7 +106,8 @@ fn manifests_and_helm_releases_block_but_stored_objects_do_not() {
 #[test]
 fn unreadable_helm_releases_make_their_rule_unknown() {
     let verdict = |releases: serde_json::Value| {
-        let fixture = Fixture::patched(json!({"objects": {"releases": releases}}));
+        let edge = json!({"from": "v1.36.5+k3s1", "to": "v1.37.1+k3s1"});
+        let fixture = Fixture::patched(json!({"edge": edge, "objects": {"releases": releases}}));
         fixture.finding("belay-release-api-gone").map(|finding| finding.verdict)
     };
     assert_eq!(verdict(json!([])), None);

@@ -31,6 +31,8 @@ mod knowledge;
 #[cfg(test)]
 mod newer;
 #[cfg(test)]
+mod objects;
+#[cfg(test)]
 mod ordinary;
 #[cfg(test)]
 mod osv;

@@ -1,0 +1,62 @@
+//! The newest revision of each Helm release. The records come from the datastore or from the API, in any order.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{HelmRelease, HelmReleases, ReleaseApis};
+
+use crate::release;
+
+/// How the name of a Secret or ConfigMap with one of Helm's records starts.
+pub const HELM_RECORD: &str = "sh.helm.release.v1.";
+
+/// Helm gives up after five minutes by default. Until then a pending release is not stuck.
+const WORKS_FOR_SECONDS: u64 = 6 * 60;
+
+/// Keeps the names of the APIs in a record, and nothing else of its content.
+#[derive(Debug, Default)]
+pub struct ReleaseTally {
+    /// By namespace and name.
+    newest: BTreeMap<(String, String), Revision>,
+    /// The size of all records so far, unpacked.
+    inflated: usize,
+}
+
+#[derive(Debug)]
+struct Revision {
+    labels: HelmRelease,
+    created_unix: Option<i64>,
+    apis: Option<Vec<String>>,
+}
+
+impl ReleaseTally {
+    /// `record` is the field `release` of the Secret or ConfigMap, as Helm wrote it.
+    pub fn add(&mut self, labels: HelmRelease, created_unix: Option<i64>, record: Option<&[u8]>) {
+        let key = (labels.namespace.clone(), labels.name.clone());
+        if self.newest.get(&key).is_some_and(|known| known.labels.revision > labels.revision) {
+            return;
+        }
+        // Helm never applies these again.
+        let apis = match labels.status.as_str() {
+            "uninstalled" | "superseded" => Some(Vec::new()),
+            _ => record.and_then(|record| release::apis(record, &mut self.inflated)),
+        };
+        self.newest.insert(key, Revision { labels, created_unix, apis });
+    }
+
+    /// `now_unix` is when the records were read or copied.
+    #[must_use]
+    pub fn finish(self, now_unix: i64) -> HelmReleases {
+        let (mut pending, mut releases) = (Vec::new(), Vec::new());
+        for Revision { labels, created_unix, apis } in self.newest.into_values() {
+            if apis.as_ref().is_none_or(|apis| !apis.is_empty()) {
+                let (namespace, name) = (labels.namespace.clone(), labels.name.clone());
+                releases.push(ReleaseApis { namespace, name, revision: labels.revision, apis });
+            }
+            let is_old = created_unix.is_none_or(|created| now_unix.abs_diff(created) >= WORKS_FOR_SECONDS);
+            if labels.status.starts_with("pending-") && is_old {
+                pending.push(labels);
+            }
+        }
+        HelmReleases { pending_releases: Some(pending), releases: Some(releases) }
+    }
+}
