@@ -30,7 +30,7 @@ pub struct Facts {
     /// `None` if no API server responded.
     pub cluster: Option<ClusterFacts>,
     pub nodes: Vec<NodeFacts>,
-    /// `None` if the user did not request them (`--objects`).
+    /// `None` for an operation that does not depend on them, such as a reboot or a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<ObjectFacts>,
     /// `None` if the user specified no folder (`--manifests`).
@@ -92,6 +92,12 @@ impl Facts {
     #[must_use]
     pub fn has_only_manifests(&self) -> bool {
         self.manifests.is_some() && self.nodes.is_empty() && self.cluster.is_none() && self.objects.is_none()
+    }
+
+    /// Whether Belay has tried to read all objects, and not only Helm's records.
+    #[must_use]
+    pub const fn has_tried_inventory(&self) -> bool {
+        matches!(self.objects, Some(ObjectFacts::Read(_) | ObjectFacts::Unread { .. }))
     }
 
     /// Reads a facts file.

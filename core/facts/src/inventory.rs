@@ -1,14 +1,41 @@
 use serde::{Deserialize, Serialize};
 
-/// The objects of the cluster, read from its datastore instead of its API.
+/// The objects of the cluster, read from its datastore. Only Helm's records may come from its API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ObjectFacts {
     Read(Box<Inventory>),
-    /// The user asked for them, but they could not be read.
+    /// Belay did not try to read the datastore. Rules that need more than Helm's releases are skipped.
+    OnlyHelm(HelmReleases),
+    /// The datastore could not be read. Rules that need more than Helm's releases are unknown.
     Unread {
         why: String,
+        #[serde(default)]
+        helm: HelmReleases,
     },
+}
+
+impl ObjectFacts {
+    #[must_use]
+    pub fn helm(&self) -> HelmReleases {
+        match self {
+            Self::Read(inventory) => HelmReleases {
+                pending_releases: inventory.pending_releases.clone(),
+                releases: inventory.releases.clone(),
+            },
+            Self::OnlyHelm(helm) | Self::Unread { helm, .. } => helm.clone(),
+        }
+    }
+
+    pub fn set_helm(&mut self, new: HelmReleases) {
+        match self {
+            Self::Read(inventory) => {
+                inventory.pending_releases = new.pending_releases;
+                inventory.releases = new.releases;
+            }
+            Self::OnlyHelm(helm) | Self::Unread { helm, .. } => *helm = new,
+        }
+    }
 }
 
 /// What rules need of Helm's records. The fields are those of an `Inventory`, and `None` if the records could not be read.

@@ -27,6 +27,7 @@ mod enrolment_pod;
 mod error;
 mod gather;
 mod helm_records;
+mod helm_releases;
 mod helm_work;
 mod identity;
 mod kubeconfig;

@@ -1,7 +1,7 @@
 use crate::Right;
 
 /// Every read that a check does through the API. docs/rbac/belay-check.yaml grants the rights for these reads and no
-/// others.
+/// others. The exception is `Api::helm_releases`, which lists Secrets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Read {
     Version,

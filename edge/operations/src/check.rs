@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, api_users, blocks};
+use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, Severity, api_users, blocks};
 use belay_facts::{Facts, K3sVersion, ManifestFolder, NodeRole};
 use belay_plan::Preview;
 use belay_report::count;
@@ -87,10 +87,13 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         context.node().is_some() || asked.objects.is_some() || asked.deep || kubeconfig.is_some() || wants_cluster;
     let only_folders = !wants_node && !folders.is_empty() && trace_of_k3s().is_none();
     let is_live = asked.facts.is_none() && !only_folders && kubeconfig.is_none();
+    // A check must not pass what an upgrade refuses, and a bundle may block because of any object.
+    let needs_inventory = knowledge.rules.iter().any(|rule| rule.needs_inventory && rule.severity == Severity::Block);
+    let objects = asked.objects.unwrap_or(if needs_inventory { Objects::Now } else { Objects::Quick });
     let Gathered { mut facts, mut notes, holding, .. } = match &asked.facts {
         Some(file) => gathered_from(read_saved_facts(file)?, Vec::new()),
         None if only_folders => facts_without_node(),
-        None => gather_facts_as(context.node(), asked.objects, asked.deep, kubeconfig.as_ref()).await?.ensure_up()?,
+        None => gather_facts_as(context.node(), Some(objects), asked.deep, kubeconfig.as_ref()).await?.ensure_up()?,
     };
     // With a node, a rule warns about a target that the tables lack. No rule does that for folders alone.
     if let Some(to) = to.as_ref().filter(|_| only_folders) {

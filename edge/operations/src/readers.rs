@@ -3,5 +3,6 @@
 pub mod facts;
 pub mod held;
 pub mod manifest_folder;
+pub mod objects;
 pub mod report;
 pub mod stored_copy;

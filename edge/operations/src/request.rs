@@ -199,9 +199,13 @@ pub struct Checks {
     pub skip: Vec<String>,
 }
 
-/// Where Belay reads the objects of a cluster: in the newest backup, or in the live datastore.
+/// Where Belay reads the objects of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Objects {
+    /// Where it needs no copy: in SQLite, or else only Helm's releases, in the API. They are all that can block an upgrade.
+    Quick,
+    /// In the newest backup or snapshot of the last day.
     Latest,
+    /// In the live datastore.
     Now,
 }

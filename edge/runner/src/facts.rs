@@ -4,6 +4,7 @@ pub(crate) mod admin_api;
 pub(crate) mod coming_up;
 pub(crate) mod gather;
 pub(crate) mod host_work;
+pub(crate) mod objects;
 pub(crate) mod retry;
 pub mod traces;
 pub(crate) mod work;

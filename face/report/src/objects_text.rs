@@ -3,10 +3,19 @@ use belay_facts::{InventoryKind, ObjectFacts};
 use crate::{Mark, Style};
 
 /// One line that says how many objects were read, from where, and how old that copy is. Empty if they could not be
-/// read, because a note then gives the reason.
+/// read, because a note then gives the reason. A brief output omits the usual case, the live datastore.
 #[must_use]
 pub fn objects_text(objects: &ObjectFacts, now: jiff::Timestamp, style: Style) -> String {
-    let ObjectFacts::Read(inventory) = objects else { return String::new() };
+    let inventory = match objects {
+        ObjectFacts::Read(inventory) if style.brief && inventory.source.kind == InventoryKind::Online => {
+            return String::new();
+        }
+        ObjectFacts::Read(inventory) => inventory,
+        ObjectFacts::OnlyHelm(_) => {
+            return style.paragraph(Mark::Known, "only Helm's releases were read; --objects reads all objects");
+        }
+        ObjectFacts::Unread { .. } => return String::new(),
+    };
     let from = match inventory.source.kind {
         InventoryKind::Backup => "a Belay backup",
         InventoryKind::Snapshot => "a K3s snapshot",
@@ -27,7 +36,7 @@ pub fn objects_text(objects: &ObjectFacts, now: jiff::Timestamp, style: Style) -
 
 #[cfg(test)]
 mod tests {
-    use belay_facts::Facts;
+    use belay_facts::{Facts, HelmReleases};
 
     use super::*;
 
@@ -51,6 +60,9 @@ mod tests {
         assert!(backup.ends_with(
             "311 objects read, 4 more are encrypted: a Belay backup, 2 hours ago; --objects=now reads again"
         ));
-        assert_eq!(objects_text(&ObjectFacts::Unread { why: String::new() }, facts.taken_at, STYLE), "");
+        let unread = ObjectFacts::Unread { why: String::new(), helm: HelmReleases::default() };
+        assert_eq!(objects_text(&unread, facts.taken_at, STYLE), "");
+        let only_helm = ObjectFacts::OnlyHelm(HelmReleases::default());
+        assert!(objects_text(&only_helm, facts.taken_at, STYLE).contains("--objects"));
     }
 }

@@ -14,7 +14,8 @@ pub fn rule_text(rule: &RuleRow, style: Style) -> String {
     };
     let scope = format!("{:?}", rule.scope).to_lowercase();
     let target = if rule.needs_target { ", when there is a target" } else { "" };
-    let objects = if rule.needs_objects { ", when objects are read (belay check --objects)" } else { "" };
+    let objects =
+        if rule.needs_inventory { ", for every upgrade, and by belay check with SQLite or --objects" } else { "" };
     let folders = if rule.needs_manifests { ", when a folder is given (belay check --manifests DIR)" } else { "" };
     let deep = if rule.needs_deep { ", for every plan, and by belay check --deep" } else { "" };
     let since = if rule.needs_since { ", by belay check --since" } else { "" };

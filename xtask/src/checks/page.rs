@@ -13,7 +13,7 @@ pub fn markdown(row: &RuleRow) -> String {
         Scope::Edge => "checks the upgrade to the target version",
     };
     let target = if row.needs_target { ", only with `--to`" } else { "" };
-    let objects = if row.needs_objects { ", only with `--objects`" } else { "" };
+    let objects = if row.needs_inventory { ", in `belay check` only with SQLite or `--objects`" } else { "" };
     let folders = if row.needs_manifests { ", only with `--manifests DIR`" } else { "" };
     let acceptable =
         if row.acceptable { "can be accepted with a reason and an expiry date" } else { "cannot be accepted" };

@@ -168,7 +168,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("node.datastore.etcd.sync_99", "`/metrics`: `etcd_disk_wal_fsync_duration_seconds`"),
     (
         "objects",
-        "kine's table or etcd's keys in the latest backup of the past day, or else in a copy made for the check; decoded without the API",
+        "kine's table or etcd's keys in the live datastore, a copy of it, or a backup of the past day; Helm's releases also from the API",
     ),
     (
         "rehearsed",

@@ -27,8 +27,8 @@ pub fn api_users(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Vec<A
     for node in &facts.nodes {
         users.extend(ending.users_on_node(node));
     }
+    users.extend(facts.objects.as_ref().and_then(|objects| ending.helm_releases(objects)).unwrap_or_default());
     if let Some(ObjectFacts::Read(inventory)) = &facts.objects {
-        users.extend(ending.helm_releases(inventory).unwrap_or_default());
         users.extend(ending.field_managers(inventory));
     }
     let requests = facts.cluster.iter().flat_map(|cluster| cluster.deprecated_apis.iter().flatten());
@@ -113,9 +113,9 @@ impl<'a> EndingApis<'a> {
         users
     }
 
-    /// Returns `None` if the releases are encrypted, or if no user was found but some releases could not be read.
-    pub fn helm_releases(&self, inventory: &Inventory) -> Option<Vec<ApiUser>> {
-        let releases = inventory.releases.as_ref()?;
+    /// Returns `None` if no release could be read, or if no user was found but some could not be read.
+    pub fn helm_releases(&self, objects: &ObjectFacts) -> Option<Vec<ApiUser>> {
+        let releases = objects.helm().releases?;
         let users: Vec<ApiUser> = releases.iter().flat_map(|release| self.helm_release(release)).collect();
         let all_were_read = releases.iter().all(|release| release.apis.is_some());
         (!users.is_empty() || all_were_read).then_some(users)

@@ -70,6 +70,7 @@ fn evaluate_rules(
     let applies = |rule: &&Rule| {
         rule.concerns.contains(&operation) && (edge.to.is_some() || !rule.needs_target)
             && (facts.objects.is_some() || !rule.needs_objects)
+            && (facts.has_tried_inventory() || !rule.needs_inventory)
             && (facts.manifests.is_some() || !rule.needs_manifests)
             && facts.since.is_some() == rule.needs_since
             // If the caller named only folders of manifests, evaluate no rule about clusters and nodes.
@@ -84,8 +85,9 @@ fn evaluate_rules(
     // Without facts of any node, a rule about nodes must be unknown: silence would mean that all nodes are fine.
     let (of_nodes, others): (Vec<&Rule>, Vec<&Rule>) =
         rules.into_iter().partition(|rule| rule.scope == Scope::Node && !facts.nodes.is_empty());
-    let all_unread: Vec<Unread> =
+    let mut all_unread: Vec<Unread> =
         facts.unread.iter().chain(facts.nodes.iter().flat_map(|node| &node.helper.unread)).cloned().collect();
+    all_unread.extend(facts.objects.iter().flat_map(unread::unread_objects));
     let mut findings: Vec<Finding> =
         others.iter().filter_map(|rule| evaluate(rule, None, &once, &all_unread)).collect();
     for node in &facts.nodes {

@@ -1,4 +1,4 @@
-use belay_facts::Unread;
+use belay_facts::{ObjectFacts, ReleaseApis, Unread};
 use serde_json::{Value as Json, json};
 
 use crate::findings::finding::{Finding, Verdict};
@@ -60,6 +60,20 @@ fn remove_member(variable: &mut Json, path: &str) {
     if let Some(Json::Object(members)) = variable.pointer_mut(&pointer) {
         members.remove(last);
     }
+}
+
+/// Why the objects, or single records of Helm among them, are missing.
+pub(crate) fn unread_objects(objects: &ObjectFacts) -> Vec<Unread> {
+    let undecoded = |ReleaseApis { namespace, name, revision, .. }: ReleaseApis| {
+        let why = format!("the record of Helm release {namespace}/{name} revision {revision} could not be decoded");
+        Unread::new("users.releases", why, None)
+    };
+    let releases = objects.helm().releases.unwrap_or_default();
+    let mut unread: Vec<Unread> = releases.into_iter().filter(|it| it.apis.is_none()).map(undecoded).collect();
+    if let ObjectFacts::Unread { why, .. } = objects {
+        unread.extend(["objects", "users.managers"].map(|fact| Unread::new(fact, why.as_str(), None)));
+    }
+    unread
 }
 
 /// What to do about a missing fact for which nobody has recorded a fix. `why` names the fact.

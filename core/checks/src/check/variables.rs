@@ -42,7 +42,7 @@ use crate::releases::release::Releases;
 /// Rules about a cluster or an edge can use more. Belay skips such a rule if the caller did not
 /// ask for objects or folders.
 ///
-/// - `objects`: the inventory of the cluster's objects. Empty if it could not be read.
+/// - `objects`: the inventory of the cluster's objects. Without one, it has at most Helm's releases.
 /// - `manifests`: the folders that the caller named.
 /// - `users`: the users of APIs that the target removes ([`crate::apis::api_user::ApiUser`]): `files` and `templates` in
 ///   those folders, Helm `releases`, and `managers` of fields.
@@ -60,7 +60,8 @@ pub(crate) fn shared_variables(facts: &Facts, edge: &Edge, knowledge: &Knowledge
     let cluster = facts.cluster.as_ref().map_or_else(|| json!({}), cluster_variable);
     let inventory = match &facts.objects {
         Some(ObjectFacts::Read(inventory)) => json!(inventory),
-        Some(ObjectFacts::Unread { .. }) | None => json!({}),
+        Some(ObjectFacts::OnlyHelm(helm) | ObjectFacts::Unread { helm, .. }) => json!(helm),
+        None => json!({}),
     };
     let rehearsed = edge.to.as_ref().and_then(|to| facts.rehearsal_of(to));
     // `json!` would copy each of these.
@@ -95,12 +96,12 @@ fn users_variable(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Json
         |source| folders.as_ref().map(|users| users.iter().filter(|user| user.source == source).collect::<Vec<_>>());
     let objects = match &facts.objects {
         Some(ObjectFacts::Read(inventory)) => Some(inventory),
-        Some(ObjectFacts::Unread { .. }) | None => None,
+        Some(ObjectFacts::OnlyHelm(_) | ObjectFacts::Unread { .. }) | None => None,
     };
     json!({
         "files": from_source(ApiSource::File),
         "templates": from_source(ApiSource::Template),
-        "releases": objects.and_then(|inventory| ending.helm_releases(inventory)),
+        "releases": facts.objects.as_ref().and_then(|objects| ending.helm_releases(objects)),
         "managers": objects.map(|inventory| ending.field_managers(inventory)),
     })
 }

@@ -25,8 +25,10 @@ pub struct Rule {
     pub concerns: Vec<Operation>,
     /// It uses facts about the target (`edge.to`, `edge.minors`, …). Belay skips it if there is no target.
     pub needs_target: bool,
-    /// It uses `objects`. Belay skips it if the user did not ask for them.
+    /// It uses `objects`. Belay skips it if the facts have none.
     pub needs_objects: bool,
+    /// It uses more of them than Helm's releases, which the API has too.
+    pub needs_inventory: bool,
     /// It uses folders of manifests. Belay skips it if the user named none.
     pub needs_manifests: bool,
     /// It uses facts that only a deep check reads from a node (`check --deep`).
@@ -80,6 +82,8 @@ fn all_operations() -> Vec<Operation> {
 
 /// The members of the variable `users` that come from objects.
 const USERS_IN_OBJECTS: &[&str] = &["releases", "managers"];
+/// The members of the variable `objects` that come from Helm's records.
+const HELM_IN_OBJECTS: &[&str] = &["pending_releases", "releases"];
 /// The members of the variable `users` that come from folders of manifests.
 const USERS_IN_FOLDERS: &[&str] = &["files", "templates"];
 /// The fact that Belay reads only for `check --deep` and for a plan.
@@ -189,6 +193,7 @@ impl Rule {
             concerns: raw.concerns,
             needs_target: raw.needs == Some(Need::Target),
             needs_objects: false,
+            needs_inventory: false,
             needs_manifests: false,
             needs_deep: false,
             needs_since: false,
@@ -209,6 +214,13 @@ impl Rule {
         };
         rule.check_variables(file)?;
         rule.needs_objects = rule.uses("objects", USERS_IN_OBJECTS);
+        let needs_inventory = rule.expressions().flat_map(Predicate::paths).any(|path| match path.as_slice() {
+            [first, second, ..] if first == "objects" => !HELM_IN_OBJECTS.contains(&second.as_str()),
+            [first, second, ..] if first == "users" => second == "managers",
+            [first, ..] => first == "objects",
+            [] => false,
+        });
+        rule.needs_inventory = needs_inventory;
         rule.needs_manifests = rule.uses("manifests", USERS_IN_FOLDERS);
         rule.needs_since = rule.uses("since", &[]);
         let needs_deep = rule.expressions().flat_map(Predicate::paths).any(|path| path.iter().take(2).eq(DEEP_FACT));

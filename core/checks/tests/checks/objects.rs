@@ -59,3 +59,33 @@ fn unreadable_records_of_helm_block_only_an_upgrade_that_removes_an_api() {
     assert_eq!([PATCH, REMOVES_NO_API].map(blockers).concat(), [""; 0]);
     assert_eq!(blockers(REMOVES_APIS), ["belay-release-api-gone"]);
 }
+
+#[test]
+fn helm_is_judged_without_the_datastore() {
+    let apis = ["networking.k8s.io/v1beta1 ServiceCIDR"];
+    let helm = json!({
+        "pending_releases": [], "releases": [{ "namespace": "net", "name": "cidrs", "revision": 2, "apis": apis }],
+    });
+    let mut fixture = upgrade(REMOVES_APIS, &json!({}));
+    fixture.facts["objects"] = json!({ "only-helm": helm });
+    assert_eq!(about_objects(&fixture, Severity::Info), ["belay-release-api-gone"]);
+    fixture.facts["objects"] = json!({ "unread": { "why": "page 7 is damaged", "helm": helm } });
+    assert_eq!(about_objects(&fixture, Severity::Block), ["belay-release-api-gone"]);
+    let unknown = fixture.finding("belay-webhook-unanswered").unwrap();
+    assert_eq!(unknown.evidence, ["not known: objects.webhooks", "page 7 is damaged"]);
+}
+
+#[test]
+fn a_record_that_cannot_be_decoded_is_named() {
+    let fixture =
+        upgrade(REMOVES_APIS, &json!({ "releases": [{ "namespace": "shop", "name": "web", "revision": 1 }] }));
+    let found = fixture.finding("belay-release-api-gone").unwrap();
+    assert!(found.evidence.iter().any(|it| it.contains("shop/web revision 1")), "{found:?}");
+}
+
+/// Otherwise an unreadable datastore would block every upgrade, and `belay check` would have to copy etcd.
+#[test]
+fn no_rule_that_needs_the_datastore_blocks() {
+    let of_datastore = || knowledge().rules.iter().filter(|rule| rule.needs_inventory);
+    assert!(of_datastore().count() > 10 && of_datastore().all(|rule| rule.severity < Severity::Block));
+}

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use belay_facts::{CopyKind, DatastoreKind, Inventory, InventoryKind, InventorySource, NodeRole};
-use belay_journal::{Lock, durable};
+use belay_journal::{Lock, durable, without_crash_points};
 use belay_objects::Tally;
 use belay_wire::Fault;
 
@@ -54,8 +54,8 @@ pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inven
             tally_objects(&stored, source(home.at(SQLITE))).attempt(what)
         }
         // etcd overwrites pages of its database file while another process reads them, so this reads a snapshot. An
-        // external database is read as its backup is.
-        _ => {
+        // external database is read as its backup is. No run has started yet, so there is nothing to resume after a kill.
+        _ => without_crash_points(|| {
             let _lock = lock_scratch_dir(places, within)?;
             let scratch = scratch_dir(places);
             tree::remove_tree(&scratch)?;
@@ -75,7 +75,7 @@ pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inven
             .and_then(|stored| tally_objects(&stored, source(copy.clone())).attempt(what));
             tree::remove_tree(&scratch)?;
             read
-        }
+        }),
     }
 }
 

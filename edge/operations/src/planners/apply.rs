@@ -22,7 +22,8 @@ use crate::plan_inputs::storage::{read_storage, warn_of_unplanned_storage};
 use crate::plan_inputs::trust::{ask_witness_again, read_trust};
 use crate::prepared::Prepared;
 use crate::readers::facts::{add_rehearsals, gather_facts_with};
-use crate::request::Vouchers;
+use crate::readers::objects::add_remaining_objects;
+use crate::request::{Objects, Vouchers};
 
 pub async fn prepare(
     context: &Context,
@@ -37,13 +38,13 @@ pub async fn prepare(
             .with_hint("run: belay rehearse --to TAG, or: belay drill"));
     }
     // Read as much as `belay plan` did, so that the same rules can be applied again.
-    let mut facts = gather_facts_with(node.as_ref(), None, true).await?.ensure_up()?.facts;
+    let mut facts = gather_facts_with(node.as_ref(), Some(Objects::Quick), true).await?.ensure_up()?.facts;
     add_rehearsals(&context.state, &mut facts)?;
     facts.keep_rehearsals_of(
         &plan.nodes.iter().flat_map(|node| &node.artifacts).map(|it| it.sha256).collect::<Vec<_>>(),
     );
     let options = NodeOptions::of_plan(&plan);
-    add_other_nodes(&options, &mut facts, node.as_ref()).await?;
+    let ssh = add_other_nodes(&options, &mut facts, node.as_ref()).await?;
     if let Some(cluster) = &mut facts.cluster {
         read_storage(context, node.as_ref(), cluster).await?;
     }
@@ -80,8 +81,9 @@ pub async fn prepare(
             releases.push(fetch_again(context, mirror, &trust, planned).await?);
         }
     }
-    if add_dropped_values(&mut facts, releases.first()).await {
-        findings = judge_or_refuse(&facts, true)?;
+    let knows_charts = add_dropped_values(&mut facts, releases.first()).await;
+    if Box::pin(add_remaining_objects(&ssh, true, &mut facts)).await? || knows_charts {
+        findings = judge_or_refuse(&facts, knows_charts)?;
     }
     let preview = make_preview(context, &facts, &findings, &plan.to, Some(first))?;
     Ok(Prepared { findings, advisories, preview, ..Prepared::new(plan, facts) })

@@ -28,7 +28,8 @@ use crate::plan_inputs::storage::read_storage;
 use crate::plan_inputs::target::target_release;
 use crate::prepared::Prepared;
 use crate::readers::facts::{add_rehearsals, gather_facts_with};
-use crate::request::Upgrade;
+use crate::readers::objects::add_remaining_objects;
+use crate::request::{Objects, Upgrade};
 
 /// Refuses wrong options before it reads a node, and findings that block before it downloads anything.
 pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Error> {
@@ -41,7 +42,8 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     asked.plan_file.as_deref().map_or(Ok(()), ensure_plan_directory)?;
     let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
     let own_checks = read_wanted_checks(&asked.checks)?;
-    let gathered = gather_facts_with(context.node(), asked.objects, true).await?.ensure_up()?;
+    let objects = asked.objects.unwrap_or(Objects::Quick);
+    let gathered = gather_facts_with(context.node(), Some(objects), true).await?.ensure_up()?;
     let mut facts = gathered.facts;
     let (to, later) = if asked.climbs {
         rungs(context, (&asked.source.channels, &asked.accept), &facts, to).await?
@@ -95,7 +97,7 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     facts.keep_rehearsals_of(&releases.iter().map(|release| release.digest).collect::<Vec<_>>());
     add_dropped_values(&mut facts, releases.first()).await;
     let judged = without_left_out(&facts, &options);
-    let findings = refuse_blocked(judge(&judged, Some(to.clone()), &policy, knowledge)?, &judged, knowledge)?;
+    let mut findings = refuse_blocked(judge(&judged, Some(to.clone()), &policy, knowledge)?, &judged, knowledge)?;
     let advisories = count_advisories(&judged, Some(&to), knowledge);
     warn_of_unknown_images(&releases);
     let fails_charts = |rule: &str| knowledge.rule(rule).is_some_and(|rule| rule.fails_charts);
@@ -103,11 +105,11 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
         charts_may_fail: policy.accepted.iter().any(|accepted| fails_charts(&accepted.rule)),
         parts: component_minors(&facts, &to, knowledge),
         class: asked.way_back,
-        to,
+        to: to.clone(),
         artifacts: releases.iter().map(artifact).collect(),
         add_ons: add_ons_of_nodes(&facts, &releases),
         soak: asked.soak,
-        accepted: policy.accepted,
+        accepted: policy.accepted.clone(),
         backup_to,
         own_checks,
         ssh: None,
@@ -115,7 +117,17 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     };
     let at_once = asked.at_once.of(judged.nodes.iter().filter(|node| node.role == NodeRole::Agent).count());
     let request = ClusterRequest { each: request, ssh, canaries, at_once, without: options.left_out() };
-    let plan = plan_cluster(&facts, &findings, &request)?.with_host_work(&facts, drain.as_ref(), today())?;
+    let make_plan = |facts: &Facts, findings: &[Finding]| {
+        Ok::<_, Error>(plan_cluster(facts, findings, &request)?.with_host_work(facts, drain.as_ref(), today())?)
+    };
+    let mut plan = make_plan(&facts, &findings)?;
+    // A policy takes a recent copy if there is one, because something may still keep its run from starting.
+    if Box::pin(add_remaining_objects(&request.ssh, !context.is_in_pass, &mut facts)).await? {
+        let judged = without_left_out(&facts, &options);
+        findings = refuse_blocked(judge(&judged, Some(to.clone()), &policy, knowledge)?, &judged, knowledge)?;
+        // A plan has the digest of its facts.
+        plan = make_plan(&facts, &findings)?;
+    }
     let preview = make_preview(context, &facts, &findings, &plan.to, plan.nodes.first())?;
     Ok(Prepared {
         findings,

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use belay_facts::{Destination, Facts};
 use belay_runner::{
-    Clock, Gathered, Kubeconfig, StateDir, add_unwatched, gather, gather_objects, gather_userland, gather_when_up,
+    Clock, Gathered, Kubeconfig, StateDir, add_unwatched, gather, gather_helm_releases, gather_userland, gather_when_up,
 };
 use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::given_file::read_given;
 use crate::logins::link::open_link;
+use crate::readers::objects::add_objects;
 use crate::request::Objects;
 
 /// The shortest time between two messages about a wait. A terminal keeps every line.
@@ -55,7 +56,7 @@ pub async fn gather_facts_as(
         }
     }
     if let Some(which) = objects {
-        gather_objects(&mut link, which == Objects::Now, &mut gathered).await;
+        Box::pin(add_objects(&mut link, which, kubeconfig, &mut gathered)).await;
     }
     Ok(gathered)
 }
@@ -76,7 +77,11 @@ pub fn add_rehearsals(state: &StateDir, facts: &mut Facts) -> Result<(), Error> 
 
 /// Writes the facts of this server for the helper, which hands them to a planner. It waits for nothing, as `belay status` must not.
 pub async fn write_facts_for_planner(file: &Path) -> Result<(), Error> {
-    let mut facts = gather(&mut open_link(None).await?, &Clock::of_this_machine(), None).await?.facts;
+    let mut link = open_link(None).await?;
+    let mut facts = gather(&mut link, &Clock::of_this_machine(), None).await?.facts;
+    if facts.cluster.is_some() {
+        gather_helm_releases(&mut link, None, &mut facts).await;
+    }
     if let Some(cluster) = &mut facts.cluster {
         add_unwatched(None, cluster).await;
         // `belay status` must answer also while the API does not.

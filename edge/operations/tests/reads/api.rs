@@ -100,7 +100,7 @@ async fn respond(
     let (head, body) = request.into_parts();
     let body = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let (method, path, query) = (head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default());
-    let query = query.replace("%3D", "=").replace("%2C", ",").replace("%2F", "/");
+    let query = query.replace("%3D", "=").replace("%2C", ",").replace("%2F", "/").replace("%21", "!");
     // A probe that fails is measured downtime, and no unknown value.
     let is_probe = head.headers.get("user-agent").is_some_and(|agent| agent == "belay-probe");
     let failure = if is_probe { None } else { cluster.lock().reads.begin(name, &name_of_read(method, path, &query)) };
@@ -184,7 +184,9 @@ fn answer(cluster: &mut Cluster, at: &Node, (method, path, query): (&str, &str, 
 fn is_selected(object: &Value, query: &str) -> bool {
     let fits = |found: &Value, wanted: Option<&str>| wanted.map_or(!found.is_null(), |wanted| found == wanted);
     let field = |key: &str| key.split('.').fold(object, |part, name| &part[name]);
-    selectors(query, "labelSelector").all(|(key, value)| fits(&object["metadata"]["labels"][key], value))
+    let has_label = |key: &str, value: Option<&str>| fits(&object["metadata"]["labels"][key], value);
+    selectors(query, "labelSelector")
+        .all(|(key, value)| key.strip_suffix('!').map_or(has_label(key, value), |key| !has_label(key, value)))
         && selectors(query, "fieldSelector").all(|(key, value)| key.ends_with('!') || fits(field(key), value))
 }
 

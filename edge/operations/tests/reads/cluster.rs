@@ -56,6 +56,8 @@ pub struct Cluster {
     pub restored_objects: BTreeMap<(String, String, String), Value>,
     pub volumes: LocalVolumes,
     pub reverted_files: Vec<String>,
+    /// The fields in which the inventory of its datastore differs from that of a healthy cluster.
+    pub inventory: serde_json::Map<String, Value>,
     pub reads: Reads,
     /// The requests that changed something, such as `n1 stop`.
     pub changes: Vec<String>,

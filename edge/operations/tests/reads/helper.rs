@@ -14,6 +14,7 @@ use crate::faults::Failure;
 mod steps;
 
 pub const BACKUPS: &str = "/var/lib/belay/node/backups";
+const BASE: &str = include_str!("../../../../core/checks/fixtures/base.json");
 
 pub fn log_in(cluster: &Shared, to: Option<&Destination>) -> Result<DuplexStream, LinkError> {
     let mut state = cluster.lock();
@@ -128,6 +129,7 @@ fn answer(cluster: &mut Cluster, name: &str, request: &Request) -> Reply {
             Reply::Connected { why: targets.iter().map(|it| connect(cluster, it)).collect() }
         }
         Request::Userland => Reply::Userland(typed(json!({ "data_hash": "c", "listed": 1, "damaged": [] }))),
+        Request::Objects { .. } => Reply::Objects(typed(inventory(cluster))),
         Request::Restorables => Reply::Restorables(node.copies),
         Request::Earlier { .. } => Reply::Earlier(typed(earlier(cluster, &node))),
         Request::Difference { .. } => {
@@ -213,8 +215,7 @@ fn observation(cluster: &Cluster, node: &Node) -> Value {
 }
 
 fn facts(cluster: &Cluster, node: &Node) -> NodeFacts {
-    let base = include_str!("../../../../core/checks/fixtures/base.json");
-    let mut facts = serde_json::from_str::<Value>(base).unwrap()["facts"]["nodes"][0].take();
+    let mut facts = serde_json::from_str::<Value>(BASE).unwrap()["facts"]["nodes"][0].take();
     let mut set = |path: &str, value: Value| *path.split('.').fold(&mut facts, |part, name| &mut part[name]) = value;
     set("name", json!(node.name));
     set("boot_id", json!(boot_id(node)));
@@ -237,6 +238,12 @@ fn facts(cluster: &Cluster, node: &Node) -> NodeFacts {
         set("process", Value::Null);
     }
     typed(facts)
+}
+
+fn inventory(cluster: &Cluster) -> Value {
+    let mut inventory = serde_json::from_str::<Value>(BASE).unwrap()["facts"]["objects"]["read"].take();
+    inventory.as_object_mut().unwrap().extend(cluster.inventory.clone());
+    inventory
 }
 
 fn earlier(cluster: &Cluster, node: &Node) -> Value {

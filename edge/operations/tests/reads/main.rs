@@ -17,6 +17,7 @@ mod cluster;
 mod dead_share;
 mod faults;
 mod helper;
+mod judged_objects;
 mod objects;
 mod operations;
 mod rehearsal;

@@ -50,7 +50,9 @@ const OPTIONAL: &[&str] = &[
     // A restore takes it from the facts of its backup. Any other plan would lack a health check, which is found separately.
     "GET /api/v1/namespaces/kube-system/services/kube-dns",
     // Only rules read these. Their findings are "unknown", which blocks an upgrade if the rule could block it.
+    "helper objects",
     "helper userland",
+    "GET /api/v1/* owner status!",
     "GET /metrics",
     "GET /version",
     "GET /api/v1/namespaces/kube-system/secrets/*",

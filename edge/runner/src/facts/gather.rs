@@ -4,7 +4,7 @@
 //! not wait for a K3s that is starting (`coming_up.rs`), and judges nothing (`core/checks`).
 
 use belay_cluster::{Api, ClusterError, Endpoint, Kubeconfig, Login};
-use belay_facts::{ClusterFacts, Facts, NodeFacts, NodeRole, ObjectFacts, Span, Unread};
+use belay_facts::{ClusterFacts, Facts, NodeFacts, NodeRole, Span, Unread};
 use belay_node::{Inspected, Link, LinkError, Way, read_presented_certificate};
 use belay_wire::Credentials;
 use jiff::Timestamp;
@@ -229,19 +229,6 @@ fn without_credentials(inspected: &Inspected, error: &LinkError) -> Unread {
     let why = format!("needs root: the API is queried with the administrator's certificate, and {error}");
     let fix = format!("{AS_ROOT} Or use other credentials: `belay check --kubeconfig FILE` (docs/manual/rbac.md).");
     Unread::new(CLUSTER_FACTS, why, Some(fix))
-}
-
-/// Adds the inventory of the cluster's objects, which the helper reads from the datastore. That takes a second or more,
-/// so not every check asks for it. Without `fresh`, an inventory of the last day will do.
-pub async fn gather_objects(link: &mut Link, fresh: bool, gathered: &mut Gathered) {
-    gathered.facts.objects = Some(match link.objects(fresh).await {
-        Ok(inventory) => ObjectFacts::Read(Box::new(inventory)),
-        Err(error) => {
-            let why = error.to_string();
-            gathered.notes.push(format!("the objects: {why}"));
-            ObjectFacts::Unread { why }
-        }
-    });
 }
 
 /// Adds whether the files that K3s extracted are unchanged. The helper reads hundreds of megabytes for that, so not

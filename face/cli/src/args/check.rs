@@ -18,8 +18,8 @@ pub struct CheckArgs {
     /// how to create one
     #[arg(long, value_name = "FILE", conflicts_with = "facts")]
     pub kubeconfig: Option<PathBuf>,
-    /// Also read the cluster's objects, from the datastore rather than the API. latest: from the newest backup or
-    /// snapshot of the last 24 hours. now: from the live datastore
+    /// Read all of the cluster's objects, even if that needs a copy of etcd or of an external database. latest: from the
+    /// newest backup or snapshot of the last 24 hours. now: from the live datastore
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
         default_missing_value = "latest", conflicts_with = "facts")]
     pub objects: Option<Objects>,

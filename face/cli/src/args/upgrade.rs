@@ -80,7 +80,8 @@ pub struct PlanArgs {
     /// minor versions
     #[arg(long, alias = "way-back", value_enum, value_name = "MODE", default_value_t = RollbackMode::RestoreDatastore)]
     pub rollback_mode: RollbackMode,
-    /// Also read the cluster's objects, as `belay check --objects` does, to detect more risks and improve the preview
+    /// Where to read the cluster's objects. latest: from the newest backup or snapshot of the last 24 hours. Without this
+    /// option, and with now: from the live datastore
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
         default_missing_value = "latest")]
     pub objects: Option<Objects>,

@@ -94,6 +94,7 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
     rules.retain(|rule| {
         (to.is_some() || !rule.needs_target)
             && (facts.objects.is_some() || !rule.needs_objects)
+            && (facts.has_tried_inventory() || !rule.needs_inventory)
             && (facts.manifests.is_some() || !rule.needs_manifests)
             && (deep || !rule.needs_deep)
             && rule.needs_since == facts.since.is_some()

@@ -1,0 +1,63 @@
+//! Reads Helm's releases from the API, which has the current ones and decrypts them.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use belay_facts::{HelmRelease, HelmReleases};
+use belay_objects::{HELM_RECORD, ReleaseTally};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::ResourceExt as _;
+use kube::api::{ApiResource, DynamicObject, ListParams};
+
+use crate::{Api, ClusterError};
+
+/// Most records are of earlier revisions.
+const CURRENT: &str = "owner=helm,status!=superseded";
+/// A record may have a megabyte.
+const PAGE: u32 = 25;
+
+impl Api {
+    /// Only the names of releases and of their APIs leave this function. It needs the permission to list all Secrets, which
+    /// docs/rbac/belay-check.yaml must not grant. So it is no [`Read`](crate::Read).
+    ///
+    /// # Errors
+    /// If the records could not be listed.
+    pub async fn helm_releases(&self, now: Timestamp) -> Result<HelmReleases, ClusterError> {
+        let mut tally = ReleaseTally::default();
+        let kinds = [(ApiResource::erase::<Secret>(&()), true), (ApiResource::erase::<ConfigMap>(&()), false)];
+        for (kind, is_secret) in kinds {
+            let asking = format!("listing the {}s with Helm's releases", kind.kind);
+            // The error of a typed client might quote the data that it could not parse.
+            let records = kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind);
+            let first = ListParams::default().labels(CURRENT).limit(PAGE);
+            let mut next = Some(first.clone());
+            while let Some(params) = next.take() {
+                let page = self.ask(&asking, records.list(&params)).await?;
+                for object in &page.items {
+                    add_record(&mut tally, object, is_secret);
+                }
+                let token = page.metadata.continue_.filter(|token| !token.is_empty());
+                next = token.map(|token| first.clone().continue_token(&token));
+            }
+        }
+        Ok(tally.finish(now.as_second()))
+    }
+}
+
+fn add_record(tally: &mut ReleaseTally, object: &DynamicObject, is_secret: bool) {
+    if !object.name_any().starts_with(HELM_RECORD) {
+        return;
+    }
+    let label = |name: &str| object.labels().get(name).cloned().unwrap_or_default();
+    let labels = HelmRelease {
+        namespace: object.namespace().unwrap_or_default(),
+        name: label("name"),
+        revision: label("version").parse().unwrap_or(0),
+        status: label("status"),
+    };
+    let field = object.data.pointer("/data/release").and_then(serde_json::Value::as_str);
+    let record =
+        field.and_then(|text| if is_secret { STANDARD.decode(text).ok() } else { Some(text.as_bytes().to_vec()) });
+    let created = object.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second());
+    tally.add(labels, created, record.as_deref());
+}

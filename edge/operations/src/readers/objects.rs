@@ -1,0 +1,65 @@
+//! Chooses where the cluster's objects are read (ADR 0016). A copy of the datastore is made as late and as seldom as possible.
+
+use std::collections::BTreeMap;
+
+use belay_facts::{DatastoreFacts, DatastoreKind, Destination, Facts, NodeFacts, NodeRole, ObjectFacts};
+use belay_node::Link;
+use belay_runner::{Gathered, Kubeconfig, gather_helm_releases, gather_inventory};
+
+use crate::error::Error;
+use crate::logins::link::open_link;
+use crate::request::Objects;
+
+/// Adds the objects to the facts of the node at the other end of `link`.
+pub async fn add_objects(link: &mut Link, asked: Objects, kubeconfig: Option<&Kubeconfig>, gathered: &mut Gathered) {
+    let facts = &mut gathered.facts;
+    let Some(node) = facts.asked_node().filter(|node| asked != Objects::Quick || node.helper.uid == 0) else { return };
+    // As without root, other rules block then, and say why.
+    if asked == Objects::Quick && facts.cluster.is_none() {
+        return;
+    }
+    let source = match (asked, node.datastore.as_ref().map(DatastoreFacts::exact_kind)) {
+        (Objects::Quick, _) if link.only_plans() => Objects::Quick,
+        (Objects::Quick, Some(DatastoreKind::Sqlite)) => Objects::Now,
+        // The published role may not list Secrets.
+        (Objects::Quick, Some(_)) if kubeconfig.is_some() && has_data(node) => Objects::Latest,
+        (other, _) => other,
+    };
+    if source != Objects::Quick {
+        gather_inventory(link, source == Objects::Now, facts).await;
+    }
+    let has_helm = facts.objects.as_ref().is_some_and(|objects| objects.helm().releases.is_some());
+    let asks_api = match kubeconfig {
+        Some(_) => !has_helm,
+        // For a planner, the server has added them to the facts.
+        None => !link.only_plans() && !(has_helm && source == Objects::Now),
+    };
+    if asks_api && facts.cluster.is_some() {
+        gather_helm_releases(link, kubeconfig, facts).await;
+    }
+    if let Some(ObjectFacts::Unread { why, .. }) = &facts.objects {
+        gathered.notes.push(format!("the objects: {why}"));
+    }
+}
+
+/// Adds the objects that [`Objects::Quick`] has left out, and returns whether there were any. This may copy the datastore, so
+/// call it after all refusals: a policy that is blocked plans again at every reconciliation. `ssh` reaches the nodes.
+pub async fn add_remaining_objects(
+    ssh: &BTreeMap<String, Destination>,
+    fresh: bool,
+    facts: &mut Facts,
+) -> Result<bool, Error> {
+    let Some(server) = facts.nodes.iter().find(|node| has_data(node) && !facts.has_tried_inventory()) else {
+        return Ok(false);
+    };
+    let mut link = open_link(ssh.get(&server.name)).await?;
+    if link.only_plans() {
+        return Ok(false);
+    }
+    gather_inventory(&mut link, fresh, facts).await;
+    Ok(true)
+}
+
+fn has_data(node: &NodeFacts) -> bool {
+    node.role == NodeRole::Server && !node.has_only_control_plane()
+}
