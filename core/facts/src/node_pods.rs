@@ -58,6 +58,9 @@ pub struct NodePod {
     /// read for a drain or a reboot.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub network_volumes: BTreeMap<String, String>,
+    /// Those of its network volumes that a single node of the cluster serves, each with that node.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub served_by: BTreeMap<String, String>,
     /// Directories and files of the node that it mounts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub host_paths: Vec<String>,

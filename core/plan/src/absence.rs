@@ -27,6 +27,9 @@ pub struct RebootSurvey {
 pub struct Absence {
     /// Workloads without a ready pod until the node is back.
     pub away: BTreeSet<String>,
+    /// Workloads on other nodes that use a volume which this node serves. Earlier plans lack it, and keep their digest.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub stalled: BTreeSet<String>,
     pub ended_jobs: BTreeSet<String>,
     /// Volumes and shares that are still mounted at the shutdown.
     pub mounted: BTreeSet<String>,
@@ -71,6 +74,7 @@ impl RebootSurvey {
         }
         lost.retain(|name, here| *here > 0 && ready.get(name).is_none_or(|all| all <= here));
         absence.away = lost.into_keys().collect();
+        absence.stalled = self.users_of_volumes_on(&node.name);
         absence
             .mounted
             .extend(node.around.iter().flat_map(|it| &it.next_boot).flat_map(|it| it.network_mounts.clone()));
@@ -78,6 +82,16 @@ impl RebootSurvey {
             absence.blocks = self.refusing_budgets(&node.name, is_drained);
         }
         Some(absence)
+    }
+
+    /// A drain does not help them: it restarts the server too.
+    fn users_of_volumes_on(&self, node: &str) -> BTreeSet<String> {
+        let mut users = BTreeSet::new();
+        for pod in self.pods.iter().filter(|it| it.node != node).flat_map(|it| &it.pods) {
+            let served = pod.served_by.iter().filter(|(_, server)| server.as_str() == node);
+            users.extend(served.map(|(volume, _)| format!("{} (volume {volume})", workload_of(pod))));
+        }
+        users
     }
 
     /// The budgets that do not allow the loss of this node's pods at once. With `is_drained`, those that can move do not count.

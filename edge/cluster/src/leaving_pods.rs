@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{NodePod, NodePods};
-use k8s_openapi::api::core::v1::{Namespace, PersistentVolume, Pod};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolume, Pod, Service};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 
 use crate::placement::{Cluster, Placement, node_of};
 use crate::pods::{Related, claims_of};
+use crate::volume_servers::{VolumeServers, has_address_of_server};
 use crate::{Api, ClusterError, Read};
 
 /// Parts of the names of CSI drivers whose volumes a kernel waits for when the network or their server has gone.
@@ -34,12 +35,29 @@ impl Api {
             .ask("listing the namespaces", kube::Api::<Namespace>::all(client()).list(&ListParams::default()))
             .await?;
         let namespaces = namespaces.into_iter().map(|it| (it.name_any(), it.labels().clone())).collect();
+        let services = match has_address_of_server(&pods, &volumes) {
+            true => {
+                let (services, all) = (kube::Api::<Service>::all(client()), ListParams::default().match_any());
+                self.ask("listing the services", services.list(&all)).await?.items
+            }
+            false => Vec::new(),
+        };
+        let servers = VolumeServers { nodes: &nodes, pods: &pods, services: &services };
         let related = Related { volumes, budgets, leases: Vec::new() };
-        Ok(names.iter().map(|name| of_node(name, (&nodes, &pods, &namespaces), &related, may_leave)).collect())
+        Ok(names
+            .iter()
+            .map(|name| of_node(name, (&nodes, &pods, &namespaces), &related, &servers, may_leave))
+            .collect())
     }
 }
 
-fn of_node(node: &str, cluster: Cluster<'_>, related: &Related, may_leave: fn(&NodePod) -> bool) -> NodePods {
+fn of_node(
+    node: &str,
+    cluster: Cluster<'_>,
+    related: &Related,
+    servers: &VolumeServers<'_>,
+    may_leave: fn(&NodePod) -> bool,
+) -> NodePods {
     let here: Vec<Pod> = cluster.1.iter().filter(|pod| node_of(pod) == node).cloned().collect();
     let mut found = related.pods_of(node, &here);
     let volumes = related.volumes.iter().filter_map(by_claim).collect();
@@ -50,6 +68,7 @@ fn of_node(node: &str, cluster: Cluster<'_>, related: &Related, may_leave: fn(&N
         // A budget has counted the loss of a pod that is ending.
         facts.ready &= pod.metadata.deletion_timestamp.is_none();
         facts.network_volumes = network_volumes(pod, &volumes);
+        facts.served_by = servers.of_pod(pod, &volumes);
         if may_leave(facts) {
             leaving.push((facts, *pod));
         }

@@ -67,6 +67,7 @@ mod stored_object;
 mod take_over;
 mod tls;
 mod upgrade_tools;
+mod volume_servers;
 mod webhooks;
 mod workloads;
 mod write_read;

@@ -27,6 +27,7 @@ pub(crate) fn absence_rows(plan: &NodePlan) -> Vec<(&'static str, String)> {
     let away = format!(", during the boot (about {}) and until they have restarted", planned_duration(USUAL_BOOT));
     let lists = [
         ("  down", &absence.away, away.as_str()),
+        ("  stalls", &absence.stalled, ", on other nodes, because this node serves their volumes"),
         ("  aborts", &absence.ended_jobs, ""),
         ("  mounted", &absence.mounted, "; a volume on the network can hang the shutdown"),
     ];

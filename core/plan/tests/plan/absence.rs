@@ -97,6 +97,20 @@ fn the_plan_names_what_is_away_what_ends_and_what_is_mounted() {
 }
 
 #[test]
+fn the_plan_names_who_on_other_nodes_uses_a_volume_that_the_node_serves() {
+    let facts = facts(3, OLD);
+    let user =
+        |owner: &str, server: &str| NodePod { served_by: [("films".into(), server.into())].into(), ..pod(owner, &[]) };
+    let mut survey = survey(vec![user("Deployment beside", "a1")]);
+    let pods = vec![user("Deployment web", "a1"), user("Deployment web", "a1"), user("Deployment other", "n1")];
+    survey.pods.push(NodePods { node: "a2".into(), pods, ..NodePods::default() });
+    let plan = plan_reboot(&facts, &RebootRequest { survey, ..request(&facts, true, false) }, None).unwrap();
+    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
+    let absence = plan.node("a1").unwrap().host.reboot.as_ref().unwrap().absence.as_ref().unwrap();
+    assert_eq!(json!(absence.stalled), json!(["Deployment shop/web (volume films)"]));
+}
+
+#[test]
 fn the_api_is_away_with_the_node_that_has_the_database() {
     let away = |hosts: [&str; 2]| {
         let mut facts = database_and_backup(2).0.facts;
