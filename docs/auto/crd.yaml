@@ -126,6 +126,13 @@ spec:
                   only if the rehearsal passes.
                 nullable: true
                 type: boolean
+              restart:
+                description: |-
+                  What to restart, to verify that it starts on the new version: none, operators, or Deployments as NAMESPACE/NAME in
+                  addition to the operators. Default: operators in a minor upgrade, none in a patch upgrade.
+                items:
+                  type: string
+                type: array
               soak:
                 description: "How long all health checks must keep passing before a run commits. Default: 60s."
                 nullable: true

@@ -50,6 +50,7 @@ const HOUSES: [House; 5] = [
             "since",
             "leftover_pods",
             "session",
+            "restarts",
             "own_checks",
             "sites",
             "facts",

@@ -7,8 +7,10 @@ use belay_plan::{ADD_ON_STAYS, GateName, Goal, NodePlan, OwnCheck, StepKind};
 use belay_posture::Reading;
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{
-    Baseline, BaselineProof, Drain, KnownSite, Reboot, SparePods, Stage, StageProof, Start, StartProof, Unsettled,
+    Baseline, BaselineProof, Drain, KnownSite, Reboot, Restart, RestartOperators, RestartOutcome, SparePods, Stage,
+    StageProof, Start, StartProof, Unsettled,
 };
+use belay_vitals::{HealthBaseline, full_name};
 
 use crate::{Record, RunState, done_at, first_intent};
 
@@ -50,6 +52,12 @@ pub struct Expectation {
     pub posture: Option<Reading>,
     /// The names of the risks that the user had accepted when the run began.
     pub accepted: Vec<String>,
+    /// The APIServices and GitOps objects before the first stop; `None` while they are being read.
+    pub health: Option<HealthBaseline>,
+    /// The storage class of the canary volume, unless it provided none before the stop.
+    pub volume_class: Option<String>,
+    /// The operator restarts on the previous version.
+    pub restarts: Vec<Restart>,
 }
 
 /// What the gates need of earlier steps.
@@ -63,6 +71,9 @@ pub struct Proofs {
     sites: Vec<KnownSite>,
     reached: BTreeSet<String>,
     posture: Reading,
+    health: HealthBaseline,
+    was_provisioned: bool,
+    restarts: Vec<Restart>,
 }
 
 impl Proofs {
@@ -87,18 +98,27 @@ impl Proofs {
         let (mut unsettled, mut services) = (Vec::new(), None);
         // The damage of another node must not keep this one from proving its way back.
         let counts = |(other, of_other): &&(&str, &RunState)| {
-            state.turn().is_none() || of_other.proof::<Baseline>(other).is_ok()
+            state.turn().is_none()
+                || of_other.proof::<Baseline>(other).is_ok() && of_other.proof::<RestartOperators>(other).is_ok()
         };
         for (node, state) in all.iter().filter(counts) {
             let Some(baseline) = state.proof::<Baseline>(node)? else { continue };
             let reading =
                 baseline.evidence(GateName::Posture, |it| it.reading).map_err(|why| unreadable_baseline(node, why))?;
             services = services.or(reading.and_then(|it| it.services));
+            let health = baseline.evidence(GateName::ObjectHealth, |it| it.health);
+            proofs.health.add_later(health.map_err(|why| unreadable_baseline(node, why))?.unwrap_or_default());
             unsettled.extend(baseline.unsettled);
+            proofs.restarts.extend(state.proof::<RestartOperators>(node)?.into_iter().flat_map(|it| it.restarts));
         }
         // What the release broke or opened at the turn of an earlier server is no excuse at this one.
         proofs.unsettled = Unsettled::of_all(unsettled.into_iter());
         proofs.posture.services = services.filter(|_| plan.has_api());
+        // A leader exits while the API is down. If it cannot start on either version, no rollback brings it back.
+        for broken in proofs.restarts.iter().filter(|it| matches!(it.outcome, RestartOutcome::Failed(_))) {
+            proofs.workloads.retain(|it| full_name(it) != broken.workload);
+            proofs.unsettled.rollouts.insert(broken.workload.clone());
+        }
         Ok(proofs)
     }
 
@@ -114,6 +134,7 @@ impl Proofs {
             sites: baseline.evidence(GateName::Routes, |it| it.sites)?.unwrap_or_default(),
             reached: baseline.evidence(GateName::Network, |it| it.reached)?.into_iter().flatten().collect(),
             posture: baseline.evidence(GateName::Posture, |it| it.reading)?.unwrap_or_default(),
+            was_provisioned: baseline.evidence(GateName::CanaryVolume, |it| it.provisioned)?.unwrap_or(false),
             workloads: baseline.workloads.unwrap_or_default(),
             ..Self::default()
         })
@@ -154,6 +175,9 @@ impl Expectation {
             own_checks: plan.checks.clone(),
             posture: after_stop.then_some(proofs.posture),
             accepted: Self::accepted_rules(plan, records),
+            health: after_stop.then_some(proofs.health),
+            volume_class: plan.volume_class.clone().filter(|_| !after_stop || proofs.was_provisioned),
+            restarts: proofs.restarts,
         }
     }
 

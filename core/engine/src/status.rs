@@ -20,6 +20,9 @@ pub struct Status {
     /// What the last run that touched K3s has left open, unless it has changed since.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_open: Vec<LeftOpen>,
+    /// What was healthy before the last upgrade and is not now, each as a clause.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub worse: Vec<String>,
     /// The last good backup on that node.
     pub backup: Option<Proven>,
     /// K3s runs another cluster than that of this backup, and nobody has confirmed it.
@@ -90,6 +93,11 @@ impl Status {
         .or_else(|| failed_drill.map(|_| ("The last drill failed.".into(), self.belay("drill"))));
         if let Some((verdict, next)) = trouble {
             return Advice { well: false, verdict, next };
+        }
+        if !self.worse.is_empty() {
+            // The upgrade need not be the cause, and the nodes need nothing.
+            let verdict = "All nodes are ready, but something is less healthy than before the last upgrade.".to_owned();
+            return Advice { well: true, verdict, next: self.belay("check --since") };
         }
         if let Some(open) = self.left_open.first() {
             // The user has accepted it, or has been told by the run.

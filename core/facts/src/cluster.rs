@@ -37,6 +37,12 @@ pub struct ClusterFacts {
     /// The channel of the installed Gateway API definitions: `standard` or `experimental`; empty if none are installed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_api: Option<String>,
+    /// The APIServices, Flux objects and Argo CD Applications that report a failure, sorted by name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unhealthy_objects: Option<Vec<UnhealthyObject>>,
+    /// The operators, and the workloads that Belay cannot restart safely. Only read for a plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart_candidates: Option<Vec<RestartCandidate>>,
     /// The pods of the node that is checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<NodePods>,
@@ -120,6 +126,27 @@ pub struct Workload {
     pub images: Vec<String>,
 }
 
+/// An object whose status reports a failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnhealthyObject {
+    /// Such as `HelmRelease shop/portal`.
+    pub name: String,
+    /// The reason and the message from its status.
+    pub says: String,
+}
+
+/// A workload that an upgrade may restart, to verify that it starts on the new version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestartCandidate {
+    /// Such as `Deployment cert-manager/cert-manager`.
+    pub workload: String,
+    /// Its service account has permissions of its own, or it serves a webhook or an APIService.
+    pub is_operator: bool,
+    /// Why a pod of it cannot be replaced safely.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+}
+
 /// A chart that K3s' Helm controller installs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chart {
@@ -190,6 +217,12 @@ pub struct StorageClassFacts {
     pub path_pattern: String,
     /// An annotation allows every pattern, also an unsafe one.
     pub any_pattern: bool,
+    /// A claim that names no class gets this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_default: bool,
+    /// A volume stays when its claim is deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retains: bool,
 }
 
 /// The cluster's DNS service, `kube-system/kube-dns`.

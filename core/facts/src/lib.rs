@@ -52,7 +52,7 @@ pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
 pub use chat::defused;
 pub use cluster::{
     Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, DroppedValue, KubeNode, Readiness,
-    StorageClassFacts, UpgradeTool, Workload,
+    RestartCandidate, StorageClassFacts, UnhealthyObject, UpgradeTool, Workload,
 };
 pub use coordinator::{Coordinator, Life};
 pub use copy_kind::CopyKind;

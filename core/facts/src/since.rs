@@ -19,6 +19,9 @@ pub struct Since {
     pub lost_sites: Option<Vec<String>>,
     /// Workloads with fewer ready pods than before the run, each with its numbers.
     pub lost_workloads: Option<Vec<String>>,
+    /// APIServices, Flux objects and Argo CD Applications that were healthy before the run and report a failure now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unhealthy_objects: Option<Vec<String>>,
     /// Services of K3s' add-ons that were seen to be exposed more widely than before the run, each with what changed.
     pub wider_services: Vec<String>,
     /// Resources that nodes were short of while the run was in progress on them.
@@ -28,6 +31,9 @@ pub struct Since {
 impl Since {
     /// The name under which a failed read of workloads, pods or Services is listed among the unread facts.
     pub const UNREAD: &str = "since.cluster";
+
+    /// The title of the finding about [`Self::unhealthy_objects`].
+    pub const UNHEALTHY_OBJECTS: &str = "An APIService or a GitOps object has failed since the upgrade";
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,7 +32,13 @@ impl Object<'_> {
         };
         let is_of_chart = release.is_some_and(|name| CHARTS_OF_K3S.contains(&name))
             && namespace.is_none_or(|it| it == b"kube-system");
-        let is_of_belay = meta.namespace == b"kube-system" && meta.name.starts_with(b"belay-");
+        // The canary volume has its name from the provisioner.
+        let claim =
+            self.body().at(&[Field(2, "spec"), Field(4, "claimRef")]).filter(|_| self.kind == "PersistentVolume");
+        let of_claim = |field| Some(claim?.get(field)?.raw());
+        let place =
+            of_claim(Field(2, "namespace")).zip(of_claim(Field(3, "name"))).unwrap_or((meta.namespace, meta.name));
+        let is_of_belay = place.0 == b"kube-system" && place.1.starts_with(b"belay-");
         let is_applied =
             meta.label(APPLIED_BY_K3S).is_some() && annotation("objectset.rio.cattle.io/owner-gvk").is_some();
         if meta.owner.is_some() || is_applied || is_of_chart || is_of_belay || self.kind == "Node" {
@@ -88,6 +94,17 @@ mod tests {
         ] {
             assert_eq!(author(manager, metadata), Author::System, "{manager}");
         }
+    }
+
+    #[test]
+    fn the_canary_volume_is_not_the_users() {
+        let author = |claim: &str| {
+            let volume = json!({ "apiVersion": "v1", "kind": "PersistentVolume",
+                "metadata": { "name": "pvc-1", "managedFields": [{ "manager": "local-path-provisioner" }] },
+                "spec": { "claimRef": { "namespace": "kube-system", "name": claim } } });
+            Object::decode(volume.to_string().as_bytes()).unwrap().author()
+        };
+        assert_eq!([author("belay-volume-r1-data"), author("traefik")], [Some(Author::System), Some(Author::User)]);
     }
 
     #[test]

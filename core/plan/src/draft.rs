@@ -61,6 +61,8 @@ impl Draft {
             checks: self.own_checks.0,
             skipped_checks: self.own_checks.1,
             unwatched: facts.cluster.as_ref().map(|cluster| cluster.unwatched.clone()).unwrap_or_default(),
+            restarts: None,
+            volume_class: None,
             host: crate::HostWork::default(),
             work: NodeWork { group: self.group.to_owned(), node: node.name.clone(), steps: self.steps },
             material,

@@ -6,7 +6,7 @@ use belay_facts::{Facts, Hindrance, HindranceKind, HookFacts, NodePods, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::absence::hindrances_of;
-use crate::{Changed, Drain, NodePlan, Plan, Reboot, Refusal, Step, StepKind, StorageKind};
+use crate::{Changed, Drain, Plan, Reboot, Refusal, StepKind, StorageKind};
 
 /// Another node may first have to pull the image of CoreDNS.
 const DNS_TIME: Span = Span::seconds(180);
@@ -142,21 +142,9 @@ impl Plan {
             if plan.host.reboot.as_ref().is_some_and(|reboot| reboot.moves_dns) {
                 plan.host.drain.iter_mut().for_each(Drain::count_dns_as_moved);
             }
-            plan.add_host_steps();
+            plan.host.steps().for_each(|(kind, deadline)| plan.add_step(kind, deadline));
         }
         Ok(if self.nodes.iter().all(|plan| plan.host.is_empty()) { self } else { self.signed_again(date) })
-    }
-}
-
-impl NodePlan {
-    fn add_host_steps(&mut self) {
-        let (node, order) = (self.node().to_owned(), self.goal.steps(self.way_back.class, &self.wanted_steps()));
-
-        for (kind, deadline) in self.host.steps() {
-            let later: Vec<&StepKind> = order.iter().skip_while(|other| **other != kind).collect();
-            let place = self.work.steps.iter().take_while(|step| !later.contains(&&step.kind)).count();
-            self.work.steps.insert(place, Step::new(&node, "", kind, deadline));
-        }
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod absence;
 mod add_ons;
+mod canary_volume;
 mod cluster_planner;
 mod draft;
 mod drain;
@@ -32,6 +33,7 @@ mod preview;
 mod reboot_planner;
 mod refusal;
 mod rehearsal_planner;
+mod restarts;
 mod restore_planner;
 mod restore_source;
 mod restored_servers;
@@ -71,6 +73,7 @@ pub use preview::{
 pub use reboot_planner::{Reboot, RebootRequest, USUAL_BOOT, plan_reboot};
 pub use refusal::{Refusal, etcd_restore_commands};
 pub use rehearsal_planner::{CLONE, RehearsalRequest, rehearsal_plan};
+pub use restarts::{RestartChoice, Restarts};
 pub use restore_planner::{BinaryRestoreRequest, RestoreRequest, Unread, binary_restore_plan, restore_plan};
 pub use restore_source::RestoreSource;
 pub use restored_servers::Members;

@@ -65,6 +65,7 @@ impl NodePlan {
             (StepKind::LoadRows, exchanges_rows),
             (StepKind::Hold, datastore.is_sql_server()),
             (StepKind::ExchangeRows, exchanges_rows),
+            (StepKind::RestartOperators, has(StepKind::RestartOperators)),
             (StepKind::Stay, has(StepKind::Stay)),
         ];
         let wanted = optional.into_iter().filter_map(|(kind, is_wanted)| is_wanted.then_some(kind));

@@ -1,10 +1,13 @@
 //! The part of a plan for one node. `lint.rs` has its rules, and `inverse.rs` derives its way back.
 
 use belay_checks::{Acceptance, Finding};
-use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion};
+use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{AddOns, Expect, Goal, HostWork, LastDrill, Material, OwnCheck, PlanError, RestoreSource, Step, WayBack};
+use crate::{
+    AddOns, Expect, GateName, Goal, HostWork, LastDrill, Material, OwnCheck, PlanError, Restarts, RestoreSource, Step,
+    StepKind, WayBack,
+};
 
 /// What a run will do on one node, in which order, and how it goes back. Plans are immutable: a change makes another plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +63,11 @@ pub struct NodePlan {
     /// What the gate `routes` cannot see as visitors do, each as a sentence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unwatched: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<Restarts>,
+    /// The storage class from which the canary volume comes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_class: Option<String>,
     #[serde(default, skip_serializing_if = "HostWork::is_empty")]
     pub host: HostWork,
     #[serde(rename = "waves", with = "crate::file::one_wave")]
@@ -129,6 +137,22 @@ impl NodePlan {
         self.work.steps.iter()
     }
 
+    /// Inserts an optional step at its place in the order.
+    pub(crate) fn add_step(&mut self, kind: StepKind, deadline: Span) {
+        let order = self.goal.steps(self.way_back.class, &[self.wanted_steps(), vec![kind]].concat());
+        let later: Vec<&StepKind> = order.iter().skip_while(|other| **other != kind).collect();
+        let place = self.work.steps.iter().take_while(|step| !later.contains(&&step.kind)).count();
+        self.work.steps.insert(place, Step::new(&self.work.node, "", kind, deadline));
+    }
+
+    /// Adds a health check to each step that runs it.
+    pub(crate) fn add_gate(&mut self, gate: GateName) {
+        for step in self.work.steps.iter_mut().filter(|step| step.can_ask(gate)) {
+            step.gates.push(gate);
+            step.gates.sort();
+        }
+    }
+
     /// Whether the plan restores one of several servers, which begin a new cluster of etcd together, or a
     /// server of an external database.
     #[must_use]
@@ -139,7 +163,7 @@ impl NodePlan {
     /// Whether the node has an API that the gates ask.
     #[must_use]
     pub fn has_api(&self) -> bool {
-        self.steps().any(|step| step.gates.contains(&crate::GateName::Readyz))
+        self.steps().any(|step| step.gates.contains(&GateName::Readyz))
     }
 
     /// Whether the node is a server with only etcd.
@@ -151,7 +175,7 @@ impl NodePlan {
     /// Whether the run makes a backup on the node.
     #[must_use]
     pub fn backs_up(&self) -> bool {
-        self.steps().any(|step| step.kind == crate::StepKind::Backup)
+        self.steps().any(|step| step.kind == StepKind::Backup)
     }
 
     /// Why the run makes that backup.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use belay_checks::{Acceptance, Finding};
 use belay_facts::{BackupReason, DatastoreKind, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
-use belay_steps::{Asked, Sizes};
+use belay_steps::Sizes;
 
 use crate::draft::{Draft, only_node};
 use crate::lease::set_lease;
@@ -74,7 +74,9 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
     if !request.own_checks.0.is_empty() {
         gates.push(GateName::Checks);
     }
-
+    if node.has_api() {
+        gates.push(GateName::ObjectHealth);
+    }
     if add_ons.is_some() && node.has_api() {
         gates.push(GateName::AddOns);
     }
@@ -195,6 +197,8 @@ pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
         GateName::Readyz | GateName::Charts | GateName::Routes | GateName::Probe => !has_only_etcd,
         // Only an upgrade has it. A restore must be able to bring back a version that is less secure.
         GateName::Posture => false,
+        // They verify a new version.
+        GateName::ObjectHealth | GateName::CanaryVolume | GateName::Operators => false,
         _ => true,
     });
     gates.partition(|gate| match gate {
@@ -262,13 +266,7 @@ impl Measures {
             .into_iter()
             .map(|kind| {
                 let mut step = Step::new(node, "", kind, self.deadline(kind));
-                let asks = |gate: &GateName| match kind {
-                    StepKind::Baseline => gate.is(Asked::Baseline),
-                    StepKind::Gate => gate.is(Asked::Gate),
-                    StepKind::Soak => gate.is(Asked::Soak),
-                    _ => false,
-                };
-                step.gates = gates.iter().copied().filter(asks).collect();
+                step.gates = gates.iter().copied().filter(|gate| step.can_ask(*gate)).collect();
                 if matches!(kind, StepKind::Baseline | StepKind::Gate) {
                     step.not_asked = not_asked.to_vec();
                 }

@@ -85,6 +85,11 @@ impl Preview {
             }
             (None, _) => (ToldBy::Nobody, Vec::new()),
         };
+        let restarted = request.plan.and_then(|plan| plan.restarts.as_ref());
+        for one in workloads.iter_mut().filter(|it| restarted.is_some_and(|all| all.workloads.contains(&it.workload))) {
+            let why = "Belay replaces a pod to verify that it starts, and the old pod serves meanwhile";
+            (one.fate, one.why) = (Fate::Restarts, Some(why.to_owned()));
+        }
         let drain = request.plan.and_then(|plan| plan.host.drain.as_ref());
         for moved in workloads.iter_mut().filter(|it| drain.is_some_and(|drain| drain.moves.contains(&it.workload))) {
             (moved.fate, moved.why) = (Fate::Moves, Some("the drain evicts its pods".to_owned()));

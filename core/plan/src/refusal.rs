@@ -14,6 +14,10 @@ pub enum Refusal {
     Artifact { tag: K3sVersion, arch: String, node: String },
     #[error("nothing to do: {node} already runs {tag}")]
     NothingToDo { node: String, tag: K3sVersion },
+    #[error("cannot plan the operator restarts, because the operators could not be read")]
+    OperatorsUnknown,
+    #[error("cannot restart {0}: the cluster has no such workload")]
+    NoWorkload(String),
     #[error("nothing to do: no node requires a reboot. To reboot them anyway, add --all")]
     NobodyAsks,
     #[error("no hook in {} updates the system on {}", belay_facts::HookFacts::DIRECTORY, .0.join(", "))]
@@ -113,6 +117,13 @@ impl Refusal {
             ),
             Self::NotEnabled { node, unit } => format!("on {node}, run: systemctl enable {unit}"),
             Self::Facts => "list what Belay could not read: belay check".to_owned(),
+            Self::OperatorsUnknown => {
+                "run the same command again, or upgrade without restarts: --restart none".to_owned()
+            }
+            Self::NoWorkload(_) => {
+                "correct `--restart`, or `restart` in the policy. To list the names: k3s kubectl get deployments -A"
+                    .to_owned()
+            }
             Self::NoExec(_) => "see how to allow it: belay explain belay-state-no-exec".to_owned(),
             Self::NothingToDo { .. } => "list the releases: belay versions".to_owned(),
             Self::Binary { to, .. } => {

@@ -1,5 +1,5 @@
 use belay_facts::Span;
-use belay_steps::StepKind;
+use belay_steps::{Asked, StepKind};
 use serde::{Deserialize, Serialize};
 
 use crate::GateName;
@@ -41,6 +41,15 @@ impl Step {
             lease: None,
             gates: Vec::new(),
             not_asked: Vec::new(),
+        }
+    }
+
+    pub(crate) const fn can_ask(&self, gate: GateName) -> bool {
+        match self.kind {
+            StepKind::Baseline => gate.is(Asked::Baseline),
+            StepKind::Gate => gate.is(Asked::Gate),
+            StepKind::Soak => gate.is(Asked::Soak),
+            _ => false,
         }
     }
 }

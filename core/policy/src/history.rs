@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_engine::{
     ClusterEnd, EndState, FaultKind, FollowUps, Halt, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
 };
-use belay_facts::{BackupReason, Digest, K3sVersion};
+use belay_facts::{BackupReason, Digest, K3sVersion, Since};
 use belay_plan::{Goal, Plan, Reached};
 use belay_steps::Soak;
 use jiff::Timestamp;
@@ -49,6 +49,8 @@ pub struct PastRun {
     pub is_regular: bool,
     /// Whether all of K3s' add-ons had arrived at its last server. `None` if it has not looked.
     pub has_add_ons: Option<bool>,
+    /// The APIServices and GitOps objects that it has left unhealthy, in the form of a follow-up's finding.
+    pub left_unhealthy: Option<String>,
     pub aftermath: Aftermath,
 }
 
@@ -80,11 +82,16 @@ impl PastRun {
         let binaries = committed.flat_map(|(node, _)| &node.artifacts).map(|it| (it.arch.clone(), it.sha256)).collect();
         let is_regular = plan.nodes.iter().any(|node| node.reason == Some(BackupReason::Regular));
         let in_order = plan.order.iter().flat_map(|group| &group.nodes);
-        let has_add_ons = in_order.rev().find_map(|node| match states.get(node)?.proof::<Soak>(node) {
+        let has_add_ons = in_order.clone().rev().find_map(|node| match states.get(node)?.proof::<Soak>(node) {
             Ok(proof) => Some(proof?.impact.left_open?.iter().all(|it| it.what != OpenKind::AddOn)),
             // A proof that cannot be read vouches for nothing.
             Err(_) => Some(false),
         });
+        let left_open = in_order.rev().find_map(|node| states.get(node)?.proof::<Soak>(node).ok()??.impact.left_open);
+        let objects: Vec<String> =
+            left_open.into_iter().flatten().filter(|it| it.what == OpenKind::Object).map(|it| it.says).collect();
+        let left_unhealthy =
+            (!objects.is_empty()).then(|| format!("{} ({})", Since::UNHEALTHY_OBJECTS, objects.join(", ")));
         let (id, to) = (plan.id.clone(), plan.to.clone());
         Some(Self {
             id,
@@ -99,13 +106,17 @@ impl PastRun {
             binaries,
             is_regular,
             has_add_ons,
+            left_unhealthy,
             aftermath,
         })
     }
 
     /// What its follow-ups have found worse, and nobody has accepted. The details of a finding, in brackets, change with time.
     pub fn worse(&self) -> impl Iterator<Item = &str> {
-        let found = self.aftermath.follow_ups.done.iter().flat_map(|done| &done.worse).map(String::as_str);
+        let follow_ups = &self.aftermath.follow_ups.done;
+        // A follow-up compares the same objects again.
+        let at_end = self.left_unhealthy.iter().filter(|_| follow_ups.is_empty());
+        let found = at_end.chain(follow_ups.iter().flat_map(|done| &done.worse)).map(String::as_str);
         found
             .filter(|finding| !finding.starts_with(NEW_ERRORS))
             .filter(move |finding| self.aftermath.accepted.iter().all(|accepted| title(accepted) != title(finding)))

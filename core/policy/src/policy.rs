@@ -2,7 +2,7 @@
 
 use belay_checks::{Freeze, PASS_PERIOD, Schedule, Wanted, Window};
 use belay_facts::{Retention, Span};
-use belay_plan::AtOnce;
+use belay_plan::{AtOnce, RestartChoice};
 use jiff::civil::{Date, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
@@ -29,6 +29,7 @@ pub struct UpgradePolicy {
     accept: Vec<String>,
     pub soak: Option<Span>,
     pub drain: Option<Span>,
+    pub restart: RestartChoice,
     pub canaries: Vec<String>,
     pub at_once: Option<AtOnce>,
     pub rehearse: bool,
@@ -102,6 +103,7 @@ impl UpgradePolicy {
             accept: spec.accept.clone(),
             soak: duration("soak", spec.soak.as_deref())?,
             drain: drain.map_err(|_| Field::Spec("drain").wrong(DRAIN_FORM))?.filter(|time| *time != Span::ZERO),
+            restart: RestartChoice::read(&spec.restart).map_err(|why| Field::Spec("restart").wrong(why))?,
             canaries: spec.canary.clone(),
             at_once: at_once.map_err(|why| Field::Spec("atOnce").wrong(why))?,
             rehearse: spec.rehearse.unwrap_or(false),
@@ -139,6 +141,7 @@ impl UpgradePolicy {
             .chain(self.without.iter().map(|node| format!("--without={node}")))
             .chain(self.soak.map(|soak| format!("--soak={soak}")))
             .chain(self.drain.map(|time| format!("--drain={time}")))
+            .chain(self.restart.option().map(|choice| format!("--restart={choice}")))
             .chain(self.canaries.iter().map(|canary| format!("--canary={canary}")))
             .chain(self.at_once.map(|at_once| format!("--at-once={at_once}")))
             .chain(self.backup_to.iter().map(|path| format!("--backup-to={path}")))

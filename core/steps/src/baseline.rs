@@ -14,7 +14,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     done: "Checked health before the stop",
     applies: Applies::always(&[Run::Upgrade, Run::BinaryOnly, Run::Member, Run::Reboot, Run::Rehearsal, Run::Drill]),
     precondition: "none",
-    effect: "creates and deletes a canary pod; repeats `images` if an image was removed",
+    effect: "creates and deletes a canary pod and a volume; repeats `images` if an image was removed",
     proof: "the result of every health check before the stop, and the state of the workloads",
     undo: "none needed",
     idempotence: Idempotence::Repeat,

@@ -2,6 +2,7 @@
 
 use belay_facts::Span;
 use belay_posture::{Comparison, Reading};
+use belay_vitals::HealthBaseline;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -50,6 +51,12 @@ pub struct Evidence {
     pub posture: Option<Comparison>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub left_open: Option<Vec<LeftOpen>>,
+    /// What `object-health` read before the stop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthBaseline>,
+    /// Whether `canary-volume` got its volume before the stop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub provisioned: Option<bool>,
     /// The add-on that did not arrive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub add_on: Option<String>,

@@ -47,6 +47,12 @@ macro_rules! with_gates {
             /// Do the checks say yes that the user wrote for the applications? If they stay ill on the way back, no other
             /// version would help.
             Checks "checks" checks [Baseline Gate Soak],
+            /// Are the APIServices and GitOps objects still healthy that were before the stop?
+            ObjectHealth "object-health" object_health [Baseline Soak AgainstBaseline],
+            /// Does a new pod get a volume from the default storage class, as it did before the stop?
+            CanaryVolume "canary-volume" canary_volume [Baseline Soak AgainstBaseline],
+            /// Do the operators start on the new version, and keep running?
+            Operators "operators" operators [Soak AgainstBaseline],
             /// Has the probe seen no further outage of the API?
             Probe "probe" probe [Gate Soak],
         }
@@ -118,8 +124,18 @@ impl GateName {
             Self::Charts => "Helm charts",
             Self::Routes => "Ingress routes",
             Self::Checks => "Application checks",
+            Self::ObjectHealth => "APIServices and GitOps",
+            Self::CanaryVolume => "Canary volume",
+            Self::Operators => "Operator restarts",
             Self::Probe => "API availability",
         }
+    }
+
+    /// Whether the soak begins with it only when the checks before it pass. While K3s replaces an add-on, a new pod may fail
+    /// for that reason alone.
+    #[must_use]
+    pub const fn needs_settled_cluster(self) -> bool {
+        matches!(self, Self::CanaryVolume | Self::Operators)
     }
 
     /// Whether the gate waits for work that a new version begins only after its start. The soak runs meanwhile.

@@ -1,4 +1,4 @@
-use belay_facts::{ClusterFacts, K3sVersion, Workload};
+use belay_facts::{ClusterFacts, K3sVersion, NodePod, Workload};
 use belay_vitals::full_name;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,10 @@ pub enum OpenKind {
     Chart,
     /// An application that does not start after a rollback or a restore.
     Workload,
+    /// A workload that was not shown to start on the new version.
+    Operator,
+    /// An APIService or a GitOps object that has failed, or a kind of them that could not be read.
+    Object,
     Node,
     Control,
     /// A directory with audit logs or etcd snapshots that a rollback or restore could not keep in place.
@@ -49,6 +53,18 @@ impl LeftOpen {
         !self.name.starts_with("Pod ") && now.workloads.as_ref().is_some_and(is_healthy)
     }
 
+    /// The facts have only the pods of one node.
+    fn has_new_pod(&self, then: Option<&ClusterFacts>, now: &ClusterFacts) -> bool {
+        let pods = |cluster: &ClusterFacts| {
+            let is_own = |pod: &&NodePod| {
+                pod.owner.as_ref().is_some_and(|it| it.replacen(' ', &format!(" {}/", pod.namespace), 1) == self.name)
+            };
+            Some(Vec::from_iter(cluster.pods.as_ref()?.pods.iter().filter(is_own).map(|pod| pod.uid.clone())))
+        };
+        let is_deleted = now.workloads.iter().flatten().all(|it| full_name(it) != self.name);
+        is_deleted || then.and_then(pods).zip(pods(now)).is_some_and(|(then, now)| then != now)
+    }
+
     /// Whether the cluster shows that this is no longer so. `then` is the cluster at the end of the run, which led to `version`.
     #[must_use]
     pub fn is_over(&self, then: Option<&ClusterFacts>, now: &ClusterFacts, version: &K3sVersion) -> bool {
@@ -60,6 +76,10 @@ impl LeftOpen {
         match self.what {
             OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
             OpenKind::Control | OpenKind::History => false,
+            OpenKind::Operator => self.has_new_pod(then, now) && self.is_workload_healthy(now),
+            OpenKind::Object => {
+                now.unhealthy_objects.as_ref().is_some_and(|all| all.iter().all(|it| it.name != self.name))
+            }
             OpenKind::Workload => self.is_workload_healthy(now),
             _ if self.name == Self::ROLLOUTS => now
                 .workloads

@@ -57,6 +57,7 @@ steps! {
     Kured "kured" kured: Summary [coordinator],
     Storage "storage" storage: Summary [coordinator],
     Baseline "baseline" baseline: BaselineProof [coordinator],
+    RestartOperators "restart-operators" restart_operators: RestartsProof [coordinator],
     SparePods "spare-pods" spare_pods: MoveProof [coordinator],
     Hooks "hooks" hooks: Summary [coordinator],
     Update "update" update: Summary [coordinator],

@@ -4,7 +4,7 @@ use belay_facts::Span;
 use belay_vitals::{Counted, PodLife};
 use serde::{Deserialize, Serialize};
 
-use crate::{Applies, Declaration, Idempotence, Impact, Run};
+use crate::{Applies, Declaration, Idempotence, Impact, Restart, Run};
 
 /// Watches the new version for a while, because some releases fail only after they were ready.
 pub(crate) const DECLARATION: Declaration = Declaration {
@@ -20,7 +20,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Rehearsal,
     ]),
     precondition: "every health check passed",
-    effect: "takes the spare DNS pod out of the Service",
+    effect: "takes the spare DNS pod out of the Service, creates and deletes a volume, and replaces one pod of each operator",
     proof: "the health checks kept passing",
     undo: "none needed",
     idempotence: Idempotence::Repeat,
@@ -37,6 +37,9 @@ pub struct Soak;
 #[serde(rename_all = "kebab-case")]
 pub struct SoakProof {
     pub rounds: u64,
+    /// The restarts on the new version.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restarts: Vec<Restart>,
     pub soaked: Span,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub counted: Option<Counted>,

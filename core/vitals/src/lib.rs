@@ -8,6 +8,8 @@ mod changes;
 mod counted;
 mod load;
 mod log_line;
+mod new_pod;
+mod object_health;
 mod pod_activity;
 mod pod_life;
 mod progress;
@@ -19,6 +21,8 @@ pub use changes::{Changes, Comparison, Figure, NewError, errors_after_return, ne
 pub use counted::{Counted, Latency};
 pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
 pub use log_line::{error_kind, logged_at, refusal, warning_kind};
+pub use new_pod::{NewPod, PodVerdict, PodWatch};
+pub use object_health::{Health, HealthBaseline, HealthKind, HealthReading, ObjectState};
 pub use pod_activity::{PodActivity, Stuck, UnreadyPod, registry_answer};
 pub use pod_life::{PodLife, restarts_since};
 pub use progress::{ChartState, Rollout};

@@ -43,6 +43,11 @@ fn storage_class(class: &StorageClass) -> StorageClassFacts {
         provisioner: class.provisioner.clone(),
         path_pattern: pattern.map(|pattern| with_spaces(pattern)).unwrap_or_default(),
         any_pattern: class.annotations().get("allowUnsafePathPattern").is_some_and(|allowed| allowed == "true"),
+        is_default: class
+            .annotations()
+            .get("storageclass.kubernetes.io/is-default-class")
+            .is_some_and(|it| it == "true"),
+        retains: class.reclaim_policy.as_deref().is_some_and(|policy| policy != "Delete"),
     }
 }
 

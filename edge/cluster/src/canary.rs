@@ -5,6 +5,7 @@ use kube::api::{DeleteParams, PostParams};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::canary_volume::mount_volume;
 use crate::{Api, CanaryTime, ClusterError, canary_pod};
 
 /// The interval at which the state of the pod is read.
@@ -51,15 +52,25 @@ impl Api {
         image: &str,
         within: Duration,
     ) -> CanaryOutcome {
-        let name = canary_pod::name(canary);
+        self.start_canary_named(&canary_pod::name(canary), (node, image), None, within).await
+    }
+
+    /// With a storage `class`, the pod mounts a new volume of it.
+    pub(crate) async fn start_canary_named(
+        &self,
+        name: &str,
+        place: (&str, &str),
+        class: Option<&str>,
+        within: Duration,
+    ) -> CanaryOutcome {
         let mut outcome = CanaryOutcome::default();
-        if let Err(error) = self.remove_canary(&name).await {
+        if let Err(error) = self.remove_canary(name).await {
             outcome.message = error.to_string();
             return outcome;
         }
         let deadline = Instant::now() + within;
-        if timeout_at(deadline, self.watch_canary(&name, node, image, &mut outcome)).await.is_err() {
-            let reason = tokio::time::timeout(REASON, self.kubelet_reason(&name)).await.ok().flatten();
+        if timeout_at(deadline, self.watch_canary(name, place, class, &mut outcome)).await.is_err() {
+            let reason = tokio::time::timeout(REASON, self.kubelet_reason(name)).await.ok().flatten();
             let last = reason.map_or_else(
                 || outcome.message.clone(),
                 |reason| format!("{}; the kubelet reports: {reason}", outcome.message),
@@ -82,13 +93,20 @@ impl Api {
 
     /// Creates the pod and follows its progress. Updates `outcome` continuously, so that it is right even if the
     /// caller's deadline ends this.
-    async fn watch_canary(&self, name: &str, node: &str, image: &str, outcome: &mut CanaryOutcome) {
+    async fn watch_canary(
+        &self,
+        name: &str,
+        (node, image): (&str, &str),
+        class: Option<&str>,
+        outcome: &mut CanaryOutcome,
+    ) {
         let pods = self.pods_of_kube_system();
         let asking = format!("creating the Pod kube-system/{name}");
         "the API has not responded to the request to create it".clone_into(&mut outcome.message);
+        let with_volume = |mut pod| class.map_or(Ok(()), |class| mount_volume(&mut pod, class)).map(|()| pod);
         // Try again after a refusal: in a cluster that has just started, the default service account may not exist yet.
         for resources in canary_pod::resources().iter().cycle() {
-            let manifest = match canary_pod::manifest(name, node, image, resources) {
+            let manifest = match canary_pod::manifest(name, node, image, resources).and_then(with_volume) {
                 Ok(manifest) => manifest,
                 Err(error) => return outcome.message = format!("{asking}: {error}"),
             };

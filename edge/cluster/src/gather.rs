@@ -38,7 +38,8 @@ impl Api {
                 self.charts(),
                 self.chart_jobs(),
                 self.storage_classes(),
-                self.gateway_api()
+                self.gateway_api(),
+                self.unhealthy_objects()
             )
         };
         let (id, nodes, workloads, version, readiness, dns, deprecated, plans, password, pods, add_ons) = tokio::join!(
@@ -54,7 +55,7 @@ impl Api {
             self.node_pods(node),
             add_ons,
         );
-        let (chart_values, charts, chart_jobs, storage_classes, gateway_api) = add_ons;
+        let (chart_values, charts, chart_jobs, storage_classes, gateway_api, unhealthy_objects) = add_ons;
         let mut missing = Missing::default();
         let id = missing.or_none_if_denied("cluster.id", id)?;
         let nodes = missing.or_none_if_denied("cluster.nodes", nodes)?;
@@ -91,6 +92,8 @@ impl Api {
             chart_jobs: missing.or_none("cluster.chart_jobs", chart_jobs),
             storage_classes: missing.or_none("cluster.storage_classes", storage_classes),
             gateway_api: missing.or_none("cluster.gateway_api", gateway_api),
+            unhealthy_objects: missing.or_none("cluster.unhealthy_objects", unhealthy_objects),
+            restart_candidates: None,
             pods: missing.or_none("cluster.pods", pods).map(|(pods, notes)| {
                 missing.notes.extend(notes);
                 pods

@@ -16,11 +16,11 @@ use crate::{Api, ClusterError, Read, SpareOwner, canary_pod, node_room};
 
 const LINGERS_SECONDS: i64 = 5;
 /// The label by which a ReplicaSet knows its pods. The Service does not ask for it.
-const HASH: &str = "pod-template-hash";
+pub(crate) const HASH: &str = "pod-template-hash";
 /// Holds that label's value while the former pod is outside its ReplicaSet.
 const FORMER_HASH: &str = "upgrade.belay/former-hash";
 /// A ReplicaSet ends the pod that costs less, if two pods have come equally far.
-const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+pub(crate) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 impl Api {
     /// Begins the exchange if CoreDNS has one pod with this image. The former pod goes on serving, as a spare pod. If Belay

@@ -52,6 +52,14 @@ impl Api {
         last_warning(&pod, &self.events_of_pods(&format!("type=Warning,involvedObject.name={name}")).await)
     }
 
+    /// Why a provisioner does not provide a volume for this claim in `kube-system`.
+    pub(crate) async fn provisioner_reason(&self, claim: &str) -> Option<String> {
+        let events = kube::Api::<Event>::namespaced(self.client.clone(), "kube-system");
+        let of_claim = ListParams::default().fields(&format!("type=Warning,involvedObject.name={claim}"));
+        let events = self.ask("listing the events of a claim", events.list(&of_claim)).await.ok()?.items;
+        events.into_iter().max_by_key(|it| it.last_timestamp.clone())?.message.as_deref().map(belay_facts::shorten)
+    }
+
     /// None if the API does not tell them.
     async fn events_of_pods(&self, fields: &str) -> Vec<Event> {
         let (events, of_pods) = (
@@ -98,7 +106,7 @@ fn has_finished_starting(pod: &Pod) -> bool {
     if pod.labels().contains_key(CHART) { status.phase.as_deref() == Some("Succeeded") } else { is_ready }
 }
 
-fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+pub(crate) fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     pod.status.iter().flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses).flatten())
 }
 
@@ -112,7 +120,7 @@ fn images_awaited(pod: &Pod) -> impl Iterator<Item = &String> {
     next.filter(is_created).map(|it| &it.image).into_iter()
 }
 
-fn stuck(pod: &Pod) -> Option<Stuck> {
+pub(crate) fn stuck(pod: &Pod) -> Option<Stuck> {
     if has_ended(pod) {
         return None;
     }

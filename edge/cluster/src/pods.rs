@@ -199,14 +199,14 @@ fn bound_volume(volume: &PersistentVolume) -> Option<((&str, &str), NodeVolume)>
 
 /// Whether a budget selects a pod. Without a selector it selects nothing; with an empty one, all pods of its namespace.
 /// A selector that cannot be read counts as selecting the pod, because the result is only used for warnings.
-fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
+pub(crate) fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
     let Some(selector) = budget.spec.as_ref().and_then(|spec| spec.selector.clone()) else { return false };
     let selector: Option<Selector> = selector.try_into().ok();
     budget.namespace() == pod.namespace() && selector.is_none_or(|selector| selector.matches(pod.labels()))
 }
 
 /// The facts of a budget that allows no disruption now; `None` if it allows one.
-fn blocking(budget: &PodDisruptionBudget) -> Option<DisruptionBudget> {
+pub(crate) fn blocking(budget: &PodDisruptionBudget) -> Option<DisruptionBudget> {
     let number = |n: Option<i32>| n.and_then(|n| u64::try_from(n).ok()).unwrap_or(0);
     let asked = budget.spec.as_ref().and_then(|spec| {
         let text = |value: &IntOrString| match value {

@@ -1,3 +1,5 @@
+use belay_vitals::HealthKind;
+
 use crate::Right;
 
 /// Every read that a check does through the API. docs/rbac/belay-check.yaml grants the rights for these reads and no
@@ -26,10 +28,11 @@ pub enum Read {
     Jobs,
     UpgradePlanDefinition,
     UpgradePlans,
+    Health(&'static HealthKind),
 }
 
 impl Read {
-    pub const ALL: [Self; 22] = [
+    const FIXED: [Self; 22] = [
         Self::Version,
         Self::Readyz,
         Self::Metrics,
@@ -54,6 +57,11 @@ impl Read {
         Self::UpgradePlans,
     ];
 
+    #[must_use]
+    pub fn all() -> Vec<Self> {
+        Self::FIXED.into_iter().chain(HealthKind::all().iter().map(Self::Health)).collect()
+    }
+
     /// What the read attempts, for errors.
     pub(crate) const fn asking(self) -> &'static str {
         match self {
@@ -76,6 +84,7 @@ impl Read {
             Self::ChartConfigDefinition => "reading the custom resource definition helmchartconfigs.helm.cattle.io",
             Self::ChartConfigs => "listing the HelmChartConfigs",
             Self::Charts => "listing the HelmCharts",
+            Self::Health(_) => "listing the APIServices and GitOps objects",
             Self::Jobs => "listing the jobs that install charts",
             Self::UpgradePlanDefinition => "reading the custom resource definition plans.upgrade.cattle.io",
             Self::UpgradePlans => "listing the Plans of the system-upgrade-controller",
@@ -110,6 +119,7 @@ impl Read {
             Self::ChartConfigDefinition => definition("helmchartconfigs.helm.cattle.io"),
             Self::ChartConfigs => list("helm.cattle.io", "helmchartconfigs"),
             Self::Charts => list("helm.cattle.io", "helmcharts"),
+            Self::Health(kind) => list(&kind.group, &kind.resource),
             Self::Jobs => list("batch", "jobs"),
             Self::UpgradePlanDefinition => definition("plans.upgrade.cattle.io"),
             Self::UpgradePlans => list("upgrade.cattle.io", "plans"),
@@ -137,11 +147,11 @@ mod tests {
 
     #[test]
     fn the_list_contains_every_read_once() {
-        let mut all = Read::ALL.to_vec();
+        let mut all = Read::FIXED.to_vec();
         all.sort();
         all.dedup();
-        assert_eq!(all.len(), Read::ALL.len());
-        // This must be the last variant of the enum. The tests of rights find a variant that is missing in the list.
+        assert_eq!(all.len(), Read::FIXED.len());
+        // This must be the last variant without a field. The tests of rights find a variant that is missing in the list.
         assert_eq!(all.last(), Some(&Read::UpgradePlans));
     }
 }

@@ -85,6 +85,14 @@ pub async fn abandon(
     for node in belay_runner::lift_leftover_cordons(node.as_ref(), |other| other == run).await {
         log::info!("uncordoned {node}");
     }
+    if let Ok(plan) = context.state.run(&run).plan() {
+        match belay_runner::clean_up_abandoned(node.as_ref(), &plan).await {
+            Ok(done) => done.iter().for_each(|change| log::info!("{change}")),
+            Err(why) => {
+                log::warn!("pods with the label upgrade.belay/restart, or the canary volume, may be left: {why}")
+            }
+        }
+    }
     Ok(Abandoned { run, node: on_node, other_nodes, abandoned: true })
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use belay_facts::{Destination, Digest, Span, WayClass};
-use belay_plan::AtOnce;
+use belay_plan::{AtOnce, RestartChoice};
 use belay_releases::Origin;
 use jiff::Timestamp;
 
@@ -99,6 +99,7 @@ pub struct Upgrade {
     pub soak: Span,
     pub way_back: WayClass,
     pub objects: Option<Objects>,
+    pub restart: RestartChoice,
     pub nodes: Nodes,
     /// Names of agents, or label selectors.
     pub canaries: Vec<String>,

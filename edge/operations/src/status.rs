@@ -6,7 +6,7 @@ use belay_node::Restorable;
 use belay_plan::Goal;
 use belay_policy::State;
 use belay_report::NodeReport;
-use belay_runner::{Clock, Holding, RunDir, gather, timer};
+use belay_runner::{Clock, Holding, RunDir, gather, timer, worse_than_before};
 
 use crate::context::Context;
 use crate::error::Error;
@@ -15,6 +15,7 @@ use crate::plan_inputs::judge::running_version;
 use crate::readers::report::read_report;
 use crate::root::ensure_root;
 use crate::runs::closing::{last_that_owes, owed_tasks};
+use crate::runs::since::has_committed;
 
 pub async fn status(context: &Context) -> Result<Status, Error> {
     ensure_root(context.node())?;
@@ -40,12 +41,14 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
         .and_then(|auto| auto.memory().backups);
     let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
     let drill = rehearsals.into_iter().rfind(|past| past.drill);
+    let (left_open, worse) = since_last_change(context, facts).unwrap_or_default();
     Ok(Status {
         nodes: std::iter::once(NodeStatus::from_facts(own, facts)).chain(others).collect(),
         ssh: context.node().cloned(),
         unit: own.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
         run: run_status(context, gathered.holding.as_ref(), last.as_ref().map(|(_, run)| run)),
-        left_open: still_open(context, facts).unwrap_or_default(),
+        left_open,
+        worse,
         backup: backup.map(|backup| Proven { run: backup.run.clone(), at: backup.taken_at, held: true }),
         another_cluster: earlier.is_some(),
         backup_trouble: regular.and_then(|it| it.trouble(Clock::of_this_machine().wall())),
@@ -58,8 +61,9 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
     })
 }
 
-/// What the last run that restarted K3s on another version has left open, without what is different by now.
-fn still_open(context: &Context, facts: &Facts) -> Option<Vec<LeftOpen>> {
+/// What the last run that restarted K3s on another version has left open, without what is different by now. And what
+/// else is less healthy than before that run, if it was an upgrade.
+fn since_last_change(context: &Context, facts: &Facts) -> Option<(Vec<LeftOpen>, Vec<String>)> {
     let now = facts.cluster.as_ref()?;
     let has_touched_k3s = |run: &RunDir| {
         run.first_node_plan()
@@ -73,7 +77,10 @@ fn still_open(context: &Context, facts: &Facts) -> Option<Vec<LeftOpen>> {
         let is_gone = |directory: &str| matches!(std::fs::exists(directory), Ok(false));
         report.left_open.retain(|open| open.what != belay_engine::OpenKind::History || !is_gone(&open.name));
     }
-    Some(report.left_open)
+    let mut worse = if has_committed(&run) { worse_than_before(&run, now) } else { Ok(Vec::new()) }
+        .unwrap_or_else(|error| vec![format!("unknown: {error}")]);
+    worse.retain(|says| report.left_open.iter().all(|open| !says.starts_with(&format!("{}: ", open.name))));
+    Some((report.left_open, worse))
 }
 
 fn is_same_cluster(now: &Facts, own: &NodeFacts, then: &Facts) -> bool {

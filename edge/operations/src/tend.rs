@@ -95,8 +95,8 @@ async fn lift_cordons(context: &Context) -> Result<(), Error> {
 async fn look_after(context: &Context) -> Result<Tended, Error> {
     // This server may have had its turn in a run whose pods another server still needs.
     if !context.state.runs()?.iter().any(RunDir::is_held) {
-        for pod in remove_leftover_pods("this server", context.node()).await {
-            log::info!("removed {pod}, which an earlier run had left behind");
+        for done in remove_leftover_pods("this server", context.node()).await {
+            log::info!("{done}, which an earlier run had left behind");
         }
     }
     let (recipients, fault) = reachable_recipients();

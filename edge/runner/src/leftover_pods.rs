@@ -1,18 +1,37 @@
-//! Removes the spare pods and cordons that no run needs any more. The guard of a node has no API to do that, and a stopped copy or
+//! Removes the pods and cordons that no run needs any more. The guard of a node has no API to do that, and a stopped copy or
 //! a backup brings them back.
 
+use belay_cluster::Ending;
 use belay_facts::{Destination, Life};
+use belay_plan::Plan;
 
 use crate::facts::admin_api::open_api;
 use crate::records::clock::Clock;
 
-/// Returns the names of the removed pods. It removes nothing if the server cannot be asked; the next call tries again.
+/// Returns a sentence for each pod. It removes nothing if the server cannot be asked; the next call tries again.
 pub async fn remove_leftover_pods(server: &str, destination: Option<&Destination>) -> Vec<String> {
     let Ok((mut link, api)) = open_api(server, destination).await else { return Vec::new() };
     let Ok(held) = link.held().await else { return Vec::new() };
     // The guard leaves no identity when it takes the node over.
     let at_work = held.filter(|held| !matches!(held.life, Life::Gone | Life::Unknown)).map(|held| held.run);
-    api.remove_spares(|run, _| at_work.as_deref() == Some(run)).await.unwrap_or_default()
+    let spares = api.remove_spares(|run, _| at_work.as_deref() == Some(run)).await.unwrap_or_default();
+    let restarts = api.end_restarts(Ending::Overdue(Clock::of_this_machine().wall())).await.unwrap_or_default();
+    spares.into_iter().map(|pod| format!("removed {pod}")).chain(restarts).collect()
+}
+
+/// Ends the restarts of a run that a user has abandoned, and removes its canary volume. Returns a sentence for each change.
+///
+/// # Errors
+/// Why something may be left.
+pub async fn clean_up_abandoned(destination: Option<&Destination>, plan: &Plan) -> Result<Vec<String>, String> {
+    if plan.nodes.iter().all(|node| node.restarts.is_none() && node.volume_class.is_none()) {
+        return Ok(Vec::new());
+    }
+    let (_link, api) = open_api("the server", destination).await.map_err(|error| error.to_string())?;
+    let mut done = api.end_restarts(Ending::All).await.map_err(|error| error.to_string())?;
+    let had_volume = api.remove_canary_volume(&plan.id).await.map_err(|error| error.to_string())?;
+    done.extend(had_volume.then(|| "removed the canary volume".to_owned()));
+    Ok(done)
 }
 
 /// Lifts the cordons that are late, and those of the runs for which `is_over` says yes. Returns their nodes.

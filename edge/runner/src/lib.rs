@@ -9,6 +9,7 @@ mod left_run;
 mod leftover_pods;
 mod own_checks;
 mod records;
+mod restarts;
 mod run;
 mod session;
 mod since;
@@ -24,12 +25,13 @@ pub use facts::admin_api::open_api;
 pub use facts::coming_up::gather_when_up;
 pub use facts::gather::{Gathered, gather, gather_passwords, gather_userland};
 pub use facts::host_work::{
-    add_healthy_storage, kured_hindrances, nodes_with_labels, survey_for_drain, survey_for_reboot,
+    add_healthy_storage, add_restart_candidates, kured_hindrances, nodes_with_labels, survey_for_drain,
+    survey_for_reboot,
 };
 pub use facts::objects::{gather_helm_releases, gather_inventory};
 pub use facts::traces::{has_k3s_service, trace_of_k3s};
 pub use left_run::LeftRun;
-pub use leftover_pods::{lift_leftover_cordons, remove_leftover_pods};
+pub use leftover_pods::{clean_up_abandoned, lift_leftover_cordons, remove_leftover_pods};
 pub use own_checks::{OwnAnswer, ask_own_checks};
 pub use records::auto_dir::AutoDir;
 pub use records::clock::Clock;
@@ -48,6 +50,6 @@ pub use run::abandon::abandon;
 pub use run::runner::{Host, Hosts, Outcome, Runner};
 pub use run::shutdown::shuts_down;
 pub use session::ServerNode;
-pub use since::{gather_since, publish_worse};
+pub use since::{gather_since, publish_worse, worse_than_before};
 pub use sites::own_cluster::{add_unwatched, leads_into_cluster};
 pub use stored_copy::{Identities, StoredCopy, Unopened, encryptor, read_recipients};

@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use belay_cluster::{Api, ClusterError};
 use belay_engine::{Event, Record, RunState, done_at};
-use belay_facts::{Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Unread};
+use belay_facts::{
+    ClusterFacts, Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Unread, Workload,
+};
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, NodePlan, StepKind};
 use belay_posture::{Reading, compare_services};
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{Baseline, BaselineProof, K3sLife, KnownSite, Soak, SoakProof};
-use belay_vitals::{Counted, find_worse, new_errors, restarts_since};
+use belay_vitals::{Counted, HealthBaseline, find_worse, new_errors, restarts_since};
 use belay_wire::{Reply, Request};
 use jiff::Timestamp;
 
@@ -40,6 +42,7 @@ struct Earlier {
     soak: SoakProof,
     sites: Vec<KnownSite>,
     posture: Option<Reading>,
+    health: Option<HealthBaseline>,
 }
 
 impl Earlier {
@@ -52,8 +55,44 @@ impl Earlier {
         let unreadable = |why| UnreadableProof { step: step.clone(), why };
         let sites = baseline.evidence(GateName::Routes, |it| it.sites).map_err(unreadable)?.unwrap_or_default();
         let posture = baseline.evidence(GateName::Posture, |it| it.reading).map_err(unreadable)?;
-        Ok(Some(Self { plan, baseline, begun, soak, sites, posture }))
+        let health = baseline.evidence(GateName::ObjectHealth, |it| it.health).map_err(unreadable)?;
+        Ok(Some(Self { plan, baseline, begun, soak, sites, posture, health }))
     }
+
+    /// In the order of their turns.
+    fn read_all(run: &RunDir) -> Result<Vec<Self>, RunError> {
+        let (cluster, mut all) = (run.plan()?, Vec::new());
+        for (records, plan) in run.records_by_node(&cluster)?.into_iter().zip(cluster.nodes) {
+            all.extend(Self::read(plan, &records)?);
+        }
+        all.sort_by_key(|one| one.begun);
+        Ok(all)
+    }
+}
+
+/// Only a server lists the workloads of the whole cluster.
+fn workloads_before(earlier: &[Earlier]) -> Option<&Vec<Workload>> {
+    earlier.iter().find(|one| one.baseline.counted.is_some())?.baseline.workloads.as_ref()
+}
+
+fn health_before(earlier: &[Earlier]) -> Option<HealthBaseline> {
+    let mut baselines = earlier.iter().filter_map(|one| one.health.clone());
+    let mut all = baselines.next()?;
+    baselines.for_each(|later| all.add_later(later));
+    Some(all)
+}
+
+/// The workloads and objects in these facts that are less healthy than before the run, each as a clause.
+///
+/// # Errors
+/// If the run cannot be read.
+pub fn worse_than_before(run: &RunDir, now: &ClusterFacts) -> Result<Vec<String>, RunError> {
+    let earlier = Earlier::read_all(run)?;
+    let workloads =
+        workloads_before(&earlier).zip(now.workloads.as_ref()).map(|(before, now)| find_worse(false, before, now));
+    let objects =
+        health_before(&earlier).zip(now.unhealthy_objects.as_ref()).map(|(before, now)| before.failed_since(now));
+    Ok([workloads, objects].into_iter().flatten().flatten().collect())
 }
 
 /// Adds to the facts how the cluster has fared since this run committed. `nodes` says how to reach those of the run, and
@@ -67,11 +106,7 @@ pub async fn gather_since(
     server: &ServerNode,
     gathered: &mut Gathered,
 ) -> Result<(), RunError> {
-    let mut earlier = Vec::new();
-    let cluster = run.plan()?;
-    for (records, plan) in run.records_by_node(&cluster)?.into_iter().zip(cluster.nodes) {
-        earlier.extend(Earlier::read(plan, &records)?);
-    }
+    let earlier = Earlier::read_all(run)?;
     let records = run.records_of_all()?;
     let ended = records.last().map_or(Timestamp::UNIX_EPOCH, |last| last.record.at);
     let now = Clock::of_this_machine().wall();
@@ -94,6 +129,7 @@ pub async fn gather_since(
             add_sites(&link, &earlier, &mut since).await;
             let reads = [
                 add_workloads(&api, &earlier, &mut since).await,
+                add_objects(&api, &earlier, &mut since).await,
                 add_services(&api, &earlier, &mut since).await,
                 add_pods(&api, &earlier, passed, &mut since).await,
             ];
@@ -141,12 +177,18 @@ async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
 }
 
 async fn add_workloads(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
-    // Only a server lists the workloads of the whole cluster.
-    let before = earlier.iter().find(|one| one.baseline.counted.is_some());
-    let before = before.and_then(|one| one.baseline.workloads.as_ref());
-    if let Some(before) = before {
+    if let Some(before) = workloads_before(earlier) {
         since.lost_workloads = Some(find_worse(false, before, &retry(|| api.workloads()).await?));
     }
+    Ok(())
+}
+
+async fn add_objects(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
+    // The run of an earlier version, or of agents alone, has found none healthy.
+    since.unhealthy_objects = Some(match health_before(earlier) {
+        Some(before) => before.failed_since(&retry(|| api.unhealthy_objects()).await?),
+        None => Vec::new(),
+    });
     Ok(())
 }
 

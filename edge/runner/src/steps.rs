@@ -31,6 +31,7 @@ mod on_node;
 mod quorum;
 mod reboot;
 mod receive_backup;
+mod restart_operators;
 mod spare_pods;
 mod start;
 mod stop;
@@ -98,7 +99,7 @@ macro_rules! coordinator_steps {
 // They clean up in this order. CoreDNS may have no other node to return to, so the cordon ends first. kured may reboot a
 // node as soon as it has its lock, so that comes last.
 coordinator_steps! {
-    Drain SparePods ArmGuard Hooks
+    Drain RestartOperators SparePods ArmGuard Hooks
     ReceiveBackup Stage Images ProveBackup BootBackup CopyBackup Storage Baseline Update Quorum Stop Start Reboot Gate Soak Stay
     Kured
 }

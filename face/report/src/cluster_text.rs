@@ -7,6 +7,7 @@ use belay_plan::{Goal, Group, NodePlan, Plan, StepKind, WayClass};
 
 use crate::host_text::{host_rows, storage_row};
 use crate::quantity::planned_duration;
+use crate::restarts_text::{restart_rows, restarts_among_servers};
 use crate::{Mark, Style, count, names, plan_text};
 
 /// The plan as people read it. The plan of one node has the same text as ever.
@@ -34,7 +35,7 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
         let so = if reboots { "" } else { " They keep their version." };
         let _ = writeln!(text, "  Left out: {}.{so}", plan.without.join(", "));
     }
-    for sentence in about_several_servers(plan) {
+    for sentence in about_several_servers(plan).into_iter().chain(restarts_among_servers(plan)) {
         text.push_str(&style.paragraph(Mark::Plain, &sentence));
     }
     if reboots {
@@ -43,7 +44,10 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
         let _ = writeln!(text, "  If a node fails a health check, it is rolled back and the run stops.");
     }
     let _ = write!(text, "\n{}", plan_text(first, style));
-    for (label, says) in storage_row(plan).into_iter().chain(plan.nodes.iter().skip(1).flat_map(host_rows)) {
+    // Servers with only etcd go first, and restart nothing.
+    let restarts = plan.nodes.iter().find_map(|node| node.restarts.as_ref()).filter(|_| first.restarts.is_none());
+    let of_cluster = restarts.into_iter().flat_map(restart_rows).chain(storage_row(plan));
+    for (label, says) in of_cluster.chain(plan.nodes.iter().skip(1).flat_map(host_rows)) {
         text.push_str(&style.row(label, 12, &says));
     }
     text

@@ -35,6 +35,7 @@ mod proof;
 mod quantity;
 mod reboot_text;
 mod rehearsal_text;
+mod restarts_text;
 mod route_dot;
 mod route_text;
 mod rule_text;

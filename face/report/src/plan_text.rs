@@ -9,6 +9,7 @@ use crate::add_ons_text::add_ons_rows;
 use crate::host_text::host_rows;
 use crate::quantity::{planned_duration, short_digest};
 use crate::rehearsal_text::last_drill;
+use crate::restarts_text::restart_rows;
 use crate::{Style, size, title};
 
 /// Shows what a plan does, how it goes back, and what it needs.
@@ -57,7 +58,8 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
     if !matches!(plan.goal, Goal::Backup | Goal::Reboot) {
         sheet.detail("rolls back", &conditions_for_going_back(plan));
     }
-    for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows).chain(host_rows(plan)) {
+    let restarts = plan.restarts.iter().flat_map(restart_rows);
+    for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows).chain(restarts).chain(host_rows(plan)) {
         sheet.row(label, &text);
     }
     if let Some(kured) = &plan.host.kured {
@@ -137,10 +139,12 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
 pub fn caveats_text(plan: &Plan, style: Style) -> String {
     let servers = || plan.nodes.iter().filter(|node| node.way_back.class != WayClass::Swap);
     let nodes = || plan.nodes.iter();
-    let rows: [(&str, BTreeSet<String>); 6] = [
+    let unrestarted = nodes().flat_map(|node| &node.restarts).flat_map(|it| it.skipped.keys().cloned());
+    let rows: [(&str, BTreeSet<String>); 7] = [
         ("skipped", servers().flat_map(|node| gates(node).1).map(|gate| format!("health check {gate}")).collect()),
         ("untested", nodes().flat_map(|node| node.unwatched.clone()).collect()),
         ("skipped", nodes().flat_map(|node| node.skipped_checks.clone()).collect()),
+        ("no restart", unrestarted.collect()),
         ("accepted", nodes().flat_map(|node| &node.accepted).map(|risk| risk.rule.clone()).collect()),
         (
             "no rollback",

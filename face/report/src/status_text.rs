@@ -49,6 +49,7 @@ pub fn status_text(status: &Status, style: Style) -> String {
     text.extend(
         status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("warning", &style.cut(&open.says, 240))),
     );
+    text.extend(status.worse.iter().take(shown.max(MAX_NODES)).map(|worse| row("degraded", &style.cut(worse, 240))));
     text += &row("backup", &proven(&status.backup, "verified"));
     text.extend(status.backup_trouble.iter().map(|trouble| row("", &style.cut(trouble, 400))));
     text += &row("drill", &proven(&status.drill, "passed"));

@@ -15,6 +15,11 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.canary", "`status.images` of the Node, else `node.sandbox_image`"),
     ("cluster.deprecated_apis", "`GET /metrics`: `apiserver_requested_deprecated_apis`"),
     ("cluster.healthy_storage", "the kinds in `core/plan/storage.yaml`; read only for a multi-node plan"),
+    ("cluster.unhealthy_objects", "the kinds in `core/vitals/object-health.yaml`"),
+    (
+        "cluster.restart_candidates",
+        "workloads, role bindings, webhooks, APIServices, Services and PodDisruptionBudgets; read only for a plan",
+    ),
     ("cluster.hindrances", "pods, PodDisruptionBudgets, Longhorn's replicas and kured's lock; read only for a plan"),
     ("cluster.unwatched", "Ingresses, IngressRoutes, HTTPRoutes, Gateways and Services; read only for a plan"),
     (

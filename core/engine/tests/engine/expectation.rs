@@ -9,7 +9,7 @@ use crate::model::{facts, made};
 
 fn baseline() -> Value {
     let site = json!({ "site": { "url": "https://shop/", "door": "192.0.2.1:443" }, "answer": { "took": "1s" } });
-    let evidence = json!({ "sites": [site], "reached": ["dns"], "reading": {} });
+    let evidence = json!({ "sites": [site], "reached": ["dns"], "reading": {}, "health": {} });
     let yes = |name| json!({ "name": name, "verdict": "yes", "says": "", "after": "1s", "evidence": evidence });
     let web = json!({ "kind": "Deployment", "namespace": "shop", "name": "web", "desired": 2, "ready": 2 });
     let gates = made().any_step("n1.baseline").unwrap().gates;
@@ -55,7 +55,7 @@ fn only_a_boot_of_the_node_excuses_another_invocation() {
 
 #[test]
 fn a_baseline_with_a_renamed_field_is_an_error_and_no_empty_list() {
-    for field in ["answers", "workloads", "ready", "evidence", "sites", "url", "reached", "reading"] {
+    for field in ["answers", "workloads", "ready", "evidence", "sites", "url", "reached", "reading", "health"] {
         let renamed = baseline().to_string().replace(&format!("\"{field}\":"), "\"other\":").parse().unwrap();
         let error = expected(StepKind::Gate, &[("baseline", renamed)]).expect_err(field);
         assert!(error.starts_with("the result of n1.baseline in the journal cannot be read"), "{error}");

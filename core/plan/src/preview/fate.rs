@@ -12,7 +12,7 @@ pub enum Fate {
     MayBeReplaced,
     /// Its pods stay, but their containers may restart.
     MayRestart,
-    /// Its pods stay, but their containers restart.
+    /// Its containers restart.
     Restarts,
     /// The drain evicts its pods.
     Moves,

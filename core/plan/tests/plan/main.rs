@@ -13,6 +13,7 @@ mod later;
 mod planner;
 mod preview;
 mod reboot;
+mod restarts;
 mod restore;
 mod servers;
 mod split;

@@ -1,7 +1,7 @@
 //! Tests what a cluster publishes, and what a follower makes of it.
 
 use belay_engine::{ClusterEnd, EndState};
-use belay_facts::{Digest, Span};
+use belay_facts::{Digest, Since, Span};
 use belay_plan::Goal;
 use belay_policy::{ChannelFile, History, PastRun};
 use proptest::prelude::*;
@@ -64,6 +64,16 @@ fn a_release_that_has_not_proven_itself_is_never_published() {
     let by_hand =
         ChannelFile::of_history(&History(vec![good()]), &[tag("1.36.2")], Span::ZERO, at("2027-02-01T00:00Z"));
     assert_eq!(by_hand.release_for(&tag("1.36.0")), None);
+}
+
+#[test]
+fn a_failed_gitops_object_holds_a_release_until_a_follow_up_finds_it_healthy() {
+    let left_unhealthy = Some(format!("{} (HelmRelease shop/till)", Since::UNHEALTHY_OBJECTS));
+    let mut run = PastRun { left_unhealthy, ..upgrade("1.36.3", 1) };
+    assert_eq!(newest(std::slice::from_ref(&run), 20), None);
+    run = got_worse(run, false);
+    run.aftermath.follow_ups.done[0].worse.clear();
+    assert_eq!(newest(&[run], 20).unwrap(), "v1.36.3+k3s1");
 }
 
 #[test]

@@ -44,6 +44,7 @@ pub fn upgrade(to: &str, day: u8) -> PastRun {
         binaries: [("amd64".to_owned(), Digest::of(to.as_bytes()))].into(),
         is_regular: false,
         has_add_ons: None,
+        left_unhealthy: None,
         aftermath: Aftermath { ended: Some(at(&format!("2027-01-{day:02}T00:00Z"))), ..Aftermath::default() },
     }
 }

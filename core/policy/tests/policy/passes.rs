@@ -29,6 +29,7 @@ fn after_run(to: &str, target: &str, end: EndState) -> History {
         allowance: Some(allowance(target)),
         binaries: Default::default(),
         has_add_ons: Some(true),
+        left_unhealthy: None,
         is_regular: false,
         aftermath: Default::default(),
     }])

@@ -8,6 +8,8 @@ mod fake_cluster;
 #[cfg(test)]
 mod kubeconfig;
 #[cfg(test)]
+mod operators;
+#[cfg(test)]
 mod probe;
 #[cfg(test)]
 mod questions;

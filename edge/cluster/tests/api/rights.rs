@@ -32,7 +32,7 @@ fn cluster() -> Arc<FakeCluster> {
 }
 
 fn rights_in_the_code() -> BTreeSet<Right> {
-    Read::ALL.map(|read| read.right(NODE)).into()
+    Read::all().into_iter().map(|read| read.right(NODE)).collect()
 }
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn a_check_reads_exactly_what_the_list_contains() {
 async fn a_missing_right_affects_only_the_facts_that_need_it() {
     let cluster = cluster();
     let (_server, api) = cluster.serve_with_token("canary-token").await;
-    for read in Read::ALL {
+    for read in Read::all() {
         let right = read.right(NODE);
         cluster.deny(right.clone());
         let gathered = api.facts(NODE, "CA", "cluster.local").await.unwrap();
@@ -76,6 +76,7 @@ async fn a_missing_right_affects_only_the_facts_that_need_it() {
                 (read != Read::Metrics, facts.deprecated_apis.is_some()),
                 (read != Read::DnsService, facts.dns.is_some()),
                 (!of_workloads, facts.workloads.is_some()),
+                (!matches!(read, Read::Health(_)), facts.unhealthy_objects.is_some()),
                 (read != Read::Pods, facts.pods.is_some()),
                 (
                     !of_workloads && ![Read::Nodes, Read::UpgradePlans, Read::UpgradePlanDefinition].contains(&read),

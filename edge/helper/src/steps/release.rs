@@ -110,6 +110,9 @@ impl Effect for Release {
         // Removes an unfinished backup: it contains the cluster's keys.
         remove_tree(&partial_path(&step.places.backup_dir(&step.mutation.run)))?;
         remove_tree(&step.data_dir().join(format!(".belay-extract-{}", step.mutation.run)))?;
+        if step.run().put_back.is_some() {
+            remove_canary_volume(step);
+        }
         let reserve = start_reserve(step.target(), &step.mutation.run);
         for path in [step.reserve(), step.second_reserve(), reserve, step.image_archive()] {
             durable::remove(&path).attempt(|| format!("{} could not be removed", path.display()))?;
@@ -142,6 +145,16 @@ impl Effect for Release {
 
     fn remembered(run: &NodeRun, _: &ReleaseProof) -> bool {
         run.ended.is_some()
+    }
+}
+
+/// The restored datastore does not know the canary volume, so its provisioner would never delete the directory. It is empty, and
+/// no reason to fail a rollback.
+fn remove_canary_volume(step: &Step<'_>) {
+    let of_canary = format!("_kube-system_belay-volume-{}-", step.mutation.run);
+    let volumes = std::fs::read_dir(step.data_dir().join("storage")).into_iter().flatten().flatten();
+    for volume in volumes.filter(|it| it.file_name().to_string_lossy().contains(&of_canary)) {
+        let _ = remove_tree(&volume.path());
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use belay_checks::{Finding, Knowledge, findings_before_download};
 use belay_facts::{Facts, NodeRole};
 use belay_plan::{ClusterRequest, Plan, PlanRequest, plan_cluster};
-use belay_runner::{add_unwatched, kured_hindrances, measured_start, survey_for_drain};
+use belay_runner::{add_restart_candidates, add_unwatched, kured_hindrances, measured_start, survey_for_drain};
 
 use crate::context::{Context, today};
 use crate::defaults::read_defaults;
@@ -87,6 +87,10 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     if let Some(cluster) = &mut facts.cluster {
         cluster.hindrances = hindrances;
     }
+    let is_minor = facts.oldest_version().is_some_and(|oldest| oldest.minor != to.minor);
+    if let Some(cluster) = facts.cluster.as_mut().filter(|_| asked.restart.restarts(is_minor)) {
+        add_restart_candidates(context.node(), cluster).await?;
+    }
     let mut releases = Vec::new();
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
         releases.push(download_release(context, &to, arch, &asked.source).await?);
@@ -118,7 +122,8 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
     let at_once = asked.at_once.of(judged.nodes.iter().filter(|node| node.role == NodeRole::Agent).count());
     let request = ClusterRequest { each: request, ssh, canaries, at_once, without: options.left_out() };
     let make_plan = |facts: &Facts, findings: &[Finding]| {
-        Ok::<_, Error>(plan_cluster(facts, findings, &request)?.with_host_work(facts, drain.as_ref(), today())?)
+        let plan = plan_cluster(facts, findings, &request)?.with_host_work(facts, drain.as_ref(), today())?;
+        Ok::<_, Error>(plan.with_canary_volume(facts, today()).with_restarts(facts, &asked.restart, today())?)
     };
     let mut plan = make_plan(&facts, &findings)?;
     // A policy takes a recent copy if there is one, because something may still keep its run from starting.

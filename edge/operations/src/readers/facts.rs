@@ -86,6 +86,7 @@ pub async fn write_facts_for_planner(file: &Path) -> Result<(), Error> {
         add_unwatched(None, cluster).await;
         // `belay status` must answer also while the API does not.
         let _ = belay_runner::add_healthy_storage(None, cluster).await;
+        let _ = belay_runner::add_restart_candidates(None, cluster).await;
     }
     let json = serde_json::to_vec(&facts).map_err(Error::internal)?;
     std::fs::write(file, json).map_err(|error| Error::refused(error).with_file(file))

@@ -32,7 +32,7 @@ pub async fn add_objects(link: &mut Link, asked: Objects, kubeconfig: Option<&Ku
     let asks_api = match kubeconfig {
         Some(_) => !has_helm,
         // For a planner, the server has added them to the facts.
-        None => !link.only_plans() && !(has_helm && source == Objects::Now),
+        None => !(link.only_plans() || has_helm && source == Objects::Now),
     };
     if asks_api && facts.cluster.is_some() {
         gather_helm_releases(link, kubeconfig, facts).await;

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use belay_facts::{K3sVersion, WayClass};
-use belay_plan::AtOnce;
+use belay_plan::{AtOnce, RestartChoice};
 use belay_policy::UpgradePolicy;
 use belay_releases::{CHANNELS, GITHUB};
 
@@ -19,6 +19,7 @@ pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgr
     Ok(Upgrade {
         soak: policy.soak.unwrap_or(usual.soak),
         drain: policy.drain,
+        restart: policy.restart.clone(),
         canaries: policy.canaries.clone(),
         at_once: policy.at_once.unwrap_or(usual.at_once),
         nodes: Nodes { without: policy.without.clone(), ..usual.nodes },
@@ -49,6 +50,7 @@ pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<Str
         canaries: Vec::new(),
         at_once: AtOnce::Nodes(1),
         drain: None,
+        restart: RestartChoice::ByVersion,
         checks: Checks { file: setting("BELAY_CHECKS").map(Into::into), skip: Vec::new() },
         backup_to: None,
         encrypt_to: keys_by_settings(setting),

@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use crate::cluster::{Cluster, Defect, Node, Shared};
 use crate::faults::Failure;
 use crate::objects::{key_of, objects};
+use crate::replica_sets::{LAST_WORDS, merge};
 
 /// One certificate serves all API servers and the administrator.
 pub struct Certificates {
@@ -119,6 +120,13 @@ async fn respond(
             }
         }
     };
+    if method != "GET" && path.contains("/ops/") && !path.ends_with("/eviction") {
+        cluster.lock().restarts.writes += 1;
+        cluster.lock().reconcile();
+    }
+    if cluster.lock().is_belay_killed() {
+        std::future::pending::<()>().await;
+    }
     Ok(Response::builder().status(status).header("content-type", "application/json").body(text.into()).unwrap())
 }
 
@@ -157,6 +165,7 @@ fn answer(cluster: &mut Cluster, at: &Node, (method, path, query): (&str, &str, 
             return Some(json!({ "metadata": {}, "spec": {}, "status": { "allowed": false } }).to_string());
         }
         _ if path.ends_with("/proxy/configz") => return Some(json!({ "kubeletconfig": {} }).to_string()),
+        _ if path.contains("/ops/") && path.ends_with("/log") => return Some(format!("starting\n{LAST_WORDS}\n")),
         _ if path.ends_with("/proxy/healthz") || path.ends_with("/log") => return Some("ok".to_owned()),
         _ => {}
     }
@@ -177,6 +186,10 @@ fn answer(cluster: &mut Cluster, at: &Node, (method, path, query): (&str, &str, 
     let object = found.into_iter().find(|it| it["metadata"]["name"] == name)?;
     if method == "DELETE" {
         cluster.objects.remove(&key_of(resource, &object));
+    } else if method == "PATCH"
+        && let Some(stored) = cluster.objects.get_mut(&key_of(resource, &object))
+    {
+        merge(stored, &serde_json::from_slice(body).unwrap());
     }
     Some(object.to_string())
 }
@@ -193,7 +206,10 @@ fn is_selected(object: &Value, query: &str) -> bool {
 fn create(cluster: &mut Cluster, (resource, namespace): (&str, Option<&str>), mut object: Value) -> Value {
     object["metadata"]["namespace"] = json!(namespace);
     object["metadata"]["resourceVersion"] = json!("900");
-    if resource == "pods" {
+    if namespace == Some("ops") {
+        cluster.admit_pod(&mut object);
+    } else if resource == "pods" {
+        cluster.changes.extend(object["spec"]["volumes"].is_array().then(|| "canary volume".to_owned()));
         let ready = json!([{ "type": "PodScheduled", "status": "True" }, { "type": "Ready", "status": "True" }]);
         object["status"] = json!({ "phase": "Running", "conditions": ready });
     }

@@ -8,6 +8,7 @@ use belay_steps::{LocalVolumes, Restorable};
 use serde_json::Value;
 
 use crate::faults::Reads;
+use crate::replica_sets::Restarts;
 
 pub const OLD: &str = "v1.36.2+k3s1";
 pub const NEW: &str = "v1.36.3+k3s1";
@@ -54,6 +55,9 @@ pub struct Cluster {
     pub objects: BTreeMap<(String, String, String), Value>,
     /// Objects that a restore brings back.
     pub restored_objects: BTreeMap<(String, String, String), Value>,
+    /// Objects that replace those with the same name while a server runs `NEW`.
+    pub objects_on_new_version: BTreeMap<(String, String, String), Value>,
+    pub restarts: Restarts,
     pub volumes: LocalVolumes,
     pub reverted_files: Vec<String>,
     /// The fields in which the inventory of its datastore differs from that of a healthy cluster.
@@ -135,6 +139,10 @@ impl Cluster {
 
     pub fn serves(&self, node: &Node) -> bool {
         node.is_running && (node.is_restored || self.old_cluster_has_quorum())
+    }
+
+    pub fn is_belay_killed(&self) -> bool {
+        self.restarts.kill_at.is_some_and(|at| self.restarts.writes >= at)
     }
 
     /// Whether K3s was stopped, or the machine rebooted.

@@ -3,7 +3,7 @@
 use belay_runner::Clock;
 use serde_json::{Value, json};
 
-use crate::cluster::{CLUSTER_ID, Cluster, Defect, Node};
+use crate::cluster::{CLUSTER_ID, Cluster, Defect, NEW, Node};
 
 pub fn now() -> String {
     Clock::of_this_machine().wall().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
@@ -20,9 +20,12 @@ pub fn objects(cluster: &Cluster, at: &Node, resource: &str) -> Vec<Value> {
         "pods" => vec![pod("kube-system", "coredns", true), pod("shop", "web", is_web_ready)],
         "services" => vec![dns_service(cluster.any_has_defect(Defect::ExposesService))],
         "secrets" if cluster.is_helm_working => vec![pending_release()],
+        "endpointslices" => vec![api_endpoints(cluster)],
         _ => Vec::new(),
     };
-    all.extend(cluster.objects.iter().filter(|(key, _)| key.0 == resource).map(|(_, object)| object.clone()));
+    let is_new = cluster.nodes.iter().any(|node| node.version == NEW);
+    let current = |(key, object)| cluster.objects_on_new_version.get(key).filter(|_| is_new).unwrap_or(object).clone();
+    all.extend(cluster.objects.iter().filter(|(key, _)| key.0 == resource).map(current));
     all
 }
 
@@ -45,6 +48,12 @@ fn node(node: &Node) -> Value {
             "nodeInfo": { "kubeletVersion": node.version, "containerRuntimeVersion": "containerd://2.2.0-k3s1" },
         },
     })
+}
+
+fn api_endpoints(cluster: &Cluster) -> Value {
+    let endpoints: Vec<Value> = cluster.nodes.iter().map(|node| json!({ "addresses": [node.address] })).collect();
+    let metadata = json!({ "namespace": "default", "name": "kubernetes" });
+    json!({ "metadata": metadata, "addressType": "IPv4", "endpoints": endpoints, "ports": [{ "port": 6443 }] })
 }
 
 fn lease(node: &Node) -> Value {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use belay_facts::{K3sVersion, Span};
 use belay_operations::request::{Checks, GoBack, Nodes, Reboot, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
-use belay_plan::Plan;
+use belay_plan::{Plan, RestartChoice};
 use belay_runner::{RunDir, Sink, StateDir};
 
 use crate::cluster::{Cluster, NEW, Shared, binary, digest};
@@ -148,7 +148,15 @@ impl World {
                 tokio::spawn(crate::api::serve(cluster.clone(), node.name.clone()));
             }
             tokio::task::yield_now().await;
-            tokio::time::timeout(limit, Box::pin(carry_out(operation))).await.ok()
+            let kill = async {
+                while !cluster.lock().is_belay_killed() {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            };
+            tokio::select! {
+                ended = tokio::time::timeout(limit, Box::pin(carry_out(operation))) => ended.ok(),
+                () = kill => None,
+            }
         });
         drop(runtime);
         let mut output = std::mem::take(&mut *OUTPUT.lock().unwrap());
@@ -212,6 +220,12 @@ fn files_below(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 pub fn upgrade() -> Operation {
     let usual = belay_operations::unattended::upgrade_by_settings(&NEW.parse().unwrap(), &|it| std::env::var(it).ok());
     Operation::Request(Request::Upgrade(Box::new(Upgrade { soak: SOAK, ..usual.unwrap() })), Mode::Yes)
+}
+
+pub fn upgrade_with_restarts() -> Operation {
+    let Operation::Request(Request::Upgrade(mut asked), mode) = upgrade() else { panic!("no upgrade") };
+    asked.restart = RestartChoice::Operators(Default::default());
+    Operation::Request(Request::Upgrade(asked), mode)
 }
 
 pub fn reboot() -> Operation {

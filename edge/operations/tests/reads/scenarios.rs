@@ -5,7 +5,10 @@ use serde_json::json;
 
 use crate::cluster::{Cluster, Defect, NEW};
 use crate::objects::key_of;
-use crate::operations::{INVENTORY, Operation, World, confirmed_restore, policy, reboot, restore, rollback, upgrade};
+use crate::operations::{
+    INVENTORY, Operation, World, confirmed_restore, policy, reboot, restore, rollback, upgrade, upgrade_with_restarts,
+};
+use crate::replica_sets::Start;
 
 /// What an operation does if no read fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +71,8 @@ pub fn upgrades(servers: usize) -> Vec<Scenario> {
         scenario("upgrade beside an open run", &with_open_run(&world), upgrade(), Expected::Refuses),
     ];
     let defects: &[Defect] = if servers == 1 {
+        let with_operator = world.clone().with(|cluster| cluster.add_operator("issuer", Start::Works));
+        all.push(scenario("upgrade with restarts", &with_operator, upgrade_with_restarts(), Expected::Commits));
         all.push(scenario("upgrade while Helm works", &with_helm_at_work(&world), upgrade(), Expected::Waits));
         &[
             Defect::BreaksDns,

@@ -1,4 +1,4 @@
-//! Reads what the plan of an upgrade needs from the API: storage, the pods of a drain, and canaries.
+//! Reads what the plan of an upgrade needs from the API: storage, operators, the pods of a drain, and canaries.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +24,15 @@ pub async fn add_healthy_storage(server: Option<&Destination>, cluster: &mut Clu
         healthy.extend((!names.is_empty()).then_some((kind.name, names)));
     }
     cluster.healthy_storage = healthy;
+    Ok(())
+}
+
+/// Adds the operators, and what keeps a workload from being restarted.
+pub async fn add_restart_candidates(server: Option<&Destination>, cluster: &mut ClusterFacts) -> Result<(), RunError> {
+    // For a planner, the node has added this to the facts.
+    if let Some((_link, api)) = api_unless_planner(server).await? {
+        cluster.restart_candidates = Some(api.restart_candidates().await?);
+    }
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use belay_steps::Evidence;
 use belay_vitals::Stuck;
 
 use super::Expectation;
+use super::canary_volume::PROVISIONER;
 use crate::records::error::RunError;
 use crate::records::recorder::Recorder;
 use crate::session::Session;
@@ -65,6 +66,16 @@ pub async fn record_failed_gate(
         }),
         (GateName::Posture, None) => {
             evidence.posture.map(|it| format!("choose another release, or accept the change: {}", it.accept_options()))
+        }
+        (GateName::Operators, None) => Some(format!(
+            "upgrade that workload to a version that supports {}, or upgrade without restarts: --restart none",
+            expected.version
+        )),
+        (GateName::CanaryVolume, None) => Some(format!(
+            "choose another release, or continue without new volumes: --accept '{ADD_ON_STAYS}{PROVISIONER}=REASON@DATE'"
+        )),
+        (GateName::ObjectHealth, None) => {
+            Some("upgrade or fix that object or its controller first, or suspend it".to_owned())
         }
         (Checks, None) => Some("fix the application, or skip the check: --skip-check NAME".to_owned()),
         _ => None,

@@ -112,6 +112,9 @@ mod tests {
 
     fn started_at(wall: &str, since_boot: Option<Span>) -> Expectation {
         Expectation {
+            health: None,
+            volume_class: None,
+            restarts: Vec::new(),
             accepted: Vec::new(),
             posture: None,
             goes_back: false,

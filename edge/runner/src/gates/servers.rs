@@ -10,7 +10,16 @@ pub async fn all_have_version(session: &mut Session, expected: &Expectation) -> 
         return Ok(true);
     }
     let nodes = session.cluster.api().await?.kube_nodes().await?;
-    Ok(servers(&nodes).filter(|server| server.name != session.node()).all(|server| has_version(server, expected)))
+    Ok(behind(&nodes, session, expected).next().is_none())
+}
+
+/// The other servers that do not run the expected version yet.
+pub fn behind<'a>(
+    nodes: &'a [KubeNode],
+    session: &'a Session,
+    expected: &'a Expectation,
+) -> impl Iterator<Item = &'a KubeNode> {
+    servers(nodes).filter(|server| server.name != session.node() && !has_version(server, expected))
 }
 
 /// Whether a server had the expected version before this run, because an earlier one stopped halfway.

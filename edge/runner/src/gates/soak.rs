@@ -72,7 +72,9 @@ pub async fn soak(
                         super::wait_for_applications(session, (step, &expected), recorder, &mut impact).await?;
                     }
                     impact.posture = compare_posture(session, step, &expected, recorder).await?;
-                    return Ok(SoakProof { rounds, soaked: passed, impact, ..SoakProof::default() });
+                    let restarts =
+                        session.cluster.since_start.restarted.iter().flat_map(|it| it.restarts.clone()).collect();
+                    return Ok(SoakProof { rounds, restarts, soaked: passed, impact, ..SoakProof::default() });
                 }
                 Ok(true) => {}
                 Err(_) if refusals < MAX_REFUSALS => refusals += 1,
@@ -151,6 +153,14 @@ async fn ask_round(
     let is_exposed = super::posture::wider_services(session, expected).await.is_ok_and(|wider| !wider.is_empty());
     for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
         session.renew_lease().await?;
+        if gate.needs_settled_cluster()
+            && working.as_ref().is_some_and(|it: &Working| !it.late)
+            && !pending.gates.contains(&gate)
+        {
+            continue;
+        } else if gate == GateName::Operators {
+            super::operators::restart(session, (step, expected), recorder).await?;
+        }
         let answer = ask_once(gate, session, expected).await;
         super::charts::repeat_skipped_job(session, recorder).await;
         if !matches!(answer, GateResult::NotYet { .. })

@@ -1,4 +1,4 @@
-use belay_cluster::{Api, ClusterError, VOLUME, workloads_of_pods};
+use belay_cluster::{Api, ClusterError, Ending, VOLUME, workloads_of_pods};
 use belay_facts::Workload;
 use belay_vitals::{find_gone, find_worse, full_name};
 use serde_json::json;
@@ -18,6 +18,10 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
     let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
     let worse = find_worse(session.lacks_api(), &before, &now);
     if !worse.is_empty() {
+        if !expected.restarts.is_empty() && !session.lacks_api() {
+            // A killed process may have left an old pod outside its ReplicaSet, where it does not count as ready.
+            let _ = async { session.cluster.api().await?.end_restarts(Ending::All).await }.await;
+        }
         return GateResult::NotYet {
             says: format!("Workloads are less healthy than before: {}", worse.join("; ")),
             evidence: json!({ "before": expected.workloads, "now": now }),

@@ -67,6 +67,18 @@ impl Take for Soak {
         add_disturbed(session, recorder, &mut proof.impact).await?;
         Ok(proof)
     }
+
+    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+        if recorder.plan().volume_class.is_none() {
+            return Vec::new();
+        }
+        session.cluster.since_start.volume.attempt.shutdown().await;
+        let run = session.run.clone();
+        match async { session.cluster.api().await?.remove_canary_volume(&run).await }.await {
+            Ok(existed) => Vec::from_iter(existed.then(|| "removed the canary volume".to_owned())),
+            Err(error) => vec![format!("the canary volume may be left: {error}")],
+        }
+    }
 }
 
 /// A no of the other gates may still lead to a second way back. Their yes does not prove that the applications are back.

@@ -60,7 +60,7 @@ pub fn run_left_in(state: &StateDir, last: StepKind) -> RunDir {
         if step.kind == last {
             break;
         }
-        let evidence = json!({ "sites": [], "reached": [], "reading": {} });
+        let evidence = json!({ "sites": [], "reached": [], "reading": {}, "health": {} });
         let yes = |name| json!({ "name": name, "verdict": "yes", "says": "", "after": "1s", "evidence": evidence });
         let proof = match step.kind {
             StepKind::Baseline => json!({ "answers": Vec::from_iter(step.gates.iter().map(yes)), "workloads": [] }),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use belay_facts::{Span, WayClass};
 use belay_operations::request::{FOLLOW_UPS, SOAK, Upgrade};
 use belay_operations::{Error, Mode, Request};
-use belay_plan::AtOnce;
+use belay_plan::{AtOnce, RestartChoice};
 use belay_releases::Origin;
 use clap::{Subcommand, ValueEnum};
 
@@ -85,6 +85,10 @@ pub struct PlanArgs {
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
         default_missing_value = "latest")]
     pub objects: Option<Objects>,
+    /// Restart these workloads, to verify that they start on the new version: none, operators, or Deployments in addition to
+    /// the operators. Default: operators in a minor upgrade, none in a patch upgrade
+    #[arg(long, value_name = "none|operators|NAMESPACE/NAME")]
+    restart: Vec<String>,
     /// Upgrade this agent, or the agents with this label, before the others; repeatable. Belay picks a canary for each
     /// kind of agent (CPU architecture and OS) that has none
     #[arg(long = "canary", value_name = "NODE|LABEL=VALUE")]
@@ -120,6 +124,7 @@ impl PlanArgs {
             soak: self.soak,
             way_back: self.rollback_mode.into(),
             objects: self.objects.map(Into::into),
+            restart: RestartChoice::read(&self.restart).map_err(|why| Error::usage(format!("--restart: {why}")))?,
             nodes: self.nodes.into(),
             canaries: self.canaries,
             at_once: self.at_once,

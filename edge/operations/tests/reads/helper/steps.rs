@@ -32,6 +32,7 @@ pub fn answer(cluster: &mut Cluster, name: &str, mutation: &Mutation) -> Reply {
     }
     let had_quorum = cluster.old_cluster_has_quorum();
     let proof = take(cluster, name, mutation);
+    cluster.reconcile();
     cluster.node(name).proofs.insert(key, proof.clone());
     cluster.changes.push(format!("{name} {step}"));
     cluster.reads.after.clone_from(&mutation.step);

@@ -1,0 +1,34 @@
+//! Whether an upgrade verifies that a new pod gets a volume.
+
+use belay_facts::{Facts, StorageClassFacts};
+
+use crate::{GateName, NodePlan, Plan, StepKind};
+
+/// They only create a directory. Other provisioners take a minute, or bill for each volume.
+const QUICK_PROVISIONERS: [&str; 2] = ["rancher.io/local-path", "openebs.io/local"];
+
+impl Plan {
+    /// The same plan, in which each API server tests the default storage class. Any of them may bring K3s' new provisioner.
+    #[must_use]
+    pub fn with_canary_volume(mut self, facts: &Facts, date: jiff::civil::Date) -> Self {
+        let is_usable = |it: &&StorageClassFacts| {
+            it.is_default && !it.retains && QUICK_PROVISIONERS.contains(&it.provisioner.as_str())
+        };
+        let class = facts.cluster.iter().flat_map(|it| it.storage_classes.iter().flatten()).find(is_usable);
+        let is_unread = facts.unread.iter().any(|it| it.fact == "cluster.storage_classes");
+        if class.is_none() && !is_unread {
+            return self;
+        }
+        let has_canary = |plan: &&mut NodePlan| plan.steps().any(|step| step.gates.contains(&GateName::CanaryPod));
+        for plan in self.nodes.iter_mut().filter(has_canary).filter(|plan| plan.has_api()) {
+            if let Some(class) = class {
+                plan.volume_class = Some(class.name.clone());
+                plan.add_gate(GateName::CanaryVolume);
+            } else {
+                let asking = plan.work.steps.iter_mut().filter(|step| step.kind == StepKind::Baseline);
+                asking.for_each(|step| step.not_asked.push(GateName::CanaryVolume));
+            }
+        }
+        self.signed_again(date)
+    }
+}

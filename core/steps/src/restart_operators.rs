@@ -1,0 +1,80 @@
+//! `restart-operators`
+
+use belay_facts::Span;
+use serde::{Deserialize, Serialize};
+
+use crate::{Applies, Declaration, Idempotence, LeftOpen, OpenKind, Run, Shown};
+
+/// After this time, no further restart begins.
+pub const RESTARTS_TIME: Span = Span::seconds(10 * 60);
+/// Each restart needs room for one more pod.
+pub const RESTARTS_AT_ONCE: usize = 4;
+
+/// The health check `operators` restarts them again in the soak. It blames the release only for those that have started here.
+pub(crate) const DECLARATION: Declaration = Declaration {
+    title: "Try the operator restarts",
+    done: "Tried the operator restarts",
+    applies: Applies::if_wanted(&[Run::Upgrade, Run::Member]),
+    precondition: "the Deployment is ready, a pod of it can be replaced safely, and its budgets allow an eviction",
+    effect: "replaces one pod of each operator; the old pod serves until the new one is ready",
+    proof: "which of them start on the previous version",
+    undo: "an old pod that still runs returns to its ReplicaSet",
+    idempotence: Idempotence::Repeat,
+    deadline: "no restart begins after 10 min; the run continues without the rest",
+    lasts: |_| RESTARTS_TIME,
+    request: |_| None,
+    shows: &[Shown::text("says", "{}")],
+};
+
+pub struct RestartOperators;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestartsProof {
+    pub says: String,
+    pub restarts: Vec<Restart>,
+}
+
+/// What became of the restart of one workload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restart {
+    /// Such as `Deployment cert-manager/cert-manager`.
+    pub workload: String,
+    #[serde(flatten)]
+    pub outcome: RestartOutcome,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "outcome", content = "why")]
+pub enum RestartOutcome {
+    Started,
+    /// Its program fails. The text has its last log line.
+    Failed(String),
+    Untested(String),
+    /// Somebody has deleted it or its new pod, or has scaled it to zero.
+    Gone,
+}
+
+impl Restart {
+    /// What the report says of a restart that has not shown the workload to work, and does not blame the release.
+    #[must_use]
+    pub fn left_open(&self) -> Option<LeftOpen> {
+        let workload = &self.workload;
+        let (namespace, name) = workload.split_once(' ').and_then(|(_, it)| it.split_once('/')).unwrap_or_default();
+        let (says, next) = match &self.outcome {
+            RestartOutcome::Started | RestartOutcome::Gone => return None,
+            RestartOutcome::Failed(why) => (
+                format!("{workload} could not start a new pod even before the upgrade: {why}"),
+                format!(
+                    "fix {workload} before its next restart: k3s kubectl -n {namespace} describe deployment {name}"
+                ),
+            ),
+            RestartOutcome::Untested(why) => (
+                format!("{workload} was not shown to start on the new version: {why}"),
+                format!(
+                    "restart it yourself, while a rollback is cheap: k3s kubectl -n {namespace} rollout restart deployment {name}"
+                ),
+            ),
+        };
+        Some(LeftOpen { what: OpenKind::Operator, name: workload.clone(), says, next })
+    }
+}

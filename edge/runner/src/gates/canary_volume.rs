@@ -1,0 +1,68 @@
+use std::time::Duration;
+
+use belay_cluster::VolumeFailure;
+use belay_steps::{Evidence, LeftOpen, OpenKind};
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use super::{Expectation, GateResult, unchecked};
+use crate::session::Session;
+
+/// A provisioner that needs longer before the stop is not tested after it.
+const BEFORE_STOP: Duration = Duration::from_secs(30);
+const AFTER_START: Duration = Duration::from_secs(90);
+/// The add-on with which a user accepts that volumes cannot be provisioned.
+pub(super) const PROVISIONER: &str = "local-storage";
+
+/// Does a new pod get a volume? It passes only when the volume is gone again, so that no rollback copy has it.
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
+    let Some(class) = &expected.volume_class else {
+        return GateResult::Yes {
+            says: "No volume was provisioned before the stop either".to_owned(),
+            evidence: json!({}),
+        };
+    };
+    let is_baseline = expected.start_begun.is_none();
+    let volume = &mut session.cluster.since_start.volume;
+    if let Some(Ok(result)) = volume.attempt.try_join_next() {
+        volume.result = Some(result);
+    }
+    let passes = |says, provisioned| GateResult::Yes {
+        says,
+        evidence: json!(Evidence { provisioned: Some(provisioned), ..Evidence::default() }),
+    };
+    let answer = match &volume.result {
+        Some(Ok(())) => return passes(format!("A canary pod mounted a new volume of the storage class {class}"), true),
+        Some(Err(VolumeFailure { why, is_of_provisioner })) => {
+            let says = format!("A canary pod got no volume of the storage class {class}: {why}");
+            if is_baseline {
+                return passes(format!("{says}. This is not tested after the upgrade"), false);
+            } else if !is_of_provisioner || expected.lets_stay(PROVISIONER) {
+                let next = format!("check the provisioner: k3s kubectl describe storageclass {class}");
+                let open = LeftOpen { what: OpenKind::AddOn, name: PROVISIONER.to_owned(), says: says.clone(), next };
+                return GateResult::yes_except(&says, &[open]);
+            }
+            GateResult::NotYet { says, evidence: json!({ "class": class }) }
+        }
+        None => GateResult::Working { says: "a canary pod is waiting for its volume".to_owned(), late: false },
+    };
+    if volume.attempt.is_empty() {
+        match begin(session, class.clone(), if is_baseline { BEFORE_STOP } else { AFTER_START }).await {
+            Ok(attempt) => session.cluster.since_start.volume.attempt = attempt,
+            Err(why) => return unchecked("Volume provisioning", why),
+        }
+    }
+    answer
+}
+
+async fn begin(
+    session: &mut Session,
+    class: String,
+    within: Duration,
+) -> Result<JoinSet<Result<(), VolumeFailure>>, String> {
+    let image =
+        session.canary_image().await.map_err(|error| error.to_string())?.ok_or("the node has no suitable image")?;
+    let api = session.cluster.api().await.map_err(|error| error.to_string())?;
+    let (run, node) = (session.run.clone(), session.node().to_owned());
+    Ok(JoinSet::from_iter([async move { api.canary_volume(&run, (&node, &image), &class, within).await }]))
+}

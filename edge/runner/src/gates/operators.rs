@@ -1,0 +1,154 @@
+//! Restarts the operators in the soak, and watches their new pods until its end.
+
+use std::time::Duration;
+
+use belay_cluster::{ClusterError, Ending};
+use belay_engine::Fault;
+use belay_facts::KubeNode;
+use belay_plan::Step;
+use belay_steps::{LeftOpen, Restart, RestartOutcome};
+use serde_json::json;
+
+use super::{Expectation, GateResult, ended_invocation, servers, unchecked};
+use crate::facts::retry::retry;
+use crate::records::recorder::Recorder;
+use crate::records::step_error::Taken;
+use crate::restarts::{Method, Round, Version};
+use crate::session::Session;
+use crate::session::since_start::Restarted;
+
+/// A rollback must not wait for an API that does not respond.
+const UNDO_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Judges what [`restart`] has found.
+pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
+    let api = session.cluster.api().await;
+    let Some(restarted) = &mut session.cluster.since_start.restarted else {
+        return GateResult::not_yet("The operators have not been restarted yet");
+    };
+    let api = match api {
+        Ok(api) => api,
+        Err(error) => return unchecked("The operators", error),
+    };
+    let mut unsettled = None;
+    for mut successor in std::mem::take(&mut restarted.successors) {
+        match successor.works(&api).await {
+            Ok(works) => {
+                unsettled = unsettled.or((!works).then(|| successor.pod.clone()));
+                restarted.successors.push(successor);
+            }
+            Err(outcome) => {
+                restarted
+                    .restarts
+                    .iter_mut()
+                    .filter(|it| it.workload == successor.workload)
+                    .for_each(|it| it.outcome = outcome.clone());
+            }
+        }
+    }
+    let evidence = json!({ "restarts": restarted.restarts });
+    if let Some((workload, why)) = first_failure(&restarted.restarts) {
+        let says = format!("{workload} starts on the previous version, but not on {}: {why}", expected.version);
+        return GateResult::No { says, evidence };
+    }
+    if let Some(pod) = unsettled {
+        return GateResult::Working { says: format!("pod {pod} has not stayed ready yet"), late: false };
+    } else if std::mem::take(&mut restarted.is_fresh) {
+        return GateResult::Working { says: "repeating all health checks after the restarts".to_owned(), late: false };
+    }
+    let own = restarted.restarts.iter().filter(|_| restarted.is_final);
+    let open: Vec<LeftOpen> = expected.restarts.iter().chain(own).filter_map(Restart::left_open).collect();
+    if open.is_empty() {
+        return GateResult::Yes { says: "The operators start on the new version".to_owned(), evidence };
+    }
+    GateResult::yes_except("No operator fails because of the new version", &open)
+}
+
+/// Restarts those that have started on the previous version, unless this process has done so. No other health check runs
+/// meanwhile, because a Deployment counts one ready pod less while its pod is replaced.
+pub(super) async fn restart(
+    session: &mut Session,
+    (step, expected): (&Step, &Expectation),
+    recorder: &mut Recorder,
+) -> Taken<()> {
+    if session.cluster.since_start.restarted.is_some() {
+        return Ok(());
+    }
+    let started = expected.restarts.iter().filter(|it| it.outcome == RestartOutcome::Started);
+    let workloads: Vec<String> = started.map(|it| it.workload.clone()).collect();
+    let is_final = recorder.plan().restarts.as_ref().is_none_or(|it| it.last_server == session.node());
+    let (mut round, is_copy) = match begin_round(session, expected, workloads.clone()).await {
+        Ok(begun) => begun,
+        Err(why) => {
+            let untested = |workload| Restart { workload, outcome: RestartOutcome::Untested(why.clone()) };
+            let restarts = workloads.into_iter().map(untested).collect();
+            session.cluster.since_start.restarted = Some(Restarted { restarts, is_final, ..Restarted::default() });
+            return Ok(());
+        }
+    };
+    let ended = loop {
+        // If another process has the node now, the pods are its to clean up.
+        session.renew_lease().await?;
+        let doing = format!("restarting operators: {} of {} done", round.done.len(), workloads.len());
+        recorder.set_activity(&doing);
+        if let Some(why) = recorder.forward_halt_reason() {
+            break Err(Fault::refused(format!("the soak was not finished: {why}")));
+        } else if ended_invocation(session, step, expected).await.is_some() {
+            break Ok(false);
+        } else if !round.advance().await || first_failure(&round.done).is_some() {
+            break Ok(true);
+        }
+    };
+    // The health check `workloads` and the end of the run try again.
+    let _ = tokio::time::timeout(UNDO_TIMEOUT, round.end()).await;
+    if !ended? {
+        return Ok(());
+    }
+    let since_start = &mut session.cluster.since_start;
+    // What a controller reports just after its restart gets its own time to recover.
+    since_start.object_health.restart_grace();
+    since_start.health_reading = None;
+    let started = round.done.iter().filter(|it| it.outcome == RestartOutcome::Started);
+    let started: Vec<&str> = started.map(|it| it.workload.trim_start_matches("Deployment ")).collect();
+    if !started.is_empty() && first_failure(&round.done).is_none() {
+        let what = if is_copy {
+            "copies of these operators start with the new API server"
+        } else {
+            "these operators were restarted, and stay ready"
+        };
+        recorder.note(format!("{what}: {}", started.join(", ")))?;
+    }
+    session.cluster.since_start.restarted =
+        Some(Restarted { restarts: round.done, successors: round.successors, is_final, is_fresh: true });
+    Ok(())
+}
+
+/// Also returns whether the round only starts copies.
+async fn begin_round(
+    session: &mut Session,
+    expected: &Expectation,
+    workloads: Vec<String>,
+) -> Result<(Round, bool), String> {
+    let text = |error: ClusterError| error.to_string();
+    let api = session.cluster.api().await.map_err(text)?;
+    retry(|| api.end_restarts(Ending::All)).await.map_err(text)?;
+    let nodes = retry(|| api.kube_nodes()).await.map_err(text)?;
+    let behind: Vec<&KubeNode> = servers::behind(&nodes, session, expected).collect();
+    if behind.is_empty() {
+        return Ok((Round::new(api, workloads, Method::Replace, Version::New), false));
+    }
+    let endpoints = retry(|| api.api_endpoints()).await.map_err(text)?;
+    let endpoint =
+        |node: &KubeNode| endpoints.iter().find(|it| node.addresses().any(|address| *address == it.address)).cloned();
+    let new = nodes.iter().find(|node| node.name == session.node()).and_then(endpoint);
+    let (new, old) =
+        new.zip(behind.into_iter().find_map(endpoint)).ok_or("some API servers still run the previous version")?;
+    Ok((Round::new(api, workloads, Method::Copy { new, old }, Version::New), true))
+}
+
+fn first_failure(restarts: &[Restart]) -> Option<(&str, &str)> {
+    restarts.iter().find_map(|it| match &it.outcome {
+        RestartOutcome::Failed(why) => Some((it.workload.as_str(), why.as_str())),
+        RestartOutcome::Started | RestartOutcome::Untested(_) | RestartOutcome::Gone => None,
+    })
+}
