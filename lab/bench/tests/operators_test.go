@@ -49,7 +49,7 @@ spec:
             - |
               host=$(KUBERNETES_SERVICE_HOST); [ $host != 10.43.0.1 ] || host=127.0.0.1
               version() { /usr/local/bin/k3s kubectl --server https://$host:6443 get --raw /version; }
-              if TEST; then echo starting; echo "NAME cannot go on"; exit 1; fi
+              if TEST; then echo "NAME cannot go on"; exit 1; fi
               exec sleep infinity
 `
 
