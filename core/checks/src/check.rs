@@ -1,6 +1,7 @@
 //! Evaluates every rule over the facts and collects the findings.
 
 pub(crate) mod advisories;
+pub(crate) mod api_view;
 pub(crate) mod ask_rules;
 pub(crate) mod baseline;
 pub(crate) mod download;

@@ -18,7 +18,7 @@ mod schedule;
 mod tables;
 
 pub use apis::api_user::{ApiFate, ApiSource, ApiUser};
-pub use apis::api_users::api_users;
+pub use apis::api_users::{EndingKind, api_users, ending_kinds};
 pub use check::advisories::{advisories_seen, advisory_balance};
 pub use check::ask_rules::{Edge, check, check_for};
 pub use check::baseline::{Baseline, BaselineError};

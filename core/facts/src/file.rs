@@ -1,8 +1,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ClusterFacts, Digest, K3sVersion, ManifestFolder, NodeFacts, NodeRole, ObjectFacts, Rehearsal, RehearsalOutcome,
-    Since, Unread,
+    ApiView, ClusterFacts, Digest, K3sVersion, ManifestFolder, NodeFacts, NodeRole, ObjectFacts, Rehearsal,
+    RehearsalOutcome, Since, Unread,
 };
 
 /// The format of facts files that this build writes and reads. It is the value of `belay`, their first field.
@@ -30,6 +30,9 @@ pub struct Facts {
     /// `None` if no API server responded.
     pub cluster: Option<ClusterFacts>,
     pub nodes: Vec<NodeFacts>,
+    /// Set if only the API was read. `nodes` is empty then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api: Option<ApiView>,
     /// `None` for an operation that does not depend on them, such as a reboot or a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<ObjectFacts>,
@@ -69,6 +72,7 @@ impl Facts {
             taken_at,
             cluster: None,
             nodes: Vec::new(),
+            api: None,
             objects: None,
             manifests: None,
             since: None,
@@ -129,6 +133,7 @@ impl Facts {
             taken_at: self.taken_at,
             cluster: self.cluster.clone(),
             nodes: vec![node],
+            api: None,
             objects: self.objects.clone(),
             manifests: self.manifests.clone(),
             since: self.since.clone(),

@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-/// The objects of the cluster, read from its datastore. Only Helm's records may come from its API.
+/// The objects of the cluster, read from its datastore or from its API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ObjectFacts {
@@ -108,6 +108,8 @@ pub enum InventoryKind {
     Snapshot,
     /// The live database: with SQLite in one read transaction, with etcd through a snapshot made for the check.
     Online,
+    /// Lists from the API, of the kinds that rules ask about. They do not show how objects are stored.
+    Api,
 }
 
 /// The number of objects of one kind that are stored in one API version.

@@ -4,6 +4,7 @@
 //! `core/checks` judges them.
 
 mod add_on;
+mod api_view;
 mod architecture;
 mod author;
 mod backup_choice;
@@ -44,6 +45,7 @@ mod version;
 mod way_class;
 
 pub use add_on::AddOn;
+pub use api_view::{ApiView, DeniedRead, ReportedNode};
 pub use architecture::Architecture;
 pub use author::Author;
 pub use backup_choice::{BackupChoice, KnownBackup, Retention, choose_backups};

@@ -13,7 +13,7 @@ use kube::{Client, Config};
 use tokio::sync::Mutex;
 
 use crate::address::Address;
-use crate::{ClusterError, Endpoint, Login, tls};
+use crate::{ClusterError, Endpoint, Kubeconfig, Login, tls};
 
 /// How long one request may take. Even a server that is busy starting answers within seconds, or not at all.
 const REQUEST: Duration = Duration::from_secs(15);
@@ -30,6 +30,8 @@ pub struct Api {
     address: String,
     /// The records of Helm that are known to be what their HelmCharts name. They are large, and gates ask every second.
     pub(crate) applied_charts: Arc<Mutex<BTreeSet<String>>>,
+    /// The cache of an API server answers in one page, however large. A check from afar avoids that.
+    pub(crate) pages_all_lists: bool,
 }
 
 impl Api {
@@ -62,30 +64,42 @@ impl Api {
         server_ca: &str,
         login: &Login,
     ) -> Result<Self, ClusterError> {
-        let asking = "connecting to the API";
         let address = Address::of_endpoint(&endpoint.into())?;
-        let uri: Uri = format!("https://{}", address.text).parse().map_err(|e: http::uri::InvalidUri| {
-            ClusterError::Address { address: address.text.clone(), why: e.to_string() }
-        })?;
-        let mut config = Config::new(uri);
-        config.root_cert = Some(tls::roots(server_ca)?.iter().map(|root| root.to_vec()).collect());
+        let mut config = config_for(&address, "")?;
+        config.root_cert = Some(root_certificates(server_ca)?);
+        Self::open(config, address, login).await
+    }
+
+    /// Like `connect_as`, with a kubeconfig. `endpoint` is its server, or a port forward to it.
+    ///
+    /// # Errors
+    /// The same as for `connect`.
+    pub async fn connect_with(endpoint: impl Into<Endpoint>, file: &Kubeconfig) -> Result<Self, ClusterError> {
+        let address = Address::of_endpoint(&endpoint.into())?;
+        let mut config = config_for(&address, &file.base_path)?;
+        config.root_cert = Some(file.server_ca()).filter(|pem| !pem.is_empty()).map(root_certificates).transpose()?;
+        config.tls_server_name = file.tls_name.clone().or(config.tls_server_name);
+        Self::open(config, address, file.login()).await
+    }
+
+    async fn open(mut config: Config, address: Address, login: &Login) -> Result<Self, ClusterError> {
+        let asking = "connecting to the API";
         match login {
             Login::Certificate { certificate, key } => {
                 // Parse the files here only to get a clear error. The one of `kube` does not say which file is invalid.
-                tls::client_config(server_ca, certificate, key)?;
+                tls::identity(certificate, key)?;
                 config.auth_info.client_certificate_data = Some(STANDARD.encode(certificate));
                 config.auth_info.client_key_data = Some(STANDARD.encode(key.expose()).into());
             }
             Login::Token(token) => config.auth_info.token = Some(token.expose().to_owned().into()),
         }
-        config.tls_server_name = address.forwarded.then(|| address.name.to_str().into_owned());
         config.connect_timeout = Some(CONNECT);
         // `ask` sets the deadline of a request.
         config.write_timeout = None;
         // Callers poll if they need to. A retry in `kube` would hide what the server answered, and when.
         config.default_retry = false;
         let client = Client::try_from(config).map_err(|e| ClusterError::of_kube(asking, &address.text, &e))?;
-        let api = Self { client, address: address.text, applied_charts: Arc::default() };
+        let api = Self { client, address: address.text, applied_charts: Arc::default(), pages_all_lists: false };
         let (status, text) = api.get(asking, "/version", 64 * 1024).await?;
         if status.is_success() || status.is_server_error() || status == StatusCode::FORBIDDEN {
             Ok(api)
@@ -153,6 +167,19 @@ impl Api {
             Err(_) => Err(ClusterError::Timeout { asking: asking.to_owned(), within: REQUEST.into() }),
         }
     }
+}
+
+fn config_for(address: &Address, base_path: &str) -> Result<Config, ClusterError> {
+    let uri: Uri = format!("https://{}{base_path}", address.text).parse().map_err(|e: http::uri::InvalidUri| {
+        ClusterError::Address { address: address.text.clone(), why: e.to_string() }
+    })?;
+    let mut config = Config::new(uri);
+    config.tls_server_name = address.forwarded.then(|| address.name.to_str().into_owned());
+    Ok(config)
+}
+
+fn root_certificates(pem: &str) -> Result<Vec<Vec<u8>>, ClusterError> {
+    Ok(tls::roots(pem)?.iter().map(|root| root.to_vec()).collect())
 }
 
 impl fmt::Debug for Api {

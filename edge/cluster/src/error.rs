@@ -1,10 +1,10 @@
 use std::error::Error;
+use std::fmt::Display;
 use std::io;
 
 use belay_facts::Span;
 use http::StatusCode;
 
-use crate::Right;
 use crate::api::CONNECT;
 
 const FORBIDDEN: u16 = 403;
@@ -77,7 +77,7 @@ impl ClusterError {
     }
 
     /// Adds the missing right, if the request was denied with status 403.
-    pub(crate) fn with_missing_right(mut self, missing: &Right) -> Self {
+    pub(crate) fn with_missing_right(mut self, missing: &impl Display) -> Self {
         if let Self::Denied { status: FORBIDDEN, right, .. } = &mut self {
             *right = Some(missing.to_string());
         }

@@ -1,6 +1,6 @@
 //! Reads all facts of a cluster at once. A fact that cannot be read is left out, with its reason.
 
-use belay_facts::{ClusterFacts, Digest, DnsService, K3sVersion, KubeNode, Unread};
+use belay_facts::{ClusterFacts, DeniedRead, Digest, DnsService, K3sVersion, KubeNode, Unread};
 use k8s_openapi::api::core::v1::{Node, Service};
 use serde::Deserialize;
 
@@ -8,7 +8,7 @@ use crate::served::served_certificates;
 use crate::{Api, ClusterError, Read, ServedCertificate, canary_image, deprecated, node, upgrade_tools};
 
 /// The maximum size of `/metrics`. That of a busy API server has a few megabytes.
-const MAX_METRICS: usize = 128 * 1024 * 1024;
+pub(crate) const MAX_METRICS: usize = 128 * 1024 * 1024;
 
 /// The facts of a cluster, and why some are missing.
 #[derive(Clone, Debug)]
@@ -30,6 +30,23 @@ impl Api {
     /// If the identity of the cluster or its nodes could not be read for any other reason than a missing right. Any
     /// other fact that could not be read is left out, with a note.
     pub async fn facts(&self, node: &str, server_ca: &str, cluster_domain: &str) -> Result<Gathered, ClusterError> {
+        let mut missing = Missing::default();
+        let (facts, _, served) = self.cluster_facts(Some(node), server_ca, cluster_domain, &mut missing).await?;
+        Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served })
+    }
+
+    /// Without `node`, it reads nothing about a single node, and connects only to the API.
+    pub(crate) async fn cluster_facts(
+        &self,
+        node: Option<&str>,
+        server_ca: &str,
+        cluster_domain: &str,
+        missing: &mut Missing,
+    ) -> Result<(ClusterFacts, Vec<Node>, Vec<ServedCertificate>), ClusterError> {
+        let of_node = async {
+            let node = node?;
+            Some(tokio::join!(self.keeps_password(node), self.node_pods(node)))
+        };
         // Read everything at the same time. For a consistent list the API server waits until its cache has caught up,
         // up to a second on K3s. This way all lists share one wait.
         let add_ons = async {
@@ -42,7 +59,7 @@ impl Api {
                 self.unhealthy_objects()
             )
         };
-        let (id, nodes, workloads, version, readiness, dns, deprecated, plans, password, pods, add_ons) = tokio::join!(
+        let (id, nodes, workloads, version, readiness, dns, deprecated, plans, of_node, add_ons) = tokio::join!(
             self.cluster_id(),
             self.nodes(),
             self.workloads(),
@@ -51,12 +68,11 @@ impl Api {
             self.dns(cluster_domain),
             self.deprecated_apis(),
             self.upgrade_plans(),
-            self.keeps_password(node),
-            self.node_pods(node),
+            of_node,
             add_ons,
         );
         let (chart_values, charts, chart_jobs, storage_classes, gateway_api, unhealthy_objects) = add_ons;
-        let mut missing = Missing::default();
+        let (password, pods) = of_node.unzip();
         let id = missing.or_none_if_denied("cluster.id", id)?;
         let nodes = missing.or_none_if_denied("cluster.nodes", nodes)?;
         let workloads = missing.or_none("cluster.workloads", workloads);
@@ -69,13 +85,13 @@ impl Api {
             }
         };
         let nodes = nodes.unwrap_or_default();
-        let others: Vec<&Node> = nodes.iter().filter(|other| other.metadata.name.as_deref() != Some(node)).collect();
-        let served = served_certificates(&others, server_ca).await;
+        let others: Vec<&Node> = nodes.iter().filter(|other| other.metadata.name.as_deref() != node).collect();
+        let served = if node.is_some() { served_certificates(&others, server_ca).await } else { Ok(Vec::new()) };
         let served = missing.or_none("cluster.nodes.certificates", served).unwrap_or_default();
-        let password = missing.or_none("cluster.nodes.password", password);
+        let password = password.and_then(|password| missing.or_none("cluster.nodes.password", password));
         let mut kube_nodes: Vec<KubeNode> = nodes.iter().map(node::node_facts).collect();
-        kube_nodes.iter_mut().filter(|kube| kube.name == node).for_each(|kube| kube.password = password);
-        let canary = nodes.iter().find(|n| n.metadata.name.as_deref() == Some(node)).and_then(canary_image::choose);
+        kube_nodes.iter_mut().filter(|kube| Some(kube.name.as_str()) == node).for_each(|kube| kube.password = password);
+        let canary = nodes.iter().find(|n| n.metadata.name.as_deref() == node).and_then(canary_image::choose);
         let facts = ClusterFacts {
             id: id.unwrap_or_default(),
             ca: Digest::of(server_ca.as_bytes()),
@@ -94,7 +110,7 @@ impl Api {
             gateway_api: missing.or_none("cluster.gateway_api", gateway_api),
             unhealthy_objects: missing.or_none("cluster.unhealthy_objects", unhealthy_objects),
             restart_candidates: None,
-            pods: missing.or_none("cluster.pods", pods).map(|(pods, notes)| {
+            pods: pods.and_then(|pods| missing.or_none("cluster.pods", pods)).map(|(pods, notes)| {
                 missing.notes.extend(notes);
                 pods
             }),
@@ -102,10 +118,15 @@ impl Api {
             hindrances: Vec::new(),
             healthy_storage: std::collections::BTreeMap::new(),
         };
-        Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served })
+        Ok((facts, nodes, served))
     }
 
     async fn version(&self) -> Result<Option<K3sVersion>, ClusterError> {
+        Ok(self.git_version().await?.parse().ok())
+    }
+
+    /// The version of the API server as it writes it, such as `v1.36.1+k3s1`.
+    pub async fn git_version(&self) -> Result<String, ClusterError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Info {
@@ -114,7 +135,7 @@ impl Api {
         let text = self.text(Read::Version, "/version", 64 * 1024).await?;
         let unreadable = |why: String| ClusterError::Unreadable { asking: Read::Version.asking().to_owned(), why };
         let info: Info = serde_json::from_str(&text).map_err(|e| unreadable(e.to_string()))?;
-        Ok(info.git_version.parse().ok())
+        Ok(info.git_version)
     }
 
     async fn dns(&self, domain: &str) -> Result<Option<DnsService>, ClusterError> {
@@ -149,14 +170,15 @@ impl Api {
 
 /// Collects the facts that could not be read, and why.
 #[derive(Default)]
-struct Missing {
-    unread: Vec<Unread>,
-    notes: Vec<String>,
+pub(crate) struct Missing {
+    pub(crate) unread: Vec<Unread>,
+    pub(crate) notes: Vec<String>,
+    pub(crate) denied: Vec<DeniedRead>,
 }
 
 impl Missing {
     /// The answer, or `None` and a note if the read failed.
-    fn or_none<T>(&mut self, fact: &str, answer: Result<T, ClusterError>) -> Option<T> {
+    pub(crate) fn or_none<T>(&mut self, fact: &str, answer: Result<T, ClusterError>) -> Option<T> {
         answer.map_err(|error| self.add(fact, &error)).ok()
     }
 
@@ -174,9 +196,15 @@ impl Missing {
         let causes: Vec<Unread> =
             self.unread.iter().filter(|unread| needed.contains(&unread.fact.as_str())).cloned().collect();
         self.unread.extend(causes.into_iter().map(|cause| Unread { fact: fact.to_owned(), ..cause }));
+        let denied: Vec<DeniedRead> =
+            self.denied.iter().filter(|it| needed.contains(&it.fact.as_str())).cloned().collect();
+        self.denied.extend(denied.into_iter().map(|cause| DeniedRead { fact: fact.to_owned(), ..cause }));
     }
 
-    fn add(&mut self, fact: &str, error: &ClusterError) {
+    pub(crate) fn add(&mut self, fact: &str, error: &ClusterError) {
+        if let ClusterError::Denied { right: Some(permission), .. } = error {
+            self.denied.push(DeniedRead { fact: fact.to_owned(), permission: permission.clone() });
+        }
         self.unread.push(Unread::new(fact, error.to_string(), error.hint()));
         self.notes.push(error.to_string());
     }

@@ -32,7 +32,8 @@ impl Api {
             let first = ListParams::default().labels(CURRENT).limit(PAGE);
             let mut next = Some(first.clone());
             while let Some(params) = next.take() {
-                let page = self.ask(&asking, records.list(&params)).await?;
+                let page = self.ask(&asking, records.list(&params)).await;
+                let page = page.map_err(|error| error.with_missing_right(&format!("list {} -A", kind.plural)))?;
                 for object in &page.items {
                     add_record(&mut tally, object, is_secret);
                 }

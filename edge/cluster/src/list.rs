@@ -29,6 +29,9 @@ impl Api {
     where
         K: Clone + DeserializeOwned + Debug,
     {
+        if self.pages_all_lists {
+            return self.list(read, objects).await;
+        }
         self.pages(read, objects, &ListParams::default().match_any()).await
     }
 

@@ -2,6 +2,7 @@ use std::sync::Arc;
 
 use belay_facts::Secret;
 use rustls::client::Resumption;
+use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -25,10 +26,7 @@ pub(crate) fn client_config(
     for root in roots(server_ca)? {
         store.add(root).map_err(|e| credentials_error("server CA", e))?;
     }
-    let chain = certificates("client certificate", client_certificate)?;
-    // The message of the parser is left out, because it may quote the key.
-    let key = PrivateKeyDer::from_pem_slice(client_key.expose().as_bytes())
-        .map_err(|_| credentials_error("client key", "it is not a private key in PEM"))?;
+    let (chain, key) = identity(client_certificate, client_key)?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -38,6 +36,20 @@ pub(crate) fn client_config(
         .map_err(|e| credentials_error("client certificate and key", e))?;
     config.resumption = Resumption::disabled();
     Ok(Arc::new(config))
+}
+
+/// Parses a client certificate and its key, and verifies that they belong together.
+pub(crate) fn identity(
+    certificate: &str,
+    key: &Secret,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), ClusterError> {
+    let chain = certificates("client certificate", certificate)?;
+    // The message of the parser is left out, because it may quote the key.
+    let key = PrivateKeyDer::from_pem_slice(key.expose().as_bytes())
+        .map_err(|_| credentials_error("client key", "it is not a private key in PEM"))?;
+    CertifiedKey::from_der(chain.clone(), key.clone_key(), &rustls::crypto::aws_lc_rs::default_provider())
+        .map_err(|e| credentials_error("client certificate and key", e))?;
+    Ok((chain, key))
 }
 
 fn certificates(what: &'static str, pem: &str) -> Result<Vec<CertificateDer<'static>>, ClusterError> {

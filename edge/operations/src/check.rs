@@ -1,5 +1,5 @@
-//! Lists the risks of an upgrade, or what is worse since one. It reads the facts of a node, saved facts, or only folders of
-//! manifests, and changes nothing on the node.
+//! Lists the risks of an upgrade, or what is worse since one. It reads the facts of a node, only the API, saved facts, or only
+//! folders of manifests, and changes nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, Severity, api_us
 use belay_facts::{Facts, K3sVersion, ManifestFolder, NodeRole};
 use belay_plan::Preview;
 use belay_report::count;
-use belay_runner::{Clock, Gathered, Kubeconfig, trace_of_k3s};
+use belay_runner::{Clock, Gathered, Kubeconfig, has_k3s_service, trace_of_k3s};
 use serde::Serialize;
 
 use crate::context::Context;
@@ -24,6 +24,7 @@ use crate::plan_inputs::components::learn_from_cache;
 use crate::plan_inputs::judge::{describe_open_run, judge, ladder_hints};
 use crate::plan_inputs::preview::make_preview;
 use crate::plan_inputs::target::{may_exist, target_release, unknown_release};
+use crate::readers::api::read_through_api;
 use crate::readers::facts::{add_rehearsals, gather_facts_as, read_saved_facts};
 use crate::readers::manifest_folder::manifest_folder;
 use crate::request::{Nodes, Objects};
@@ -36,6 +37,7 @@ pub struct Check {
     pub channels: String,
     pub facts: Option<PathBuf>,
     pub kubeconfig: Option<PathBuf>,
+    pub kube_context: Option<String>,
     pub objects: Option<Objects>,
     pub deep: bool,
     pub manifests: Vec<PathBuf>,
@@ -81,8 +83,10 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         return Err(empty_folder(empty));
     }
     let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
-    let kubeconfig = asked.kubeconfig.as_deref().map(Kubeconfig::read).transpose()?;
     let wants_cluster = asked.nodes != Nodes::default();
+    let lacks_node = context.node().is_none() && !wants_cluster && asked.facts.is_none() && !has_k3s_service();
+    // A check of manifests must not reach a cluster that the user has not named.
+    let kubeconfig = chosen_kubeconfig(asked, lacks_node && folders.is_empty())?;
     let wants_node =
         context.node().is_some() || asked.objects.is_some() || asked.deep || kubeconfig.is_some() || wants_cluster;
     let only_folders = !wants_node && !folders.is_empty() && trace_of_k3s().is_none();
@@ -90,10 +94,14 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
     // A check must not pass what an upgrade refuses, and a bundle may block because of any object.
     let needs_inventory = knowledge.rules.iter().any(|rule| rule.needs_inventory && rule.severity == Severity::Block);
     let objects = asked.objects.unwrap_or(if needs_inventory { Objects::Now } else { Objects::Quick });
-    let Gathered { mut facts, mut notes, holding, .. } = match &asked.facts {
-        Some(file) => gathered_from(read_saved_facts(file)?, Vec::new()),
-        None if only_folders => facts_without_node(),
-        None => gather_facts_as(context.node(), Some(objects), asked.deep, kubeconfig.as_ref()).await?.ensure_up()?,
+    let Gathered { mut facts, mut notes, holding, .. } = match (&asked.facts, &kubeconfig) {
+        (Some(file), _) => gathered_from(read_saved_facts(file)?, Vec::new()),
+        (None, Some(file)) if lacks_node => {
+            let (facts, notes) = read_through_api(file, to.as_ref(), knowledge).await?;
+            gathered_from(facts, notes)
+        }
+        (None, _) if only_folders => facts_without_node(),
+        (None, file) => gather_facts_as(context.node(), Some(objects), asked.deep, file.as_ref()).await?.ensure_up()?,
     };
     // With a node, a rule warns about a target that the tables lack. No rule does that for folders alone.
     if let Some(to) = to.as_ref().filter(|_| only_folders) {
@@ -110,7 +118,7 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
     if !folders.is_empty() {
         facts.manifests = Some(folders);
     }
-    if asked.facts.is_none() {
+    if asked.facts.is_none() && facts.api.is_none() {
         add_rehearsals(&context.state, &mut facts)?;
     }
     // They are saved once now, in case that a node which the user has named does not answer.
@@ -169,6 +177,21 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         preview,
         facts,
     })
+}
+
+/// The kubeconfig that the options name. With `by_default`, kubectl's own counts too, if there is one.
+fn chosen_kubeconfig(asked: &Check, by_default: bool) -> Result<Option<Kubeconfig>, Error> {
+    let files = match &asked.kubeconfig {
+        Some(file) => vec![file.clone()],
+        None if by_default || asked.kube_context.is_some() => Kubeconfig::default_files(),
+        None => Vec::new(),
+    };
+    match (files.is_empty(), asked.kube_context.as_deref()) {
+        (true, None) => Ok(None),
+        (true, Some(_)) => Err(Error::refused("there is no kubeconfig in KUBECONFIG or at ~/.kube/config")
+            .with_hint("specify one: --kubeconfig FILE")),
+        (false, name) => Ok(Some(Kubeconfig::merged(&files, name)?)),
+    }
 }
 
 /// Lists what is worse than before a run. `None` is the last one that committed.

@@ -1,5 +1,6 @@
 //! Reads what exists: facts, reports, copies of backups and folders of manifests. Nothing here changes or decides anything.
 
+pub mod api;
 pub mod facts;
 pub mod held;
 pub mod manifest_folder;

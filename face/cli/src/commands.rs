@@ -93,7 +93,9 @@ pub async fn run(args: Args) -> Result<Exit, Error> {
 /// or to upgrade. Never that to restore: an empty machine is the usual place for a restore.
 fn node_by_inventory(node: Option<Destination>, command: &Command) -> Result<Option<Destination>, Error> {
     let (nodes, may_choose) = match command {
-        Command::Check(args) => (&args.nodes, args.facts.is_none() && args.kubeconfig.is_none()),
+        Command::Check(args) => {
+            (&args.nodes, args.facts.is_none() && args.kubeconfig.is_none() && args.kube_context.is_none())
+        }
         Command::Plan(args) => (&args.make.nodes, true),
         Command::Upgrade(args) => (&args.plan.nodes, true),
         Command::Reboot(args) => (&args.nodes, true),

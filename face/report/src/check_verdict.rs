@@ -1,7 +1,7 @@
 //! The first line of a check: whether the upgrade can go ahead, and whether all nodes were checked.
 
 use belay_checks::{Finding, Severity};
-use belay_facts::{Facts, K3sVersion};
+use belay_facts::{Facts, K3sVersion, shorten};
 
 use crate::findings_text::distinct;
 use crate::{Mark, Style, count, names};
@@ -92,6 +92,9 @@ impl CheckVerdict<'_> {
             Some(to) if is_blocked => format!("Cannot upgrade to {to} yet"),
             Some(to) if tally.blockers > 0 => format!("Your manifests are not ready for {to}"),
             Some(to) if self.facts.has_only_manifests() && is_complete => format!("Your manifests are ready for {to}"),
+            Some(to) if self.facts.api.is_some() && is_complete => {
+                format!("Nothing in the API blocks an upgrade to {to}")
+            }
             Some(to) if is_complete => format!("Ready to upgrade to {to}"),
             Some(to) => format!("Incomplete check for {to}"),
             None if is_blocked => "Cannot upgrade yet".to_owned(),
@@ -106,7 +109,8 @@ impl CheckVerdict<'_> {
             Mark::Yes if is_blocked || !is_complete => Mark::Unsure,
             mark => mark,
         };
-        style.paragraph(mark, &format!("{verdict}: {tally}{new}. {coverage}"))
+        let verdict = format!("{verdict}: {tally}{new}. {coverage}");
+        cluster_line(self.facts, style) + &style.paragraph(mark, verdict.trim_end())
     }
 
     /// Which nodes were checked, and whether that is all of them.
@@ -115,6 +119,10 @@ impl CheckVerdict<'_> {
             let is_complete = self.facts.manifests.iter().flatten().all(|folder| folder.unread.is_empty());
             let unread = if is_complete { "" } else { "Some files could not be read. " };
             return (format!("{unread}No cluster was checked."), is_complete);
+        }
+        if self.facts.api.is_some() {
+            let is_complete = self.facts.unread.is_empty();
+            return (if is_complete { "" } else { "Some facts could not be read." }.to_owned(), is_complete);
         }
         let seen: Vec<&str> = self.facts.nodes.iter().map(|node| node.name.as_str()).collect();
         let listed = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.name);
@@ -131,4 +139,33 @@ impl CheckVerdict<'_> {
             all => (format!("Checked all {} nodes.", all.len()), true),
         }
     }
+}
+
+/// Names the cluster, because the current context of a kubeconfig may not be the one that the user expects.
+fn cluster_line(facts: &Facts, style: Style) -> String {
+    let (Some(view), Some(cluster)) = (&facts.api, &facts.cluster) else { return String::new() };
+    let version = cluster.version.as_ref().map(|version| format!(": {version}")).unwrap_or_default();
+    let nodes = match cluster.nodes.len() {
+        0 => String::new(),
+        nodes => format!(", {}", count(nodes, "node", "nodes")),
+    };
+    style.paragraph(
+        Mark::Known,
+        &format!("Cluster {} at {}{version}{nodes}", shorten(&view.context), shorten(&view.server)),
+    )
+}
+
+/// What a check through the API alone has left out, and how to check that. Empty for any other check.
+#[must_use]
+pub fn needs_node_text(facts: &Facts, to: Option<&K3sVersion>, style: Style) -> String {
+    let Some(cluster) = facts.cluster.as_ref().filter(|_| facts.api.is_some()) else { return String::new() };
+    let address = cluster.nodes.iter().filter(|node| node.has_api()).find_map(|node| node.address.as_deref());
+    // The user may paste the command, and a node chooses its own address.
+    let address = address.filter(|it| it.parse::<std::net::Ipv4Addr>().is_ok()).unwrap_or("SERVER");
+    let to = to.map(|to| format!(" {to}")).unwrap_or_default();
+    let text = format!(
+        "Not checked, because that needs access to a node: disks, datastore, certificates, configuration files and the \
+         K3s service. To check them: `belay check{to} --node root@{address}`"
+    );
+    style.paragraph(Mark::Known, &text)
 }

@@ -7,7 +7,9 @@ use crate::{Mark, Style};
 #[must_use]
 pub fn objects_text(objects: &ObjectFacts, now: jiff::Timestamp, style: Style) -> String {
     let inventory = match objects {
-        ObjectFacts::Read(inventory) if style.brief && inventory.source.kind == InventoryKind::Online => {
+        ObjectFacts::Read(inventory)
+            if style.brief && matches!(inventory.source.kind, InventoryKind::Online | InventoryKind::Api) =>
+        {
             return String::new();
         }
         ObjectFacts::Read(inventory) => inventory,
@@ -20,6 +22,7 @@ pub fn objects_text(objects: &ObjectFacts, now: jiff::Timestamp, style: Style) -
         InventoryKind::Backup => "a Belay backup",
         InventoryKind::Snapshot => "a K3s snapshot",
         InventoryKind::Online => "the live datastore",
+        InventoryKind::Api => "the API",
     };
     let age = now.as_second().saturating_sub_unsigned(inventory.source.taken_at_unix);
     let age = match age {

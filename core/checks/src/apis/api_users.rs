@@ -1,7 +1,7 @@
 //! Joins all sources that show who uses an API that Kubernetes removes: folders of manifests, manifests on the nodes, Helm
 //! releases, field managers of stored objects, and requests that the API server counted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Facts, Inventory, K3sVersion, ManifestFolder, NodeFacts, ObjectFacts, ReleaseApis};
 
@@ -36,6 +36,25 @@ pub fn api_users(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Vec<A
     users.sort();
     users.dedup();
     users
+}
+
+/// A kind of which a client may still use a version that ends.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EndingKind {
+    pub group: String,
+    pub kind: String,
+}
+
+/// The kinds with a version that `from` still serves, and that `to` removes or deprecates.
+#[must_use]
+pub fn ending_kinds(from: &K3sVersion, to: &K3sVersion, knowledge: &Knowledge) -> Vec<EndingKind> {
+    let kind_of = |api: EndingApi| {
+        let (version, kind) = api.name.split_once(' ')?;
+        let (group, _) = version.split_once('/')?;
+        Some(EndingKind { group: group.to_owned(), kind: kind.to_owned() })
+    };
+    let ending = knowledge.removed.ending_apis(to.minor).into_values().filter(|api| api.minor > from.minor);
+    ending.filter_map(kind_of).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// The APIs that a target no longer serves or has deprecated.

@@ -2,7 +2,7 @@ use belay_facts::{Facts, K3sVersion, NodeFacts, NodeRole, Unread};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::check::{advisories, unread, variables};
+use crate::check::{advisories, api_view, unread, variables};
 use crate::findings::accepted::Policy;
 use crate::findings::finding::{Finding, Verdict, sort};
 use crate::knowledge::known::Knowledge;
@@ -79,17 +79,25 @@ fn evaluate_rules(
     let rules: Vec<&Rule> = knowledge.rules.iter().map(AsRef::as_ref).filter(applies).collect();
     let evaluate = |rule: &Rule, node: Option<&String>, situation: &Situation<'_>, unread: &[Unread]| {
         let mut finding = evaluate_rule(rule, node, situation, policy)?;
-        unread::explain_unknown(&mut finding, rule, situation, unread);
-        Some(finding)
+        let is_explained = unread::explain_unknown(&mut finding, rule, situation, unread);
+        (facts.api.is_none() || api_view::is_reported(&finding, is_explained)).then_some(finding)
     };
     // Without facts of any node, a rule about nodes must be unknown: silence would mean that all nodes are fine.
-    let (of_nodes, others): (Vec<&Rule>, Vec<&Rule>) =
-        rules.into_iter().partition(|rule| rule.scope == Scope::Node && !facts.nodes.is_empty());
+    let (of_nodes, others): (Vec<&Rule>, Vec<&Rule>) = rules
+        .into_iter()
+        .partition(|rule| rule.scope == Scope::Node && (!facts.nodes.is_empty() || facts.api.is_some()));
     let mut all_unread: Vec<Unread> =
         facts.unread.iter().chain(facts.nodes.iter().flat_map(|node| &node.helper.unread)).cloned().collect();
     all_unread.extend(facts.objects.iter().flat_map(unread::unread_objects));
+    if let Some(view) = &facts.api {
+        all_unread = api_view::failed_reads(all_unread, view);
+    }
     let mut findings: Vec<Finding> =
         others.iter().filter_map(|rule| evaluate(rule, None, &once, &all_unread)).collect();
+    for (name, node) in facts.api.iter().flat_map(|view| api_view::reported_nodes(facts, view)) {
+        let situation = once.with(json!({ "node": node }));
+        findings.extend(of_nodes.iter().filter_map(|rule| evaluate(rule, Some(name), &situation, &[])));
+    }
     for node in &facts.nodes {
         let situation = once.with(json!({ "node": variables::node_variable(node, &facts.unread) }));
         let unread = unread_on(node, facts);

@@ -85,10 +85,16 @@ pub(crate) fn how_to_find_out(why: &str) -> &'static str {
     }
 }
 
-/// Adds to an unknown finding why its facts could not be read, and what to type so that Belay can read them.
-pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Situation<'_>, unread: &[Unread]) {
+/// Adds to an unknown finding why its facts could not be read, and what to type so that Belay can read them. Returns
+/// whether any of `unread` explains it.
+pub(crate) fn explain_unknown(
+    finding: &mut Finding,
+    rule: &Rule,
+    situation: &Situation<'_>,
+    unread: &[Unread],
+) -> bool {
     if finding.verdict != Verdict::Unknown || unread.is_empty() {
-        return;
+        return false;
     }
     let paths = || rule.when.paths().map(|path| path.join("."));
     let missing: Vec<String> =
@@ -117,6 +123,7 @@ pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Si
             fixes.push(fix);
         }
     }
+    let is_explained = !whys.is_empty();
     finding.evidence.extend(whys);
     // Drop a fix if a longer one begins with the same words.
     let all: Vec<&str> = fixes.clone();
@@ -124,6 +131,7 @@ pub(crate) fn explain_unknown(finding: &mut Finding, rule: &Rule, situation: &Si
     if !fixes.is_empty() {
         finding.fix = fixes.join(" ");
     }
+    is_explained
 }
 
 /// Returns the fact that a variable is derived from, or `path` itself.

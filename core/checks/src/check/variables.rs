@@ -35,6 +35,7 @@ use crate::releases::release::Releases;
 ///     longer has, and gates that it has `locked`) and `deprecated` (APIs that it warns about).
 /// - `edge.minors`, `edge.downgrade`, `edge.same`, `edge.opens` (advisories), `edge.dropped` (values of charts).
 ///   Without a target there is only `edge.from`.
+/// - `denied`: the permissions that a check through the API alone lacked. Empty in any other check.
 /// - `now`: when the facts were taken, as RFC 3339 in UTC. Such texts, and dates, sort by time.
 ///
 /// Each of `cluster.nodes` also has `minor`, the Kubernetes minor of its kubelet.
@@ -72,13 +73,18 @@ pub(crate) fn shared_variables(facts: &Facts, edge: &Edge, knowledge: &Knowledge
         // Rules compare times as texts, and a fraction of a second would sort before the `Z`.
         ("now", json!(format!("{:.0}", facts.taken_at))),
         ("objects", inventory),
+        ("denied", json!([])),
         ("manifests", json!(facts.manifests)),
         ("since", json!(facts.since)),
         ("rehearsed", json!(rehearsed.as_slice())),
         ("drilled", json!(drill_variable(facts).as_slice())),
         ("users", edge.to.as_ref().map_or_else(|| json!({}), |to| users_variable(facts, to, knowledge))),
     ];
-    variables.into_iter().collect()
+    let mut variables = variables.into_iter().collect();
+    if let Some(view) = &facts.api {
+        super::api_view::limit_variables(&mut variables, facts, view);
+    }
+    variables
 }
 
 fn drill_variable(facts: &Facts) -> Option<Json> {
@@ -122,7 +128,7 @@ fn cluster_variable(cluster: &ClusterFacts) -> Json {
 }
 
 /// Returns 5015 for `5.15.0-91-generic`, so that rules can compare kernel versions.
-fn kernel_number(release: &str) -> Option<u32> {
+pub(crate) fn kernel_number(release: &str) -> Option<u32> {
     let mut numbers = release.split(['.', '-', '+', ' ']).map(str::parse::<u32>);
     let (major, minor) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
     Some(major.saturating_mul(1000).saturating_add(minor))
@@ -177,7 +183,7 @@ fn full_image_disk(node: &NodeFacts) -> Option<String> {
         .then(|| format!("{} is {full} % full, and the kubelet's limit is {limit} %", disk.path))
 }
 
-fn configuration_variables(config: &ConfigFacts) -> Map<String, Json> {
+pub(crate) fn configuration_variables(config: &ConfigFacts) -> Map<String, Json> {
     let effective: BTreeMap<&str, Vec<&str>> =
         config.keys.iter().map(|entry| (entry.key.as_str(), config.effective(&entry.key))).collect();
     let args = |key: &str| effective.get(key).cloned().unwrap_or_default();

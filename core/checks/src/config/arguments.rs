@@ -59,7 +59,7 @@ pub(crate) fn feature_gates(config: &ConfigFacts, arguments: &[Argument]) -> Vec
     let gate_of_file = |setting: &ComponentSetting| {
         let name = setting.name.strip_prefix("featureGates.")?.to_owned();
         let component = CARRIERS.iter().find(|(component, _)| *component == setting.component)?.0;
-        let place = format!("{}:{}", setting.source, setting.line);
+        let place = place_in(&setting.source, setting.line);
         Some(Argument { component, name, value: setting.value.clone(), place })
     };
     let from_arguments = arguments.iter().filter(has_gates).flat_map(gates_of_argument);
@@ -120,7 +120,11 @@ fn in_force<'a>(config: &'a ConfigFacts, key: &str) -> Vec<&'a ConfigKey> {
 }
 
 fn place_of(entry: &ConfigKey) -> String {
-    if entry.line > 0 { format!("{}:{}", entry.source, entry.line) } else { entry.source.clone() }
+    place_in(&entry.source, entry.line)
+}
+
+fn place_in(source: &str, line: u32) -> String {
+    if line > 0 { format!("{source}:{line}") } else { source.to_owned() }
 }
 
 #[cfg(test)]

@@ -255,7 +255,7 @@ impl Rule {
             let exists = match variable.as_str() {
                 "node" => self.scope == Scope::Node,
                 "objects" | "manifests" | "users" | "since" | "rehearsed" | "drilled" => self.scope != Scope::Node,
-                "nodes" | "cluster" | "edge" | "now" => true,
+                "nodes" | "cluster" | "edge" | "now" | "denied" => true,
                 _ => false,
             };
             if !exists {

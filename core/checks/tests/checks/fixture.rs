@@ -2,7 +2,7 @@
 //!
 //! The members of a patch change the first node (`node`), the cluster (`cluster`), the inventory (`objects`), the folder of
 //! manifests (`manifests`), the comparison with the time before a run (`since`), a rehearsal of this server (`rehearsal`), or the
-//! upgrade (`edge`). `second` adds a copy of the first node and changes that copy.
+//! upgrade (`edge`). `second` adds a copy of the first node and changes that copy. `api` makes them the facts of a check through the API.
 
 use std::fs;
 use std::path::Path;
@@ -54,6 +54,11 @@ impl Fixture {
                     base["rehearsal"]["setup"] = json!(Self::base().facts().setup());
                     base["facts"]["rehearsals"] = json!([base["rehearsal"]]);
                     &mut base["facts"]["rehearsals"][0]
+                }
+                "api" => {
+                    base["facts"]["nodes"] = json!([]);
+                    base["facts"]["api"] = json!({ "context": "home", "server": "192.0.2.1:6443", "nodes": [] });
+                    &mut base["facts"]["api"]
                 }
                 "edge" => &mut base["edge"],
                 other => panic!("a patch has no part `{other}`"),

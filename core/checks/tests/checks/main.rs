@@ -9,6 +9,8 @@ mod agents;
 #[cfg(test)]
 mod api_users;
 #[cfg(test)]
+mod api_view;
+#[cfg(test)]
 mod baseline;
 #[cfg(test)]
 mod bundle;

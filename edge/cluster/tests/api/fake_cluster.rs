@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use belay_cluster::{Api, Login, Right};
+use belay_cluster::{Api, Kubeconfig, Login, Right};
 use belay_facts::Secret;
 use http::Method;
 use serde_json::{Value, json};
@@ -59,6 +59,24 @@ impl FakeCluster {
         let server = Server::start(&authority, handler).await;
         let api = Api::connect_as(server.at(), &authority.pem, &Login::Token(Secret::new(token))).await.unwrap();
         (server, api)
+    }
+
+    /// Like `serve`, but the client uses a kubeconfig.
+    pub async fn serve_with_kubeconfig(self: &Arc<Self>) -> (Server, Api, Kubeconfig) {
+        let (authority, cluster) = (Authority::new("k3s-server-ca"), Arc::clone(self));
+        let server = Server::start(&authority, Arc::new(move |request| cluster.answer(&request))).await;
+        let dir = tempfile::tempdir().unwrap();
+        let config = json!({
+            "current-context": "home",
+            "clusters": [{ "name": "c", "cluster": { "server": format!("https://{}", server.at()), "certificate-authority": "ca" } }],
+            "users": [{ "name": "u", "user": { "token": "t" } }],
+            "contexts": [{ "name": "home", "context": { "cluster": "c", "user": "u" } }],
+        });
+        std::fs::write(dir.path().join("ca"), &authority.pem).unwrap();
+        std::fs::write(dir.path().join("config"), config.to_string()).unwrap();
+        let file = Kubeconfig::read(&dir.path().join("config")).unwrap();
+        let api = Api::connect_with(file.server(), &file).await.unwrap();
+        (server, api, file)
     }
 
     pub fn deny(&self, right: Right) {

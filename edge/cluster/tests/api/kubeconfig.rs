@@ -122,17 +122,9 @@ fn unsupported_and_unsafe_settings_are_refused_with_the_reason() {
     let token = format!("token: {SECRET}");
     let good = desk.cluster("https://[::1]:6443");
     assert!(Kubeconfig::read(&desk.write_with(&good, &token)).unwrap().is_on_loopback());
-    let client = desk.ca.client("watcher");
-    let pair = format!(
-        "client-certificate-data: {}, client-key-data: {}",
-        STANDARD.encode(&client.certificate),
-        STANDARD.encode(client.key.expose())
-    );
     for (cluster, user, reason) in [
         (format!("{good}, insecure-skip-tls-verify: true"), token.clone(), "insecure-skip-tls-verify"),
         (format!("{good}, proxy-url: \"http://p\""), token.clone(), "proxy-url"),
-        (format!("{good}, tls-server-name: other"), token.clone(), "tls-server-name"),
-        ("server: \"https://n1:6443\"".to_owned(), token.clone(), "no certificate-authority-data"),
         ("server: \"https://n1:6443\", certificate-authority-data: AAAA".to_owned(), token.clone(), "server CA"),
         (
             "server: \"https://n1:6443\", certificate-authority-data: \"%\"".to_owned(),
@@ -140,17 +132,18 @@ fn unsupported_and_unsafe_settings_are_refused_with_the_reason() {
             "not PEM in base64",
         ),
         (desk.cluster("http://n1:6443"), token.clone(), "https://HOST:PORT"),
-        (desk.cluster("https://n1:6443/k8s/clusters/c-1"), token.clone(), "https://HOST:PORT"),
         (desk.cluster(&format!("https://u:{SECRET}@n1:6443")), token.clone(), "https://HOST:PORT"),
         (good.clone(), String::new(), "neither a token nor a client certificate"),
         (good.clone(), "token: \"\"".to_owned(), "neither a token nor a client certificate"),
         (good.clone(), format!("token: \"{SECRET} x\""), "characters that are not allowed"),
-        (good.clone(), format!("{token}, {pair}"), "both a token and a certificate"),
         (good.clone(), format!("client-key-data: {}", STANDARD.encode(SECRET)), "only one of"),
         (good.clone(), format!("client-key-data: {SECRET}"), "client-key-data is not PEM in base64"),
         (good.clone(), "tokenFile: none".to_owned(), "could not be read"),
         (good.clone(), format!("username: u, password: {SECRET}"), "has a password"),
-        (good.clone(), "exec: {command: aws}".to_owned(), "uses a credential plugin"),
+        (good.clone(), "exec: {command: ./none}".to_owned(), "plugin `./none` could not be started"),
+        (good.clone(), "exec: {command: 'false'}".to_owned(), "failed (exit status: 1)"),
+        (good.clone(), format!("exec: {{command: echo, args: [{SECRET}]}}"), "did not print an ExecCredential"),
+        (good.clone(), "exec: {command: echo, args: ['{\"status\":{}}']}".to_owned(), "returned neither"),
         (good.clone(), format!("{token}, as: admin"), "impersonates another user"),
     ] {
         desk.assert_refused(&desk.write_with(&cluster, &user), reason, "");
@@ -166,7 +159,67 @@ fn unsupported_and_unsafe_settings_are_refused_with_the_reason() {
     desk.assert_refused(
         &desk.write(&text.replace("current-context: belay-check", "")),
         "no current context",
-        "use-context",
+        "--context",
     );
     desk.assert_refused(&desk.write(&text.replace("user: belay-check}", "user: nobody}")), "`nobody`", "get-contexts");
+}
+
+#[test]
+fn a_credential_plugin_gets_its_arguments_environment_and_cluster() {
+    let desk = Desk::new();
+    let script = r#"printf %s "$KUBERNETES_EXEC_INFO" > "$1"; echo "{\"status\": {\"token\": \"$TOKEN\"}}""#;
+    let (plugin, info) = (desk.dir.path().join("plugin.sh"), desk.dir.path().join("info"));
+    fs::write(&plugin, script).unwrap();
+    let user = format!(
+        "exec: {{apiVersion: client.authentication.k8s.io/v1, command: sh, args: [{}, {}], \
+         env: [{{name: TOKEN, value: {SECRET}}}], provideClusterInfo: true, interactiveMode: Never}}",
+        plugin.display(),
+        info.display()
+    );
+    let file = Kubeconfig::read(&desk.write_with(&desk.cluster("https://n1:6443"), &user)).unwrap();
+    assert!(matches!(file.login(), Login::Token(token) if token.expose() == SECRET));
+    let info: serde_json::Value = serde_json::from_slice(&fs::read(info).unwrap()).unwrap();
+    assert_eq!(info["apiVersion"], "client.authentication.k8s.io/v1");
+    assert_eq!(
+        (&info["spec"]["interactive"], &info["spec"]["cluster"]["server"]),
+        (&false.into(), &"https://n1:6443".into())
+    );
+}
+
+#[test]
+fn the_first_file_that_defines_a_name_wins() {
+    let desk = Desk::new();
+    let write = |name: &str, text: &[u8]| {
+        let path = desk.dir.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        path
+    };
+    let first = "current-context: shop\nclusters: [{name: shop, cluster: {server: 'https://shop'}}]\nusers: null\n";
+    let second = "current-context: home\r\n\
+        clusters: [{name: shop, cluster: {server: 'https://other'}}, {name: home, cluster: {server: 'https://home'}}]\r\n\
+        users: [{name: me, user: {tokenFile: token}}]\r\n\
+        contexts: [{name: shop, context: {cluster: shop, user: me}}, {name: home, context: {cluster: home, user: me}}]\r\n";
+    let utf16: Vec<u8> = format!("\u{feff}{second}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    write("below/token", SECRET.as_bytes());
+    let files = [write("empty", b""), write("first", first.as_bytes()), write("below/second", &utf16)];
+    let chosen = |context| Kubeconfig::merged(&files, context).map(|it| format!("{} {}", it.context(), it.server()));
+    assert_eq!(chosen(None).unwrap(), "shop shop:443");
+    assert_eq!(chosen(Some("home")).unwrap(), "home home:443");
+    assert!(chosen(Some("work")).unwrap_err().to_string().contains("the context `work` is not defined"));
+}
+
+#[tokio::test]
+async fn requests_go_below_the_path_of_the_server_and_verify_the_given_name() {
+    let desk = Desk::new();
+    let handler: Handler = Arc::new(|request| match request.path.as_str() {
+        "/k8s/clusters/c-1/version" => (200, r#"{"gitVersion":"v1.36.1+k3s1"}"#.to_owned()),
+        _ => failure(404, "NotFound"),
+    });
+    let server = Server::start(&desk.ca, handler).await;
+    let cluster = desk.cluster(&format!("https://{}/k8s/clusters/c-1/", server.at()));
+    let file = Kubeconfig::read(&desk.write_with(&cluster, "token: t")).unwrap();
+    assert_eq!(Api::connect_with(file.server(), &file).await.unwrap().git_version().await.unwrap(), "v1.36.1+k3s1");
+    let file = Kubeconfig::read(&desk.write_with(&format!("{cluster}, tls-server-name: other"), "token: t")).unwrap();
+    assert!(matches!(Api::connect_with(file.server(), &file).await, Err(ClusterError::Untrusted { .. })));
 }

@@ -2,6 +2,8 @@
 //! API.
 
 #[cfg(test)]
+mod api_view;
+#[cfg(test)]
 mod authority;
 #[cfg(test)]
 mod fake_cluster;

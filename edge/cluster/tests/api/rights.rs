@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use crate::fake_cluster::FakeCluster;
 
-const PUBLISHED: &str = include_str!("../../../../docs/rbac/belay-check.yaml");
+pub const PUBLISHED: &str = include_str!("../../../../docs/rbac/belay-check.yaml");
 /// The placeholder for the name of the node in the published file.
 const NODE: &str = "NODE";
 
 /// A cluster with every object that a check reads.
-fn cluster() -> Arc<FakeCluster> {
+pub fn cluster() -> Arc<FakeCluster> {
     let cluster = Arc::new(FakeCluster::default());
     cluster.answer_with("/version", 200, r#"{"gitVersion":"v1.36.1+k3s1"}"#);
     cluster.answer_with("/readyz", 200, "[+]ping ok\nreadyz check passed\n");
@@ -95,13 +95,13 @@ async fn a_missing_right_affects_only_the_facts_that_need_it() {
 
 #[test]
 fn the_published_role_grants_exactly_the_rights_of_a_check() {
-    assert_eq!(published_rights(), rights_in_the_code());
+    assert_eq!(published_rights(PUBLISHED), rights_in_the_code());
 }
 
 /// The rights that the published file grants.
-fn published_rights() -> BTreeSet<Right> {
+pub fn published_rights(file: &str) -> BTreeSet<Right> {
     let mut rights = BTreeSet::new();
-    for object in serde_saphyr::from_multiple::<Object>(PUBLISHED).unwrap() {
+    for object in serde_saphyr::from_multiple::<Object>(file).unwrap() {
         let namespace = match object.kind.as_str() {
             "ClusterRole" => None,
             "Role" => object.metadata.namespace,

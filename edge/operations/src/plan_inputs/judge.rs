@@ -24,8 +24,8 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, Error> {
                 return Error::refused(why).with_hint("run the same command with sudo");
             }
             Error::refused("no K3s was found on this machine: no systemd service runs it").with_hint(
-                "run belay on the K3s server, or specify the server: --node root@SERVER. To check saved facts: belay \
-                 check --facts FILE",
+                "run belay on the K3s server, or specify the server: --node root@SERVER. To check through the API: \
+                 belay check --kubeconfig FILE. To check saved facts: belay check --facts FILE",
             )
         },
     )

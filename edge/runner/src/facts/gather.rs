@@ -192,7 +192,10 @@ async fn ask_api(
     };
     let domain = inspected.node.config.last("cluster-domain").unwrap_or("cluster.local");
     let facts = async {
-        let api = Api::connect_as(endpoint, &server_ca, &login).await?;
+        let api = match kubeconfig {
+            Some(file) => Api::connect_with(endpoint, file).await?,
+            None => Api::connect_as(endpoint, &server_ca, &login).await?,
+        };
         // The facts have the digest of the CA's file on the node. Use that file if it could be read, because a
         // kubeconfig may have the same CA in another form.
         api.facts(&inspected.node.name, inspected.server_ca.as_ref().unwrap_or(&server_ca), domain).await

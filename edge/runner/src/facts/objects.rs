@@ -49,7 +49,7 @@ async fn ask_api(link: &mut Link, kubeconfig: Option<&Kubeconfig>, now: Timestam
                 true => endpoint_of_route(link.api_route(file.server()).await?),
                 false => Endpoint::from(file.server()),
             };
-            Api::connect_as(endpoint, file.server_ca(), file.login()).await?
+            Api::connect_with(endpoint, file).await?
         }
         None => api_behind(link).await?,
     };

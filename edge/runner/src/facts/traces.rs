@@ -10,10 +10,11 @@ pub fn trace_of_k3s() -> Option<PathBuf> {
     trace_below(Path::new("/"))
 }
 
-/// Whether K3s is set up on this machine. Rancher's other programs leave some of the traces on a laptop too.
+/// Whether K3s is set up on this machine. Rancher's other programs leave some of the traces on a laptop too, and
+/// users copy their kubeconfig to `/etc/rancher/k3s`.
 #[must_use]
 pub fn has_k3s_service() -> bool {
-    let paths = ["/etc/rancher/node", "/etc/rancher/k3s", "/run/k3s", "/etc/systemd/system/k3s.service"];
+    let paths = ["/etc/rancher/node", "/etc/rancher/k3s/config.yaml", "/run/k3s", "/etc/systemd/system/k3s.service"];
     paths.iter().any(|path| Path::new(path).try_exists().unwrap_or(true))
 }
 

@@ -13,11 +13,13 @@ pub struct CheckArgs {
     /// Check the facts in this file, written by --save-facts, instead of this node
     #[arg(long, value_name = "FILE", conflicts_with_all = ["hosts", "inventory", "without"])]
     pub facts: Option<PathBuf>,
-    /// Access the API with this kubeconfig instead of as cluster administrator. Its current context needs a token or a
-    /// client certificate. Facts that it has no permission to read are reported as unknown. See docs/manual/rbac.md for
-    /// how to create one
+    /// Access the API with this kubeconfig. On a machine without K3s, Belay then checks the cluster through the API
+    /// alone, and uses KUBECONFIG or ~/.kube/config by default
     #[arg(long, value_name = "FILE", conflicts_with = "facts")]
     pub kubeconfig: Option<PathBuf>,
+    /// Use this context of the kubeconfig instead of the current one
+    #[arg(long = "context", value_name = "NAME", conflicts_with_all = ["facts", "since", "checks"])]
+    pub kube_context: Option<String>,
     /// Read all of the cluster's objects, even if that needs a copy of etcd or of an external database. latest: from the
     /// newest backup or snapshot of the last 24 hours. now: from the live datastore
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
@@ -28,7 +30,8 @@ pub struct CheckArgs {
     #[arg(long, conflicts_with = "facts")]
     pub deep: bool,
     /// Also scan the manifests in this directory (YAML, JSON and chart templates) for APIs that the target release no
-    /// longer serves; repeatable. On a machine without K3s, only the directories are checked
+    /// longer serves; repeatable. On a machine without K3s, only the directories are checked, unless
+    /// you add --kubeconfig or --context
     #[arg(long, value_name = "DIR", help_heading = "CI options")]
     pub manifests: Vec<PathBuf>,
     /// Save the facts to this file, to check them on another machine with --facts. Secrets are masked
@@ -72,6 +75,7 @@ impl CheckArgs {
             channels,
             facts,
             kubeconfig,
+            kube_context: self.kube_context,
             objects,
             deep,
             manifests,

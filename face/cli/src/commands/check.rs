@@ -81,6 +81,7 @@ fn text(checked: &Checked) -> String {
     text += &belay_report::api_users_text(users, style);
     let gap = if style.brief { "" } else { "\n" };
     text.extend(preview.iter().map(|preview| format!("{gap}{}", belay_report::preview_text(preview, style))));
+    text += &belay_report::needs_node_text(facts, to.as_ref(), style);
     if to.is_none() {
         text += &style.paragraph(Mark::Known, "To see the risks of an upgrade, give a release: `belay check stable`");
     }
@@ -91,6 +92,11 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
     let Checked { to, findings, known, users, facts, .. } = checked;
     let mut rules = table(&judged_by.knowledge);
     let deep = facts.nodes.iter().any(|node| node.userland.is_some());
+    // A rule without a finding is listed as passed. From the API alone, that is certain only if every read succeeded.
+    let is_answered = |id: &str| {
+        findings.iter().chain(known).any(|finding| finding.rule == id)
+            || facts.unread.is_empty() && judged_by.knowledge.rule(id).is_some_and(|rule| !rule.may_need_a_node())
+    };
     rules.retain(|rule| {
         (to.is_some() || !rule.needs_target)
             && (facts.objects.is_some() || !rule.needs_objects)
@@ -99,6 +105,7 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
             && (deep || !rule.needs_deep)
             && rule.needs_since == facts.since.is_some()
             && (rule.needs_manifests || !facts.has_only_manifests())
+            && (facts.api.is_none() || is_answered(&rule.id))
     });
     let report = CheckReport {
         to: to.as_ref(),

@@ -1,6 +1,6 @@
 //! Tells which components of K3s a cluster uses, and in which version they run.
 
-use belay_facts::{AddOn, DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole};
+use belay_facts::{AddOn, ConfigFacts, DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole};
 
 use super::component::AdvisoryComponent;
 use super::version::Version;
@@ -43,6 +43,14 @@ impl InUse {
 
 fn servers(facts: &Facts) -> impl Iterator<Item = &NodeFacts> {
     facts.nodes.iter().filter(|node| node.role != NodeRole::Agent)
+}
+
+/// The configuration of each server. Without access to nodes, it is what they report.
+fn server_configs(facts: &Facts) -> Vec<ConfigFacts> {
+    match facts.api {
+        Some(_) => kube_nodes(facts).filter(|node| node.is_server()).filter_map(KubeNode::reported_config).collect(),
+        None => servers(facts).map(|node| node.config.clone()).collect(),
+    }
 }
 
 fn kube_nodes(facts: &Facts) -> impl Iterator<Item = &KubeNode> {
@@ -88,8 +96,8 @@ fn containerd(facts: &Facts, running: &K3sVersion) -> InUse {
 }
 
 fn flannel(facts: &Facts) -> InUse {
-    match servers(facts).find(|node| node.config.unreadable.is_empty()) {
-        Some(server) if server.config.last("flannel-backend") == Some("none") => InUse::No,
+    match server_configs(facts).iter().find(|config| config.unreadable.is_empty()) {
+        Some(config) if config.last("flannel-backend") == Some("none") => InUse::No,
         Some(_) => InUse::AsReleased,
         None => InUse::Unknown,
     }
@@ -97,7 +105,8 @@ fn flannel(facts: &Facts) -> InUse {
 
 fn add_on(component: AdvisoryComponent, facts: &Facts) -> InUse {
     // What still runs under the name of a disabled add-on is the user's own, and no upgrade changes it.
-    let disabled = servers(facts).flat_map(|node| node.config.effective("disable")).flat_map(|items| items.split(','));
+    let configs = server_configs(facts);
+    let disabled = configs.iter().flat_map(|config| config.effective("disable")).flat_map(|items| items.split(','));
     let name = component.add_on().map(|(_, name)| name);
     if disabled.map(str::trim).any(|item| Some(item) == name) {
         return InUse::No;

@@ -1,4 +1,4 @@
-use belay_facts::{DatastoreKind, Facts, K3sVersion, NodeFacts};
+use belay_facts::{DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts};
 use serde::Serialize;
 
 use crate::releases::release::Releases;
@@ -22,9 +22,14 @@ impl Standing {
         let datastore = facts.nodes.iter().find_map(|node| node.datastore.as_ref());
         // The etcd of other servers is in the same release.
         let is_split = facts.nodes.iter().any(NodeFacts::has_only_control_plane);
+        let kube_nodes = facts.cluster.iter().filter(|_| facts.api.is_some()).flat_map(|cluster| &cluster.nodes);
+        let reported =
+            kube_nodes.filter_map(KubeNode::reported_datastore).find(|kind| *kind != DatastoreKind::External);
         Some(Self {
             tag: tag.or_else(|| facts.cluster.as_ref()?.version.clone())?,
-            datastore: datastore.map(|datastore| if is_split { DatastoreKind::Etcd } else { datastore.kind }),
+            datastore: datastore
+                .map(|datastore| if is_split { DatastoreKind::Etcd } else { datastore.kind })
+                .or(reported),
             etcd: datastore.and_then(|datastore| datastore.etcd.as_ref()?.server.clone()),
         })
     }

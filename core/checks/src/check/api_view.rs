@@ -1,0 +1,126 @@
+//! Evaluates rules over what the API alone shows. A rule that needs more is left out, and is not "unknown".
+
+use std::collections::BTreeMap;
+
+use belay_facts::{ApiView, ConfigFacts, Facts, KubeNode, ReportedNode, Unread};
+use serde_json::{Value as Json, json};
+
+use crate::check::variables::{configuration_variables, kernel_number};
+use crate::config::arguments::{arguments, feature_gates};
+use crate::findings::finding::{Finding, Verdict};
+use crate::rules::rule::Rule;
+
+/// The members of `node` that can be known from the API. Of `datastore`, only `kind` is.
+const OF_NODES: [&str; 15] = [
+    "name",
+    "role",
+    "arch",
+    "kernel",
+    "kernel_number",
+    "os",
+    "cgroup",
+    "config",
+    "config_keys",
+    "arguments",
+    "args",
+    "gates",
+    "kubelet_args",
+    "shared_settings",
+    "node_ips",
+];
+/// The members of `objects` that only the datastore shows.
+const OF_THE_DATASTORE: [&str; 3] = ["kinds", "bootstrap_keys", "large"];
+
+/// The variable `node` for each node, with its name.
+pub(crate) fn reported_nodes<'a>(facts: &'a Facts, view: &ApiView) -> Vec<(&'a String, Json)> {
+    let reported: BTreeMap<&String, &ReportedNode> = view.nodes.iter().map(|node| (&node.name, node)).collect();
+    let nodes = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    nodes.filter_map(|kube| Some((&kube.name, node_variable(kube, reported.get(&kube.name)?)))).collect()
+}
+
+fn node_variable(kube: &KubeNode, node: &ReportedNode) -> Json {
+    let mut variable = json!({
+        "name": node.name,
+        "role": kube.role(),
+        "arch": node.arch,
+        "kernel": node.kernel,
+        "kernel_number": node.kernel.as_deref().and_then(kernel_number),
+        "os": node.os,
+        "cgroup": node.cgroup,
+        "datastore": kube.reported_datastore().map(|kind| json!({ "kind": kind })),
+    });
+    if let (Json::Object(members), Some(config)) = (&mut variable, kube.reported_config()) {
+        members.extend(configuration_variables(&with_kubelet_settings(config, node)));
+        members.retain(|name, _| name == "datastore" || OF_NODES.contains(&name.as_str()));
+        // A file of the kubelet may allow cgroup v1.
+        if node.kubelet_settings.is_none() {
+            members.remove("kubelet_args");
+        }
+    }
+    variable
+}
+
+/// The kubelet reports its settings after it has merged the flags into them. A flag must not count twice.
+fn with_kubelet_settings(mut config: ConfigFacts, node: &ReportedNode) -> ConfigFacts {
+    let gates = feature_gates(&config, &arguments(&config));
+    let is_flag = |name: &str| gates.iter().any(|gate| gate.component == "kubelet" && gate.name == name);
+    let settings = node.kubelet_settings.iter().flatten();
+    config.components =
+        settings.filter(|it| !it.name.strip_prefix("featureGates.").is_some_and(is_flag)).cloned().collect();
+    config
+}
+
+/// Replaces the shared variables that would pass a placeholder for an answer.
+pub(crate) fn limit_variables(variables: &mut Json, facts: &Facts, view: &ApiView) {
+    let Json::Object(members) = variables else { return };
+    let nodes: Vec<Json> = reported_nodes(facts, view).into_iter().map(|(_, node)| node).collect();
+    // A server without an agent has no Node object.
+    let has_server = facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(KubeNode::is_server);
+    members.insert("nodes".to_owned(), if has_server { Json::Array(nodes) } else { Json::Null });
+    // Their records are on the machine that ran them.
+    members.retain(|name, _| !matches!(name.as_str(), "rehearsed" | "drilled"));
+    members.insert("denied".to_owned(), json!(permissions(view)));
+    if let Some(Json::Object(objects)) = members.get_mut("objects") {
+        objects.retain(|name, _| !OF_THE_DATASTORE.contains(&name.as_str()));
+    }
+    for root in ["objects", "users"] {
+        if let Some(variable) = members.get_mut(root) {
+            *variable = super::unread::without_unread_facts(variable.take(), root, &facts.unread);
+        }
+    }
+}
+
+fn permissions(view: &ApiView) -> Vec<&str> {
+    let mut all: Vec<&str> = view.denied.iter().map(|denied| denied.permission.as_str()).collect();
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// The reads that failed for another reason than a missing permission.
+pub(crate) fn failed_reads(mut unread: Vec<Unread>, view: &ApiView) -> Vec<Unread> {
+    unread.retain(|one| !view.is_denied(&one.fact));
+    unread
+}
+
+/// Whether a finding is reported. An unknown one is if a failed read explains it, or if Belay's tables lack the release.
+pub(crate) fn is_reported(finding: &Finding, is_explained: bool) -> bool {
+    let missing = finding.evidence.first().and_then(|why| why.strip_prefix("not known: "));
+    finding.verdict != Verdict::Unknown
+        || is_explained
+        || missing.is_some_and(|names| names.split(", ").all(|name| name.starts_with("edge.")))
+}
+
+impl Rule {
+    /// Whether its answer can depend on facts that the API does not have.
+    #[must_use]
+    pub fn may_need_a_node(&self) -> bool {
+        self.when.paths().any(|path| match path.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+            ["node", "datastore", "kind"] => false,
+            ["node", member, ..] => !OF_NODES.contains(member),
+            ["objects", member, ..] => OF_THE_DATASTORE.contains(member),
+            ["nodes" | "rehearsed" | "drilled", ..] | ["cluster"] => true,
+            _ => false,
+        }) || self.when.source().contains(".certificates")
+    }
+}

@@ -1,0 +1,55 @@
+//! Reads all facts for a check that has only the API. It sends nothing but GET requests.
+
+use belay_facts::{ApiView, Facts, HelmReleases, ObjectFacts};
+use jiff::Timestamp;
+
+use crate::gather::Missing;
+use crate::{Api, ClusterError, Kubeconfig};
+
+/// What depends on Helm's records, by its name in rules.
+const OF_HELM: [&str; 3] = ["users.releases", "objects.releases", "objects.pending_releases"];
+
+impl Api {
+    /// Returns the facts, and a note for each read that failed for another reason than a missing permission.
+    /// `more_kinds` are the groups and kinds whose objects are searched for old API versions.
+    ///
+    /// # Errors
+    /// If the API does not work.
+    pub async fn facts_without_node(
+        &self,
+        file: &Kubeconfig,
+        more_kinds: &[(String, String)],
+        now: Timestamp,
+    ) -> Result<(Facts, Vec<String>), ClusterError> {
+        let mut api = self.clone();
+        api.pages_all_lists = true;
+        let (mut missing, mut of_objects) = (Missing::default(), Missing::default());
+        let of_cluster = async {
+            // No rule uses the cluster's domain.
+            let (cluster, nodes, _) = api.cluster_facts(None, file.server_ca(), "cluster.local", &mut missing).await?;
+            Ok::<_, ClusterError>((cluster, api.reported_nodes(&nodes, &mut missing).await))
+        };
+        let of_rest =
+            async { Ok(tokio::join!(api.inventory(more_kinds, now, &mut of_objects), api.helm_releases(now))) };
+        let ((cluster, nodes), (inventory, helm)) = tokio::try_join!(Box::pin(of_cluster), Box::pin(of_rest))?;
+        let mut objects = ObjectFacts::Read(Box::new(inventory));
+        objects.set_helm(helm.unwrap_or_else(|error| {
+            OF_HELM.iter().for_each(|fact| missing.add(fact, &error));
+            HelmReleases::default()
+        }));
+
+        let (unread, mut denied) =
+            ([missing.unread, of_objects.unread].concat(), [missing.denied, of_objects.denied].concat());
+        denied.sort();
+        denied.dedup();
+        let view = ApiView { context: file.context().to_owned(), server: file.server().to_owned(), nodes, denied };
+        let mut notes: Vec<String> =
+            unread.iter().filter(|it| !view.is_denied(&it.fact)).map(|it| it.why.clone()).collect();
+        notes.sort();
+        notes.dedup();
+        Ok((
+            Facts { cluster: Some(cluster), api: Some(view), objects: Some(objects), unread, ..Facts::empty(now) },
+            notes,
+        ))
+    }
+}

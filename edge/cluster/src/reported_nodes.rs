@@ -1,0 +1,101 @@
+//! Reads what nodes report about themselves: in their Node objects, and through their kubelets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use belay_facts::{Cgroup, ComponentSetting, K3sVersion, ReportedNode};
+use k8s_openapi::api::core::v1::Node;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use crate::gather::{MAX_METRICS, Missing};
+use crate::{Api, ClusterError, node};
+
+/// The metrics of a server have several megabytes.
+const AT_ONCE: usize = 6;
+const WITHIN: Duration = Duration::from_secs(5);
+const SOURCE: &str = "the kubelet's /configz";
+/// K3s has set these itself, in some versions or modes, and stops when a version no longer has them.
+const GATES_OF_K3S: [&str; 3] = ["CloudDualStackNodeIPs", "DevicePlugins", "KubeletInUserNamespace"];
+/// Before this minor, `failCgroupV1` is false by default, so that value says nothing about the next minor.
+const FAILS_CGROUP_V1_SINCE: u32 = 35;
+
+impl Api {
+    pub(crate) async fn reported_nodes(&self, nodes: &[Node], missing: &mut Missing) -> Vec<ReportedNode> {
+        let (turns, mut asking) = (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new());
+        for node in nodes {
+            let (api, turns, kube) = (self.clone(), Arc::clone(&turns), node::node_facts(node));
+            let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
+            let known = |text: Option<&String>| text.filter(|text| !text.is_empty()).cloned();
+            let mut reported = ReportedNode {
+                name: kube.name,
+                arch: known(info.map(|it| &it.architecture)),
+                kernel: known(info.map(|it| &it.kernel_version)),
+                os: known(info.map(|it| &it.os_image)),
+                cgroup: None,
+                kubelet_settings: None,
+            };
+            asking.spawn(async move {
+                let _turn = turns.acquire().await;
+                // A node that is not ready has a finding of its own.
+                let answer = if kube.ready { api.ask_kubelet(&mut reported, &kube.kubelet).await } else { Ok(()) };
+                (reported, answer)
+            });
+        }
+        let mut answers = asking.join_all().await;
+        answers.sort_by(|a, b| a.0.name.cmp(&b.0.name));
+        let with_reason = |(node, answer): (ReportedNode, Result<(), ClusterError>)| {
+            missing.or_none("api.nodes.kubelet_settings", answer);
+            node
+        };
+        answers.into_iter().map(with_reason).collect()
+    }
+
+    async fn ask_kubelet(&self, node: &mut ReportedNode, version: &str) -> Result<(), ClusterError> {
+        let asking = format!("querying the kubelet of {}", node.name);
+        let configuration = self.kubelet_text(&asking, &node.name, "configz").await?;
+        let configuration = serde_json::from_str::<Value>(&configuration).ok();
+        let configuration = configuration.as_ref().and_then(|it| it.get("kubeletconfig"));
+        let unreadable =
+            || ClusterError::Unreadable { asking: asking.clone(), why: "it has no configuration".to_owned() };
+        node.kubelet_settings = Some(settings(configuration.ok_or_else(unreadable)?, version));
+        node.cgroup = cgroup(&self.kubelet_text(&asking, &node.name, "metrics").await?);
+        Ok(())
+    }
+
+    async fn kubelet_text(&self, asking: &str, node: &str, page: &str) -> Result<String, ClusterError> {
+        let path = format!("/api/v1/nodes/{node}/proxy/{page}");
+        let late = |_| ClusterError::Timeout { asking: asking.to_owned(), within: WITHIN.into() };
+        let (status, text) =
+            tokio::time::timeout(WITHIN, self.get(asking, &path, MAX_METRICS)).await.map_err(late)??;
+        if status.is_success() {
+            return Ok(text);
+        }
+        Err(ClusterError::of_status(asking, status.as_u16(), &text)
+            .with_missing_right(&"get nodes --subresource=proxy"))
+    }
+}
+
+/// Only the settings that rules use. Others may be secret.
+fn settings(configuration: &Value, version: &str) -> Vec<ComponentSetting> {
+    let gates = configuration.get("featureGates").and_then(Value::as_object).into_iter().flatten();
+    let gates = gates.filter(|(name, _)| !GATES_OF_K3S.contains(&name.as_str()));
+    let is_chosen = version.parse::<K3sVersion>().is_ok_and(|version| version.minor >= FAILS_CGROUP_V1_SINCE);
+    let cgroup =
+        configuration.get("failCgroupV1").filter(|_| is_chosen).map(|value| ("failCgroupV1".to_owned(), value));
+    let setting = |(name, value): (String, &Value)| {
+        let (component, value) = ("kubelet".to_owned(), value.as_bool()?.to_string());
+        Some(ComponentSetting { component, name, value, source: SOURCE.to_owned(), line: 0 })
+    };
+    gates.map(|(name, value)| (format!("featureGates.{name}"), value)).chain(cgroup).filter_map(setting).collect()
+}
+
+/// Kubelets have this metric since 1.31.
+fn cgroup(metrics: &str) -> Option<Cgroup> {
+    match metrics.lines().find_map(|line| line.strip_prefix("kubelet_cgroup_version "))? {
+        "1" => Some(Cgroup::V1),
+        "2" => Some(Cgroup::V2),
+        _ => None,
+    }
+}

@@ -1,0 +1,73 @@
+//! Reads the facts of a cluster through its API alone, with a kubeconfig.
+
+use std::time::Duration;
+
+use belay_checks::{Knowledge, ending_kinds};
+use belay_facts::{Facts, K3sVersion, ensure_few_nodes};
+use belay_runner::{Api, Clock, ClusterError, Kubeconfig};
+
+use crate::error::Error;
+
+/// How long the API may take to say who it is.
+const FIRST_ANSWER: Duration = Duration::from_secs(10);
+
+/// Returns the facts, and a note for each read that failed.
+pub async fn read_through_api(
+    file: &Kubeconfig,
+    to: Option<&K3sVersion>,
+    knowledge: &Knowledge,
+) -> Result<(Facts, Vec<String>), Error> {
+    let greeting = async {
+        let api = Api::connect_with(file.server(), file).await?;
+        Ok((api.git_version().await?, api))
+    };
+    let late = || ClusterError::Timeout { asking: "connecting to the API".to_owned(), within: FIRST_ANSWER.into() };
+    let answer = tokio::time::timeout(FIRST_ANSWER, greeting).await.unwrap_or_else(|_| Err(late()));
+    let (version, api) = answer.map_err(|error| explained(&error, file))?;
+    let from: K3sVersion = version.parse().map_err(|_| not_k3s(&version, file))?;
+
+    let kinds = to.map(|to| ending_kinds(&from, to, knowledge)).unwrap_or_default();
+    let kinds: Vec<(String, String)> = kinds.into_iter().map(|it| (it.group, it.kind)).collect();
+    let read = Box::pin(api.facts_without_node(file, &kinds, Clock::of_this_machine().wall())).await;
+    let (facts, notes) = read.map_err(|error| explained(&error, file))?;
+    ensure_few_nodes(facts.cluster.as_ref().map_or(0, |cluster| cluster.nodes.len())).map_err(Error::refused)?;
+    Ok((facts, notes))
+}
+
+fn cluster_name(file: &Kubeconfig) -> String {
+    format!("the cluster of context `{}` at {}", file.context(), file.server())
+}
+
+fn not_k3s(version: &str, file: &Kubeconfig) -> Error {
+    let version = belay_facts::shorten(version);
+    Error::refused(format!("{} is not K3s: its version is {version}", cluster_name(file)))
+        .with_hint("list the contexts: kubectl config get-contexts. Choose another one with --context NAME")
+}
+
+fn explained(error: &ClusterError, file: &Kubeconfig) -> Error {
+    let name = cluster_name(file);
+    let (why, next) = match error {
+        ClusterError::Denied { status: 401, .. } => (
+            format!(
+                "{name} rejected the login (HTTP 401): the token or client certificate has expired or is not valid"
+            ),
+            "log in again, or renew the credentials in the kubeconfig. K3s keeps a current one in /etc/rancher/k3s/k3s.yaml",
+        ),
+        ClusterError::Untrusted { why, .. } => (
+            format!("the certificate of {name} could not be verified: {why}"),
+            "verify the CA in the kubeconfig, this machine's clock, and that the server's `tls-san` has this address",
+        ),
+        ClusterError::Unreachable { why, .. } => (format!("{name} is unreachable: {why}"), how_to_reach(file)),
+        ClusterError::Timeout { within, .. } => (format!("{name} did not respond within {within}"), how_to_reach(file)),
+        other => (format!("{name} could not be read: {other}"), "verify the address and the login: kubectl version"),
+    };
+    Error::refused(why).with_hint(next)
+}
+
+fn how_to_reach(file: &Kubeconfig) -> &'static str {
+    if file.is_on_loopback() {
+        "if the kubeconfig was copied from the server, replace 127.0.0.1 in it with the server's address"
+    } else {
+        "verify that K3s is running and reachable from here: kubectl version"
+    }
+}
