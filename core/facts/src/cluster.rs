@@ -19,6 +19,9 @@ pub struct ClusterFacts {
     pub nodes: Vec<KubeNode>,
     /// Sorted by kind, namespace, name.
     pub workloads: Option<Vec<Workload>>,
+    /// The images that these workloads run, sorted by name and tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images: Option<Vec<crate::WorkloadImage>>,
     pub dns: Option<DnsService>,
     pub canary: Option<Canary>,
     pub deprecated_apis: Option<Vec<DeprecatedApi>>,
@@ -157,6 +160,9 @@ pub struct Chart {
     /// The image of its last job. `None` if it has no job, or specifies its own image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_image: Option<String>,
+    /// The Helm release that its jobs install, with its namespace. `None` if the controller leaves the chart alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
 }
 
 /// The values that users set for one chart. Only their names are kept, because the values may be secrets.

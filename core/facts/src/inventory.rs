@@ -1,5 +1,7 @@
 use serde::{Deserialize, Serialize};
 
+use crate::ReleaseChart;
+
 /// The objects of the cluster, read from its datastore or from its API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -22,6 +24,7 @@ impl ObjectFacts {
             Self::Read(inventory) => HelmReleases {
                 pending_releases: inventory.pending_releases.clone(),
                 releases: inventory.releases.clone(),
+                release_charts: inventory.release_charts.clone(),
             },
             Self::OnlyHelm(helm) | Self::Unread { helm, .. } => helm.clone(),
         }
@@ -32,6 +35,7 @@ impl ObjectFacts {
             Self::Read(inventory) => {
                 inventory.pending_releases = new.pending_releases;
                 inventory.releases = new.releases;
+                inventory.release_charts = new.release_charts;
             }
             Self::OnlyHelm(helm) | Self::Unread { helm, .. } => *helm = new,
         }
@@ -43,6 +47,8 @@ impl ObjectFacts {
 pub struct HelmReleases {
     pub pending_releases: Option<Vec<HelmRelease>>,
     pub releases: Option<Vec<ReleaseApis>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release_charts: Option<Vec<ReleaseChart>>,
 }
 
 /// A summary of the objects, with what rules need and without their content. All lists are sorted by the first fields
@@ -69,6 +75,9 @@ pub struct Inventory {
     pub pending_releases: Option<Vec<HelmRelease>>,
     /// Helm releases that use APIs that are not stable; `None` if Helm's records could not be read.
     pub releases: Option<Vec<ReleaseApis>>,
+    /// The chart of each Helm release whose record could be decoded; `None` if Helm's records could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release_charts: Option<Vec<ReleaseChart>>,
     /// PodDisruptionBudgets that select pods and allow no disruption now.
     pub blocking_budgets: Sample<DisruptionBudget>,
     /// Workloads with one replica, such as `Deployment default/web`.

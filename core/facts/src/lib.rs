@@ -36,6 +36,7 @@ mod rehearsal;
 mod secret;
 mod server_role;
 mod since;
+mod software;
 mod span;
 mod surroundings;
 mod telling_line;
@@ -75,7 +76,7 @@ pub use inventory::{
     Sample, SelectedLabel, ServiceBackend, StoredNode, TerminatingPod,
 };
 pub use last_error::last_error;
-pub use manifests::{ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};
+pub use manifests::{FolderChart, ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};
 pub use modules::ModuleFacts;
 #[cfg(feature = "mutants")]
 pub use mutant::mutate;
@@ -88,6 +89,7 @@ pub use node_pods::{HeldLease, NodePod, NodePods, NodeVolume, PodPart};
 pub use rehearsal::{ComparedObjects, GoneApi, Rehearsal, RehearsalOutcome, RehearsedStart};
 pub use secret::Secret;
 pub use since::{K3sRestarts, LatencySince, NewErrorSince, PodRestarts, ShortageSince, Since};
+pub use software::{ReleaseChart, WorkloadImage};
 pub use span::Span;
 pub use surroundings::{
     ContainerdTemplate, ForeignK3s, Manifest, NextBoot, RegistryMirror, SelinuxLabels, Surroundings, Sysctl,

@@ -13,6 +13,23 @@ pub struct ManifestFolder {
     pub apis: Vec<WrittenApi>,
     /// Files that could not be read, so that the APIs in them are unknown. Sorted.
     pub unread: Vec<UnreadFile>,
+    /// The Helm charts in the folder that have a `kubeVersion`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub charts: Vec<FolderChart>,
+    /// Objects that only name a chart, so that its content is unknown. Their names begin with their kind.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chart_references: Vec<WrittenPlace>,
+}
+
+/// A `Chart.yaml` in a folder.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FolderChart {
+    pub file: String,
+    /// The line of its `kubeVersion`, 1-based.
+    pub line: u32,
+    pub name: String,
+    pub kube_version: String,
 }
 
 /// An API version and kind that objects in a folder use.

@@ -69,7 +69,7 @@ impl Templated {
         for (line, api_version) in &document.versions {
             for kind in &document.kinds {
                 let (api_version, kind, name) = (api_version.clone(), kind.clone(), document.name.clone());
-                self.objects.push(Written { line: *line, api_version, kind, name });
+                self.objects.push(Written { line: *line, api_version, kind, name, has_chart_source: false });
             }
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use granit_parser::{Event, Options, Parser};
 
 /// A longer text is dropped. No version, kind or name in Kubernetes is this long.
-const MAX_TEXT: usize = 512;
+pub(crate) const MAX_TEXT: usize = 512;
 
 /// What identifies an object of a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +18,8 @@ pub struct Written {
     pub kind: String,
     /// `default/web`, or `web` if the manifest names no namespace; empty if it has no name.
     pub name: String,
+    /// One of its sources has a `chart`, as in an Argo CD Application or ApplicationSet.
+    pub has_chart_source: bool,
 }
 
 /// The line at which a text stops being YAML. The text itself is left out, because it may be part of a Secret.
@@ -27,6 +29,17 @@ pub struct NotYaml {
 }
 
 impl Written {
+    /// Whether a controller installs a Helm chart for this object, from a repository that Belay does not read.
+    #[must_use]
+    pub fn refers_to_chart(&self) -> bool {
+        match (self.api_version.split_once('/').map(|(group, _)| group), self.kind.as_str()) {
+            (Some("helm.toolkit.fluxcd.io"), "HelmRelease")
+            | (Some("helm.cattle.io" | "source.toolkit.fluxcd.io"), "HelmChart") => true,
+            (Some("argoproj.io"), "Application" | "ApplicationSet") => self.has_chart_source,
+            _ => false,
+        }
+    }
+
     /// Every object of every document, in the order of their lines. A `List` gives its items, not itself.
     ///
     /// # Errors
@@ -42,7 +55,7 @@ impl Written {
     }
 }
 
-fn number(line: usize) -> u32 {
+pub(crate) fn number(line: usize) -> u32 {
     u32::try_from(line).unwrap_or(u32::MAX)
 }
 
@@ -51,6 +64,10 @@ fn number(line: usize) -> u32 {
 enum Role {
     Object,
     Metadata,
+    /// An object's `spec`, or the `template` and `spec` in it.
+    Spec,
+    /// `source`, `sources` or one of these.
+    Source,
     /// A list of objects.
     Items,
     Other,
@@ -69,6 +86,7 @@ struct Open {
     namespace: String,
     name: String,
     has_items: bool,
+    has_chart_source: bool,
 }
 
 #[derive(Debug, Default)]
@@ -112,6 +130,8 @@ impl Walk {
                     Role::Items
                 }
                 (Role::Items, None, true) => Role::Object,
+                (Role::Object, Some("spec"), true) | (Role::Spec, Some("template" | "spec"), true) => Role::Spec,
+                (Role::Spec, Some("source" | "sources"), _) | (Role::Source, None, true) => Role::Source,
                 _ => Role::Other,
             },
         };
@@ -125,6 +145,7 @@ impl Walk {
             namespace: String::new(),
             name: String::new(),
             has_items: false,
+            has_chart_source: false,
         });
     }
 
@@ -143,6 +164,7 @@ impl Walk {
             (Role::Object, "kind") => mapping.kind = text,
             (Role::Metadata, "name") => mapping.name = text,
             (Role::Metadata, "namespace") => mapping.namespace = text,
+            (Role::Source, "chart") => mapping.has_chart_source = true,
             _ => {}
         }
     }
@@ -155,6 +177,7 @@ impl Walk {
             if parent.is_mapping && parent.key.take().is_none() {
                 parent.key = Some(String::new());
             }
+            parent.has_chart_source |= done.has_chart_source && done.role != Role::Object;
             if done.role == Role::Metadata {
                 parent.name = done.name;
                 parent.namespace = done.namespace;
@@ -167,7 +190,8 @@ impl Walk {
                 ("", name) | (_, name @ "") => name.to_owned(),
                 (namespace, name) => format!("{namespace}/{name}"),
             };
-            self.found.push(Written { line: done.line, api_version: done.api_version, kind: done.kind, name });
+            let Open { line, api_version, kind, has_chart_source, .. } = done;
+            self.found.push(Written { line, api_version, kind, name, has_chart_source });
         }
     }
 }
@@ -188,6 +212,17 @@ mod tests {
         let text = "# c\n---\napiVersion: policy/v1beta1\nkind: PodDisruptionBudget\nmetadata:\n  name: web\n  kind: no\nspec:\n  apiVersion: x/v1\n---\nkind: \"Service\"\nmetadata: { namespace: a, name: b }\napiVersion: v1 # core\n---\nvalues: 1\n---\n";
         assert_eq!(objects(text), ["3 policy/v1beta1 PodDisruptionBudget web", "13 v1 Service a/b"]);
         assert!(objects("").is_empty() && objects("just text").is_empty() && objects("- 1\n- [a]\n").is_empty());
+    }
+
+    #[test]
+    fn an_application_refers_to_a_chart_only_if_one_of_its_sources_does() {
+        let refers = |spec: &str| {
+            let text = format!("apiVersion: argoproj.io/v1alpha1\nkind: Application\nspec: {spec}\n");
+            Written::all(&text).unwrap()[0].refers_to_chart()
+        };
+        assert!(refers("{source: {chart: web}}") && refers("{sources: [{path: a}, {chart: web}]}"));
+        assert!(refers("{template: {spec: {source: {chart: web}}}}"));
+        assert!(!refers("{source: {path: a, helm: {valuesObject: {chart: web}}}}"));
     }
 
     #[test]

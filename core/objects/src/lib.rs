@@ -3,7 +3,7 @@
 //! Owns the two forms of an object at rest (protobuf behind `k8s\0`, and JSON), read through one set of names, and the
 //! [`Inventory`](belay_facts::Inventory) that is made of them. Does not own where the bytes come from (edge) nor what the
 //! inventory means (checks). For the inventory, nothing of a Secret is read but its metadata and type, and of a release of Helm version and kind of
-//! its objects; of annotations only their names and what `kubectl.kubernetes.io/last-applied-configuration` says of version and
+//! its objects and its chart's name and versions; of annotations only their names and what `kubectl.kubernetes.io/last-applied-configuration` says of version and
 //! kind.
 
 mod author;

@@ -1,11 +1,12 @@
 //! What a release of Helm consists of: its record is JSON in gzip in base64, and the objects that were applied are one text of
-//! YAML in it. Nothing else of the record is looked at: values and the chart may hold secrets.
+//! YAML in it. Of the rest, only the chart's name and versions are read: values and the chart's files may hold secrets.
 
 use std::borrow::Cow;
 use std::io::Read as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use belay_facts::ReleaseChart;
 use flate2::bufread::GzDecoder;
 use serde::Deserialize;
 
@@ -18,6 +19,8 @@ const INFLATED: usize = 32 * 1024 * 1024;
 const ALL: usize = 1024 * 1024 * 1024;
 /// How many versions of one release are kept.
 const MOST: usize = 200;
+/// How many characters of a chart's name or version are kept.
+const MAX_TEXT: usize = 256;
 
 /// As much of a record as is looked at.
 #[derive(Deserialize)]
@@ -25,11 +28,34 @@ struct Record<'a> {
     /// Helm leaves it out if the chart has no objects.
     #[serde(borrow, default)]
     manifest: Cow<'a, str>,
+    chart: Option<Chart>,
 }
 
-/// `policy/v1beta1 PodDisruptionBudget`: what the record's manifest has that is of no stable version; `None` when it cannot be read.
-/// `taken` is what all records so far became.
-pub(crate) fn apis(record: &[u8], taken: &mut usize) -> Option<Vec<String>> {
+#[derive(Deserialize)]
+struct Chart {
+    metadata: Option<Metadata>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Metadata {
+    name: Option<String>,
+    version: Option<String>,
+    app_version: Option<String>,
+    kube_version: Option<String>,
+}
+
+/// What is kept of a record.
+#[derive(Debug, Default)]
+pub(crate) struct Content {
+    /// The APIs in its manifest that are not stable, such as `policy/v1beta1 PodDisruptionBudget`.
+    pub apis: Vec<String>,
+    /// Without the release's namespace and name, which the record's labels have.
+    pub chart: Option<ReleaseChart>,
+}
+
+/// `None` if the record cannot be read. `taken` is the unpacked size of all records so far.
+pub(crate) fn content(record: &[u8], taken: &mut usize) -> Option<Content> {
     if record.len() > LONGEST || *taken > ALL {
         return None;
     }
@@ -43,7 +69,21 @@ pub(crate) fn apis(record: &[u8], taken: &mut usize) -> Option<Vec<String>> {
     let mut apis = named_apis(&record.manifest);
     apis.retain(|api| !is_stable(api.split(' ').next().unwrap_or_default().as_bytes()));
     apis.truncate(MOST);
-    Some(apis)
+    let metadata = record.chart.and_then(|chart| chart.metadata).unwrap_or_default();
+    let chart = ReleaseChart {
+        chart: bounded(metadata.name),
+        version: bounded(metadata.version),
+        app_version: bounded(metadata.app_version),
+        kube_version: bounded(metadata.kube_version),
+        ..ReleaseChart::default()
+    };
+    Some(Content { apis, chart: Some(chart) })
+}
+
+/// The mark at the end of a cut text keeps a part of a range from being taken for all of it.
+fn bounded(text: Option<String>) -> String {
+    let text = text.unwrap_or_default();
+    if text.len() > MAX_TEXT { text.chars().take(MAX_TEXT).chain(['…']).collect() } else { text }
 }
 
 /// Unpacks a gzip file. `None` if it is not one, or if its content is larger than `most`.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{HelmRelease, HelmReleases, ReleaseApis};
+use belay_facts::{HelmRelease, HelmReleases, ReleaseApis, ReleaseChart};
 
-use crate::release;
+use crate::release::{self, Content};
 
 /// How the name of a Secret or ConfigMap with one of Helm's records starts.
 pub const HELM_RECORD: &str = "sh.helm.release.v1.";
@@ -12,7 +12,7 @@ pub const HELM_RECORD: &str = "sh.helm.release.v1.";
 /// Helm gives up after five minutes by default. Until then a pending release is not stuck.
 const WORKS_FOR_SECONDS: u64 = 6 * 60;
 
-/// Keeps the names of the APIs in a record, and nothing else of its content.
+/// Keeps the names of the APIs in a record and the versions of its chart, and nothing else of its content.
 #[derive(Debug, Default)]
 pub struct ReleaseTally {
     /// By namespace and name.
@@ -25,7 +25,8 @@ pub struct ReleaseTally {
 struct Revision {
     labels: HelmRelease,
     created_unix: Option<i64>,
-    apis: Option<Vec<String>>,
+    /// `None` if the record could not be decoded.
+    content: Option<Content>,
 }
 
 impl ReleaseTally {
@@ -36,18 +37,22 @@ impl ReleaseTally {
             return;
         }
         // Helm never applies these again.
-        let apis = match labels.status.as_str() {
-            "uninstalled" | "superseded" => Some(Vec::new()),
-            _ => record.and_then(|record| release::apis(record, &mut self.inflated)),
+        let content = match labels.status.as_str() {
+            "uninstalled" | "superseded" => Some(Content::default()),
+            _ => record.and_then(|record| release::content(record, &mut self.inflated)),
         };
-        self.newest.insert(key, Revision { labels, created_unix, apis });
+        self.newest.insert(key, Revision { labels, created_unix, content });
     }
 
     /// `now_unix` is when the records were read or copied.
     #[must_use]
     pub fn finish(self, now_unix: i64) -> HelmReleases {
-        let (mut pending, mut releases) = (Vec::new(), Vec::new());
-        for Revision { labels, created_unix, apis } in self.newest.into_values() {
+        let (mut pending, mut releases, mut charts) = (Vec::new(), Vec::new(), Vec::new());
+        for Revision { labels, created_unix, content } in self.newest.into_values() {
+            let (apis, chart) = content.map(|content| (content.apis, content.chart)).unzip();
+            if let Some(chart) = chart.flatten() {
+                charts.push(ReleaseChart { namespace: labels.namespace.clone(), name: labels.name.clone(), ..chart });
+            }
             if apis.as_ref().is_none_or(|apis| !apis.is_empty()) {
                 let (namespace, name) = (labels.namespace.clone(), labels.name.clone());
                 releases.push(ReleaseApis { namespace, name, revision: labels.revision, apis });
@@ -57,6 +62,6 @@ impl ReleaseTally {
                 pending.push(labels);
             }
         }
-        HelmReleases { pending_releases: Some(pending), releases: Some(releases) }
+        HelmReleases { pending_releases: Some(pending), releases: Some(releases), release_charts: Some(charts) }
     }
 }

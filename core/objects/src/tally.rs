@@ -200,6 +200,7 @@ impl Tally {
             nodes,
             pending_releases: helm.pending_releases,
             releases: helm.releases,
+            release_charts: helm.release_charts,
             blocking_budgets: lists.blocking_budgets,
             single_replicas: lists.single_replicas,
             bare_pods: lists.bare_pods,

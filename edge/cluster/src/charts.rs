@@ -32,6 +32,7 @@ impl Api {
             job_image: container(job_of(chart, &jobs))
                 .filter(|_| spec(chart, "jobImage").is_empty())
                 .and_then(|it| it.image.clone()),
+            release: is_managed(chart).then(|| format!("{}/{}", target_namespace(chart), chart.name_any())),
         };
         let mut found: Vec<Chart> = charts.iter().map(facts).collect();
         found.sort_by(|a, b| a.name.cmp(&b.name));
@@ -49,9 +50,8 @@ impl Api {
         let revisions = self.helm_revisions().await?;
         let mut states = Vec::new();
         for chart in charts.iter().filter(|chart| is_managed(chart)) {
-            let (job, namespace) = (job_of(chart, &jobs), chart.namespace().unwrap_or_default());
-            let target = Some(spec(chart, "targetNamespace")).filter(|target| !target.is_empty()).unwrap_or(&namespace);
-            let newest = Revision::newest(&revisions, target, &chart.name_any());
+            let (job, target) = (job_of(chart, &jobs), target_namespace(chart));
+            let newest = Revision::newest(&revisions, &target, &chart.name_any());
             let mut state = state(chart, job, newest);
             let failed = newest.map(|newest| newest.failed_in_a_row(&revisions)).unwrap_or_default();
             for revision in failed.iter().skip(failed.len().saturating_sub(RECENT_FAILURES)) {
@@ -143,6 +143,14 @@ pub(crate) fn spec<'a>(chart: &'a DynamicObject, field: &str) -> &'a str {
     chart.data.get("spec").and_then(|spec| spec.get(field)).and_then(Value::as_str).unwrap_or_default().trim()
 }
 
+/// The namespace of the chart's Helm release.
+fn target_namespace(chart: &DynamicObject) -> String {
+    match spec(chart, "targetNamespace") {
+        "" => chart.namespace().unwrap_or_default(),
+        target => target.to_owned(),
+    }
+}
+
 fn full_name(chart: &DynamicObject) -> String {
     format!("{}/{}", chart.namespace().unwrap_or_default(), chart.name_any())
 }
@@ -171,6 +179,12 @@ mod tests {
     fn chart(spec: Value) -> DynamicObject {
         serde_json::from_value(json!({ "metadata": { "name": "front", "namespace": "kube-system" }, "spec": spec }))
             .unwrap()
+    }
+
+    #[test]
+    fn a_release_is_in_the_target_namespace_or_beside_its_chart() {
+        assert_eq!(target_namespace(&chart(json!({ "targetNamespace": "shop" }))), "shop");
+        assert_eq!(target_namespace(&chart(json!({}))), "kube-system");
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl Api {
         let (id, nodes, workloads, version, readiness, dns, deprecated, plans, of_node, add_ons) = tokio::join!(
             self.cluster_id(),
             self.nodes(),
-            self.workloads(),
+            self.workloads_and_images(),
             self.version(),
             self.readyz(),
             self.dns(cluster_domain),
@@ -75,7 +75,7 @@ impl Api {
         let (password, pods) = of_node.unzip();
         let id = missing.or_none_if_denied("cluster.id", id)?;
         let nodes = missing.or_none_if_denied("cluster.nodes", nodes)?;
-        let workloads = missing.or_none("cluster.workloads", workloads);
+        let (workloads, images) = missing.or_none("cluster.workloads", workloads).unzip();
         let plans = missing.or_none("cluster.upgrade_tools", plans);
         let upgrade_tools = match (&nodes, &workloads, plans) {
             (Some(nodes), Some(workloads), Some(plans)) => Some(upgrade_tools::find(nodes, workloads, &plans)),
@@ -99,6 +99,7 @@ impl Api {
             readiness: missing.or_none("cluster.readiness", readiness),
             nodes: kube_nodes,
             workloads,
+            images,
             dns: missing.or_none("cluster.dns", dns).flatten(),
             canary,
             deprecated_apis: missing.or_none("cluster.deprecated_apis", deprecated),

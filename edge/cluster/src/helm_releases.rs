@@ -17,7 +17,7 @@ const CURRENT: &str = "owner=helm,status!=superseded";
 const PAGE: u32 = 25;
 
 impl Api {
-    /// Only the names of releases and of their APIs leave this function. It needs the permission to list all Secrets, which
+    /// Only the names of releases, their APIs and their charts leave this function. It needs the permission to list all Secrets, which
     /// docs/rbac/belay-check.yaml must not grant. So it is no [`Read`](crate::Read).
     ///
     /// # Errors

@@ -77,6 +77,7 @@ mod tls;
 mod upgrade_tools;
 mod volume_servers;
 mod webhooks;
+mod workload_images;
 mod workloads;
 mod write_read;
 

@@ -1,7 +1,8 @@
-use belay_facts::Workload;
+use belay_facts::{Workload, WorkloadImage};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
+use crate::workload_images::WorkloadImages;
 use crate::{Api, ClusterError, Read};
 
 /// The namespace of K3s' add-ons.
@@ -11,7 +12,12 @@ impl Api {
     /// All Deployments, StatefulSets and DaemonSets with their numbers of desired and ready replicas, sorted by kind,
     /// namespace and name.
     pub async fn workloads(&self) -> Result<Vec<Workload>, ClusterError> {
-        let mut found = Vec::new();
+        Ok(self.workloads_and_images().await?.0)
+    }
+
+    /// The same, and the images that they run.
+    pub(crate) async fn workloads_and_images(&self) -> Result<(Vec<Workload>, Vec<WorkloadImage>), ClusterError> {
+        let (mut found, mut images) = (Vec::new(), WorkloadImages::default());
         let deployments = kube::Api::<Deployment>::all(self.client.clone());
         let stateful_sets = kube::Api::<StatefulSet>::all(self.client.clone());
         let daemon_sets = kube::Api::<DaemonSet>::all(self.client.clone());
@@ -24,22 +30,22 @@ impl Api {
             let desired = deployment.spec.as_ref().and_then(|spec| spec.replicas);
             let ready = deployment.status.as_ref().and_then(|status| status.ready_replicas);
             let pods = deployment.spec.as_ref().map(|spec| &spec.template);
-            found.push(workload("Deployment", &deployment, desired.unwrap_or(1), ready, pods));
+            found.push(workload("Deployment", &deployment, desired.unwrap_or(1), ready, pods, &mut images));
         }
         for set in stateful_sets {
             let desired = set.spec.as_ref().and_then(|spec| spec.replicas);
             let ready = set.status.as_ref().and_then(|status| status.ready_replicas);
             let pods = set.spec.as_ref().map(|spec| &spec.template);
-            found.push(workload("StatefulSet", &set, desired.unwrap_or(1), ready, pods));
+            found.push(workload("StatefulSet", &set, desired.unwrap_or(1), ready, pods, &mut images));
         }
         for set in daemon_sets {
             let desired = set.status.as_ref().map_or(0, |status| status.desired_number_scheduled);
             let ready = set.status.as_ref().map(|status| status.number_ready);
             let pods = set.spec.as_ref().map(|spec| &spec.template);
-            found.push(workload("DaemonSet", &set, desired, ready, pods));
+            found.push(workload("DaemonSet", &set, desired, ready, pods, &mut images));
         }
         found.sort();
-        Ok(found)
+        Ok((found, images.finish()))
     }
 }
 
@@ -48,20 +54,25 @@ fn workload(
     object: &impl kube::ResourceExt,
     desired: i32,
     ready: Option<i32>,
-    pods: Option<&PodTemplateSpec>,
+    template: Option<&PodTemplateSpec>,
+    all_images: &mut WorkloadImages,
 ) -> Workload {
     let namespace = object.namespace().unwrap_or_default();
-    let pods = pods.filter(|_| namespace == ADD_ONS).and_then(|pods| pods.spec.as_ref());
+    let pods = template.filter(|_| namespace == ADD_ONS).and_then(|pods| pods.spec.as_ref());
     let containers = pods.into_iter().flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
     let mut images: Vec<String> = containers.filter_map(|container| container.image.clone()).collect();
     images.sort();
     images.dedup();
-    Workload {
+    let workload = Workload {
         kind: kind.to_owned(),
         namespace,
         name: object.name_any(),
         desired: u32::try_from(desired).unwrap_or(0),
         ready: ready.and_then(|ready| u32::try_from(ready).ok()).unwrap_or(0),
         images,
+    };
+    if let Some(template) = template {
+        all_images.add(&workload, object.labels(), template);
     }
+    workload
 }

@@ -79,7 +79,9 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         None => None,
     };
     let folders = asked.manifests.iter().map(|dir| manifest_folder(dir)).collect::<Result<Vec<_>, _>>()?;
-    if let Some(empty) = folders.iter().find(|folder| folder.objects == 0 && folder.unread.is_empty()) {
+    if let Some(empty) =
+        folders.iter().find(|folder| folder.objects == 0 && folder.unread.is_empty() && folder.charts.is_empty())
+    {
         return Err(empty_folder(empty));
     }
     let options = NodeOptions::with_enrolment(context, &asked.nodes)?;

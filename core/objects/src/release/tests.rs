@@ -2,6 +2,10 @@ use super::*;
 use crate::testing::{bytes, entry, meta, packed, record, stored};
 use crate::tests::{one, told as inventory_of};
 
+fn apis(record: &[u8], taken: &mut usize) -> Option<Vec<String>> {
+    content(record, taken).map(|content| content.apis)
+}
+
 fn told(record: &[u8]) -> Option<Vec<String>> {
     apis(record, &mut 0)
 }
@@ -87,6 +91,33 @@ fn releases_tell_the_apis_of_their_newest_revision_and_nothing_of_their_values()
     }
     let sealed = ("/registry/secrets/shop/sh.helm.release.v1.x.v1", b"k8s:enc:aescbc:v1:k:\x01".to_vec());
     assert_eq!(inventory_of(&[sealed]).releases, None, "what is encrypted is not known");
+}
+
+#[test]
+fn only_the_name_and_the_versions_of_a_chart_are_kept() {
+    let with_range = |range: &str| {
+        let metadata = serde_json::json!({
+            "name": "store", "version": "2.1.0", "appVersion": "v7", "kubeVersion": range, "description": "canary",
+        });
+        let json = serde_json::json!({ "chart": { "metadata": metadata, "values": { "password": "canary" } } });
+        STANDARD.encode(packed(json.to_string().as_bytes())).into_bytes()
+    };
+    let rows = [
+        revision("web", 1, "superseded", &with_range("<1.30")),
+        revision("web", 2, "deployed", &with_range("< 1.36.0-0")),
+        revision("gone", 1, "uninstalled", &with_range("<1.30")),
+        revision("torn", 1, "deployed", b"H4sI"),
+    ];
+    let rows: Vec<_> = rows.iter().map(|(key, value)| (key.as_str(), value.clone())).collect();
+    let inventory = inventory_of(&rows);
+    let expected = serde_json::json!([{
+        "namespace": "shop", "name": "web", "chart": "store", "version": "2.1.0", "app_version": "v7",
+        "kube_version": "< 1.36.0-0",
+    }]);
+    assert_eq!(serde_json::json!(inventory.release_charts), expected);
+    assert!(!format!("{inventory:?}").contains("canary"), "{inventory:?}");
+    let long = content(&with_range(&">1.1 ".repeat(999)), &mut 0).unwrap().chart.unwrap().kube_version;
+    assert!(long.ends_with('…') && long.chars().count() == MAX_TEXT + 1, "{long}");
 }
 
 #[test]

@@ -35,7 +35,12 @@ fn a_node_gets_the_images_that_change_and_from_an_archive_all_that_run() {
     facts.nodes[0].sandbox_image = Some("rancher/mirrored-pause:3.6".into());
     run(&mut facts, "local-path-provisioner", "nas.example/rancher/local-path-provisioner:v1");
     run(&mut facts, "own-tool", "rancher/mirrored-library-busybox:1.30");
-    let chart = Chart { name: "apps/shop".into(), floats: false, job_image: Some("rancher/klipper-helm:v1".into()) };
+    let chart = Chart {
+        name: "apps/shop".into(),
+        floats: false,
+        job_image: Some("rancher/klipper-helm:v1".into()),
+        release: None,
+    };
     facts.cluster.as_mut().unwrap().charts = Some(vec![chart.clone(), chart]);
     let found = add_ons(&facts, 0);
     assert_eq!(

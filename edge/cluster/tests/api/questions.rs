@@ -64,6 +64,8 @@ async fn only_facts_that_could_not_be_read_are_missing() {
     assert_eq!((workloads.len(), workloads[1].desired, workloads[1].ready), (2, 3, 2));
     assert_eq!(workloads[0].images, ["rancher/mirrored-coredns-coredns:1.14.2"]);
     assert!(workloads[1].images.is_empty());
+    let images: Vec<_> = facts.images.iter().flatten().map(|it| (it.tag.as_str(), it.workload.as_str())).collect();
+    assert_eq!(images, [("1.14.2", "Deployment kube-system/coredns")]);
     assert_eq!(facts.upgrade_tools, Some(vec![]));
     assert_eq!(facts.deprecated_apis, None);
     assert_eq!(gathered.notes, ["requesting /metrics: HTTP 500: broken"]);

@@ -11,8 +11,8 @@ use std::io::Read as _;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
-use belay_facts::{ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};
-use belay_manifests::{Templated, Written};
+use belay_facts::{FolderChart, ManifestFolder, UnreadFile, WrittenApi, WrittenPlace};
+use belay_manifests::{ChartFile, Templated, Written};
 use rustix::fs::{Mode, OFlags};
 
 use crate::error::Error;
@@ -25,7 +25,7 @@ const MAX_TOTAL_SIZE: u64 = 1024 * 1024 * 1024;
 const MAX_DEPTH: usize = 40;
 /// How many files and directories are visited.
 const MAX_ENTRIES: usize = 100_000;
-/// How many unread files are named.
+/// How many unread files are named, and how many references to charts.
 const MAX_UNREAD: usize = 2000;
 
 /// The directories of version control systems.
@@ -61,6 +61,8 @@ struct Reading {
     /// How many objects use an API, and where, by version and kind.
     apis: BTreeMap<(String, String), (u64, Vec<WrittenPlace>)>,
     unread: Vec<UnreadFile>,
+    charts: Vec<FolderChart>,
+    chart_references: Vec<WrittenPlace>,
 }
 
 impl Reading {
@@ -135,6 +137,9 @@ impl Reading {
         if text.starts_with("$ANSIBLE_VAULT") {
             return self.add_unread(below, 0, "it is encrypted (Ansible vault)".to_owned());
         }
+        if self.path(below).ends_with("Chart.yaml") {
+            self.add_chart(below, &text);
+        }
         // Without this word the file uses no API, whatever it is.
         if !text.contains("apiVersion") {
             return;
@@ -154,6 +159,23 @@ impl Reading {
                     self.add_unread(below, line, "the template computes which API it uses".to_owned());
                 }
             }
+        }
+    }
+
+    fn add_chart(&mut self, below: &Path, text: &str) {
+        // Helm ignores the `kubeVersion` of a subchart.
+        let path = self.path(below);
+        let above = path.ancestors().nth(2).filter(|above| above.ends_with("charts"));
+        if above.is_some_and(|above| above.with_file_name("Chart.yaml").is_file()) {
+            return;
+        }
+        match ChartFile::read(text) {
+            Ok(chart) if chart.kube_version.is_empty() => {}
+            Ok(ChartFile { name, kube_version, line }) => {
+                let file = self.shown_path(below);
+                self.charts.push(FolderChart { file, line, name, kube_version });
+            }
+            Err(error) => self.add_unread(below, error.line, "it is not YAML".to_owned()),
         }
     }
 
@@ -186,7 +208,12 @@ impl Reading {
     fn add_objects(&mut self, below: &Path, objects: Vec<Written>, template: bool) {
         let file = self.shown_path(below);
         self.objects = self.objects.saturating_add(objects.len() as u64);
-        for Written { line, api_version, kind, name } in objects {
+        for object in objects {
+            if object.refers_to_chart() && self.chart_references.len() < MAX_UNREAD {
+                let name = format!("{} {}", object.kind, object.name).trim_end().to_owned();
+                self.chart_references.push(WrittenPlace { file: file.clone(), line: object.line, name, template });
+            }
+            let Written { line, api_version, kind, name, .. } = object;
             // A template action stands in the place of the version or the kind.
             if api_version.contains("{{") || kind.contains("{{") {
                 self.add_unread(below, line, "the template computes which API it uses".to_owned());
@@ -233,6 +260,8 @@ impl Reading {
             objects: self.objects,
             apis: self.apis.into_iter().map(api).collect(),
             unread: self.unread,
+            charts: self.charts,
+            chart_references: self.chart_references,
         }
     }
 }

@@ -80,6 +80,17 @@ fn yaml_and_json_are_read_and_files_without_an_api_are_skipped_silently() {
 }
 
 #[test]
+fn the_kube_version_of_a_chart_is_read_but_not_that_of_its_subchart() {
+    let folder = Folder::new()
+        .with("charts/web/Chart.yaml", "apiVersion: v2\nname: web\nkubeVersion: '< 1.36.0-0'\n")
+        .with("charts/web/charts/db/Chart.yaml", "apiVersion: v2\nname: db\nkubeVersion: '< 1.30.0-0'\n")
+        .with("charts/open/Chart.yaml", "apiVersion: v2\nname: open\n")
+        .read();
+    let charts: Vec<_> = folder.charts.iter().map(|it| (it.name.as_str(), it.kube_version.as_str(), it.line)).collect();
+    assert_eq!(charts, [("web", "< 1.36.0-0", 3)]);
+}
+
+#[test]
 fn templates_are_read_line_by_line_and_marked() {
     let template = "{{- if .Values.pdb }}\napiVersion: policy/v1beta1\nkind: PodDisruptionBudget\n{{- end }}\n";
     let computed = "apiVersion: {{ include \"x\" . }}\nkind: Ingress\nspec: {{ toYaml .x | nindent 2 }}\n";
