@@ -13,7 +13,7 @@ use crate::options::Options;
 const USAGE: &str =
     "cargo xtask bundle --serial N --date YYYY-MM-DD --key minisign.key --out FILE [--osv DIR] [--add FILE.toml]";
 
-/// The bundle has the advisories of this tree and of `--osv`, and the entries of each `--add`.
+/// The bundle has the advisories of this tree and of `--osv`, the tested versions of add-ons, and the entries of each `--add`.
 pub fn run(arguments: &[String]) -> Result<String, String> {
     let options = Options::new(arguments, USAGE)?;
     let (key, out): (String, String) = (options.one("--key")?, options.one("--out")?);
@@ -32,7 +32,8 @@ pub fn run(arguments: &[String]) -> Result<String, String> {
 
 fn text(options: &Options<'_>) -> Result<String, String> {
     let (serial, date): (u32, Datetime) = (options.one("--serial")?, options.one("--date")?);
-    let mut list = Knowledge::embedded().map_err(|error| error.to_string())?.advisories;
+    let knowledge = Knowledge::embedded().map_err(|error| error.to_string())?;
+    let (mut list, optional) = (knowledge.advisories, Bundle::optional_part(&knowledge.tested));
     if list.add_osv(&read_records(&options.all("--osv"))?) > 0 {
         list.as_of = options.one("--date")?;
     }
@@ -49,7 +50,9 @@ fn text(options: &Options<'_>) -> Result<String, String> {
         }
     }
     let as_of = list.as_of;
-    Ok(format!("belay = \"knowledge/v1\"\nserial = {serial}\ndate = {date}\nadvisories-as-of = {as_of}\n{entries}"))
+    Ok(format!(
+        "belay = \"knowledge/v1\"\nserial = {serial}\ndate = {date}\nadvisories-as-of = {as_of}\n{entries}\n{optional}"
+    ))
 }
 
 /// For a key with a password, minisign asks on the terminal.
@@ -89,6 +92,7 @@ mod tests {
         assert!(make(&RULE.replace("true", "moon")).unwrap_err().contains("moon"));
         assert!(!dir.path().join("bundle").exists());
         make(RULE).unwrap();
+        assert!(fs::read_to_string(path("bundle")).unwrap().contains("\n#optional id = \"argo-cd\"\n"));
 
         let (state, today) = (dir.path().join("state"), "2026-12-02".parse().unwrap());
         let build = Knowledge::embedded().unwrap();

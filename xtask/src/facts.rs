@@ -48,7 +48,7 @@ pub fn markdown(root: &Path) -> Result<String, String> {
         }
     }
     text.push_str("\n## Other variables\n\n| fact | source |\n|---|---|\n");
-    for fact in ["objects", "manifests", "since", "rehearsed", "drilled"] {
+    for fact in ["objects", "manifests", "software", "since", "rehearsed", "drilled"] {
         let _ = writeln!(text, "| `{fact}` | {} |", table_cell(source_of(fact)?));
     }
     text.push_str("\n## Types\n");
@@ -159,7 +159,7 @@ mod tests {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let structs = structs(&root.join(CRATE)).unwrap();
         let mut facts: BTreeSet<String> =
-            ["objects", "manifests", "since", "rehearsed", "drilled"].map(str::to_owned).into();
+            ["objects", "manifests", "software", "since", "rehearsed", "drilled"].map(str::to_owned).into();
         for (prefix, name) in SECTIONS {
             facts.extend(public_fields(&structs[name]).into_iter().map(|(field, ..)| format!("{prefix}.{field}")));
         }

@@ -63,7 +63,18 @@ const HOUSES: [House; 5] = [
     },
     House {
         at: "core/checks",
-        floors: &["schedule", "check", "config", "apis", "knowledge", "releases", "tables", "rules", "findings"],
+        floors: &[
+            "schedule",
+            "check",
+            "config",
+            "apis",
+            "software",
+            "knowledge",
+            "releases",
+            "tables",
+            "rules",
+            "findings",
+        ],
         strangers: &[],
     },
     House {

@@ -4,8 +4,8 @@
 //! crates in `edge/` read the facts, and `core/plan` decides what follows from a finding. The crate is pure: callers
 //! pass the current date.
 //!
-//! Its folders are layers, and each uses only those after it: `schedule`, `check`, `config`, `apis`, `knowledge`, `releases`,
-//! `tables`, `rules`, `findings`. `cargo xtask layers` checks this.
+//! Its folders are layers, and each uses only those after it: `schedule`, `check`, `config`, `apis`, `software`, `knowledge`,
+//! `releases`, `tables`, `rules`, `findings`. `cargo xtask layers` checks this.
 
 mod apis;
 mod check;
@@ -15,6 +15,7 @@ mod knowledge;
 mod releases;
 mod rules;
 mod schedule;
+mod software;
 mod tables;
 
 pub use apis::api_user::{ApiFate, ApiSource, ApiUser};
@@ -23,6 +24,7 @@ pub use check::advisories::{advisories_seen, advisory_balance};
 pub use check::ask_rules::{Edge, check, check_for};
 pub use check::baseline::{Baseline, BaselineError};
 pub use check::download::{DROPS_ACCESS_LIMIT, findings_before_download};
+pub use check::later_hops::add_later_hops;
 pub use check::space::Space;
 pub use check::table::{RuleRow, table};
 pub use config::diff::{ConfigLine, Fate, config_diff};
@@ -53,7 +55,11 @@ pub use releases::wanted::Wanted;
 pub use rules::object_condition::ObjectCondition;
 pub use rules::rule::{Operation, Rule, Scope};
 pub use schedule::{Candidate, Decision, Freeze, Obstacle, PASS_PERIOD, Schedule, Window};
+pub use software::installed::{InstalledAddOn, InstalledSoftware};
+pub use software::kube_version::KubeVersionRange;
 pub use tables::changed::ChangedFlags;
 pub use tables::flags::K3sFlags;
 pub use tables::removed::{EndingApi, Gone, GoneIn, LockedGate, Removed};
 pub use tables::replacements::{Replacement, Replacements};
+pub use tables::software_version::SoftwareVersion;
+pub use tables::tested::{TestedRange, TestedVersions};

@@ -11,6 +11,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.gateway_api", "annotation `gateway.networking.k8s.io/channel` of the Gateway CRD"),
     ("cluster.nodes", "`GET /api/v1/nodes`, paginated"),
     ("cluster.workloads", "`GET /apis/apps/v1/{deployments,statefulsets,daemonsets}`, paginated"),
+    ("cluster.images", "the pod templates and labels of `cluster.workloads`"),
     ("cluster.dns", "`GET /api/v1/namespaces/kube-system/services/kube-dns`"),
     ("cluster.canary", "`status.images` of the Node, else `node.sandbox_image`"),
     ("cluster.deprecated_apis", "`GET /metrics`: `apiserver_requested_deprecated_apis`"),
@@ -184,5 +185,9 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
         "a list with the last drill (a Rehearsal with its age in `days`), or an empty list: the same directory",
     ),
     ("manifests", "the directories in `--manifests`"),
+    (
+        "software",
+        "`cluster.images`, Helm's records and `manifests`, compared with the target (`core/checks/src/software/comparison.rs`). `software.add_ons` has `id`, `number` (2014009 for 2.14.9) and `seen`",
+    ),
     ("since", "the journal of the run in `--since`, and a new reading of what its `baseline` and `soak` steps read"),
 ];

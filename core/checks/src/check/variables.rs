@@ -21,6 +21,7 @@ use crate::findings::finding::Severity;
 use crate::knowledge::known::Knowledge;
 use crate::releases::components::Components;
 use crate::releases::release::Releases;
+use crate::software::comparison::Comparison;
 
 /// Returns the variables that every rule can use.
 ///
@@ -47,6 +48,7 @@ use crate::releases::release::Releases;
 /// - `manifests`: the folders that the caller named.
 /// - `users`: the users of APIs that the target removes ([`crate::apis::api_user::ApiUser`]): `files` and `templates` in
 ///   those folders, Helm `releases`, and `managers` of fields.
+/// - `software`: how the installed software and the charts in those folders compare with the target ([`Comparison`]).
 /// - `since`: how the cluster has fared since a run.
 ///
 /// They can also use two lists of at most one [`belay_facts::Rehearsal`]: `rehearsed` has the one that counts for the target,
@@ -78,6 +80,7 @@ pub(crate) fn shared_variables(facts: &Facts, edge: &Edge, knowledge: &Knowledge
         ("since", json!(facts.since)),
         ("rehearsed", json!(rehearsed.as_slice())),
         ("drilled", json!(drill_variable(facts).as_slice())),
+        ("software", json!(edge.to.as_ref().map(|to| Comparison::of(facts, &edge.from, to, knowledge)))),
         ("users", edge.to.as_ref().map_or_else(|| json!({}), |to| users_variable(facts, to, knowledge))),
     ];
     let mut variables = variables.into_iter().collect();

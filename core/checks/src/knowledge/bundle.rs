@@ -15,9 +15,13 @@ use crate::rules::rule::{Rule, RuleFile};
 use crate::tables::changed::ChangedFlags;
 use crate::tables::flags::K3sFlags;
 use crate::tables::removed::RemovedLists;
+use crate::tables::tested::TestedVersions;
 
 /// The format that this build reads.
 const FORMAT: &str = "knowledge/v1";
+
+/// Starts each line of a bundle's optional part. Earlier builds refuse a bundle with an unknown key, but skip a comment.
+const OPTIONAL: &str = "#optional ";
 
 /// The name of a bundle in messages.
 const FILE: &str = "the bundle";
@@ -43,6 +47,14 @@ pub struct Bundle {
     pub(crate) releases: Option<Releases>,
     pub(crate) flags: Option<K3sFlags>,
     pub(crate) changed: Option<ChangedFlags>,
+    pub(crate) tested: Vec<TestedVersions>,
+}
+
+/// It may have further keys, for later builds.
+#[derive(Deserialize)]
+struct OptionalPart {
+    #[serde(default)]
+    tested: Vec<TestedVersions>,
 }
 
 #[derive(Deserialize)]
@@ -89,6 +101,8 @@ impl Bundle {
             return Err(KnowledgeError::rule(FILE, why));
         }
         let file: BundleFile = toml::from_str(text).map_err(toml)?;
+        let optional: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix(OPTIONAL)).collect();
+        let optional: OptionalPart = toml::from_str(&optional.join("\n")).map_err(toml)?;
         let compile = |raw: RuleFile| Rule::compile(&format!("{FILE}, rule {:?}", raw.id), raw).map(Arc::new);
         let bundle = Self {
             serial: file.serial,
@@ -103,12 +117,20 @@ impl Bundle {
             releases: file.releases.map(Releases::validated).transpose()?,
             flags: file.server_flags,
             changed: file.changed_flags,
+            tested: optional.tested,
         };
         let mut seen = BTreeSet::new();
         if let Some(twice) = bundle.ids().find(|id| !seen.insert(id.clone())) {
             return Err(KnowledgeError::rule(FILE, format!("it has two entries with the id {twice:?}")));
         }
         Ok(bundle)
+    }
+
+    /// Writes the tested versions of add-ons as the optional part of a bundle.
+    #[must_use]
+    pub fn optional_part(tested: &[TestedVersions]) -> String {
+        let table: String = tested.iter().map(ToString::to_string).collect();
+        table.lines().flat_map(|line| [OPTIONAL, line, "\n"]).collect()
     }
 
     /// Returns the ids of all its entries, except those in complete tables.

@@ -14,10 +14,12 @@ use crate::releases::components::Components;
 use crate::releases::contents::Contents;
 use crate::releases::release::Releases;
 use crate::rules::rule::Rule;
+use crate::tables::add_ons::KnownAddOn;
 use crate::tables::changed::ChangedFlags;
 use crate::tables::flags::K3sFlags;
 use crate::tables::removed::Removed;
 use crate::tables::replacements::Replacements;
+use crate::tables::tested::TestedVersions;
 
 mod merge;
 
@@ -37,6 +39,9 @@ pub struct Knowledge {
     pub advisories: Advisories,
     pub changed: ChangedFlags,
     pub replacements: Replacements,
+    pub(crate) add_ons: Vec<KnownAddOn>,
+    /// The Kubernetes versions that add-ons are tested with.
+    pub tested: Vec<TestedVersions>,
     /// The newest date in the embedded rules and tables.
     pub build_as_of: Date,
     /// The bundles that were added to the embedded knowledge, in order.
@@ -97,6 +102,8 @@ impl Knowledge {
             advisories,
             changed,
             replacements,
+            add_ons: KnownAddOn::parse_all(include_str!("../../knowledge/software.toml"))?,
+            tested: TestedVersions::parse_all(include_str!("../../knowledge/tested-versions.toml"))?,
             build_as_of,
             bundles: Vec::new(),
             floor: None,

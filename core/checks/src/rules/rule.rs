@@ -35,6 +35,8 @@ pub struct Rule {
     pub needs_deep: bool,
     /// It compares the present with the time before a run. Belay skips it, except in `check --since`.
     pub needs_since: bool,
+    /// It compares the installed software with the target. Belay also evaluates it for the later hops of an upgrade path.
+    pub needs_software: bool,
     /// It asks for facts that only a server has.
     pub needs_server: bool,
     /// `false` if the finding is not a risk, but something that Belay cannot do. Accepting it would not help.
@@ -197,6 +199,7 @@ impl Rule {
             needs_manifests: false,
             needs_deep: false,
             needs_since: false,
+            needs_software: false,
             needs_server: false,
             acceptable: raw.acceptable,
             restarts_pods: raw.restarts_pods,
@@ -223,6 +226,7 @@ impl Rule {
         rule.needs_inventory = needs_inventory;
         rule.needs_manifests = rule.uses("manifests", USERS_IN_FOLDERS);
         rule.needs_since = rule.uses("since", &[]);
+        rule.needs_software = rule.uses("software", &[]);
         let needs_deep = rule.expressions().flat_map(Predicate::paths).any(|path| path.iter().take(2).eq(DEEP_FACT));
         rule.needs_deep = needs_deep;
         rule.needs_server = rule.when.paths().any(|path| match path.as_slice() {
@@ -254,7 +258,9 @@ impl Rule {
         for variable in self.expressions().flat_map(Predicate::variables) {
             let exists = match variable.as_str() {
                 "node" => self.scope == Scope::Node,
-                "objects" | "manifests" | "users" | "since" | "rehearsed" | "drilled" => self.scope != Scope::Node,
+                "objects" | "manifests" | "users" | "software" | "since" | "rehearsed" | "drilled" => {
+                    self.scope != Scope::Node
+                }
                 "nodes" | "cluster" | "edge" | "now" | "denied" => true,
                 _ => false,
             };
@@ -262,11 +268,11 @@ impl Rule {
                 return Err(KnowledgeError::rule(file, format!("its scope has no variable `{variable}`")));
             }
         }
-        // `edge.from` needs no target, but the rest of `edge` does. So do `users` and `rehearsed`, which depend on it.
+        // `edge.from` needs no target, but the rest of `edge` does. So do `users`, `software` and `rehearsed`, which depend on it.
         let uses_target =
             self.expressions().flat_map(Predicate::paths).any(|path| match path.first().map(String::as_str) {
                 Some("edge") => path.get(1).is_none_or(|p| p != "from"),
-                first => matches!(first, Some("users" | "rehearsed")),
+                first => matches!(first, Some("users" | "software" | "rehearsed")),
             });
         if uses_target != self.needs_target {
             let why =

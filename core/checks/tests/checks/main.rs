@@ -31,6 +31,8 @@ mod healthy;
 #[cfg(test)]
 mod knowledge;
 #[cfg(test)]
+mod kube_version;
+#[cfg(test)]
 mod newer;
 #[cfg(test)]
 mod objects;
@@ -42,6 +44,8 @@ mod osv;
 mod route;
 #[cfg(test)]
 mod rules;
+#[cfg(test)]
+mod software;
 #[cfg(test)]
 mod survey;
 #[cfg(test)]

@@ -39,6 +39,13 @@ impl Knowledge {
         self.flags = bundle.flags.clone().unwrap_or(self.flags);
         self.changed = bundle.changed.clone().unwrap_or(self.changed);
         self.advisories.as_of = bundle.advisories_as_of.unwrap_or(self.advisories.as_of);
+        for tested in &bundle.tested {
+            match self.tested.iter_mut().find(|own| own.id == tested.id) {
+                Some(own) if own.as_of <= tested.as_of => own.clone_from(tested),
+                Some(_) => {}
+                None => self.tested.push(tested.clone()),
+            }
+        }
         let gone: BTreeSet<String> = bundle.withdrawn.iter().cloned().chain(bundle.ids()).collect();
         self.rules.retain(|rule| !gone.contains(&rule.id));
         self.advisories.advisory.retain(|advisory| !advisory.names().any(|name| gone.contains(name)));

@@ -1,0 +1,72 @@
+//! The Kubernetes versions with which the projects of add-ons test their releases (`knowledge/tested-versions.toml`).
+
+use std::fmt;
+
+use jiff::civil::Date;
+use serde::Deserialize;
+
+use crate::findings::error::KnowledgeError;
+use crate::rules::date::date;
+use crate::tables::software_version::SoftwareVersion;
+
+/// What one project documents.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct TestedVersions {
+    /// The add-on's id in `knowledge/software.toml`.
+    pub id: String,
+    pub source: String,
+    /// When the source was read.
+    #[serde(deserialize_with = "date")]
+    pub as_of: Date,
+    pub ranges: Vec<TestedRange>,
+}
+
+/// The oldest and the newest Kubernetes minor with which a release is tested or supported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub struct TestedRange {
+    pub version: SoftwareVersion,
+    pub oldest: u32,
+    pub newest: u32,
+}
+
+impl TestedRange {
+    pub(crate) fn covers(&self, minor: u32) -> bool {
+        (self.oldest..=self.newest).contains(&minor)
+    }
+}
+
+impl TestedVersions {
+    /// Reads the whole table.
+    ///
+    /// # Errors
+    /// If the text is not TOML of this shape.
+    pub fn parse_all(text: &str) -> Result<Vec<Self>, KnowledgeError> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct File {
+            #[serde(default)]
+            tested: Vec<TestedVersions>,
+        }
+        let error = |source| KnowledgeError::Toml { file: "tested-versions.toml".to_owned(), source: Box::new(source) };
+        Ok(toml::from_str::<File>(text).map_err(error)?.tested)
+    }
+
+    /// The range of this version. Projects drop old releases from their documents, so the next newer release speaks for one
+    /// that has no range. `None` if the version is newer than the table.
+    pub(crate) fn range_of(&self, version: SoftwareVersion) -> Option<&TestedRange> {
+        let own = self.ranges.iter().filter(|it| it.version.series() == version.series() && it.version <= version);
+        let newer = self.ranges.iter().filter(|it| it.version > version);
+        own.max_by_key(|it| it.version).or_else(|| newer.min_by_key(|it| it.version))
+    }
+}
+
+/// Writes the entry as the table and bundles have it.
+impl fmt::Display for TestedVersions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "[[tested]]\nid = {:?}\nsource = {:?}\nas_of = {}\nranges = [", self.id, self.source, self.as_of)?;
+        for TestedRange { version, oldest, newest } in &self.ranges {
+            writeln!(f, "    {{ version = \"{version}\", oldest = {oldest}, newest = {newest} }},")?;
+        }
+        writeln!(f, "]")
+    }
+}
