@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use belay_checks::{AdvisoryBalance, Finding};
+use belay_checks::{AdvisoryBalance, Finding, InstalledSoftware};
 use belay_engine::ClosingTask;
 use belay_facts::{Facts, K3sVersion, Span};
 use belay_plan::{NodePlan, Plan, Preview};
@@ -18,6 +18,8 @@ pub struct Prepared {
     pub findings: Vec<Finding>,
     /// What an upgrade closes, leaves and opens. Like the findings, it is no part of the plan.
     pub advisories: Option<AdvisoryBalance>,
+    /// The inventory that an upgrade was compared with.
+    pub software: Option<InstalledSoftware>,
     /// What an upgrade does to workloads.
     pub preview: Option<Preview>,
     /// The releases of the upgrades that follow this one.
@@ -53,6 +55,7 @@ impl Prepared {
             plan,
             findings: Vec::new(),
             advisories: None,
+            software: None,
             preview: None,
             later: Vec::new(),
             begin,

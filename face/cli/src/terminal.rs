@@ -170,6 +170,7 @@ pub fn plan_text(prepared: &Prepared) -> String {
         return text;
     }
     text.extend(prepared.advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
+    text.extend(prepared.software.iter().map(|software| belay_report::software_text(software, style)));
     text += &series_text(prepared);
     let gap = if style.brief { "" } else { "\n" };
     let preview = preview.as_ref().map(|preview| format!("{gap}{}", preview_text(preview, style))).unwrap_or_default();

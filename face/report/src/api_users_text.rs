@@ -124,7 +124,7 @@ fn cut_start(style: Style, text: &str, room: usize) -> String {
     format!("{sign}{}", text.chars().skip(skipped).collect::<String>())
 }
 
-/// Says how many objects were read from a folder, and which files could not be read.
+/// Says how many objects were read from a folder, which files could not be read, and which charts are only named.
 #[must_use]
 pub fn folder_text(folder: &ManifestFolder, style: Style) -> String {
     let ManifestFolder { dir, files, objects, unread, .. } = folder;
@@ -137,5 +137,10 @@ pub fn folder_text(folder: &ManifestFolder, style: Style) -> String {
     };
     let counted = |n: u64, one, many| count(usize::try_from(n).unwrap_or(usize::MAX), one, many);
     let (objects, files) = (counted(*objects, "object", "objects"), counted(*files, "file", "files"));
-    style.paragraph(mark, &format!("{dir}: {objects} in {files}{unread}"))
+    let references: Vec<&str> = folder.chart_references.iter().map(|it| it.name.as_str()).collect();
+    let charts = match references.is_empty() {
+        true => String::new(),
+        false => format!("; the charts of these were not checked: {}", crate::names(&references)),
+    };
+    style.paragraph(mark, &format!("{dir}: {objects} in {files}{unread}{charts}"))
 }

@@ -35,7 +35,7 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
     parts.iter_mut().filter(|_| !style.brief).for_each(|part| part.push('\n'));
     let (unknown, known): (Vec<&Finding>, Vec<&Finding>) =
         open(Severity::Info).partition(|finding| finding.verdict == Verdict::Unknown);
-    parts.extend(known.iter().map(|finding| style.paragraph(Mark::Known, &format!("note: {}", title(finding)))));
+    parts.extend(known.iter().map(|finding| note_text(finding, style)));
     if !unknown.is_empty() {
         let rules: Vec<&str> = unknown.iter().map(|finding| finding.rule.as_str()).collect();
         let text = format!("note: could not be checked: {}", rules.join(", "));
@@ -47,6 +47,15 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
     }
     let parts = if style.brief { shortened(&parts) } else { parts.concat() };
     format!("{}\n", parts.trim_end())
+}
+
+fn note_text(finding: &Finding, style: Style) -> String {
+    let mut out = style.paragraph(Mark::Known, &format!("note: {}", title(finding)));
+    // Only the evidence of these says which software is meant.
+    if !style.brief && ["belay-software-", "belay-folder-chart-"].iter().any(|start| finding.rule.starts_with(start)) {
+        finding.evidence.iter().for_each(|seen| labelled_line(&mut out, "found", seen, style));
+    }
+    out
 }
 
 fn shortened(parts: &[String]) -> String {

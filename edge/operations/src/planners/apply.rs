@@ -86,7 +86,8 @@ pub async fn prepare(
         findings = judge_or_refuse(&facts, knows_charts)?;
     }
     let preview = make_preview(context, &facts, &findings, &plan.to, Some(first))?;
-    Ok(Prepared { findings, advisories, preview, ..Prepared::new(plan, facts) })
+    let software = belay_checks::InstalledSoftware::of(&facts, knowledge);
+    Ok(Prepared { findings, advisories, software, preview, ..Prepared::new(plan, facts) })
 }
 
 /// Brings the release of a plan into the cache. Wherever it comes from, it must have the digest in the reviewed plan.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use belay_checks::{Finding, Knowledge, findings_before_download};
+use belay_checks::{Edge, Finding, InstalledSoftware, Knowledge, add_later_hops, findings_before_download};
 use belay_facts::{Facts, NodeRole};
 use belay_plan::{ClusterRequest, Plan, PlanRequest, plan_cluster};
 use belay_runner::{add_restart_candidates, add_unwatched, kured_hindrances, measured_start, survey_for_drain};
@@ -134,9 +134,14 @@ pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Err
         plan = make_plan(&facts, &findings)?;
     }
     let preview = make_preview(context, &facts, &findings, &plan.to, plan.nodes.first())?;
+    if let (Some(from), Some(last)) = (judged.oldest_version(), later.last()) {
+        let path = Edge { from, to: Some(last.clone()) };
+        add_later_hops(&mut findings, &without_left_out(&facts, &options), &path, knowledge, &policy);
+    }
     Ok(Prepared {
         findings,
         advisories,
+        software: InstalledSoftware::of(&facts, knowledge),
         preview,
         later,
         follow_ups: asked.follow_ups.clone(),

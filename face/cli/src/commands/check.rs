@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_checks::{BundleMark, Severity, reaches_limit, table};
+use belay_checks::{BundleMark, InstalledSoftware, Severity, reaches_limit, table};
 use belay_knowledge::Known;
 use belay_operations::check::{Checked, check_since};
 use belay_operations::{Context, Error, Exit, read_check_file};
@@ -29,12 +29,14 @@ pub async fn check(context: &Context, args: CheckArgs, format: Output) -> Result
         None => belay_operations::check::check(context, &args.request()).await?,
     };
     let known = context.known()?;
+    let software = InstalledSoftware::of(&checked.facts, &known.knowledge);
     match format {
-        Output::Text => output::print(&text(&checked)),
+        Output::Text => output::print(&text(&checked, software.as_ref())),
         Output::Json => {
             let (build_as_of, bundles) = (known.knowledge.build_as_of, &known.knowledge.bundles);
             output::json(&Judged {
                 checked: &checked,
+                software,
                 knowledge: JudgedBy { build_as_of, bundles, notes: &known.notes },
             })?;
         }
@@ -47,6 +49,7 @@ pub async fn check(context: &Context, args: CheckArgs, format: Output) -> Result
 struct Judged<'a> {
     #[serde(flatten)]
     checked: &'a Checked,
+    software: Option<InstalledSoftware>,
     knowledge: JudgedBy<'a>,
 }
 
@@ -59,7 +62,7 @@ struct JudgedBy<'a> {
     notes: &'a [String],
 }
 
-fn text(checked: &Checked) -> String {
+fn text(checked: &Checked, software: Option<&InstalledSoftware>) -> String {
     let Checked { to, findings, known, notes, next, users, reached, unjudged, advisories, preview, facts } = checked;
     let style = output::style();
     if facts.since.is_some() {
@@ -71,6 +74,7 @@ fn text(checked: &Checked) -> String {
     text.extend(next.iter().map(|hint| style.paragraph(Mark::Known, hint)));
     text += &belay_report::known_text(known, style);
     text.extend(advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
+    text.extend(software.map(|software| belay_report::software_text(software, style)));
     text.extend(reached.iter().filter(|_| !style.brief).map(|it| style.paragraph(Mark::Yes, &it.to_string())));
     // Other users cannot read the records of root, so they cannot know that there was no drill.
     let knows_drills = facts.cluster.is_some() && facts.nodes.iter().any(|node| node.helper.uid == 0);

@@ -9,5 +9,6 @@ mod later;
 mod logs;
 mod manifests;
 mod proofs;
+mod software;
 #[path = "../../../report/tests/report/story/mod.rs"]
 mod story;
