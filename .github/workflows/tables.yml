@@ -20,7 +20,7 @@ jobs:
           git diff --quiet && exit
           git switch -c "tables-$GITHUB_RUN_ID"
           git -c user.name=github-actions -c user.email=github-actions@users.noreply.github.com \
-            commit -am "Renew the tables of feature gates, releases and advisories" -m "$(cat "$RUNNER_TEMP/notes")"
+            commit -am "Renew the tables of feature gates, add-ons, releases and advisories" -m "$(cat "$RUNNER_TEMP/notes")"
           gh auth setup-git
           git push -u origin HEAD
           gh pr create --fill

@@ -13,6 +13,7 @@ mod gates;
 mod layers;
 mod options;
 mod releases;
+mod software;
 mod sources;
 mod words;
 mod writes;
@@ -30,6 +31,7 @@ usage: cargo xtask <task>
   advisories  write the built-in list of advisories from OSV files: --osv DIR --date DATE
   gates       write the table of removed and locked feature gates, from the lists of Kubernetes: --from DIR
   releases    add new patches of K3s to the table, from GitHub's list: --from FILE --stable TAG
+  software    write the table of the Kubernetes versions that add-ons are tested with: --from DIR
   bundle      make and sign a knowledge bundle: --serial N --date DATE --key FILE --out FILE [--osv DIR] [--add FILE]
 ";
 
@@ -45,6 +47,7 @@ fn main() -> ExitCode {
         "advisories" => advisories::run(&arguments.collect::<Vec<_>>()),
         "gates" => gates::run(&arguments.collect::<Vec<_>>()),
         "releases" => releases::run(&arguments.collect::<Vec<_>>()),
+        "software" => software::run(&arguments.collect::<Vec<_>>()),
         "bundle" => bundle::run(&arguments.collect::<Vec<_>>()),
         "dist" => dist::run(&arguments.collect::<Vec<_>>()),
         _ => Err(if task.is_empty() { HELP.to_owned() } else { format!("no task `{task}`\n\n{HELP}") }),
