@@ -4,6 +4,7 @@
 
 mod bad_input;
 mod bundles;
+mod example;
 mod knowing;
 mod later;
 mod logs;

@@ -56,7 +56,15 @@ func main() {
 	objects := flag.Int("objects", 10_000, "ConfigMaps in the datastore")
 	runs := flag.Int("runs", 5, "checks from a cold start, and as many warm ones")
 	kind := flag.String("datastore", "sqlite", "sqlite or etcd")
+	api := flag.String("api", "", "instead, let this `program` check generated clusters through their API alone")
 	flag.Parse()
+	if *api != "" {
+		if err := measureAPI(ctx, *api); err != nil {
+			fmt.Fprintln(os.Stderr, "check:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	shown, err := measure(ctx, *objects, *runs, *kind)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "check:", err)
