@@ -4,12 +4,18 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/ed25519"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"math/big"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -62,7 +68,13 @@ func measureAPI(ctx context.Context, program string) error {
 }
 
 func checkGenerated(ctx context.Context, program string, pods int) (cost, error) {
-	server := httptest.NewTLSServer(generatedAPI(pods))
+	certificate, err := selfSigned()
+	if err != nil {
+		return cost{}, err
+	}
+	server := httptest.NewUnstartedServer(generatedAPI(pods))
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13}
+	server.StartTLS()
 	defer server.Close()
 	dir, err := os.MkdirTemp("", "belay-bench-")
 	if err != nil {
@@ -96,6 +108,20 @@ func checkGenerated(ctx context.Context, program string, pods int) (cost, error)
 		return cost{}, errors.New("the system does not report the memory of a process")
 	}
 	return cost{wall, command.ProcessState.UserTime() + command.ProcessState.SystemTime(), float64(usage.Maxrss) * 1024 / 1e6}, nil
+}
+
+// selfSigned replaces the certificate of httptest, which rustls refuses because it is that of a CA.
+func selfSigned() (tls.Certificate, error) {
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "bench"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+	}
+	der, err := x509.CreateCertificate(nil, template, template, public, private)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, err
 }
 
 func verifyAllWasRead(output []byte, pods int) error {
@@ -139,7 +165,8 @@ func generatedAPI(pods int) http.Handler {
 			`"labels":{"name":"app-NUMBER","version":"1","status":"deployed"}},"data":{"release":"` + helmRecord() + `"}}`},
 	}
 	fixed := map[string]string{
-		"version": `{"gitVersion":"v1.36.5+k3s1"}`, "readyz": "readyz check passed\n", "metrics": "", "apis": `{"groups":[]}`,
+		"version": `{"gitVersion":"v1.36.5+k3s1"}`, "readyz": "[+]ping ok\nreadyz check passed\n", "metrics": "", "apis": `{"groups":[]}`,
+		"jobs":    `{"metadata":{},"items":[]}`,
 		"configz": `{"kubeletconfig":{}}`, "kube-system": `{"metadata":{"uid":"bench"}}`,
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
