@@ -30,7 +30,13 @@ pub fn told(arguments: &[String], environment: &BTreeMap<String, String>) -> Vec
             Kind::Switch => words.next_if(|word| read_switch(word).is_some()).cloned(),
             Kind::Value | Kind::List => words.next().cloned(),
         });
-        let value = value.unwrap_or_else(|| "true".to_owned());
+        let mut value = value.unwrap_or_else(|| "true".to_owned());
+        // It also splits the value of `--kubelet-arg --max-pods=200`.
+        if let Some(rest) =
+            words.next_if(|word| value.starts_with("--") && !value.contains('=') && !word.starts_with('-'))
+        {
+            value = format!("{value}={rest}");
+        }
         let value = if kind(name) == Kind::Switch { read_switch(&value).unwrap_or("true").to_owned() } else { value };
         match keys.iter_mut().find(|key| key.key == name && key.source == ARGUMENTS) {
             Some(key) => key.values.push(value),
@@ -113,6 +119,14 @@ mod tests {
         prefer_reported_values(&mut config, told(&reported, &BTreeMap::new()));
         assert_eq!(config.told_otherwise, Vec::<String>::new());
         assert_eq!(config.keys, keys);
+    }
+
+    #[test]
+    fn a_value_that_k3s_has_split_is_joined_and_later_flags_count() {
+        let reported = words("server --kubelet-arg --max-pods 200 --kubelet-arg --runonce --debug");
+        let config = ConfigFacts { keys: told(&reported, &BTreeMap::new()), ..ConfigFacts::default() };
+        assert_eq!(config.effective("kubelet-arg"), ["--max-pods=200", "--runonce"]);
+        assert!(config.is_on("debug"));
     }
 
     #[test]

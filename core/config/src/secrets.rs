@@ -40,7 +40,7 @@ pub fn masked(key: &str, value: &str) -> String {
         // PostgreSQL also takes it as a parameter, and it may have any character.
         return format!("{}password={MASKED}", masked(key, value.get(..at).unwrap_or_default()));
     }
-    if (key == "datastore-endpoint" || key == "etcd-s3-proxy")
+    if (key == "datastore-endpoint" || key == "etcd-s3-proxy" || key == "server")
         && let Some((login, host)) = value.rsplit_once('@')
     {
         let (scheme, login) = login.split_once("://").map_or(("", login), |(scheme, login)| (scheme, login));

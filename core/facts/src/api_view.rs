@@ -41,6 +41,9 @@ pub struct DeniedRead {
 }
 
 impl ApiView {
+    /// The name of the fact that is unread if a kubelet could not be queried.
+    pub const KUBELETS: &str = "api.nodes.kubelet_settings";
+
     /// Whether the user lacks a permission for this fact.
     #[must_use]
     pub fn is_denied(&self, fact: &str) -> bool {

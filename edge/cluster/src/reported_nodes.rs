@@ -1,9 +1,10 @@
 //! Reads what nodes report about themselves: in their Node objects, and through their kubelets.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use belay_facts::{Cgroup, ComponentSetting, K3sVersion, ReportedNode};
+use belay_facts::{ApiView, Cgroup, ComponentSetting, K3sVersion, ReportedNode};
 use k8s_openapi::api::core::v1::Node;
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -24,7 +25,9 @@ const FAILS_CGROUP_V1_SINCE: u32 = 35;
 impl Api {
     pub(crate) async fn reported_nodes(&self, nodes: &[Node], missing: &mut Missing) -> Vec<ReportedNode> {
         let (turns, mut asking) = (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new());
+        let failures = Arc::new(AtomicUsize::new(0));
         for node in nodes {
+            let failures = Arc::clone(&failures);
             let (api, turns, kube) = (self.clone(), Arc::clone(&turns), node::node_facts(node));
             let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
             let known = |text: Option<&String>| text.filter(|text| !text.is_empty()).cloned();
@@ -37,16 +40,23 @@ impl Api {
                 kubelet_settings: None,
             };
             asking.spawn(async move {
-                let _turn = turns.acquire().await;
                 // A node that is not ready has a finding of its own.
-                let answer = if kube.ready { api.ask_kubelet(&mut reported, &kube.kubelet).await } else { Ok(()) };
+                let Some(turn) = turns.acquire().await.ok().filter(|_| kube.ready) else { return (reported, Ok(())) };
+                let answer = api.ask_kubelet(&mut reported, &kube.kubelet).await;
+                // Each failure takes a turn away, so kubelets that time out cannot add up to minutes.
+                if answer.is_err() {
+                    turn.forget();
+                    if failures.fetch_add(1, Ordering::Relaxed) + 1 == AT_ONCE {
+                        turns.close();
+                    }
+                }
                 (reported, answer)
             });
         }
         let mut answers = asking.join_all().await;
         answers.sort_by(|a, b| a.0.name.cmp(&b.0.name));
         let with_reason = |(node, answer): (ReportedNode, Result<(), ClusterError>)| {
-            missing.or_none("api.nodes.kubelet_settings", answer);
+            missing.or_none(ApiView::KUBELETS, answer);
             node
         };
         answers.into_iter().map(with_reason).collect()

@@ -79,9 +79,7 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
         None => None,
     };
     let folders = asked.manifests.iter().map(|dir| manifest_folder(dir)).collect::<Result<Vec<_>, _>>()?;
-    if let Some(empty) =
-        folders.iter().find(|folder| folder.objects == 0 && folder.unread.is_empty() && folder.charts.is_empty())
-    {
+    if let Some(empty) = folders.iter().find(|folder| folder.is_empty() && folder.charts.is_empty()) {
         return Err(empty_folder(empty));
     }
     let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
@@ -183,15 +181,18 @@ pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
 
 /// The kubeconfig that the options name. With `by_default`, kubectl's own counts too, if there is one.
 fn chosen_kubeconfig(asked: &Check, by_default: bool) -> Result<Option<Kubeconfig>, Error> {
+    const NO_KUBECONFIG: &str = "there is no kubeconfig in KUBECONFIG or at ~/.kube/config";
     let files = match &asked.kubeconfig {
         Some(file) => vec![file.clone()],
         None if by_default || asked.kube_context.is_some() => Kubeconfig::default_files(),
         None => Vec::new(),
     };
     match (files.is_empty(), asked.kube_context.as_deref()) {
-        (true, None) => Ok(None),
-        (true, Some(_)) => Err(Error::refused("there is no kubeconfig in KUBECONFIG or at ~/.kube/config")
-            .with_hint("specify one: --kubeconfig FILE")),
+        (true, None) if !by_default || trace_of_k3s().is_some() => Ok(None),
+        (true, None) => Err(Error::refused(format!("no K3s was found on this machine, and {NO_KUBECONFIG}")).with_hint(
+            "specify a kubeconfig: --kubeconfig FILE. Or run belay on the K3s server, or specify the server: --node root@SERVER",
+        )),
+        (true, Some(_)) => Err(Error::refused(NO_KUBECONFIG).with_hint("specify one: --kubeconfig FILE")),
         (false, name) => Ok(Some(Kubeconfig::merged(&files, name)?)),
     }
 }
@@ -261,7 +262,7 @@ fn empty_folder(folder: &ManifestFolder) -> Error {
     let why = match files {
         0 => "it has no file that ends in .yaml, .yml or .json".to_owned(),
         _ => format!(
-            "{} there, but none has an apiVersion",
+            "{} there, but none has an object with an apiVersion and a kind",
             count(usize::try_from(*files).unwrap_or(usize::MAX), "file is", "files are")
         ),
     };

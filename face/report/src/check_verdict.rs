@@ -4,6 +4,7 @@ use belay_checks::{Finding, Severity};
 use belay_facts::{Facts, K3sVersion, shorten};
 
 use crate::findings_text::distinct;
+use crate::markdown::cell;
 use crate::{Mark, Style, count, names};
 
 /// How many findings there are of each severity. Those that one change fixes count once.
@@ -87,10 +88,12 @@ impl CheckVerdict<'_> {
         // A plan does not read the folders of manifests.
         let is_blocked =
             self.findings.iter().chain(self.known).filter(blocks).any(|it| !it.rule.starts_with("belay-folder-"));
+        let has_refusing_chart =
+            self.findings.iter().any(|it| it.accepted.is_none() && it.rule == "belay-folder-chart-excludes-target");
         let verdict = match self.to {
             _ if tally.blockers == 0 && !self.known.is_empty() => "Compared with the baseline".to_owned(),
             Some(to) if is_blocked => format!("Cannot upgrade to {to} yet"),
-            Some(to) if tally.blockers > 0 => format!("Your manifests are not ready for {to}"),
+            Some(to) if tally.blockers > 0 || has_refusing_chart => format!("Your manifests are not ready for {to}"),
             Some(to) if self.facts.has_only_manifests() && is_complete => format!("Your manifests are ready for {to}"),
             Some(to) if self.facts.api.is_some() && is_complete => {
                 format!("Nothing in the API blocks an upgrade to {to}")
@@ -110,7 +113,8 @@ impl CheckVerdict<'_> {
             mark => mark,
         };
         let verdict = format!("{verdict}: {tally}{new}. {coverage}");
-        cluster_line(self.facts, style) + &style.paragraph(mark, verdict.trim_end())
+        cluster_sentence(self.facts).map(|it| style.paragraph(Mark::Known, &it)).unwrap_or_default()
+            + &style.paragraph(mark, verdict.trim_end())
     }
 
     /// Which nodes were checked, and whether that is all of them.
@@ -142,30 +146,37 @@ impl CheckVerdict<'_> {
 }
 
 /// Names the cluster, because the current context of a kubeconfig may not be the one that the user expects.
-fn cluster_line(facts: &Facts, style: Style) -> String {
-    let (Some(view), Some(cluster)) = (&facts.api, &facts.cluster) else { return String::new() };
+fn cluster_sentence(facts: &Facts) -> Option<String> {
+    let (view, cluster) = (facts.api.as_ref()?, facts.cluster.as_ref()?);
     let version = cluster.version.as_ref().map(|version| format!(": {version}")).unwrap_or_default();
     let nodes = match cluster.nodes.len() {
         0 => String::new(),
         nodes => format!(", {}", count(nodes, "node", "nodes")),
     };
-    style.paragraph(
-        Mark::Known,
-        &format!("Cluster {} at {}{version}{nodes}", shorten(&view.context), shorten(&view.server)),
-    )
+    Some(format!("Cluster {} at {}{version}{nodes}", shorten(&view.context), shorten(&view.server)))
+}
+
+/// The cluster, and what was left out, for a pull request. Empty unless only the API was read.
+#[must_use]
+pub fn api_scope_markdown(facts: &Facts, to: Option<&K3sVersion>) -> String {
+    let sentences = [cluster_sentence(facts), needs_node_sentence(facts, to)].into_iter().flatten();
+    sentences.map(|sentence| format!("\n{}\n", cell(&sentence))).collect()
 }
 
 /// What a check through the API alone has left out, and how to check that. Empty for any other check.
 #[must_use]
 pub fn needs_node_text(facts: &Facts, to: Option<&K3sVersion>, style: Style) -> String {
-    let Some(cluster) = facts.cluster.as_ref().filter(|_| facts.api.is_some()) else { return String::new() };
+    needs_node_sentence(facts, to).map(|it| style.paragraph(Mark::Known, &it)).unwrap_or_default()
+}
+
+fn needs_node_sentence(facts: &Facts, to: Option<&K3sVersion>) -> Option<String> {
+    let cluster = facts.cluster.as_ref().filter(|_| facts.api.is_some())?;
     let address = cluster.nodes.iter().filter(|node| node.has_api()).find_map(|node| node.address.as_deref());
     // The user may paste the command, and a node chooses its own address.
     let address = address.filter(|it| it.parse::<std::net::Ipv4Addr>().is_ok()).unwrap_or("SERVER");
     let to = to.map(|to| format!(" {to}")).unwrap_or_default();
-    let text = format!(
+    Some(format!(
         "Not checked, because that needs access to a node: disks, datastore, certificates, configuration files and the \
          K3s service. To check them: `belay check{to} --node root@{address}`"
-    );
-    style.paragraph(Mark::Known, &text)
+    ))
 }

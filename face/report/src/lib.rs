@@ -55,7 +55,7 @@ mod wording;
 pub use advisories_text::advisories_text;
 pub use api_users_text::{api_users_text, folder_text};
 pub use check::{CheckReport, check_junit, check_markdown, check_sarif};
-pub use check_verdict::{CheckVerdict, Tally, needs_node_text};
+pub use check_verdict::{CheckVerdict, Tally, api_scope_markdown, needs_node_text};
 pub use cluster_text::cluster_plan_text;
 pub use config_fix_text::config_fix_text;
 pub use config_text::config_text;

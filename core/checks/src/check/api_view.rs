@@ -103,6 +103,16 @@ pub(crate) fn failed_reads(mut unread: Vec<Unread>, view: &ApiView) -> Vec<Unrea
     unread
 }
 
+/// Why the cgroup version of a node is missing, if its kubelet has failed to answer.
+pub(crate) fn failed_reads_of(node: &Json, failed: &[Unread]) -> Vec<Unread> {
+    let of_kubelets = failed.iter().filter(|one| one.fact == ApiView::KUBELETS);
+    let lacks_cgroup = node.get("cgroup").is_none_or(Json::is_null);
+    of_kubelets
+        .take(usize::from(lacks_cgroup))
+        .map(|one| Unread { fact: "node.cgroup".to_owned(), ..one.clone() })
+        .collect()
+}
+
 /// Whether a finding is reported. An unknown one is if a failed read explains it, or if Belay's tables lack the release.
 pub(crate) fn is_reported(finding: &Finding, is_explained: bool) -> bool {
     let missing = finding.evidence.first().and_then(|why| why.strip_prefix("not known: "));

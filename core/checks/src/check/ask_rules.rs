@@ -95,8 +95,9 @@ fn evaluate_rules(
     let mut findings: Vec<Finding> =
         others.iter().filter_map(|rule| evaluate(rule, None, &once, &all_unread)).collect();
     for (name, node) in facts.api.iter().flat_map(|view| api_view::reported_nodes(facts, view)) {
+        let unread = api_view::failed_reads_of(&node, &all_unread);
         let situation = once.with(json!({ "node": node }));
-        findings.extend(of_nodes.iter().filter_map(|rule| evaluate(rule, Some(name), &situation, &[])));
+        findings.extend(of_nodes.iter().filter_map(|rule| evaluate(rule, Some(name), &situation, &unread)));
     }
     for node in &facts.nodes {
         let situation = once.with(json!({ "node": variables::node_variable(node, &facts.unread) }));

@@ -53,7 +53,7 @@ impl Comparison {
         let between = knowledge.releases.latest().filter(|tag| from.minor < tag.minor && tag.minor < to.minor);
         let hops: BTreeSet<&K3sVersion> = between.chain([to]).collect();
         for folder in facts.manifests.iter().flatten() {
-            found.add_folder(folder, &hops);
+            found.add_folder(folder, from, &hops);
         }
         let (Some(cluster), Some(software)) = (&facts.cluster, InstalledSoftware::of(facts, knowledge)) else {
             return found;
@@ -116,11 +116,16 @@ impl Comparison {
         }
     }
 
-    fn add_folder(&mut self, folder: &ManifestFolder, hops: &BTreeSet<&K3sVersion>) {
+    fn add_folder(&mut self, folder: &ManifestFolder, from: &K3sVersion, hops: &BTreeSet<&K3sVersion>) {
         for FolderChart { file, line, name, kube_version } in &folder.charts {
             let seen =
                 |what: &str| format!("chart {name} has kubeVersion \"{kube_version}\", which {what} ({file}:{line})");
-            match KubeVersionRange::parse(kube_version).map(|range| hops.iter().find(|hop| !range.admits(hop))) {
+            // A chart that needs a newer version than the running one is meant for the time after the last hop.
+            let refused = |range: KubeVersionRange| match range.admits(from) {
+                true => hops.iter().find(|hop| !range.admits(hop)),
+                false => hops.last().filter(|last| !range.admits(last)),
+            };
+            match KubeVersionRange::parse(kube_version).map(refused) {
                 Some(Some(hop)) => self.folder_refusing.push(seen(&format!("excludes {hop}"))),
                 Some(None) => {}
                 None => self.folder_unjudged.push(seen("Belay cannot parse")),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_checks::{Finding, Verdict, check};
-use belay_facts::{ApiView, DeniedRead, Facts, HelmReleases, NodeRole, ReportedNode, Unread};
+use belay_facts::{ApiView, ConfigKey, DeniedRead, Facts, HelmReleases, NodeRole, ReportedNode, Unread};
 
 use crate::fixture::{Fixture, knowledge, policy};
 
@@ -14,9 +14,8 @@ fn through_api(mut facts: Facts) -> Option<Facts> {
     let mut nodes = Vec::new();
     for node in std::mem::take(&mut facts.nodes) {
         let kube = cluster.nodes.iter_mut().find(|kube| kube.name == node.name)?;
-        let values =
-            |key: &belay_facts::ConfigKey| node.config.effective(&key.key).into_iter().map(str::to_owned).collect();
-        let reported = node.config.keys.iter().map(|key| belay_facts::ConfigKey {
+        let values = |key: &ConfigKey| node.config.effective(&key.key).into_iter().map(str::to_owned).collect();
+        let reported = node.config.keys.iter().map(|key| ConfigKey {
             values: values(key),
             source: "k3s.io/node-args".to_owned(),
             line: 0,
@@ -106,4 +105,31 @@ fn a_cluster_that_lists_no_server_gets_no_finding_for_that() {
     let mut facts = through_api(fixture.facts()).unwrap();
     facts.cluster.as_mut().unwrap().nodes.iter_mut().for_each(|node| node.roles.clear());
     assert_eq!(found(&facts, &fixture), found(&fixture.facts(), &fixture));
+}
+
+#[test]
+fn a_kubelet_that_fails_to_answer_leaves_its_cgroup_version_unknown() {
+    let fixture = Fixture::of(&knowledge().rule("belay-cgroup-v1-kubelet").unwrap().red);
+    let mut facts = through_api(fixture.facts()).unwrap();
+    let node = &mut facts.api.as_mut().unwrap().nodes[0];
+    (node.cgroup, node.kubelet_settings) = (None, None);
+    let unknown = ("belay-cgroup-v1-kubelet".to_owned(), Some("n1".to_owned()), false);
+    assert!(!found(&facts, &fixture).contains(&unknown));
+    facts.unread.push(Unread::new(ApiView::KUBELETS, "HTTP 502", None));
+    assert!(found(&facts, &fixture).contains(&unknown));
+}
+
+#[test]
+fn a_node_label_shows_that_rancher_has_provisioned_the_cluster() {
+    let fixture = Fixture::of(&knowledge().rule("belay-rancher-watches").unwrap().red);
+    let mut facts = through_api(fixture.facts()).unwrap();
+    let has = |facts: &Facts, rule: &str| found(facts, &fixture).contains(&(rule.to_owned(), None, true));
+    assert!(has(&facts, "belay-rancher-watches") && !has(&facts, "belay-other-upgrade-tool"));
+    let told = facts.cluster.as_mut().unwrap().nodes[0].told.as_mut().unwrap();
+    told.push(ConfigKey {
+        key: "node-label".into(),
+        values: vec!["rke.cattle.io/machine=1".into()],
+        ..told[0].clone()
+    });
+    assert!(!has(&facts, "belay-rancher-watches") && has(&facts, "belay-other-upgrade-tool"));
 }

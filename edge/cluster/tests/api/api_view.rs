@@ -128,3 +128,14 @@ async fn each_denied_read_is_named_and_each_failed_one_is_noted() {
     let unread: Vec<&str> = facts.unread.iter().map(|it| &*it.fact).collect();
     assert_eq!((unread, facts.api.unwrap().denied), (vec!["objects.webhooks", "objects.definitions"], vec![]));
 }
+
+#[tokio::test]
+async fn after_six_kubelets_have_failed_the_others_are_not_queried() {
+    let cluster = cluster("v1.36.1+k3s1");
+    for name in (0..40).map(|number| format!("silent-{number}")) {
+        let status = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
+        cluster.put(&format!("/api/v1/nodes/{name}"), json!({ "metadata": { "name": name }, "status": status }));
+    }
+    let (facts, notes) = read(&cluster).await;
+    assert_eq!((facts.api.unwrap().nodes.len(), notes.len()), (41, 6), "{notes:?}");
+}

@@ -140,6 +140,7 @@ impl Reading {
         if self.path(below).ends_with("Chart.yaml") {
             self.add_chart(below, &text);
         }
+        self.add_listed_charts(below, &text);
         // Without this word the file uses no API, whatever it is.
         if !text.contains("apiVersion") {
             return;
@@ -159,6 +160,23 @@ impl Reading {
                     self.add_unread(below, line, "the template computes which API it uses".to_owned());
                 }
             }
+        }
+    }
+
+    /// Kustomize and Helm download the charts that these files list.
+    fn add_listed_charts(&mut self, below: &Path, text: &str) {
+        let path = self.path(below);
+        let key = match path.file_name().and_then(|name| name.to_str()) {
+            Some("kustomization.yaml" | "kustomization.yml") => "helmCharts",
+            Some("Chart.yaml") if !path.with_file_name("charts").is_dir() => "dependencies",
+            _ => return,
+        };
+        let has_list =
+            |line: &str| line.strip_prefix(key).and_then(|it| it.strip_prefix(':')).is_some_and(|it| it.trim() != "[]");
+        let found = text.lines().zip(1..).find(|(line, _)| has_list(line));
+        if let Some((_, line)) = found.filter(|_| self.chart_references.len() < MAX_UNREAD) {
+            let (file, name) = (self.shown_path(below), format!("`{key}`"));
+            self.chart_references.push(WrittenPlace { file, line, name, template: false });
         }
     }
 

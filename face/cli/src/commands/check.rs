@@ -122,7 +122,9 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
     };
     match format {
         Output::Sarif => return output::json(&check_sarif(&report, env!("CARGO_PKG_VERSION"))),
-        Output::Markdown => output::print(&check_markdown(&report)),
+        Output::Markdown => {
+            output::print(&(check_markdown(&report) + &belay_report::api_scope_markdown(facts, to.as_ref())))
+        }
         _ => output::print(&check_junit(&report).map_err(Error::internal)?),
     }
     Ok(())

@@ -121,7 +121,7 @@ fn uses_the_default_kubeconfig_unless_only_manifests_are_named() {
     // Nothing can listen on port 0.
     let config = "current-context: home\nclusters: [{name: c, cluster: {server: 'https://127.0.0.1:0'}}]\n\
         users: [{name: u, user: {token: t}}]\ncontexts: [{name: home, context: {cluster: c, user: u}}]\n";
-    let files = format!("{}:{}", workspace.path("none"), workspace.write("config", config));
+    let files = format!("{}:{}", workspace.path("none").display(), workspace.write("config", config));
     let manifest = workspace.write("a.yaml", "{apiVersion: v1, kind: ConfigMap}");
     let belay = |args: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_belay"));
@@ -136,6 +136,7 @@ fn uses_the_default_kubeconfig_unless_only_manifests_are_named() {
     assert_eq!(belay(&["--manifests", &manifest]), (Some(0), false));
     assert_eq!(belay(&["--manifests", &manifest, "--context", "home"]), (Some(1), true));
     workspace.refuses(1, "there is no kubeconfig", "--kubeconfig FILE", &["check", "--context", "home"]);
+    workspace.refuses(1, "there is no kubeconfig", "--kubeconfig FILE", &["check"]);
 }
 
 #[test]

@@ -35,6 +35,9 @@ fn the_example_cluster_has_two_blockers_and_names_what_to_install_first() {
         with("warn").contains(&"belay-release-excludes-target") && with("warn").contains(&"belay-software-outdated")
     );
 
+    let markdown = belay(&[&args[..], &["--output", "markdown"]].concat()).1;
+    assert!(markdown.contains("Cluster shop at") && markdown.contains("needs access to a node"), "{markdown}");
+
     let junit = belay(&[&args[..], &["--output", "junit"]].concat()).1;
     assert!(
         junit.contains("belay-node-not-ready") && !junit.contains("belay-disk-space"),
