@@ -21,6 +21,8 @@ mod judged_objects;
 mod object_health;
 mod objects;
 mod operations;
+mod planning;
+mod policy_loop;
 mod rehearsal;
 mod replica_sets;
 mod restarts;
