@@ -94,6 +94,7 @@ const HOUSES: [House; 5] = [
             "operation",
             "admission",
             "planners",
+            "phases",
             "runs",
             "plan_inputs",
             "readers",

@@ -8,12 +8,13 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::given_file::read_plan;
 use crate::logins::link::open_link;
+use crate::plan_inputs::encryption::warn_of_clear_copies;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::held::{ensure_no_open_run_here, ensure_no_open_run_on_node};
 use crate::request::{Mode, Request};
 use crate::root::ensure_root;
 use crate::runs::notify::recipients;
-use crate::runs::run::find_run;
+use crate::runs::run::{find_run, hosts};
 use crate::runs::since::commit_time;
 
 pub mod approval;
@@ -83,7 +84,21 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
 }
 
 /// Refuses a plan before anybody sees it.
-pub fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<(), Error> {
+pub async fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<(), Error> {
+    ensure_plan_can_run(context, prepared, mode)?;
+    // A policy may plan only to ask for an approval.
+    if mode != Mode::Plan && !context.is_in_pass {
+        approval::ensure_approved(context, prepared, false).await?;
+    }
+    if matches!(prepared.begin, Begin::New(_)) {
+        let hosts = hosts(context, &prepared.plan);
+        let is_remote = |node: &str| hosts.get(node).is_some_and(|host| host.destination.is_some());
+        warn_of_clear_copies(&prepared.plan, &context.state.path().join("backups"), is_remote);
+    }
+    Ok(())
+}
+
+fn ensure_plan_can_run(context: &Context, prepared: &Prepared, mode: Mode) -> Result<(), Error> {
     let plan = &prepared.plan;
     let only_looks = |goal| mode == Mode::Plan || mode == Mode::DryRun && goal == Goal::Restore;
     #[cfg(feature = "added-refusal")]

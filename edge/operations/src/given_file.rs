@@ -1,11 +1,13 @@
-//! Reads a file that the user names: a plan, saved facts or a baseline.
+//! Reads and writes the files that the user names: a plan, saved facts or a baseline.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
+use belay_checks::Baseline;
 use belay_plan::Plan;
+use serde::Serialize;
 
 use crate::error::Error;
 
@@ -55,6 +57,37 @@ pub(crate) fn ensure_closed(file: &Path, open: u32, chmod: &str, others_can: &st
 pub fn read_plan(path: &Path) -> Result<Plan, Error> {
     let text = read_given(path, "the plan", "write one with: belay plan --to TAG -o plan.yaml")?;
     Plan::from_yaml(&text).map_err(|error| Error::from(error).with_file(path))
+}
+
+pub fn read_baseline(file: &Path) -> Result<Baseline, Error> {
+    const WRITE: &str = "write one with: belay check --write-baseline FILE";
+    let text = read_given(file, "the baseline", WRITE)?;
+    Baseline::from_json(&text).map_err(|error| Error::refused(error).with_file(file).with_hint(WRITE))
+}
+
+pub fn write_json<T: Serialize>(file: &Path, what: &str, model: &T) -> Result<(), Error> {
+    let text = serde_json::to_string_pretty(model).map_err(Error::internal)?;
+    std::fs::write(file, text + "\n")
+        .map_err(|error| Error::refused(format!("could not write {what} to {}: {error}", file.display())))
+        .map_err(|error| error.with_hint("specify a writable file in an existing directory"))
+}
+
+pub fn write_plan(file: &Path, plan: &Plan) -> Result<(), Error> {
+    std::fs::write(file, plan.to_yaml()?).map_err(|error| unwritable_plan(file, &error))
+}
+
+fn unwritable_plan(file: &Path, why: &dyn std::fmt::Display) -> Error {
+    Error::refused(format!("could not write the plan to {}: {why}", file.display()))
+        .with_hint("specify a writable file in an existing directory: -o plan.yaml")
+}
+
+/// Fails early if the directory of the plan file is missing. Belay writes the plan only after it has downloaded the
+/// release.
+pub fn ensure_plan_directory(file: &Path) -> Result<(), Error> {
+    match file.parent().filter(|dir| !dir.as_os_str().is_empty() && !dir.is_dir()) {
+        Some(dir) => Err(unwritable_plan(file, &format!("there is no directory {}", dir.display()))),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

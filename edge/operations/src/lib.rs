@@ -18,6 +18,7 @@ mod exit;
 mod given_file;
 mod logins;
 mod operation;
+mod phases;
 mod plan_inputs;
 mod planners;
 mod prepared;

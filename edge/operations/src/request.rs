@@ -132,6 +132,23 @@ pub struct Reboot {
     pub accept: Vec<String>,
 }
 
+/// The fields are the options of `belay check`.
+pub struct Check {
+    pub to: Option<String>,
+    pub channels: String,
+    pub facts: Option<PathBuf>,
+    pub kubeconfig: Option<PathBuf>,
+    pub kube_context: Option<String>,
+    pub objects: Option<Objects>,
+    pub deep: bool,
+    pub manifests: Vec<PathBuf>,
+    pub save_facts: Option<PathBuf>,
+    pub baseline: Option<PathBuf>,
+    pub write_baseline: Option<PathBuf>,
+    pub nodes: Nodes,
+    pub accept: Vec<String>,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct GoBack {
     /// The time by which the user confirms that later writes are lost.
@@ -161,6 +178,13 @@ pub struct Source {
     pub allow_plain_http: bool,
     pub channels: String,
     pub vouchers: Vouchers,
+}
+
+impl Source {
+    /// Whether the user verifies the binary by its checksum or by a signature.
+    pub(crate) const fn is_pinned_or_signed(&self) -> bool {
+        !self.sha256.is_empty() || self.vouchers.release_key.is_some()
+    }
 }
 
 /// Who vouches for a release, besides its mirror.

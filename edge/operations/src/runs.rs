@@ -1,6 +1,7 @@
 //! Starts and ends runs, and looks after them.
 
 pub mod after_boot;
+pub mod begin;
 pub mod channel_file;
 pub mod closing;
 pub mod history;

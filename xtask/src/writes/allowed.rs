@@ -7,7 +7,7 @@ pub struct Allowed {
 
 const NEW: &[&str] = &["OpenOptions.create_new", "OpenOptions.write"];
 
-pub const ALLOWED: [Allowed; 32] = [
+pub const ALLOWED: [Allowed; 31] = [
     Allowed {
         file: "edge/helper/src/backups/shared_binary.rs",
         calls: &["hard_link"],
@@ -157,14 +157,9 @@ pub const ALLOWED: [Allowed; 32] = [
     },
     Allowed { file: "edge/node/src/fetch.rs", calls: NEW, why: "fills a file of an unfinished copy, and syncs it" },
     Allowed {
-        file: "edge/operations/src/planners/upgrade.rs",
+        file: "edge/operations/src/given_file.rs",
         calls: &["write"],
-        why: "writes the file that the user names with -o, which is not part of Belay's state and may be a pipe",
-    },
-    Allowed {
-        file: "edge/operations/src/check.rs",
-        calls: &["write"],
-        why: "writes the file that the user names with --save-facts or --write-baseline, which may be a pipe",
+        why: "writes the file that the user names with -o, --save-facts or --write-baseline, which may be a pipe",
     },
     Allowed {
         file: "face/cli/src/commands/config/proposal.rs",

@@ -55,12 +55,7 @@ pub async fn learn_from_binaries(
         knowledge.learn(&target.tag, components);
     }
     learn_cached_contents(context, facts, None, knowledge);
-    learn_contents(
-        target,
-        !request.source.sha256.is_empty() || request.source.vouchers.release_key.is_some(),
-        knowledge,
-    )
-    .await;
+    learn_contents(target, request.source.is_pinned_or_signed(), knowledge).await;
     let Some(from) = facts.oldest_version() else { return };
     knowledge.learn(&from, Components::running(facts, &from));
     if needs_all

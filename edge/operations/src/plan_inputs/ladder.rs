@@ -11,22 +11,35 @@ use crate::plan_inputs::components::{learn_from_cache, learn_rungs};
 use crate::plan_inputs::judge::judge;
 use crate::request::Upgrade;
 
-/// The release of the first upgrade on the way to `to`, and those of the later ones. A direct upgrade has no later ones.
+/// The releases of all hops to a target.
+pub struct UpgradePath {
+    pub first: K3sVersion,
+    /// Empty for a direct upgrade.
+    pub later: Vec<K3sVersion>,
+}
+
+impl UpgradePath {
+    pub const fn direct(target: K3sVersion) -> Self {
+        Self { first: target, later: Vec::new() }
+    }
+}
+
 pub async fn rungs(
     context: &Context,
-    (channels, accept): (&str, &[String]),
+    channels: &str,
+    accept: &[String],
     facts: &Facts,
     to: K3sVersion,
-) -> Result<(K3sVersion, Vec<K3sVersion>), Error> {
-    let Some(standing) = Standing::from_facts(facts) else { return Ok((to, Vec::new())) };
+) -> Result<UpgradePath, Error> {
+    let Some(standing) = Standing::from_facts(facts) else { return Ok(UpgradePath::direct(to)) };
     let knowledge = &mut context.known()?.knowledge.clone();
     learn_from_cache(context, facts, &to, knowledge);
     let rungs = route(&standing, &to, channels, knowledge).await;
-    let [first, later @ ..] = rungs.as_slice() else { return Ok((to, Vec::new())) };
+    let [first, later @ ..] = rungs.as_slice() else { return Ok(UpgradePath::direct(to)) };
     // The user may have accepted the risk of a direct upgrade.
     let policy = accepted_risks(accept, knowledge)?;
     let is_direct = later.is_empty() || !belay_checks::blocks(&judge(facts, Some(to.clone()), &policy, knowledge)?);
-    Ok(if is_direct { (to, Vec::new()) } else { (first.clone(), later.to_vec()) })
+    Ok(if is_direct { UpgradePath::direct(to) } else { UpgradePath { first: first.clone(), later: later.to_vec() } })
 }
 
 /// The releases of all upgrades from `standing` to `to`. Empty if there is no safe route.
@@ -37,12 +50,8 @@ pub async fn route(standing: &Standing, to: &K3sVersion, channels: &str, knowled
 }
 
 /// Refuses what does not go with several upgrades in a row.
-pub fn ensure_can_climb(
-    request: &Upgrade,
-    facts: &Facts,
-    first: &K3sVersion,
-    later: &[K3sVersion],
-) -> Result<(), Error> {
+pub fn ensure_can_climb(request: &Upgrade, facts: &Facts, path: &UpgradePath) -> Result<(), Error> {
+    let UpgradePath { first, later } = path;
     let (Some(to), Some(node), count) = (later.last(), facts.asked_node(), later.len() + 1) else { return Ok(()) };
     if request.plan_file.is_some() {
         return Err(Error::usage(format!("{to} needs {count} upgrades, but a plan file covers only one"))

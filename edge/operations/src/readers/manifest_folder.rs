@@ -32,11 +32,34 @@ const MAX_UNREAD: usize = 2000;
 const SKIPPED: [&str; 4] = [".git", ".hg", ".svn", ".jj"];
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
+/// Reads each folder, and refuses one without manifests.
+pub fn manifest_folders(dirs: &[PathBuf]) -> Result<Vec<ManifestFolder>, Error> {
+    let folders = dirs.iter().map(|dir| manifest_folder(dir)).collect::<Result<Vec<_>, _>>()?;
+    match folders.iter().find(|folder| folder.is_empty()) {
+        Some(empty) => Err(empty_folder(empty)),
+        None => Ok(folders),
+    }
+}
+
+/// The error for a folder without manifests. If Belay said that all is well, it would hide a wrong path.
+fn empty_folder(folder: &ManifestFolder) -> Error {
+    let ManifestFolder { dir, files, .. } = folder;
+    let why = match files {
+        0 => "it has no file that ends in .yaml, .yml or .json".to_owned(),
+        _ => format!(
+            "{} there, but none has an object with an apiVersion and a kind",
+            belay_report::count(usize::try_from(*files).unwrap_or(usize::MAX), "file is", "files are")
+        ),
+    };
+    Error::refused(format!("there is no manifest in {dir}: {why}"))
+        .with_hint("specify the directory with the manifests, or one file: --manifests DIR")
+}
+
 /// Reads a folder, or a single file. The result names each file that could not be read.
 ///
 /// # Errors
 /// If the folder itself does not exist or cannot be read.
-pub fn manifest_folder(dir: &Path) -> Result<ManifestFolder, Error> {
+fn manifest_folder(dir: &Path) -> Result<ManifestFolder, Error> {
     let why = |source: std::io::Error| {
         Error::refused(format!("could not read the manifests in {}: {source}", dir.display()))
             .with_hint("specify an existing directory of manifests, or one file: --manifests DIR")

@@ -1,4 +1,4 @@
-//! The journal of what a run owes after its end (ADR 0046). `operation.rs` does these tasks.
+//! The journal of what a run owes after its end (ADR 0046). `operation/close.rs` does these tasks.
 
 use belay_engine::{ClosingEvent, ClosingTask, ClusterEnd, EndState};
 use belay_journal::{Journal, JournalError};
