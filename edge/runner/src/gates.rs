@@ -19,17 +19,19 @@ use self::cause::record_failed_gate;
 use self::waiting::Waiting;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeHelper, Session};
 
 mod cause;
 mod earlier_version;
 mod restored_workloads;
 mod servers;
 mod soak;
+mod states;
 mod waiting;
 
 pub use earlier_version::wait_for_applications;
 pub use soak::soak;
+pub use states::{GateStates, SinceStart};
 
 /// How often a question is repeated during the first seconds. Most answers come then, and the run waits for the
 /// slowest.
@@ -45,33 +47,63 @@ type PendingAnswer<'a> = Pin<Box<dyn Future<Output = GateResult> + Send + 'a>>;
 macro_rules! gate_files {
     ($($(#[$doc:meta])* $gate:ident $name:literal $file:ident $asked:tt,)*) => {
         $(pub(crate) mod $file;)*
-
-        fn ask_once<'a>(gate: GateName, session: &'a mut Session, expected: &'a Expectation) -> PendingAnswer<'a> {
-            match gate {
-                $(GateName::$gate => Box::pin($file::ask(session, expected)),)*
-            }
-        }
     };
 }
 
 belay_steps::with_gates!(gate_files);
 
+/// Runs a health check once. Each gets only the parts of the session that it uses, and its own state.
+fn ask_once<'a>(
+    gate: GateName,
+    session: &'a mut Session,
+    gate_states: &'a mut GateStates,
+    expected: &'a Expectation,
+) -> PendingAnswer<'a> {
+    let Session { helper, cluster, peers: servers, info: node, clock, rehearsing, .. } = session;
+    let GateStates { canary_pod, checks, network, objects, peers, since_start } = gate_states;
+    let SinceStart { add_ons, canary_volume, charts, object_health, operators, routes } = since_start;
+    match gate {
+        GateName::Identity => Box::pin(identity::ask(helper, cluster, node)),
+        GateName::Invocation => Box::pin(invocation::ask(helper, cluster, expected)),
+        GateName::Readyz => Box::pin(readyz::ask(cluster)),
+        GateName::Kubelet => Box::pin(kubelet::ask(helper, cluster, &node.name, clock, expected)),
+        GateName::Peers => Box::pin(peers::ask(helper, cluster, servers, node, peers)),
+        GateName::Datastore => Box::pin(datastore::ask(helper, cluster, node, &mut rehearsing.webhooks)),
+        GateName::Objects => Box::pin(objects::ask(cluster, rehearsing, objects)),
+        GateName::Posture => Box::pin(posture::ask(helper, cluster, node, expected)),
+        GateName::Dns => Box::pin(dns::ask(helper, cluster)),
+        GateName::Network => Box::pin(network::ask(helper, cluster, node, network, expected)),
+        GateName::Workloads => Box::pin(workloads::ask(cluster, node, expected)),
+        GateName::CanaryPod => Box::pin(canary_pod::ask(cluster, node, canary_pod, expected)),
+        GateName::AddOns => Box::pin(add_ons::ask(cluster, node, clock, add_ons, charts, expected)),
+        GateName::Charts => Box::pin(charts::ask(cluster, node, clock, charts, add_ons, expected)),
+        GateName::Routes => Box::pin(routes::ask(&helper.link, cluster, &node.name, routes, expected)),
+        GateName::Checks => Box::pin(checks::ask(cluster, rehearsing.kubeconfig(), checks, expected)),
+        GateName::ObjectHealth => Box::pin(object_health::ask(cluster, clock, object_health, expected)),
+        GateName::CanaryVolume => Box::pin(canary_volume::ask(cluster, node, canary_volume, expected)),
+        GateName::Operators => Box::pin(operators::ask(cluster, operators.as_mut(), expected)),
+        GateName::Probe => Box::pin(std::future::ready(probe::ask(cluster))),
+    }
+}
+
 /// Asks the gates of a step in order, each until it says yes.
 pub async fn ask_all(
     session: &mut Session,
+    gate_states: &mut GateStates,
     step: &Step,
     expected: &Expectation,
     recorder: &mut Recorder,
 ) -> Taken<Vec<GateAnswer>> {
-    let mut waiting = Waiting::begin(session, step.deadline);
+    let mut waiting = Waiting::begin(&session.clock, step.deadline);
     let mut answers = Vec::new();
     for &gate in &step.gates {
-        let answer = ask_until_yes(session, (step, gate), expected, recorder, &mut waiting).await?;
+        let answer = ask_until_yes(session, gate_states, (step, gate), expected, recorder, &mut waiting).await?;
         recorder.record(Event::Gate { step: step.id.clone(), answer: answer.clone() })?;
         answers.push(answer);
         // It is the right cluster, so the canary pod may start now. It comes up while the next gates are asked.
         if gate == GateName::Identity && step.gates.contains(&GateName::CanaryPod) {
-            let _ = session.begin_canary(expected.start_begun.is_some()).await;
+            let _ =
+                gate_states.canary_pod.begin(&mut session.cluster, &session.info, expected.start_begun.is_some()).await;
         }
     }
     Ok(answers)
@@ -80,12 +112,13 @@ pub async fn ask_all(
 /// Any other verdict is journalled, and fails the step.
 async fn ask_until_yes(
     session: &mut Session,
+    gate_states: &mut GateStates,
     (step, gate): (&Step, GateName),
     expected: &Expectation,
     recorder: &mut Recorder,
     waiting: &mut Waiting,
 ) -> Taken<GateAnswer> {
-    let answer = ask_until_settled(session, (step, gate), expected, recorder, waiting).await?;
+    let answer = ask_until_settled(session, gate_states, (step, gate), expected, recorder, waiting).await?;
     if answer.verdict != Verdict::Yes {
         return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
     }
@@ -101,7 +134,7 @@ async fn give_up(
     (says, evidence): (&str, &Value),
 ) -> Result<Option<(Verdict, String)>, Fault> {
     waiting.observe_progress(session, gate).await;
-    let Some(why) = waiting.no_hope(session, gate) else { return Ok(None) };
+    let Some(why) = waiting.no_hope(&session.clock, gate) else { return Ok(None) };
     // This process may itself have been paused for so long that the node's guard has acted. Then the node is not this
     // run's any more, and the run must not judge it.
     session.renew_lease().await?;
@@ -115,6 +148,7 @@ async fn give_up(
 /// verdict: the node is away, another coordinator has taken it over, or a user halted the run.
 async fn ask_until_settled(
     session: &mut Session,
+    gate_states: &mut GateStates,
     (step, gate): (&Step, GateName),
     expected: &Expectation,
     recorder: &mut Recorder,
@@ -126,7 +160,11 @@ async fn ask_until_settled(
     let mut checks_invocation = step.gates.first() != Some(&gate);
     loop {
         session.renew_lease().await?;
-        let ended = if checks_invocation { ended_invocation(session, step, expected).await } else { None };
+        let ended = if checks_invocation {
+            ended_invocation(&mut session.helper, &mut session.cluster, step, expected).await
+        } else {
+            None
+        };
         checks_invocation = true;
         // The later gates wait for pods that may have no other node. A dead API must not delay the first ones.
         let is_first = matches!(gate, GateName::Identity | GateName::Invocation | GateName::Readyz);
@@ -136,14 +174,15 @@ async fn ask_until_settled(
         let name = if ended.is_some() { GateName::Invocation } else { gate };
         let answer = match ended {
             Some(answer) => answer,
-            None => ask_once(gate, session, expected).await,
+            None => ask_once(gate, session, gate_states, expected).await,
         };
-        charts::repeat_skipped_job(session, recorder).await;
+        charts::repeat_skipped_job(&mut session.cluster, &session.clock, &mut gate_states.since_start.charts, recorder)
+            .await;
         let settled =
             |verdict, says, evidence| GateAnswer { name, verdict, says, evidence, after: Span::from(asked.elapsed()) };
         match answer {
             GateResult::Yes { says, evidence } => {
-                waiting.note_yes(session, gate);
+                waiting.note_yes(&session.clock, gate);
                 return Ok(settled(Verdict::Yes, says, evidence));
             }
             GateResult::No { says, evidence } => {
@@ -212,11 +251,16 @@ fn connection_lost(session: &Session, gate: GateName) -> Fault {
 
 /// The no of the gate `invocation`, if the step has that gate and the started K3s runs no more. It settles every other
 /// gate.
-async fn ended_invocation(session: &mut Session, step: &Step, expected: &Expectation) -> Option<GateResult> {
+async fn ended_invocation(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    step: &Step,
+    expected: &Expectation,
+) -> Option<GateResult> {
     if !step.gates.contains(&GateName::Invocation) {
         return None;
     }
-    match invocation::ask(session, expected).await {
+    match invocation::ask(helper, cluster, expected).await {
         GateResult::No { says, evidence } => Some(GateResult::No { says, evidence }),
         _ => None,
     }

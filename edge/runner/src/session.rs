@@ -4,48 +4,45 @@
 //! [`NodeHelper`] has what belongs to the node, and [`ClusterAccess`] what belongs to its cluster. A server has the API
 //! itself; for an agent, the cluster is reached over a second link, to the server. [`Session`] opens both parts, and
 //! reconnects if a link broke. What a step asks for is up to `steps`, and what an answer means for the
-//! cluster's health is up to `gates`.
+//! cluster's health is up to `gates`. A health check gets only the parts that it uses, never the whole session.
 
 use std::path::PathBuf;
 
-use belay_cluster::agent_run;
 use belay_engine::NodeProbe;
 use belay_facts::{BackupReason, DatastoreKind, Destination, Digest, Facts, KubeNode, NodeFacts, NodeRole, Span};
 use belay_node::{Link, LinkError};
-use belay_plan::{AddOns, Artifact, NodePlan, RestoreSource};
+use belay_plan::{Artifact, NodePlan, RestoreSource};
 use belay_vitals::LoadMeter;
-use belay_wire::FrameError;
 
 use crate::facts::gather::endpoint_of_route;
-use crate::own_checks::repeated::RepeatedChecks;
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
-use crate::session::cluster::ClusterAccess;
-use crate::session::helper::{NodeHelper, node_target};
+use crate::session::helper::node_target;
 use crate::session::node_watch::NodeWatch;
 
-mod canary;
-mod canary_ahead;
+mod cleanup;
 pub mod clone;
 mod cluster;
 mod cordon;
 mod dns;
 mod helper;
-mod kubelets;
 mod lease;
 mod link_fault;
 mod load;
+mod node_info;
 mod node_watch;
 mod peers;
-mod posture;
 mod requests;
 mod server_link;
 pub mod short_deadlines;
-pub mod since_start;
 mod site_doors;
 
+pub use cluster::ClusterAccess;
+pub use helper::NodeHelper;
 pub use link_fault::link_fault;
+pub use node_info::NodeInfo;
 pub use peers::Peers;
+pub use requests::QUESTION_TIMEOUT;
 pub use server_link::ServerNode;
 
 /// The open connections of one run to one node and its cluster, and what the plan says about that node.
@@ -54,21 +51,16 @@ pub struct Session {
     pub cluster: ClusterAccess,
     /// The other servers. Nobody is there if the cluster has one server, or if the node is an agent.
     pub peers: Peers,
-    server_apis: kubelets::ServerApis,
+    pub info: NodeInfo,
     pub clock: Clock,
-    pub run: String,
     /// The plan's digest. The node remembers it with the fence.
     pub plan: Digest,
     /// What `stage` puts on the node; `None` if the plan stages nothing.
     pub artifact: Option<Artifact>,
     /// That binary in the coordinator's cache. The archive of images lies beside it.
     pub artifact_path: PathBuf,
-    /// What the upgrade does to K3s' add-ons.
-    pub add_ons: Option<AddOns>,
     /// What a restore brings back. Its binary is on the node already.
     pub restore: Option<RestoreSource>,
-    /// The checks of the user's applications, while a gate asks them.
-    pub own_checks: Option<RepeatedChecks>,
     /// Where the coordinator keeps its copy of the backup, if the node is another machine.
     pub backup_copy: Option<PathBuf>,
     pub backup_reason: BackupReason,
@@ -128,8 +120,20 @@ impl Session {
             };
             (cluster, watch, servers)
         };
+        let info = NodeInfo {
+            name: plan.node().to_owned(),
+            run: plan.id.clone(),
+            lacks_api: cluster.server.is_some(),
+            is_member: target.way_back.is_of_member(),
+            has_etcd: target.datastore == DatastoreKind::Etcd,
+            is_restored_together: plan.restore.as_ref().is_some_and(|source| source.together.is_some()),
+            is_clone: plan.goal.is_on_clone(),
+            add_ons: plan.add_ons.clone(),
+        };
         let helper = NodeHelper {
             link,
+            run: info.run.clone(),
+            is_clone: info.is_clone,
             destination,
             watch,
             target,
@@ -143,15 +147,12 @@ impl Session {
             helper,
             cluster,
             peers: Peers::new(peers),
-            server_apis: kubelets::ServerApis::new(),
+            info,
             clock,
-            run: plan.id.clone(),
             plan: plan.digest,
             artifact,
             artifact_path: PathBuf::new(),
-            add_ons: plan.add_ons.clone(),
             restore: plan.restore.clone(),
-            own_checks: None,
             backup_copy: None,
             backup_reason: plan.backup_reason(),
             must_lift_cordon: false,
@@ -182,32 +183,9 @@ impl Session {
         Ok(ClusterAccess::of_server(before, credentials, endpoint)?)
     }
 
-    /// Opens a new link after the old one broke. For a server, this also opens a new route to the API. An agent needs no
-    /// API to be started or to go back, so the link to its server is opened here only if it alone is broken.
+    /// See [`NodeHelper::reconnect`].
     pub async fn reconnect(&mut self) -> Result<(), LinkError> {
-        // A clone has gone with its link, and a new link would lead to the live K3s.
-        if self.is_on_clone() {
-            return Err(LinkError::Channel {
-                node: self.node().to_owned(),
-                what: "continue".to_owned(),
-                source: FrameError::Closed,
-            });
-        }
-        if self.cluster.lost_server().is_some() && !self.helper.link.is_broken() {
-            // The server may boot for minutes. Meanwhile the agent's guard must not take this coordinator for dead.
-            let _ = self.renew_lease_once().await;
-            return self.cluster.reopen_server().await;
-        }
-        let link = Link::open(self.node(), self.helper.destination.as_ref()).await?;
-        if self.lacks_api() {
-            self.helper.continue_on(link).await;
-            return Ok(());
-        }
-        let endpoint = endpoint_of_route(link.api_route(&self.cluster.credentials.address).await?);
-        self.helper.continue_on(link).await;
-        self.cluster.continue_at(endpoint);
-        self.reopen_doors().await;
-        Ok(())
+        self.helper.reconnect(&mut self.cluster).await
     }
 
     /// Whether the connection to the node is lost, or for an agent that to its server. Use it to find out why the API
@@ -226,7 +204,7 @@ impl Session {
     /// The name of the node.
     #[must_use]
     pub fn node(&self) -> &str {
-        self.helper.link.node()
+        &self.info.name
     }
 
     /// Whether the node is another machine.
@@ -238,36 +216,13 @@ impl Session {
     /// Whether the node is an agent, or a server with only etcd. The gates ask another server then.
     #[must_use]
     pub const fn lacks_api(&self) -> bool {
-        self.cluster.server.is_some()
+        self.info.lacks_api
     }
 
     /// Whether the node is a server whose data are not its own alone.
     #[must_use]
     pub const fn is_member(&self) -> bool {
-        self.helper.target.way_back.is_of_member()
-    }
-
-    /// Whether the node has a member of K3s' own etcd.
-    #[must_use]
-    pub fn has_etcd(&self) -> bool {
-        self.helper.target.datastore == DatastoreKind::Etcd
-    }
-
-    /// Whether the node is restored together with other servers.
-    #[must_use]
-    pub fn is_restored_together(&self) -> bool {
-        self.restore.as_ref().is_some_and(|source| source.together.is_some())
-    }
-
-    /// The name under which the run keeps its objects in the cluster. Nodes that are asked at the same time need different
-    /// ones.
-    #[must_use]
-    pub fn name_in_cluster(&self) -> String {
-        if self.lacks_api() || self.is_member() || self.is_restored_together() {
-            agent_run(&self.run, self.node())
-        } else {
-            self.run.clone()
-        }
+        self.info.is_member
     }
 
     /// Reads the administrator's credentials again, because K3s may renew its certificates when it starts.

@@ -7,6 +7,7 @@ use belay_wire::{Reply, StepProbe, Way};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
@@ -45,7 +46,12 @@ trait Take: StepType {
     const ENDS_HERE: bool = false;
 
     /// The journal has the intent already.
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Self::Proof>;
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<Self::Proof>;
 
     /// What the coordinator has yet to do, although the node has done its part.
     fn missing_here(_: &Session) -> Option<&'static str> {
@@ -54,7 +60,7 @@ trait Take: StepType {
 
     /// Removes what the step may have left, and returns notes for the journal. The end of every run calls it, also if the
     /// step has not begun, and again after a kill.
-    async fn clean_up(_: &mut Session, _: &Recorder) -> Vec<String> {
+    async fn clean_up(_: &mut Session, _: &mut GateStates, _: &Recorder) -> Vec<String> {
         Vec::new()
     }
 }
@@ -62,24 +68,38 @@ trait Take: StepType {
 macro_rules! coordinator_steps {
     ($($kind:ident)*) => {
         /// Takes one step, and returns its proof for the journal.
-        pub async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Value> {
+        pub async fn take(
+            session: &mut Session,
+            gate_states: &mut GateStates,
+            step: &Step,
+            recorder: &mut Recorder,
+        ) -> Taken<Value> {
             // While K3s is down, no time is left for questions.
             if !recorder.state().may_be_down(recorder.plan()) {
                 session.read_load().await;
             }
             let taken = match step.kind.in_coordinator() {
-                $(Some(CoordinatorStep::$kind) => take_boxed(|| belay_steps::$kind::take(session, step, recorder)).await,)*
+                $(Some(CoordinatorStep::$kind) => {
+                    take_boxed(|| belay_steps::$kind::take(session, gate_states, step, recorder)).await
+                })*
                 None => take_on_node(session, step, recorder).await,
             };
             // The user's checks must not be asked while K3s is down.
-            session.own_checks = None;
+            gate_states.checks.stop();
             taken
         }
 
         /// Gets the proof of a step that the node has found done.
-        pub async fn confirm(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Value> {
+        pub async fn confirm(
+            session: &mut Session,
+            gate_states: &mut GateStates,
+            step: &Step,
+            recorder: &mut Recorder,
+        ) -> Taken<Value> {
             match step.kind {
-                $(StepKind::$kind if belay_steps::$kind::ENDS_HERE => take(session, step, recorder).await,)*
+                $(StepKind::$kind if belay_steps::$kind::ENDS_HERE => {
+                    take(session, gate_states, step, recorder).await
+                })*
                 _ => take_on_node(session, step, recorder).await,
             }
         }
@@ -90,8 +110,8 @@ macro_rules! coordinator_steps {
             }
         }
 
-        pub async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
-            [$(belay_steps::$kind::clean_up(session, recorder).await),*].concat()
+        pub async fn clean_up(session: &mut Session, gate_states: &mut GateStates, recorder: &Recorder) -> Vec<String> {
+            [$(belay_steps::$kind::clean_up(session, gate_states, recorder).await),*].concat()
         }
     };
 }

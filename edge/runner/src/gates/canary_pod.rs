@@ -1,15 +1,65 @@
+use belay_cluster::{CanaryTime, ClusterError};
 use serde_json::json;
 
+use self::ahead::CanaryAhead;
 use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeInfo};
+
+mod ahead;
+
+#[derive(Default)]
+pub struct State {
+    /// The last canary pod that was started.
+    pod: Option<CanaryAhead>,
+    /// Whether the run has tried to start a canary pod before the step `baseline`.
+    pub has_begun_ahead: bool,
+}
+
+impl State {
+    /// Starts a canary pod, unless a recent one has an unused result. `after_start` is whether this run has started K3s.
+    /// The pod from before the stop may still exist then, so the two have different names.
+    ///
+    /// Returns `None` if the node has no image for it.
+    ///
+    /// # Errors
+    /// If the API cannot be reached now.
+    pub async fn begin(
+        &mut self,
+        cluster: &mut ClusterAccess,
+        node: &NodeInfo,
+        after_start: bool,
+    ) -> Result<Option<&mut CanaryAhead>, ClusterError> {
+        if !self.pod.as_ref().is_some_and(CanaryAhead::is_usable)
+            && let Some(image) = cluster.canary_image(node).await?
+        {
+            let api = cluster.api().await?;
+            let when = if after_start { CanaryTime::AfterStart } else { CanaryTime::BeforeStop };
+            self.pod = Some(CanaryAhead::begin(api, (node.name_in_cluster(), when), node.name.clone(), image));
+        }
+        Ok(self.pod.as_mut())
+    }
+
+    /// Stops watching the pod. If its result was used, it is already being deleted, and this waits until it is gone. The
+    /// caller must delete any other pod.
+    pub async fn finish(&mut self) {
+        if let Some(mut pod) = self.pod.take().filter(CanaryAhead::is_spent) {
+            pod.ended().await;
+        }
+    }
+}
 
 /// Is a new pod scheduled, does it become ready, and does it answer? Only this proves that the node can still do its
 /// work.
 ///
 /// The gate does not wait until the pod is gone again. That takes longer than its start and proves nothing more, and
 /// the run removes what is left of it at its end.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let canary = match session.begin_canary(expected.start_begun.is_some()).await {
+pub async fn ask(
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    state: &mut State,
+    expected: &Expectation,
+) -> GateResult {
+    let canary = match state.begin(cluster, node, expected.start_begun.is_some()).await {
         Ok(Some(canary)) => canary,
         Ok(None) => {
             return GateResult::not_yet("No canary pod could be started, because the node has no suitable image");

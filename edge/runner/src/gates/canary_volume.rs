@@ -6,7 +6,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeInfo};
 
 /// A provisioner that needs longer before the stop is not tested after it.
 const BEFORE_STOP: Duration = Duration::from_secs(30);
@@ -14,8 +14,28 @@ const AFTER_START: Duration = Duration::from_secs(90);
 /// The add-on with which a user accepts that volumes cannot be provisioned.
 pub(super) const PROVISIONER: &str = "local-storage";
 
+#[derive(Default)]
+pub struct State {
+    /// The running attempt. It stops when this is dropped.
+    attempt: JoinSet<Result<(), VolumeFailure>>,
+    /// The result of the last attempt.
+    result: Option<Result<(), VolumeFailure>>,
+}
+
+impl State {
+    /// Cancels the running attempt, and waits until it has stopped.
+    pub async fn cancel(&mut self) {
+        self.attempt.shutdown().await;
+    }
+}
+
 /// Does a new pod get a volume? It passes only when the volume is gone again, so that no rollback copy has it.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
+pub async fn ask(
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    state: &mut State,
+    expected: &Expectation,
+) -> GateResult {
     let Some(class) = &expected.volume_class else {
         return GateResult::Yes {
             says: "No volume was provisioned before the stop either".to_owned(),
@@ -23,15 +43,14 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
         };
     };
     let is_baseline = expected.start_begun.is_none();
-    let volume = &mut session.cluster.since_start.volume;
-    if let Some(Ok(result)) = volume.attempt.try_join_next() {
-        volume.result = Some(result);
+    if let Some(Ok(result)) = state.attempt.try_join_next() {
+        state.result = Some(result);
     }
     let passes = |says, provisioned| GateResult::Yes {
         says,
         evidence: json!(Evidence { provisioned: Some(provisioned), ..Evidence::default() }),
     };
-    let answer = match &volume.result {
+    let answer = match &state.result {
         Some(Ok(())) => return passes(format!("A canary pod mounted a new volume of the storage class {class}"), true),
         Some(Err(VolumeFailure { why, is_of_provisioner })) => {
             let says = format!("A canary pod got no volume of the storage class {class}: {why}");
@@ -46,9 +65,9 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
         }
         None => GateResult::Working { says: "a canary pod is waiting for its volume".to_owned(), late: false },
     };
-    if volume.attempt.is_empty() {
-        match begin(session, class.clone(), if is_baseline { BEFORE_STOP } else { AFTER_START }).await {
-            Ok(attempt) => session.cluster.since_start.volume.attempt = attempt,
+    if state.attempt.is_empty() {
+        match begin(cluster, node, class.clone(), if is_baseline { BEFORE_STOP } else { AFTER_START }).await {
+            Ok(attempt) => state.attempt = attempt,
             Err(why) => return unchecked("Volume provisioning", why),
         }
     }
@@ -56,13 +75,14 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
 }
 
 async fn begin(
-    session: &mut Session,
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
     class: String,
     within: Duration,
 ) -> Result<JoinSet<Result<(), VolumeFailure>>, String> {
     let image =
-        session.canary_image().await.map_err(|error| error.to_string())?.ok_or("the node has no suitable image")?;
-    let api = session.cluster.api().await.map_err(|error| error.to_string())?;
-    let (run, node) = (session.run.clone(), session.node().to_owned());
+        cluster.canary_image(node).await.map_err(|error| error.to_string())?.ok_or("the node has no suitable image")?;
+    let api = cluster.api().await.map_err(|error| error.to_string())?;
+    let (run, node) = (node.run.clone(), node.name.clone());
     Ok(JoinSet::from_iter([async move { api.canary_volume(&run, (&node, &image), &class, within).await }]))
 }

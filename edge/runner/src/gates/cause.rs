@@ -12,7 +12,7 @@ use super::Expectation;
 use super::canary_volume::PROVISIONER;
 use crate::records::error::RunError;
 use crate::records::recorder::Recorder;
-use crate::session::Session;
+use crate::session::{ClusterAccess, Session};
 
 /// How long the API may take to tell the cause. The way back must not wait for an explanation.
 const CAUSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,7 +28,7 @@ pub async fn record_failed_gate(
 ) -> Result<Fault, RunError> {
     use GateName::{AddOns, CanaryPod, Charts, Checks, Dns, Invocation, Kubelet, Network, Readyz, Routes, Workloads};
     let needs_pods = matches!(answer.name, Dns | Network | Workloads | AddOns | Charts | Routes);
-    let stuck = if needs_pods { stuck_pod(session, expected, &answer).await } else { None };
+    let stuck = if needs_pods { stuck_pod(&mut session.cluster, expected, &answer).await } else { None };
     if let Some((pod, why)) = &stuck {
         answer.says = format!("{}; {}", answer.says.trim_end_matches('.'), why.describe(pod));
     }
@@ -51,7 +51,7 @@ pub async fn record_failed_gate(
         message.push_str(&format!(" From the K3s log: {}", shorten(&line)));
     }
     if matches!(answer.name, Dns | Workloads | AddOns | CanaryPod | Charts) {
-        let pressure = node_pressure(session).await;
+        let pressure = node_pressure(&mut session.cluster, &session.info.name).await;
         message.push_str(&pressure_sentence(session.node(), &pressure));
     }
     let hint = match (answer.name, stuck) {
@@ -85,8 +85,12 @@ pub async fn record_failed_gate(
 }
 
 /// A pod that cannot start and could before the stop. One of a workload that the gate has named comes first.
-async fn stuck_pod(session: &mut Session, expected: &Expectation, answer: &GateAnswer) -> Option<(String, Stuck)> {
-    let asked = async { session.cluster.api().await?.pod_activity().await };
+async fn stuck_pod(
+    cluster: &mut ClusterAccess,
+    expected: &Expectation,
+    answer: &GateAnswer,
+) -> Option<(String, Stuck)> {
+    let asked = async { cluster.api().await?.pod_activity().await };
     let mut stuck = tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok()?.ok()?.stuck;
     stuck.retain(|pod, _| !expected.unsettled.pods.contains(pod));
     let named: Vec<&str> = answer.says.split([' ', ';', ',']).filter(|word| word.contains('/')).collect();
@@ -103,9 +107,8 @@ async fn stuck_pod(session: &mut Session, expected: &Expectation, answer: &GateA
 }
 
 /// The resources that the kubelet is short of. Empty if the API does not answer soon.
-async fn node_pressure(session: &mut Session) -> Vec<String> {
-    let node = session.node().to_owned();
-    let asked = async { session.cluster.api().await?.node_pressure(&node).await };
+async fn node_pressure(cluster: &mut ClusterAccess, node: &str) -> Vec<String> {
+    let asked = async { cluster.api().await?.node_pressure(node).await };
     tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 

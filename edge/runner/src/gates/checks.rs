@@ -1,19 +1,35 @@
+use std::path::PathBuf;
+
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
 use crate::own_checks::repeated::{RepeatedChecks, Together};
-use crate::session::Session;
+use crate::session::ClusterAccess;
 
-/// Do the checks say yes that the user wrote for the applications? The plan contains them.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let checks = match &session.own_checks {
+#[derive(Default)]
+pub struct State {
+    /// The user's checks, which repeat in the background from the first attempt on.
+    running: Option<RepeatedChecks>,
+}
+
+impl State {
+    /// Stops the user's checks and discards their results.
+    pub fn stop(&mut self) {
+        self.running = None;
+    }
+}
+
+/// Do the user's application checks pass? The plan contains them. On a clone, their commands get its `kubeconfig`.
+pub async fn ask(
+    cluster: &mut ClusterAccess,
+    kubeconfig: Option<PathBuf>,
+    state: &mut State,
+    expected: &Expectation,
+) -> GateResult {
+    let checks = match &state.running {
         Some(checks) => checks,
-        None => match session.cluster.api().await {
-            Ok(api) => session.own_checks.insert(RepeatedChecks::begin(
-                expected.own_checks.clone(),
-                &api,
-                session.rehearsing.kubeconfig(),
-            )),
+        None => match cluster.api().await {
+            Ok(api) => state.running.insert(RepeatedChecks::begin(expected.own_checks.clone(), &api, kubeconfig)),
             Err(error) => return unchecked("The applications", error),
         },
     };

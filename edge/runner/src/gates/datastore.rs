@@ -1,26 +1,37 @@
-use belay_facts::{DatastoreKind, EtcdFacts};
+use belay_facts::EtcdFacts;
+use belay_rehearsal::Webhook;
 use serde_json::json;
 
-use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use super::{GateResult, unchecked};
+use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 
 /// Can the API read back what it has written, and is etcd healthy?
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
-    let etcd = match session.helper.target.datastore {
-        DatastoreKind::Etcd => match session.observe().await {
+///
+/// On a clone it first deletes the webhooks, because none can respond there, and adds them to `deleted_webhooks`.
+pub async fn ask(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    deleted_webhooks: &mut Vec<Webhook>,
+) -> GateResult {
+    let etcd = if node.has_etcd {
+        match helper.observe(cluster).await {
             Ok(seen) => match etcd_problem(seen.etcd.as_ref()) {
                 Some(answer) => return answer,
                 None => seen.etcd,
             },
             Err(error) => return unchecked("The datastore", error),
-        },
-        _ => None,
+        }
+    } else {
+        None
     };
-    if let Err(error) = session.delete_webhooks_of_clone().await {
+    if node.is_clone
+        && let Err(error) = async { cluster.api().await?.delete_webhooks_of_clone(deleted_webhooks).await }.await
+    {
         return unchecked("The datastore", error);
     }
-    let run = session.name_in_cluster();
-    let api = match session.cluster.api().await {
+    let run = node.name_in_cluster();
+    let api = match cluster.api().await {
         Ok(api) => api,
         Err(error) => return unchecked("The datastore", error),
     };

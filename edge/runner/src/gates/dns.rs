@@ -2,19 +2,19 @@ use belay_facts::Span;
 use belay_wire::{Reply, Request};
 use serde_json::json;
 
-use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use super::{GateResult, unchecked};
+use crate::session::{ClusterAccess, NodeHelper};
 
 const TIMEOUT: Span = Span::seconds(3);
 
 /// Does the cluster's DNS answer on the node? The helper asks the address of the service, so this tests kube-proxy as
 /// well.
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
-    let Some((server, name)) = session.dns_question() else {
+pub async fn ask(helper: &mut NodeHelper, cluster: &mut ClusterAccess) -> GateResult {
+    let Some((server, name)) = cluster.dns_question() else {
         return GateResult::not_yet("The cluster has no DNS Service");
     };
     let request = Request::Resolve { server: server.clone(), name: name.clone(), within: TIMEOUT };
-    match session.ask_helper(&request, "query the cluster DNS", TIMEOUT + Span::seconds(15)).await {
+    match helper.ask(cluster, &request, "query the cluster DNS", TIMEOUT + Span::seconds(15)).await {
         Ok(Reply::Resolved { addresses, answer }) => {
             let evidence = json!({ "server": server, "name": name, "addresses": addresses, "answer": answer });
             if addresses.is_empty() {

@@ -10,14 +10,15 @@ use super::posture::wider_services;
 use super::restored_workloads::unstarted_workloads;
 use super::soak::PROGRESS_LIMIT;
 use super::waiting::Waiting;
-use super::{Expectation, ask_until_settled, ended_invocation, record_failed_gate};
+use super::{Expectation, GateStates, ask_until_settled, ended_invocation, record_failed_gate};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, Session};
 
 /// Adds to the proof of the step what has not come back.
 pub async fn wait_for_applications(
     session: &mut Session,
+    gate_states: &mut GateStates,
     (step, expected): (&Step, &Expectation),
     recorder: &mut Recorder,
     proof: &mut Impact,
@@ -28,12 +29,14 @@ pub async fn wait_for_applications(
     let has_restored = !expected.goes_back && plan.has_api() && plan.steps().any(|step| step.kind == StepKind::Restore);
     let gates =
         [(GateName::AddOns, has_add_ons), (GateName::Routes, expected.goes_back && is_planned(GateName::Routes))];
-    let (mut waiting, mut open) = (Waiting::begin(session, PROGRESS_LIMIT), Vec::new());
+    let (mut waiting, mut open) = (Waiting::begin(&session.clock, PROGRESS_LIMIT), Vec::new());
     for (gate, _) in gates.into_iter().filter(|(_, is_asked)| *is_asked) {
-        let answer = ask_until_settled(session, (step, gate), expected, recorder, &mut waiting).await?;
+        let answer = ask_until_settled(session, gate_states, (step, gate), expected, recorder, &mut waiting).await?;
         if answer.verdict == Verdict::Yes {
             open.extend(Evidence::shown_in(&answer.evidence).left_open.unwrap_or_default());
-        } else if let Some(super::GateResult::No { says, evidence }) = ended_invocation(session, step, expected).await {
+        } else if let Some(super::GateResult::No { says, evidence }) =
+            ended_invocation(&mut session.helper, &mut session.cluster, step, expected).await
+        {
             // The old K3s itself has ended meanwhile, so the step has failed after all.
             let answer = GateAnswer { name: GateName::Invocation, verdict: Verdict::No, says, evidence, ..answer };
             return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
@@ -45,9 +48,11 @@ pub async fn wait_for_applications(
             recorder.note(format!("the previous version is running again, but a problem remains: {}", answer.says))?;
         }
     }
-    open.extend(exposed_services(session, expected).await);
+    open.extend(exposed_services(&mut session.cluster, expected).await);
     if has_restored {
-        open.extend(unstarted_workloads(session, recorder).await?);
+        open.extend(
+            unstarted_workloads(&mut session.helper, &mut session.cluster, &session.info.name, recorder).await?,
+        );
     }
     for LeftOpen { says, .. } in &open {
         recorder.note(format!("the previous version is running again, but a problem remains: {says}"))?;
@@ -56,12 +61,12 @@ pub async fn wait_for_applications(
     Ok(())
 }
 
-async fn exposed_services(session: &mut Session, expected: &Expectation) -> Vec<LeftOpen> {
+async fn exposed_services(cluster: &mut ClusterAccess, expected: &Expectation) -> Vec<LeftOpen> {
     let exposed = |Change { control, says, .. }| {
         let next = "restrict that Service: in its chart's HelmChartConfig, also set your values under their new names";
         LeftOpen { what: OpenKind::Control, name: control, says, next: next.to_owned() }
     };
-    match wider_services(session, expected).await {
+    match wider_services(cluster, expected).await {
         Ok(wider) => wider.into_iter().map(exposed).collect(),
         Err(error) => vec![LeftOpen {
             what: OpenKind::AddOn,

@@ -1,18 +1,18 @@
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::{Expectation, GateResult, api_failure};
-use crate::session::Session;
+use super::{GateResult, api_failure};
+use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 
 /// Is it still the same cluster? This gate comes first: after an interrupted restore K3s starts an empty cluster, which
 /// is ready and healthy in every other way.
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
-    let Some(before) = session.cluster.before.cluster.clone() else {
+pub async fn ask(helper: &mut NodeHelper, cluster: &mut ClusterAccess, node: &NodeInfo) -> GateResult {
+    let Some(before) = cluster.before.cluster.clone() else {
         return GateResult::not_yet(
             "The cluster's identity cannot be verified, because it was not recorded before the run",
         );
     };
-    let api = match session.cluster.api().await {
+    let api = match cluster.api().await {
         Ok(api) => api,
         Err(error) => return api_failure(&error),
     };
@@ -23,10 +23,10 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let mut nodes_before: Vec<String> = before.nodes.iter().map(|node| node.name.clone()).collect();
     nodes_before.sort();
     let etcd_id = |etcd: Option<&EtcdFacts>| etcd.and_then(|etcd| etcd.cluster.clone());
-    let datastore_before = session.cluster.before.asked_node().and_then(|node| node.datastore.as_ref());
+    let datastore_before = cluster.before.asked_node().and_then(|node| node.datastore.as_ref());
     let etcd_before = etcd_id(datastore_before.and_then(|datastore| datastore.etcd.as_ref()));
     let etcd_now = match etcd_before {
-        Some(_) if session.has_etcd() => match session.observe().await {
+        Some(_) if node.has_etcd => match helper.observe(cluster).await {
             Ok(seen) => {
                 etcd_id(seen.etcd.as_ref()).ok_or_else(|| "The etcd cluster ID could not be read".to_owned()).map(Some)
             }
@@ -37,10 +37,10 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
     let evidence = json!({
         "etcd": { "was": etcd_before, "is": etcd_now.as_ref().ok() },
         "kube-system": { "was": before.id, "is": now.id },
-        "ca": { "was": before.ca, "is": session.cluster.ca_digest() },
+        "ca": { "was": before.ca, "is": cluster.ca_digest() },
         "nodes": { "were": nodes_before, "are": now.nodes },
     });
-    if session.cluster.ca_digest() != before.ca {
+    if cluster.ca_digest() != before.ca {
         let says = "K3s is running a different cluster than before: the cluster CA has changed".to_owned();
         return GateResult::No { says, evidence };
     }

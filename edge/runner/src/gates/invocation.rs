@@ -1,18 +1,18 @@
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeHelper};
 
 /// Does the K3s that the run started still run, without a restart, and from the staged binary?
 ///
 /// It is not enough that the unit is active: the unit that K3s' install.sh writes has `Restart=always`, which hides a
 /// crash loop.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
+pub async fn ask(helper: &mut NodeHelper, cluster: &mut ClusterAccess, expected: &Expectation) -> GateResult {
     // The digest is compared only with that of a staged binary. To read the executable without need would only take
     // time.
     let observed = match expected.executable {
-        Some(_) => session.observe_executable().await,
-        None => session.observe().await,
+        Some(_) => helper.observe_executable(cluster).await,
+        None => helper.observe(cluster).await,
     };
     let seen = match observed {
         Ok(seen) => seen,
@@ -23,7 +23,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
         "invocation": seen.invocation, "restarts": seen.restarts, "main-pid": seen.main_pid,
         "executable": seen.exe, "executable-digest": seen.exe_digest,
     });
-    let unit = &session.helper.target.unit;
+    let unit = &helper.target.unit;
     if seen.queued {
         let says = format!("K3s has not started: systemd is waiting for the units ordered before {unit}");
         return GateResult::NotYet { says, evidence };

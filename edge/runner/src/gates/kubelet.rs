@@ -2,7 +2,8 @@ use belay_facts::Span;
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use crate::records::clock::Clock;
+use crate::session::{ClusterAccess, NodeHelper};
 
 /// How long the lease of a node lasts. Before the stop, a lease that was renewed within this time proves that the
 /// kubelet runs.
@@ -13,18 +14,23 @@ const LEASE: Span = Span::seconds(40);
 /// Nothing else tells that the kubelet runs. Without one, systemd still calls K3s ready, `/readyz` says ok, and the
 /// Node stays Ready for 40 s. systemd's READY does not tell either when the kubelet starts: K3s sends it at once if it
 /// writes its own log file, and it imports images before it starts the kubelet.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let node = session.node().to_owned();
-    let api = match session.cluster.api().await {
+pub async fn ask(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &str,
+    clock: &Clock,
+    expected: &Expectation,
+) -> GateResult {
+    let api = match cluster.api().await {
         Ok(api) => api,
         Err(error) => return unchecked("The kubelet", error),
     };
-    let (lease, version) = match (api.lease_renewed(&node).await, api.kubelet_version(&node).await) {
+    let (lease, version) = match (api.lease_renewed(node).await, api.kubelet_version(node).await) {
         (Ok(lease), Ok(version)) => (lease, version),
         (Err(error), _) | (_, Err(error)) => return unchecked("The kubelet", error),
     };
-    let here = Moment { wall: session.clock.wall(), since_boot: session.clock.since_boot() };
-    let Ok(seen) = session.observe().await else {
+    let here = Moment { wall: clock.wall(), since_boot: clock.since_boot() };
+    let Ok(seen) = helper.observe(cluster).await else {
         return GateResult::not_yet(format!("The state of the K3s service on {node} could not be read"));
     };
     // The lease has the time of the node's clock. The node may be another machine, so compare everything by its clock.

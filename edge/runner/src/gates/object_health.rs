@@ -1,7 +1,8 @@
-//! Reads the APIServices and GitOps objects. [`belay_engine::ObjectHealthGate`] judges them.
+//! Reads the APIServices and GitOps objects. [`ObjectHealthGate`] judges them.
 
 use std::time::Duration;
 
+use belay_engine::ObjectHealthGate;
 use belay_facts::Span;
 use belay_steps::Evidence;
 use belay_vitals::{HealthKind, HealthReading};
@@ -10,7 +11,8 @@ use tokio::time::Instant;
 
 use super::{Expectation, GateResult, unchecked};
 use crate::facts::retry::retry;
-use crate::session::Session;
+use crate::records::clock::Clock;
+use crate::session::ClusterAccess;
 use crate::session::short_deadlines::shortened_in_tests;
 
 /// Flux' controllers exit while the API is down, and may wait half a minute for their leases afterwards.
@@ -19,8 +21,27 @@ const GRACE: Span = Span::seconds(90);
 const IDLE_PER_READ: u32 = 5;
 const LONGEST_IDLE: Duration = Duration::from_secs(15);
 
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let api = match session.cluster.api().await {
+#[derive(Default)]
+pub struct State {
+    gate: ObjectHealthGate,
+    cached: Option<CachedReading>,
+}
+
+struct CachedReading {
+    reading: HealthReading,
+    valid_until: Instant,
+}
+
+impl State {
+    /// Starts the grace period again, and discards the cached reading.
+    pub(super) fn restart_grace(&mut self) {
+        self.gate.restart_grace();
+        self.cached = None;
+    }
+}
+
+pub async fn ask(cluster: &mut ClusterAccess, clock: &Clock, state: &mut State, expected: &Expectation) -> GateResult {
+    let api = match cluster.api().await {
         Ok(api) => api,
         Err(error) => return unchecked("The APIServices and GitOps objects", error),
     };
@@ -31,17 +52,17 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
         };
         return baseline(retry(read).await.unwrap_or_else(|partial| partial));
     };
-    let (since_start, began) = (&mut session.cluster.since_start, Instant::now());
-    let (valid_until, reading) = match since_start.health_reading.take() {
-        Some((valid_until, reading)) if began < valid_until => (valid_until, reading),
+    let began = Instant::now();
+    let cached = match state.cached.take() {
+        Some(cached) if began < cached.valid_until => cached,
         _ => {
             let reading = api.object_health(before.kinds()).await;
-            (Instant::now() + (began.elapsed() * IDLE_PER_READ).min(LONGEST_IDLE), reading)
+            CachedReading { reading, valid_until: Instant::now() + (began.elapsed() * IDLE_PER_READ).min(LONGEST_IDLE) }
         }
     };
-    let (now, grace) = (session.clock.since_boot().duration(), shortened_in_tests(GRACE).duration());
-    let result = since_start.object_health.judge(before, &reading, now, grace);
-    since_start.health_reading = Some((valid_until, reading));
+    let (now, grace) = (clock.since_boot().duration(), shortened_in_tests(GRACE).duration());
+    let result = state.gate.judge(before, &cached.reading, now, grace);
+    state.cached = Some(cached);
     result
 }
 

@@ -5,24 +5,29 @@ use belay_rehearsal::{compare, not_restored};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Expectation, unchecked};
+use super::unchecked;
 use crate::gates::GateResult;
-use crate::session::Session;
-use crate::session::clone::Phase;
+use crate::session::ClusterAccess;
+use crate::session::clone::{Phase, Rehearsing};
 
 /// For how long a kind may fail to be listed. The API server prepares a custom kind only when somebody asks for it.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// How many problems the answer names. Its evidence has all.
 const NAMED: usize = 3;
 
+#[derive(Default)]
+pub struct State {
+    /// When the current series of attempts with problems started.
+    missing_since: Option<Instant>,
+}
+
 /// Does the clone serve every object that its old version served? After the way back: is each of them as before?
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
+pub async fn ask(cluster: &mut ClusterAccess, clone: &mut Rehearsing, state: &mut State) -> GateResult {
     let begun = Instant::now();
-    let census = match async { session.cluster.api().await?.census().await }.await {
+    let census = match async { cluster.api().await?.census().await }.await {
         Ok(census) => census,
         Err(error) => return unchecked("The stored objects", error),
     };
-    let clone = &mut session.rehearsing;
     clone.start().read_ms = Span::from(begun.elapsed()).as_millis();
     let problems = match clone.phase {
         Phase::Old => census.unlisted().map(|(kind, why)| format!("{kind} cannot be compared: {why}")).collect(),
@@ -33,10 +38,10 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
         Phase::Back => not_restored(&clone.old, &census, clone.revisions),
     };
     let says = problems.iter().take(NAMED).cloned().collect::<Vec<_>>().join("; ");
-    if !problems.is_empty() && clone.missing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
+    if !problems.is_empty() && state.missing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
         return GateResult::Working { says, late: false };
     }
-    clone.missing_since = None;
+    state.missing_since = None;
     let (objects, kinds) = (census.objects().count(), census.kinds.len());
     if clone.phase == Phase::Old {
         (clone.seen.objects.stored, clone.old) = (objects as u64, census);

@@ -9,21 +9,31 @@ use belay_plan::Step;
 use belay_steps::{LeftOpen, Restart, RestartOutcome};
 use serde_json::json;
 
-use super::{Expectation, GateResult, ended_invocation, servers, unchecked};
+use super::{Expectation, GateResult, ended_invocation, object_health, servers, unchecked};
 use crate::facts::retry::retry;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::restarts::{Method, Round, Version};
-use crate::session::Session;
-use crate::session::since_start::Restarted;
+use crate::restarts::{Method, Round, Successor, Version};
+use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 
 /// A rollback must not wait for an API that does not respond.
 const UNDO_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The results of the operator restarts in the soak.
+#[derive(Default)]
+pub struct Restarted {
+    pub(super) restarts: Vec<Restart>,
+    successors: Vec<Successor>,
+    /// No later server restarts them again.
+    is_final: bool,
+    /// No other health check has run since.
+    is_fresh: bool,
+}
+
 /// Judges what [`restart`] has found.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let api = session.cluster.api().await;
-    let Some(restarted) = &mut session.cluster.since_start.restarted else {
+pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, expected: &Expectation) -> GateResult {
+    let api = cluster.api().await;
+    let Some(restarted) = state else {
         return GateResult::not_yet("The operators have not been restarted yet");
     };
     let api = match api {
@@ -67,33 +77,37 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
 /// Restarts those that have started on the previous version, unless this process has done so. No other health check runs
 /// meanwhile, because a Deployment counts one ready pod less while its pod is replaced.
 pub(super) async fn restart(
-    session: &mut Session,
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    state: &mut Option<Restarted>,
+    object_health: &mut object_health::State,
     (step, expected): (&Step, &Expectation),
     recorder: &mut Recorder,
 ) -> Taken<()> {
-    if session.cluster.since_start.restarted.is_some() {
+    if state.is_some() {
         return Ok(());
     }
     let started = expected.restarts.iter().filter(|it| it.outcome == RestartOutcome::Started);
     let workloads: Vec<String> = started.map(|it| it.workload.clone()).collect();
-    let is_final = recorder.plan().restarts.as_ref().is_none_or(|it| it.last_server == session.node());
-    let (mut round, is_copy) = match begin_round(session, expected, workloads.clone()).await {
+    let is_final = recorder.plan().restarts.as_ref().is_none_or(|it| it.last_server == node.name);
+    let (mut round, is_copy) = match begin_round(cluster, &node.name, expected, workloads.clone()).await {
         Ok(begun) => begun,
         Err(why) => {
             let untested = |workload| Restart { workload, outcome: RestartOutcome::Untested(why.clone()) };
             let restarts = workloads.into_iter().map(untested).collect();
-            session.cluster.since_start.restarted = Some(Restarted { restarts, is_final, ..Restarted::default() });
+            *state = Some(Restarted { restarts, is_final, ..Restarted::default() });
             return Ok(());
         }
     };
     let ended = loop {
         // If another process has the node now, the pods are its to clean up.
-        session.renew_lease().await?;
+        helper.renew_lease(cluster).await?;
         let doing = format!("restarting operators: {} of {} done", round.done.len(), workloads.len());
         recorder.set_activity(&doing);
         if let Some(why) = recorder.forward_halt_reason() {
             break Err(Fault::refused(format!("the soak was not finished: {why}")));
-        } else if ended_invocation(session, step, expected).await.is_some() {
+        } else if ended_invocation(helper, cluster, step, expected).await.is_some() {
             break Ok(false);
         } else if !round.advance().await || first_failure(&round.done).is_some() {
             break Ok(true);
@@ -104,10 +118,8 @@ pub(super) async fn restart(
     if !ended? {
         return Ok(());
     }
-    let since_start = &mut session.cluster.since_start;
     // What a controller reports just after its restart gets its own time to recover.
-    since_start.object_health.restart_grace();
-    since_start.health_reading = None;
+    object_health.restart_grace();
     let started = round.done.iter().filter(|it| it.outcome == RestartOutcome::Started);
     let started: Vec<&str> = started.map(|it| it.workload.trim_start_matches("Deployment ")).collect();
     if !started.is_empty() && first_failure(&round.done).is_none() {
@@ -118,29 +130,29 @@ pub(super) async fn restart(
         };
         recorder.note(format!("{what}: {}", started.join(", ")))?;
     }
-    session.cluster.since_start.restarted =
-        Some(Restarted { restarts: round.done, successors: round.successors, is_final, is_fresh: true });
+    *state = Some(Restarted { restarts: round.done, successors: round.successors, is_final, is_fresh: true });
     Ok(())
 }
 
 /// Also returns whether the round only starts copies.
 async fn begin_round(
-    session: &mut Session,
+    cluster: &mut ClusterAccess,
+    node: &str,
     expected: &Expectation,
     workloads: Vec<String>,
 ) -> Result<(Round, bool), String> {
     let text = |error: ClusterError| error.to_string();
-    let api = session.cluster.api().await.map_err(text)?;
+    let api = cluster.api().await.map_err(text)?;
     retry(|| api.end_restarts(Ending::All)).await.map_err(text)?;
     let nodes = retry(|| api.kube_nodes()).await.map_err(text)?;
-    let behind: Vec<&KubeNode> = servers::behind(&nodes, session, expected).collect();
+    let behind: Vec<&KubeNode> = servers::behind(&nodes, node, expected).collect();
     if behind.is_empty() {
         return Ok((Round::new(api, workloads, Method::Replace, Version::New), false));
     }
     let endpoints = retry(|| api.api_endpoints()).await.map_err(text)?;
     let endpoint =
         |node: &KubeNode| endpoints.iter().find(|it| node.addresses().any(|address| *address == it.address)).cloned();
-    let new = nodes.iter().find(|node| node.name == session.node()).and_then(endpoint);
+    let new = nodes.iter().find(|it| it.name == node).and_then(endpoint);
     let (new, old) =
         new.zip(behind.into_iter().find_map(endpoint)).ok_or("some API servers still run the previous version")?;
     Ok((Round::new(api, workloads, Method::Copy { new, old }, Version::New), true))

@@ -1,21 +1,47 @@
+use std::collections::BTreeMap;
+
 use belay_engine::Peer;
 use belay_facts::EtcdFacts;
+use jiff::Timestamp;
 use serde_json::json;
 
-use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use super::{GateResult, unchecked};
+use crate::session::{ClusterAccess, NodeHelper, NodeInfo, Peers};
+
+#[derive(Default)]
+pub struct State {
+    /// When each kubelet had last renewed its lease, read just after K3s started on this node.
+    leases: Option<BTreeMap<String, Timestamp>>,
+}
+
+impl State {
+    /// Records the node leases, so that the health check can see which are renewed afterwards. If the API does not respond
+    /// yet, the health check records them itself.
+    pub async fn note_leases(&mut self, cluster: &mut ClusterAccess) {
+        self.leases = None;
+        if let Ok(api) = cluster.api().await {
+            self.leases = api.leases_renewed().await.ok();
+        }
+    }
+}
 
 /// Is this server still one of several? A server can come up alone, ready and healthy, in a cluster of its own. Then the
 /// others belong to another cluster of etcd, or other nodes are not heard of any more.
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
-    if !session.has_etcd() {
-        return ask_without_etcd(session).await;
+pub async fn ask(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    servers: &mut Peers,
+    node: &NodeInfo,
+    state: &mut State,
+) -> GateResult {
+    if !node.has_etcd {
+        return ask_without_etcd(cluster, &node.name, state).await;
     }
-    let own = match session.own_etcd().await {
+    let own = match helper.etcd_status(cluster).await {
         Ok(own) => own,
         Err(why) => return unchecked("Cluster membership", why),
     };
-    let peers = session.ask_members().await;
+    let peers = servers.ask_members(&cluster.before).await;
     let names: Vec<&String> = peers.iter().map(|(name, _)| name).collect();
     let evidence = json!({ "etcd": own.cluster, "servers": names });
     match other_cluster(&own, &peers) {
@@ -29,7 +55,7 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
         return GateResult::not_yet(format!("No other etcd member is reachable; {name} is not responding: {why}"));
     }
     let silent: Vec<&str> = silent.iter().map(|(name, _)| name.as_str()).collect();
-    match unheard_nodes(session, &silent).await {
+    match unheard_nodes(cluster, &node.name, state, &silent).await {
         Ok(unheard) if unheard.is_empty() => {}
         Ok(unheard) => {
             return GateResult::not_yet(format!(
@@ -51,11 +77,11 @@ pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
 
 /// What other nodes write reaches this server only if it shares their datastore. One is enough, because a node that is down is no
 /// reason to take this one back.
-async fn ask_without_etcd(session: &mut Session) -> GateResult {
-    let nodes = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+async fn ask_without_etcd(cluster: &mut ClusterAccess, own: &str, state: &mut State) -> GateResult {
+    let nodes = cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let others: Vec<String> =
-        nodes.filter(|it| it.ready && it.is_server() && it.name != session.node()).map(|it| it.name.clone()).collect();
-    match unheard_nodes(session, &[]).await {
+        nodes.filter(|it| it.ready && it.is_server() && it.name != own).map(|it| it.name.clone()).collect();
+    match unheard_nodes(cluster, own, state, &[]).await {
         Ok(unheard) => match others.iter().find(|name| !unheard.contains(name)) {
             Some(name) => GateResult::Yes { says: format!("This server sees writes from {name}"), evidence: json!({}) },
             None if others.is_empty() => {
@@ -85,15 +111,19 @@ fn other_cluster(own: &EtcdFacts, peers: &[Peer]) -> Option<String> {
 
 /// The nodes that were ready before the run, and whose kubelets have not renewed their leases since K3s started here.
 /// Servers that do not answer Belay do not count.
-async fn unheard_nodes(session: &mut Session, silent: &[&str]) -> Result<Vec<String>, String> {
-    let api = session.cluster.api().await.map_err(|error| error.to_string())?;
+async fn unheard_nodes(
+    cluster: &mut ClusterAccess,
+    own: &str,
+    state: &mut State,
+    silent: &[&str],
+) -> Result<Vec<String>, String> {
+    let api = cluster.api().await.map_err(|error| error.to_string())?;
     let now = api.leases_renewed().await.map_err(|error| error.to_string())?;
-    let Some(then) = &session.peers.leases else {
-        session.peers.leases = Some(now);
+    let Some(then) = &state.leases else {
+        state.leases = Some(now);
         return Err("waiting for heartbeats from the other nodes".to_owned());
     };
-    let own = session.helper.link.node();
-    let known = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let known = cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let others = known.filter(|node| node.ready && node.name != own && !silent.contains(&node.name.as_str()));
     Ok(others.filter(|node| now.get(&node.name) == then.get(&node.name)).map(|node| node.name.clone()).collect())
 }

@@ -5,18 +5,26 @@ use belay_posture::{Change, compare, compare_services};
 use belay_steps::Evidence;
 use serde_json::json;
 
+use self::reading::read_posture;
 use super::{Expectation, GateResult, unchecked};
 use crate::facts::retry::retry;
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
+
+mod reading;
 
 /// A no needs a second reading after this time, because a port may be open only for a moment.
 const SECOND_LOOK: Duration = Duration::from_secs(1);
 
 /// Has the new version opened none of the holes that take a release back? Before the stop, this only reads (ADR 0038).
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
+pub async fn ask(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    expected: &Expectation,
+) -> GateResult {
     let mut is_confirmed = false;
     loop {
-        let now = match session.read_posture().await {
+        let now = match read_posture(helper, cluster, node).await {
             Ok(now) => now,
             Err(error) => return unchecked("The security settings", error),
         };
@@ -30,7 +38,7 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
             None => return GateResult::Yes { says: format!("Security controls: {}", comparison.summary()), evidence },
             Some(_) if !is_confirmed => is_confirmed = true,
             // A rehearsal takes no `--accept`, and a failed one would block an upgrade that does. Its report tells the cause.
-            Some(cause) if session.is_on_clone() => {
+            Some(cause) if node.is_clone => {
                 return GateResult::Yes { says: format!("An upgrade would be rolled back: {cause}"), evidence };
             }
             Some(cause) => {
@@ -45,11 +53,14 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
 }
 
 /// The Services that are exposed more widely than before, and not accepted. This reads little, so the soak asks in every round.
-pub(super) async fn wider_services(session: &mut Session, expected: &Expectation) -> Result<Vec<Change>, ClusterError> {
+pub(super) async fn wider_services(
+    cluster: &mut ClusterAccess,
+    expected: &Expectation,
+) -> Result<Vec<Change>, ClusterError> {
     let Some(before) = expected.posture.as_ref().filter(|before| before.services.is_some()) else {
         return Ok(Vec::new());
     };
-    let api = session.cluster.api().await?;
+    let api = cluster.api().await?;
     let now = retry(|| api.add_on_services()).await?;
     Ok(compare_services(before, Some(&now), &expected.accepted).going_back().cloned().collect())
 }

@@ -1,7 +1,7 @@
 use serde_json::json;
 
-use super::{Expectation, GateResult};
-use crate::session::Session;
+use super::GateResult;
+use crate::session::ClusterAccess;
 
 /// How many good probes in a row prove that the API is back. They take two seconds.
 const STEADY: usize = 20;
@@ -9,8 +9,8 @@ const STEADY: usize = 20;
 const STEADY_OF_FEW: usize = 3;
 
 /// Has the API answered every probe of the last two seconds?
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
-    let good = session.cluster.probes().iter().rev().take_while(|shot| shot.is_up()).count();
+pub fn ask(cluster: &ClusterAccess) -> GateResult {
+    let good = cluster.probes().iter().rev().take_while(|shot| shot.is_up()).count();
     let steady = if belay_cluster::few_probes() { STEADY_OF_FEW } else { STEADY };
     let evidence = json!({ "good-in-a-row": good });
     if good >= steady {

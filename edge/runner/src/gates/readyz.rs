@@ -1,12 +1,12 @@
 use serde_json::json;
 
-use super::{Expectation, GateResult, api_failure};
-use crate::session::Session;
+use super::{GateResult, api_failure};
+use crate::session::ClusterAccess;
 
-/// Does `/readyz?verbose` of this server say ok? The session asks as the administrator, because K3s refuses anonymous
+/// Does `/readyz?verbose` of this server say ok? Belay asks as the administrator, because K3s refuses anonymous
 /// requests with status 401.
-pub async fn ask(session: &mut Session, _: &Expectation) -> GateResult {
-    let api = match session.cluster.api().await {
+pub async fn ask(cluster: &mut ClusterAccess) -> GateResult {
+    let api = match cluster.api().await {
         Ok(api) => api,
         Err(error) => return api_failure(&error),
     };

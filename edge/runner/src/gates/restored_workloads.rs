@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use belay_engine::{Fault, LeftOpen, OpenKind};
+use belay_facts::Facts;
 use belay_vitals::{Stuck, UnreadyPod, full_name};
 use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeHelper};
 
 const POLL: Duration = Duration::from_secs(1);
 /// How long Belay waits after the last pod that became ready.
@@ -17,12 +18,18 @@ const WAIT_FOR_SLOW: Duration = Duration::from_secs(90);
 /// The same if each remaining pod reports an error. Such an error may end by itself soon after a start.
 const WAIT_FOR_STUCK: Duration = Duration::from_secs(20);
 
-pub async fn unstarted_workloads(session: &mut Session, recorder: &Recorder) -> Result<Vec<LeftOpen>, Fault> {
+pub async fn unstarted_workloads(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &str,
+    recorder: &Recorder,
+) -> Result<Vec<LeftOpen>, Fault> {
     let (mut fewest, mut progressed) = (usize::MAX, Instant::now());
     loop {
-        session.renew_lease().await?;
-        let pods = async { session.cluster.api().await?.unready_pods().await }.await;
-        let pods = pods.map(|pods| pods.into_iter().filter(|pod| counts(session, pod)).collect::<Vec<_>>());
+        helper.renew_lease(cluster).await?;
+        let pods = async { cluster.api().await?.unready_pods().await }.await;
+        let pods =
+            pods.map(|pods| pods.into_iter().filter(|pod| counts(&cluster.before, node, pod)).collect::<Vec<_>>());
         let mut limit = WAIT_FOR_SLOW;
         if let Ok(pods) = &pods {
             if pods.len() < fewest {
@@ -42,12 +49,12 @@ pub async fn unstarted_workloads(session: &mut Session, recorder: &Recorder) -> 
 
 /// The report names a node that is down by itself. A workload that was unhealthy before is no news, unless the kubelet cannot
 /// even create its container, as for a volume without its directory.
-fn counts(session: &Session, pod: &UnreadyPod) -> bool {
-    let Some(before) = &session.cluster.before.cluster else { return true };
+fn counts(facts: &Facts, node: &str, pod: &UnreadyPod) -> bool {
+    let Some(before) = &facts.cluster else { return true };
     let is_left_out = |name: &String| before.nodes.iter().any(|node| node.name == *name && !node.ready);
     let was_unhealthy =
         before.workloads.iter().flatten().any(|it| it.ready < it.desired && full_name(it) == pod.workload);
-    let is_node_down = pod.node.as_ref().is_some_and(|name| name != session.node() && is_left_out(name));
+    let is_node_down = pod.node.as_ref().is_some_and(|name| name != node && is_left_out(name));
     !is_node_down && (!was_unhealthy || matches!(pod.stuck, Some(Stuck::NoContainer { .. })))
 }
 

@@ -4,22 +4,37 @@
 //! as users do. `baseline` finds out which sites answer, and only these count later.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use belay_cluster::{Door, Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
+use belay_facts::{Facts, KubeNode};
+use belay_node::Link;
 use belay_steps::{Evidence, KnownSite};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use crate::session::ClusterAccess;
 use crate::sites::doors::{nearest_addresses, site_client};
 
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
+#[derive(Default)]
+pub struct State {
+    /// When this health check first ran after K3s started. Older responses do not count.
+    first_asked: Option<Instant>,
+}
+
+pub async fn ask(
+    link: &Link,
+    cluster: &mut ClusterAccess,
+    node: &str,
+    state: &mut State,
+    expected: &Expectation,
+) -> GateResult {
     if expected.start_begun.is_none() {
-        return find_answering_sites(session).await;
+        return find_answering_sites(link, cluster, node).await;
     }
     if expected.sites.is_empty() {
         return GateResult::Yes {
@@ -27,13 +42,13 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
             evidence: json!({}),
         };
     }
-    if session.cluster.sites.is_none()
-        && let Err(error) = session.watch_sites(expected.sites.clone()).await
+    if cluster.sites.is_none()
+        && let Err(error) = cluster.watch_sites(link, expected.sites.clone()).await
     {
         return unchecked("Ingress routes", error);
     }
-    let first_asked = *session.cluster.since_start.sites_asked.get_or_insert_with(Instant::now);
-    let Some(watch) = &session.cluster.sites else {
+    let first_asked = *state.first_asked.get_or_insert_with(Instant::now);
+    let Some(watch) = &cluster.sites else {
         return GateResult::not_yet("Ingress routes could not be checked, because monitoring did not start");
     };
     let seen = watch.seen();
@@ -56,13 +71,13 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
 }
 
 /// The addresses of the sites that answered at the baseline, and that keep failing for some seconds now.
-pub async fn silent_sites(session: &mut Session, expected: &Expectation) -> Vec<String> {
+pub async fn silent_sites(link: &Link, cluster: &mut ClusterAccess, expected: &Expectation) -> Vec<String> {
     if expected.sites.is_empty()
-        || session.cluster.sites.is_none() && session.watch_sites(expected.sites.clone()).await.is_err()
+        || cluster.sites.is_none() && cluster.watch_sites(link, expected.sites.clone()).await.is_err()
     {
         return Vec::new();
     }
-    let (Some(watch), begun) = (&session.cluster.sites, Instant::now()) else { return Vec::new() };
+    let (Some(watch), begun) = (&cluster.sites, Instant::now()) else { return Vec::new() };
     loop {
         let is_fresh = watch.seen().iter().all(|seen| seen.last.as_ref().is_some_and(|(at, _)| *at >= begun));
         let silent: Vec<String> = watch.report().into_iter().filter(WatchedSite::is_worse).map(|it| it.url).collect();
@@ -74,8 +89,8 @@ pub async fn silent_sites(session: &mut Session, expected: &Expectation) -> Vec<
 }
 
 /// Asks for every published site twice, and remembers those that answered both times.
-async fn find_answering_sites(session: &mut Session) -> GateResult {
-    let api = match session.cluster.api().await {
+async fn find_answering_sites(link: &Link, cluster: &mut ClusterAccess, node: &str) -> GateResult {
+    let api = match cluster.api().await {
         Ok(api) => api,
         Err(error) => return unchecked("Ingress routes", error),
     };
@@ -83,7 +98,7 @@ async fn find_answering_sites(session: &mut Session) -> GateResult {
         Ok(published) => published,
         Err(error) => return unchecked("Ingress routes", error),
     };
-    let candidates = candidates(session, &published);
+    let candidates = candidates(&published, &node_addresses(&cluster.before, node));
     if candidates.is_empty() {
         let says = match published.places.len() {
             0 => "the cluster has no Ingress routes",
@@ -94,12 +109,12 @@ async fn find_answering_sites(session: &mut Session) -> GateResult {
             evidence: json!(Evidence { sites: Some(Vec::new()), ..Evidence::default() }),
         };
     }
-    match ask_twice(session, &candidates).await {
+    match ask_twice(link, &candidates).await {
         Ok((known, failing)) => {
             let says = describe_baseline(&candidates, &known);
             let details = json!({ "failing": failing, "places": published.places.len() });
             let evidence = json!(Evidence { sites: Some(known.clone()), details, ..Evidence::default() });
-            match session.watch_sites(known).await {
+            match cluster.watch_sites(link, known).await {
                 Ok(()) => GateResult::Yes { says, evidence },
                 Err(error) => unchecked("Ingress routes", error),
             }
@@ -127,13 +142,19 @@ fn describe_baseline(candidates: &[Candidate], known: &[KnownSite]) -> String {
     format!("{well}; not monitored, because they are not responding now: {}", Vec::from_iter(silent).join(", "))
 }
 
+/// The addresses of a node, as the cluster knew them before the run.
+fn node_addresses(before: &Facts, name: &str) -> Vec<IpAddr> {
+    let nodes = before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let own = nodes.filter(|node| node.name == name).flat_map(KubeNode::addresses);
+    own.filter_map(|address| address.parse().ok()).collect()
+}
+
 /// The places of every door, at each of its addresses that this node asks.
-fn candidates(session: &Session, published: &Published) -> Vec<Candidate> {
-    let own = session.own_addresses();
+fn candidates(published: &Published, own: &[IpAddr]) -> Vec<Candidate> {
     let at_door = |door: &Door| {
         let places = published.places_at(door);
         let at = |door: String| places.iter().map(move |place| Candidate { place: place.clone(), door: door.clone() });
-        nearest_addresses(door, &own).into_iter().flat_map(at).collect::<Vec<_>>()
+        nearest_addresses(door, own).into_iter().flat_map(at).collect::<Vec<_>>()
     };
     published.doors.iter().flat_map(at_door).collect()
 }
@@ -171,11 +192,11 @@ fn uses_https(by_https: Option<&SiteAnswer>, by_http: Option<&SiteAnswer>) -> bo
 
 /// The sites that gave the same kind of good answer twice, and the others with their answers. Each is asked by https or by http at a port.
 async fn ask_twice(
-    session: &Session,
+    link: &Link,
     candidates: &[Candidate],
 ) -> Result<(Vec<KnownSite>, Vec<(String, SiteAnswer)>), String> {
     let doors = candidates.iter().map(|candidate| candidate.door.clone()).collect();
-    let client = Arc::new(site_client(&session.helper.link, doors).await?);
+    let client = Arc::new(site_client(link, doors).await?);
     let secure: Vec<Site> = candidates.iter().map(|candidate| candidate.site("https")).collect();
     let plain: Vec<Site> = candidates.iter().map(|candidate| candidate.site("http")).collect();
     let (by_https, by_http) = (client.ask_all(&secure).await, client.ask_all(&plain).await);

@@ -1,30 +1,34 @@
 use belay_cluster::ClusterError;
-use belay_facts::KubeNode;
+use belay_facts::{Facts, KubeNode};
 
 use super::Expectation;
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeInfo};
 
 /// Whether every server runs the expected version or is beyond it. Only then has each of them the charts of that version.
-pub async fn all_have_version(session: &mut Session, expected: &Expectation) -> Result<bool, ClusterError> {
-    if !session.is_member() {
+pub async fn all_have_version(
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    expected: &Expectation,
+) -> Result<bool, ClusterError> {
+    if !node.is_member {
         return Ok(true);
     }
-    let nodes = session.cluster.api().await?.kube_nodes().await?;
-    Ok(behind(&nodes, session, expected).next().is_none())
+    let nodes = cluster.api().await?.kube_nodes().await?;
+    Ok(behind(&nodes, &node.name, expected).next().is_none())
 }
 
 /// The other servers that do not run the expected version yet.
 pub fn behind<'a>(
     nodes: &'a [KubeNode],
-    session: &'a Session,
+    own: &'a str,
     expected: &'a Expectation,
 ) -> impl Iterator<Item = &'a KubeNode> {
-    servers(nodes).filter(|server| server.name != session.node() && !has_version(server, expected))
+    servers(nodes).filter(move |server| server.name != own && !has_version(server, expected))
 }
 
 /// Whether a server had the expected version before this run, because an earlier one stopped halfway.
-pub fn one_had_version(session: &Session, expected: &Expectation) -> bool {
-    let nodes = session.cluster.before.cluster.as_ref().map(|cluster| cluster.nodes.as_slice());
+pub fn one_had_version(before: &Facts, expected: &Expectation) -> bool {
+    let nodes = before.cluster.as_ref().map(|cluster| cluster.nodes.as_slice());
     servers(nodes.unwrap_or_default()).any(|server| has_version(server, expected))
 }
 

@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 use super::waiting::Waiting;
 use super::{
-    Expectation, GateResult, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up, give_up,
-    record_failed_gate,
+    Expectation, GateResult, GateStates, SinceStart, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up,
+    give_up, record_failed_gate,
 };
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
@@ -31,13 +31,14 @@ const MAX_REFUSALS: u32 = 30;
 /// the soak; one slow answer does not.
 pub async fn soak(
     session: &mut Session,
+    gate_states: &mut GateStates,
     step: &Step,
     expected: &Expectation,
     recorder: &mut Recorder,
 ) -> Taken<SoakProof> {
     let length = step.length.unwrap_or(Span::ZERO);
     let mut expected = expected.clone();
-    all_say_yes(session, step, &expected, recorder).await?;
+    all_say_yes(session, gate_states, step, &expected, recorder).await?;
     // If the node has booted since the start, K3s runs with another invocation ID. From now on that one must run on.
     if expected.invocation.is_none()
         && let Ok(seen) = session.observe().await
@@ -49,7 +50,7 @@ pub async fn soak(
     let mut pending = Pending::default();
     let (mut late_noted, mut refusals) = (false, 0);
     loop {
-        let working = ask_round(session, (step, began), &expected, recorder, &mut pending).await?;
+        let working = ask_round(session, gate_states, (step, began), &expected, recorder, &mut pending).await?;
         if let Some(Working { says, late: true }) = &working
             && !late_noted
         {
@@ -69,11 +70,12 @@ pub async fn soak(
                 Ok(false) => {
                     let mut impact = Impact { left_open: pending.left_open, ..Impact::default() };
                     if expected.is_earlier {
-                        super::wait_for_applications(session, (step, &expected), recorder, &mut impact).await?;
+                        super::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact)
+                            .await?;
                     }
-                    impact.posture = compare_posture(session, step, &expected, recorder).await?;
+                    impact.posture = compare_posture(session, gate_states, step, &expected, recorder).await?;
                     let restarts =
-                        session.cluster.since_start.restarted.iter().flat_map(|it| it.restarts.clone()).collect();
+                        gate_states.since_start.operators.iter().flat_map(|it| it.restarts.clone()).collect();
                     return Ok(SoakProof { rounds, restarts, soaked: passed, impact, ..SoakProof::default() });
                 }
                 Ok(true) => {}
@@ -101,6 +103,7 @@ pub async fn soak(
 /// Asks the gate `posture` at the end, because K3s may open a port late. It reads too much to be asked in every round.
 async fn compare_posture(
     session: &mut Session,
+    gate_states: &mut GateStates,
     step: &Step,
     expected: &Expectation,
     recorder: &mut Recorder,
@@ -108,10 +111,11 @@ async fn compare_posture(
     if !step.gates.contains(&GateName::Posture) {
         return Ok(None);
     }
-    let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
-    let answer = ask_until_yes(session, (step, GateName::Posture), expected, recorder, &mut waiting).await?;
+    let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);
+    let answer =
+        ask_until_yes(session, gate_states, (step, GateName::Posture), expected, recorder, &mut waiting).await?;
     // K3s may have ended while it was read.
-    ask_until_yes(session, (step, GateName::Invocation), expected, recorder, &mut waiting).await?;
+    ask_until_yes(session, gate_states, (step, GateName::Invocation), expected, recorder, &mut waiting).await?;
     Ok(Evidence::shown_in(&answer.evidence).posture)
 }
 
@@ -131,10 +135,16 @@ struct Pending {
 }
 
 /// Waits until each gate has said yes once, except the slow ones. The soak runs while it waits for those.
-async fn all_say_yes(session: &mut Session, step: &Step, expected: &Expectation, recorder: &mut Recorder) -> Taken<()> {
-    let mut waiting = Waiting::begin(session, PROGRESS_LIMIT);
+async fn all_say_yes(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    expected: &Expectation,
+    recorder: &mut Recorder,
+) -> Taken<()> {
+    let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);
     for &gate in step.gates.iter().filter(|gate| !gate.is_slow() && **gate != GateName::Posture) {
-        ask_until_yes(session, (step, gate), expected, recorder, &mut waiting).await?;
+        ask_until_yes(session, gate_states, (step, gate), expected, recorder, &mut waiting).await?;
     }
     Ok(())
 }
@@ -142,6 +152,7 @@ async fn all_say_yes(session: &mut Session, step: &Step, expected: &Expectation,
 /// Asks every gate once. The soak ends if a gate says no, or waits without progress for too long.
 async fn ask_round(
     session: &mut Session,
+    gate_states: &mut GateStates,
     (step, began): (&Step, Instant),
     expected: &Expectation,
     recorder: &mut Recorder,
@@ -150,7 +161,8 @@ async fn ask_round(
     let mut working = None;
     pending.left_open = None;
     // A private site must not stay open until the end of the soak. If this read fails, the one at that end decides.
-    let is_exposed = super::posture::wider_services(session, expected).await.is_ok_and(|wider| !wider.is_empty());
+    let is_exposed =
+        super::posture::wider_services(&mut session.cluster, expected).await.is_ok_and(|wider| !wider.is_empty());
     for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
         session.renew_lease().await?;
         if gate.needs_settled_cluster()
@@ -159,15 +171,24 @@ async fn ask_round(
         {
             continue;
         } else if gate == GateName::Operators {
-            super::operators::restart(session, (step, expected), recorder).await?;
+            let Session { helper, cluster, info, .. } = session;
+            let SinceStart { operators, object_health, .. } = &mut gate_states.since_start;
+            super::operators::restart(helper, cluster, info, operators, object_health, (step, expected), recorder)
+                .await?;
         }
-        let answer = ask_once(gate, session, expected).await;
-        super::charts::repeat_skipped_job(session, recorder).await;
+        let answer = ask_once(gate, session, gate_states, expected).await;
+        super::charts::repeat_skipped_job(
+            &mut session.cluster,
+            &session.clock,
+            &mut gate_states.since_start.charts,
+            recorder,
+        )
+        .await;
         if !matches!(answer, GateResult::NotYet { .. })
             && pending.gates.remove(&gate)
             && let Some(waiting) = &mut pending.waiting
         {
-            waiting.note_yes(session, gate);
+            waiting.note_yes(&session.clock, gate);
         }
         let (verdict, says, evidence) = match answer {
             GateResult::Yes { evidence, .. } => {
@@ -189,7 +210,7 @@ async fn ask_round(
             }
             GateResult::NotYet { says, evidence } => {
                 pending.gates.insert(gate);
-                let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(session, PROGRESS_LIMIT));
+                let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(&session.clock, PROGRESS_LIMIT));
                 let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? else {
                     working = Some(Working { says, late: false });
                     continue;

@@ -8,8 +8,9 @@ use belay_plan::GateName;
 use belay_wire::Work;
 
 use crate::facts::work::work_progress;
-use crate::session::Session;
+use crate::records::clock::Clock;
 use crate::session::short_deadlines::shortened_in_tests;
+use crate::session::{ClusterAccess, Session};
 
 // How often each source of progress is read. Each reading slows the start of a small server down a little.
 /// How often the node is asked what K3s is working on.
@@ -37,8 +38,8 @@ pub struct Waiting {
 
 impl Waiting {
     /// Begins to wait. `limit` says for how long the node may make no progress.
-    pub fn begin(session: &Session, limit: Span) -> Self {
-        let began = session.clock.since_boot();
+    pub fn begin(clock: &Clock, limit: Span) -> Self {
+        let began = clock.since_boot();
         Self {
             patience: Patience::new(shortened_in_tests(limit), began),
             began,
@@ -50,8 +51,8 @@ impl Waiting {
     }
 
     /// Counts the yes of a gate as progress, so that the next gate has the whole time.
-    pub fn note_yes(&mut self, session: &Session, gate: GateName) {
-        self.patience.report_progress(session.clock.since_boot(), &format!("gate {gate}"), 1);
+    pub fn note_yes(&mut self, clock: &Clock, gate: GateName) {
+        self.patience.report_progress(clock.since_boot(), &format!("gate {gate}"), 1);
     }
 
     /// Reads the sources of progress that are due, such as an image import or a pod that becomes ready. It skips one that does not answer now, and tries it again later.
@@ -74,7 +75,7 @@ impl Waiting {
             || matches!(gate, GateName::CanaryPod | GateName::Dns | GateName::Network | GateName::Workloads);
         if needs_pods && now < self.began + PODS_COUNT_FOR && is_due(self.pods_counted_at, POD_INTERVAL) {
             self.pods_counted_at = Some(now);
-            self.read_pods(session, now).await;
+            self.read_pods(&mut session.cluster, now).await;
         }
     }
 
@@ -93,14 +94,14 @@ impl Waiting {
     }
 
     /// The pods of all nodes count, because the new pod of an add-on may be on any of them.
-    async fn read_pods(&mut self, session: &mut Session, now: Span) {
-        let listing = async { session.cluster.api().await?.pod_activity().await };
+    async fn read_pods(&mut self, cluster: &mut ClusterAccess, now: Span) {
+        let listing = async { cluster.api().await?.pod_activity().await };
         let Ok(Ok(activity)) = tokio::time::timeout(LIST_TIMEOUT, listing).await else { return };
         for (version, ready) in &activity.ready {
             self.patience.report_progress(now, &format!("ready pods of {version}"), *ready);
         }
         self.patience.report_pulls(now, &activity.pulling);
-        let listing = async { session.cluster.api().await?.rebuilds().await };
+        let listing = async { cluster.api().await?.rebuilds().await };
         let Ok(Ok(rebuilds)) = tokio::time::timeout(LIST_TIMEOUT, listing).await else { return };
         for (replica, percent) in rebuilds {
             self.patience.report_progress(now, &format!("the rebuild of {replica}"), percent);
@@ -108,8 +109,8 @@ impl Waiting {
     }
 
     /// Why it is useless to wait longer for `gate`; `None` as long as there is hope.
-    pub fn no_hope(&self, session: &Session, gate: GateName) -> Option<WaitingIsPointless> {
-        let now = session.clock.since_boot();
+    pub fn no_hope(&self, clock: &Clock, gate: GateName) -> Option<WaitingIsPointless> {
+        let now = clock.since_boot();
         // A repeated error in the log counts only for the node itself. The API of a healthy cluster also repeats
         // errors.
         let repeats = (gate == GateName::Kubelet).then(|| self.patience.lasting_complaint(now)).flatten();

@@ -1,26 +1,26 @@
 use belay_cluster::{Api, ClusterError, Ending, VOLUME, workloads_of_pods};
-use belay_facts::Workload;
+use belay_facts::{Facts, Workload};
 use belay_vitals::{find_gone, find_worse, full_name};
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeInfo};
 
 /// Does every workload have as many ready replicas as before the stop? For an agent only its own pods count, because
 /// other nodes may be upgraded at the same time.
-pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
-    let now = match list(session).await {
+pub async fn ask(cluster: &mut ClusterAccess, node: &NodeInfo, expected: &Expectation) -> GateResult {
+    let now = match list(cluster, node).await {
         Ok(now) => now,
         Err(error) => return unchecked("The workloads", error),
     };
     // A way back must not fail because a volume is still being rebuilt.
     let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
     let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
-    let worse = find_worse(session.lacks_api(), &before, &now);
+    let worse = find_worse(node.lacks_api, &before, &now);
     if !worse.is_empty() {
-        if !expected.restarts.is_empty() && !session.lacks_api() {
+        if !expected.restarts.is_empty() && !node.lacks_api {
             // A killed process may have left an old pod outside its ReplicaSet, where it does not count as ready.
-            let _ = async { session.cluster.api().await?.end_restarts(Ending::All).await }.await;
+            let _ = async { cluster.api().await?.end_restarts(Ending::All).await }.await;
         }
         return GateResult::NotYet {
             says: format!("Workloads are less healthy than before: {}", worse.join("; ")),
@@ -34,19 +34,19 @@ pub async fn ask(session: &mut Session, expected: &Expectation) -> GateResult {
         several => format!("{several} workloads are as healthy as before"),
     };
     if !gone.is_empty() {
-        let what = if session.lacks_api() { "no longer on this node" } else { "deleted since" };
+        let what = if node.lacks_api { "no longer on this node" } else { "deleted since" };
         says.push_str(&format!("; {what}: {}", gone.join(", ")));
     }
     GateResult::Yes { says, evidence: json!({ "workloads": now.len(), "gone": gone }) }
 }
 
 /// The workloads that the gate compares.
-pub async fn list(session: &mut Session) -> Result<Vec<Workload>, ClusterError> {
-    let api = session.cluster.api().await?;
-    list_from(api, session.node().to_owned(), session.lacks_api()).await
+pub async fn list(cluster: &mut ClusterAccess, node: &NodeInfo) -> Result<Vec<Workload>, ClusterError> {
+    let api = cluster.api().await?;
+    list_from(api, node.name.clone(), node.lacks_api).await
 }
 
-/// The same, for a task that outlives the borrow of the session.
+/// The same, for a task that outlives these borrows.
 pub async fn list_from(api: Api, node: String, is_agent: bool) -> Result<Vec<Workload>, ClusterError> {
     if is_agent {
         return api.node_workloads(&node).await;
@@ -57,11 +57,11 @@ pub async fn list_from(api: Api, node: String, is_agent: bool) -> Result<Vec<Wor
 
 /// The workloads that the facts from before the run have. They have the pods of one node only, which may be another one
 /// than this agent; there is nothing to compare then.
-pub fn known_before(session: &Session) -> Vec<Workload> {
-    let Some(cluster) = &session.cluster.before.cluster else { return Vec::new() };
-    if !session.lacks_api() {
+pub fn known_before(before: &Facts, node: &NodeInfo) -> Vec<Workload> {
+    let Some(cluster) = &before.cluster else { return Vec::new() };
+    if !node.lacks_api {
         return cluster.workloads.clone().unwrap_or_default();
     }
-    let pods = cluster.pods.as_ref().filter(|pods| pods.node == session.node());
+    let pods = cluster.pods.as_ref().filter(|pods| pods.node == node.name);
     pods.map(|pods| workloads_of_pods(&pods.pods)).unwrap_or_default()
 }

@@ -71,7 +71,7 @@ impl NodeRunner {
         }
         let outages = self.session.cluster.measure().outages;
         let api_gap = Some(outages.iter().map(|outage| outage.length).sum());
-        let request = Request::Tell { run: self.session.run.clone(), api_gap, worse: None };
+        let request = Request::Tell { run: self.session.info.run.clone(), api_gap, worse: None };
         let _ = self.session.ask_helper(&request, "publish the API downtime", TELL_TIME).await;
     }
 

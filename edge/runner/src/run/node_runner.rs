@@ -13,6 +13,7 @@ use belay_wire::Op;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::gates::GateStates;
 use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use crate::records::holding::Holding;
@@ -32,7 +33,7 @@ const WAIT_FOR_OTHERS: Duration = Duration::from_millis(500);
 pub(super) struct NodeRunner {
     pub(super) recorder: Recorder,
     pub(super) session: Session,
-
+    gate_states: GateStates,
     driver: Driver,
     /// The act that [`NodeRunner::run`] begins with, if a resume has already asked the driver for it.
     first_act: Option<Act>,
@@ -54,7 +55,7 @@ impl NodeRunner {
         let opened = open_event(&plan);
         let mut recorder = Recorder::new(plan, common, session.clock.clone());
         recorder.record(opened)?;
-        Ok(Self { recorder, session, driver: Driver::default(), first_act: None })
+        Ok(Self { recorder, session, gate_states: GateStates::default(), driver: Driver::default(), first_act: None })
     }
 
     /// Resumes the run of a node: raises the node's fence, and takes over what the node did alone meanwhile. `before`
@@ -86,7 +87,8 @@ impl NodeRunner {
         }
         recorder.record(Event::Resumed { by: current_user(), belay: env!("CARGO_PKG_VERSION").to_owned(), back })?;
 
-        let mut runner = Self { recorder, session, driver: Driver::resuming(), first_act: None };
+        let mut runner =
+            Self { recorder, session, gate_states: GateStates::default(), driver: Driver::resuming(), first_act: None };
         runner.take_over_from_node().await?;
         // Until here the run has waited only for the disk and the helper, because the API may be away for long.
         let says = format!(
@@ -178,9 +180,9 @@ impl NodeRunner {
                 self.recorder.begin_step(&step);
                 let began = Instant::now();
                 let result = if self.session.is_on_clone() {
-                    take_on_clone(&mut self.session, &step, &mut self.recorder).await
+                    take_on_clone(&mut self.session, &mut self.gate_states, &step, &mut self.recorder).await
                 } else {
-                    steps::take(&mut self.session, &step, &mut self.recorder).await
+                    steps::take(&mut self.session, &mut self.gate_states, &step, &mut self.recorder).await
                 };
                 let result = outcome(result)?;
                 self.recorder.end_step();
@@ -189,7 +191,8 @@ impl NodeRunner {
             Act::FindOut(step) => Answer::Found(steps::probe(&mut self.session, &step).await),
             Act::Confirm(step) => {
                 let began = Instant::now();
-                let result = outcome(steps::confirm(&mut self.session, &step, &mut self.recorder).await)?;
+                let result =
+                    outcome(steps::confirm(&mut self.session, &mut self.gate_states, &step, &mut self.recorder).await)?;
                 Answer::Taken { result, took: began.elapsed().into() }
             }
             Act::TellTurn { class, why } => {
@@ -203,7 +206,9 @@ impl NodeRunner {
                 let _ = self.session.note_on_node(&step, Op::StandDown { why }).await;
                 Answer::Done
             }
-            Act::CleanUp => Answer::Notes(steps::clean_up(&mut self.session, &self.recorder).await),
+            Act::CleanUp => {
+                Answer::Notes(steps::clean_up(&mut self.session, &mut self.gate_states, &self.recorder).await)
+            }
             Act::Measure => Answer::Measured(self.measure().await),
             Act::Reopen { fault, .. } if self.session.is_on_clone() => {
                 return Err(RunError::CloneLost { why: fault.message });
@@ -223,7 +228,7 @@ impl NodeRunner {
                 if self.recorder.state().turn().is_some() {
                     let _ = self.session.renew_lease().await;
                 } else if self.recorder.is_baseline_near() {
-                    begin_canary_ahead(&mut self.session, self.recorder.plan()).await;
+                    begin_canary_ahead(&mut self.session, &mut self.gate_states, self.recorder.plan()).await;
                 }
                 self.recorder.wait_for_others(WAIT_FOR_OTHERS).await;
                 Answer::Done

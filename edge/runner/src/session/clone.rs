@@ -8,13 +8,11 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use belay_cluster::ClusterError;
 use belay_facts::RehearsedStart;
 use belay_plan::{Goal, NodePlan};
 use belay_rehearsal::{Census, Revisions, Seen, Webhook};
 use belay_wire::{Credentials, MakeClone};
 use rustix::fs::{MemfdFlags, memfd_create};
-use tokio::time::Instant;
 
 use crate::session::Session;
 use crate::stored_copy::StoredCopy;
@@ -44,8 +42,6 @@ pub struct Rehearsing {
     pub old_log: String,
     pub revisions: Revisions,
     pub webhooks: Vec<Webhook>,
-    /// Since when the gate `objects` misses something.
-    pub missing_since: Option<Instant>,
     /// The names of the user's checks that fail under the old version already.
     pub failing_checks: Vec<String>,
     kubeconfig: Option<File>,
@@ -90,15 +86,7 @@ impl Session {
     /// Whether the node is a clone.
     #[must_use]
     pub const fn is_on_clone(&self) -> bool {
-        self.rehearsing.request.is_some()
-    }
-
-    /// Deletes the webhooks of a clone, because none of them can answer there. Does nothing on any other node.
-    pub async fn delete_webhooks_of_clone(&mut self) -> Result<(), ClusterError> {
-        if !self.is_on_clone() {
-            return Ok(());
-        }
-        self.cluster.api().await?.delete_webhooks_of_clone(&mut self.rehearsing.webhooks).await
+        self.info.is_clone
     }
 
     /// Writes the kubeconfig of the clone. Its key also opens the live cluster, so the file is in memory and goes with this

@@ -1,18 +1,17 @@
-use belay_cluster::{Api, ClusterError, Endpoint, Measured, NetworkTarget, Probe, Prober};
+use belay_cluster::{Api, ClusterError, Endpoint, Measured, Probe, Prober};
 use belay_facts::{Digest, Facts};
 use belay_node::LinkError;
 use belay_wire::Credentials;
 use tokio::sync::watch;
 
-use super::canary_ahead::CanaryAhead;
+use super::NodeInfo;
 use super::server_link::{ServerLink, ServerNode};
-use super::since_start::SinceStart;
 use crate::facts::gather::{connect_as_admin, endpoint_of_route};
 use crate::records::error::RunError;
 use crate::sites::watch::SiteWatch;
 
-/// The cluster of a node, as the run reaches it: the route to its API, the probe of that API, and what the gates know
-/// so far.
+/// The cluster of a node, as the run reaches it: the route to its API, and the probes of that API and of the Ingress
+/// routes.
 pub struct ClusterAccess {
     /// The facts from before the run.
     pub before: Facts,
@@ -24,17 +23,11 @@ pub struct ClusterAccess {
     api: Option<Api>,
     /// `None` for an agent. No API goes away with it, and the probers of many agents would burden a small server.
     prober: Option<Prober>,
-    /// The last canary pod that was started.
-    pub(super) canary: Option<CanaryAhead>,
-    /// Whether the run has tried to start a canary pod before the step `baseline`.
-    pub has_begun_canary_ahead: bool,
     /// The image for canary pods that was found on an agent.
-    pub(super) canary_image: Option<String>,
-    pub since_start: SinceStart,
+    canary_image: Option<String>,
     /// The sites that answered before the upgrade. `None` if there are none, or as long as no gate has asked for them.
+    /// They are kept here because a reconnect must reopen their port forwards.
     pub sites: Option<SiteWatch>,
-    /// The addresses that the gate `network` tried last.
-    pub network_targets: Vec<NetworkTarget>,
 }
 
 impl ClusterAccess {
@@ -64,20 +57,7 @@ impl ClusterAccess {
     }
 
     fn new(before: Facts, credentials: Credentials, endpoint: Endpoint) -> Self {
-        Self {
-            before,
-            server: None,
-            credentials,
-            endpoint,
-            api: None,
-            prober: None,
-            canary: None,
-            has_begun_canary_ahead: false,
-            canary_image: None,
-            since_start: SinceStart::default(),
-            sites: None,
-            network_targets: Vec::new(),
-        }
+        Self { before, server: None, credentials, endpoint, api: None, prober: None, canary_image: None, sites: None }
     }
 
     /// The API of the cluster's server.
@@ -100,8 +80,26 @@ impl ClusterAccess {
         Ok(api)
     }
 
+    /// The servers whose API a node without its own API can use. Empty for any other node.
+    pub fn api_servers(&self) -> &[ServerNode] {
+        self.server.as_ref().map_or(&[], |link| &link.servers)
+    }
+
+    /// The image for Belay's own pods on a node. `None` if the node has no suitable image.
+    pub async fn canary_image(&mut self, node: &NodeInfo) -> Result<Option<String>, ClusterError> {
+        let in_facts = self.before.cluster.as_ref().and_then(|cluster| cluster.canary.as_ref());
+        let in_facts = in_facts.map(|canary| canary.image.clone());
+        if !node.is_one_of_several() || self.canary_image.is_some() {
+            return Ok(self.canary_image.clone().or(in_facts));
+        }
+        // The facts have an image of the first server, and this node may have another one.
+        let found = self.api().await?.canary_image(&node.name).await?;
+        self.canary_image = found.map(|canary| canary.image);
+        Ok(self.canary_image.clone().or(in_facts))
+    }
+
     /// Whether the API lets a request without a login in; `None` if it does not tell.
-    pub(super) async fn lets_anonymous_in(&self) -> Option<bool> {
+    pub async fn lets_anonymous_in(&self) -> Option<bool> {
         belay_cluster::lets_anonymous_in(&self.endpoint, &self.credentials.server_ca).await
     }
 

@@ -5,7 +5,7 @@ use belay_engine::DnsProbe;
 use belay_facts::Span;
 use belay_wire::{Reply, Request};
 
-use super::Session;
+use super::{ClusterAccess, Session};
 
 /// How long the helper may take to answer. The run does not need the result.
 const TIMEOUT: Span = Span::seconds(5);
@@ -24,17 +24,19 @@ impl DnsAnswers {
     }
 }
 
-impl Session {
+impl ClusterAccess {
     /// The address of the cluster's DNS, and a name that it must know.
     pub fn dns_question(&self) -> Option<(String, String)> {
-        let dns = self.cluster.before.cluster.as_ref()?.dns.as_ref()?;
+        let dns = self.before.cluster.as_ref()?.dns.as_ref()?;
         Some((dns.address.clone(), format!("kubernetes.default.svc.{}", dns.domain)))
     }
+}
 
+impl Session {
     /// Has the helper ask the cluster's DNS from now on, and notes what it has seen so far.
     pub async fn watch_dns(&mut self) {
         let is_wanted = !self.is_on_clone() && !self.helper.link.is_broken();
-        let Some((server, name)) = self.dns_question().filter(|_| is_wanted) else { return };
+        let Some((server, name)) = self.cluster.dns_question().filter(|_| is_wanted) else { return };
         let reply = self
             .helper
             .link
@@ -54,10 +56,10 @@ impl Session {
 
     /// Takes the spare pod out of the Service. Returns whether it was in it.
     pub async fn retire_spare_dns(&mut self) -> Result<bool, ClusterError> {
-        if self.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
+        if self.info.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
             return Ok(false);
         }
-        let name = spare_dns_name(&self.name_in_cluster());
+        let name = spare_dns_name(&self.info.name_in_cluster());
         let api = self.cluster.api().await?;
         Ok(api.retire_spare_dns(&name).await? | api.retire_former_dns().await?)
     }

@@ -1,17 +1,26 @@
 use belay_facts::{Destination, Facts};
-use belay_node::Link;
+use belay_node::{Link, LinkError};
 use belay_plan::{Artifact, Goal, NodePlan};
 use belay_vitals::LoadMeter;
-use belay_wire::{CLONE_UNIT, NodeTarget};
+use belay_wire::{CLONE_UNIT, FrameError, NodeTarget};
 use tokio::time::Instant;
 
+use super::ClusterAccess;
 use super::dns::DnsAnswers;
 use super::node_watch::NodeWatch;
+use crate::facts::gather::endpoint_of_route;
 use crate::records::error::RunError;
 
 /// The helper on the node of a run: the link to it, and what each request tells it.
+///
+/// A request reconnects if the link is broken. The route to a server's API uses that link, so requests also take the
+/// [`ClusterAccess`].
 pub struct NodeHelper {
     pub link: Link,
+    /// The run that holds the lease on the node.
+    pub(super) run: String,
+    /// Whether the link leads to a clone.
+    pub(super) is_clone: bool,
     /// The node's address for SSH; `None` if the node is this machine.
     pub(super) destination: Option<Destination>,
     /// What the helper on another machine sees of the API's port.
@@ -29,8 +38,36 @@ pub struct NodeHelper {
 }
 
 impl NodeHelper {
+    /// Opens a new link after the old one broke. For a server, this also opens a new route to the API. An agent needs no
+    /// API to be started or to roll back, so the link to its server is opened here only if it alone is broken.
+    pub async fn reconnect(&mut self, cluster: &mut ClusterAccess) -> Result<(), LinkError> {
+        // A clone ends with its link, and a new link would lead to the live K3s.
+        if self.is_clone {
+            return Err(LinkError::Channel {
+                node: self.link.node().to_owned(),
+                what: "continue".to_owned(),
+                source: FrameError::Closed,
+            });
+        }
+        if cluster.lost_server().is_some() && !self.link.is_broken() {
+            // The server may boot for minutes. Meanwhile the agent's lease must not expire.
+            let _ = self.renew_lease_once().await;
+            return cluster.reopen_server().await;
+        }
+        let link = Link::open(self.link.node(), self.destination.as_ref()).await?;
+        if cluster.server.is_some() {
+            self.continue_on(link).await;
+            return Ok(());
+        }
+        let endpoint = endpoint_of_route(link.api_route(&cluster.credentials.address).await?);
+        self.continue_on(link).await;
+        cluster.continue_at(endpoint);
+        cluster.reopen_doors(&self.link).await;
+        Ok(())
+    }
+
     /// Uses a new link after the old one broke.
-    pub(super) async fn continue_on(&mut self, mut link: Link) {
+    async fn continue_on(&mut self, mut link: Link) {
         if let Some(watch) = &mut self.watch {
             watch.continue_on(&mut link).await;
         }

@@ -8,7 +8,7 @@ use belay_wire::{GuardReport, Request};
 use tokio::time::Instant;
 
 use super::requests::QUESTION_TIMEOUT;
-use super::{Session, link_fault};
+use super::{ClusterAccess, NodeHelper, Session, link_fault};
 
 /// How often a waiting coordinator renews its lease. This is far below the shortest lease that a plan can have.
 const RENEW_INTERVAL: Duration = Duration::from_secs(5);
@@ -29,13 +29,25 @@ impl Session {
         )
     }
 
+    /// See [`NodeHelper::renew_lease`].
+    pub async fn renew_lease(&mut self) -> Result<(), Fault> {
+        self.helper.renew_lease(&mut self.cluster).await
+    }
+
+    /// See [`NodeHelper::claim_node`].
+    pub async fn claim_node(&mut self) -> Result<(), Fault> {
+        self.helper.claim_node(&mut self.cluster).await
+    }
+}
+
+impl NodeHelper {
     /// Renews the lease while this coordinator waits, unless it did so a moment ago.
     ///
     /// # Errors
     /// If the node's guard or another coordinator has taken the node over. Any other fault is ignored here, because the
     /// next request meets it as well.
-    pub async fn renew_lease(&mut self) -> Result<(), Fault> {
-        match self.claim_node().await {
+    pub async fn renew_lease(&mut self, cluster: &mut ClusterAccess) -> Result<(), Fault> {
+        match self.claim_node(cluster).await {
             Err(fault) if fault.kind == FaultKind::Fenced => Err(fault),
             _ => Ok(()),
         }
@@ -45,22 +57,22 @@ impl Session {
     /// knows to that of this coordinator.
     ///
     /// # Errors
-    /// Like [`Session::renew_lease`], and also if the node did not answer or could not write the generation down.
-    pub async fn claim_node(&mut self) -> Result<(), Fault> {
-        if self.helper.lease_renewed_at.is_some_and(|at| at.elapsed() < RENEW_INTERVAL) {
+    /// Like [`Self::renew_lease`], and also if the node did not answer or could not write the generation down.
+    pub async fn claim_node(&mut self, cluster: &mut ClusterAccess) -> Result<(), Fault> {
+        if self.lease_renewed_at.is_some_and(|at| at.elapsed() < RENEW_INTERVAL) {
             return Ok(());
         }
-        if self.helper.link.is_broken() {
-            self.reconnect().await.map_err(|error| link_fault(&error))?;
+        if self.link.is_broken() {
+            self.reconnect(cluster).await.map_err(|error| link_fault(&error))?;
         }
         self.renew_lease_once().await.map_err(|error| link_fault(&error))
     }
 
     /// Renews the lease over the present link.
     pub(super) async fn renew_lease_once(&mut self) -> Result<(), LinkError> {
-        let request = Request::Renew { run: self.run.clone(), generation: self.helper.generation };
-        self.helper.link.call(&request, "renew the run's lease", QUESTION_TIMEOUT, |_| {}).await?;
-        self.helper.lease_renewed_at = Some(Instant::now());
+        let request = Request::Renew { run: self.run.clone(), generation: self.generation };
+        self.link.call(&request, "renew the run's lease", QUESTION_TIMEOUT, |_| {}).await?;
+        self.lease_renewed_at = Some(Instant::now());
         Ok(())
     }
 }

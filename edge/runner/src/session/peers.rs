@@ -1,14 +1,12 @@
 //! The links to the other servers of the cluster. Before Belay stops one of several servers, each of the others says there
 //! how its etcd is, because one server's view of the others can be wrong.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use belay_engine::Peer;
-use belay_facts::{Destination, EtcdFacts, KubeNode, Span};
+use belay_facts::{Destination, Facts, KubeNode, Span};
 use belay_node::Link;
 use belay_wire::{Reply, Request};
-use jiff::Timestamp;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -22,18 +20,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Span = Span::millis(1800);
 
 /// The other servers, as the run of one server knows them.
-#[derive(Default)]
 pub struct Peers {
     servers: Vec<(ServerNode, Option<Link>)>,
     /// When the last answers were asked for.
     asked: Option<Instant>,
-    /// When the kubelet of each node had renewed its lease last, just after K3s started here.
-    pub leases: Option<BTreeMap<String, Timestamp>>,
 }
 
 impl Peers {
     pub(super) fn new(servers: Vec<ServerNode>) -> Self {
-        Self { servers: servers.into_iter().map(|server| (server, None)).collect(), ..Self::default() }
+        Self { servers: servers.into_iter().map(|server| (server, None)).collect(), asked: None }
     }
 
     /// How Belay reaches one of them; `None` for this machine.
@@ -46,6 +41,16 @@ impl Peers {
     #[must_use]
     pub fn age(&self) -> Option<Duration> {
         self.asked.map(|asked| asked.elapsed())
+    }
+
+    /// The etcd status of each other server that has etcd. `facts` has the roles of the servers.
+    pub async fn ask_members(&mut self, facts: &Facts) -> Vec<Peer> {
+        self.ask(|name| !has_role(facts, name, |node| node.has_api() && !node.has_etcd())).await
+    }
+
+    /// Why the APIs of other servers are not ready, up to the first one that is.
+    pub async fn ask_other_apis(&mut self, facts: &Facts) -> Vec<(String, Option<String>)> {
+        self.ask_apis(|name| has_role(facts, name, KubeNode::has_api)).await
     }
 
     /// Asks the servers with etcd at the same time what it says of itself.
@@ -123,43 +128,10 @@ impl Peers {
 }
 
 impl super::Session {
-    /// What etcd says of itself on each other server that has it.
-    pub async fn ask_members(&mut self) -> Vec<Peer> {
-        let facts = &self.cluster.before;
-        self.peers.ask(|name| !has_role(facts, name, |node| node.has_api() && !node.has_etcd())).await
-    }
-
-    /// Why the APIs of other servers are not ready, up to the first one that is.
-    pub async fn ask_other_apis(&mut self) -> Vec<(String, Option<String>)> {
-        let facts = &self.cluster.before;
-        self.peers.ask_apis(|name| has_role(facts, name, KubeNode::has_api)).await
-    }
-
     /// Whether some other server has only etcd, or only the control plane.
     #[must_use]
     pub fn is_split(&self) -> bool {
         let mut nodes = self.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
         nodes.any(|node| node.has_api() != node.has_etcd())
-    }
-
-    /// What etcd says of itself on this node.
-    ///
-    /// # Errors
-    /// Says why the node did not tell.
-    pub async fn own_etcd(&mut self) -> Result<EtcdFacts, String> {
-        match self.ask_helper(&Request::Etcd, "report its etcd status", Span::seconds(10)).await {
-            Ok(Reply::Etcd { etcd, .. }) => Ok(*etcd),
-            Ok(_) => Err(format!("{} sent an unexpected response", self.node())),
-            Err(error) => Err(error.to_string()),
-        }
-    }
-
-    /// Remembers when each node was heard of last, so that the gate `peers` sees who is heard of again. The API may not
-    /// answer yet; then the gate does this.
-    pub async fn note_leases(&mut self) {
-        self.peers.leases = None;
-        if let Ok(api) = self.cluster.api().await {
-            self.peers.leases = api.leases_renewed().await.ok();
-        }
     }
 }

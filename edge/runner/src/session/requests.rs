@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use belay_engine::NodeTale;
-use belay_facts::Span;
+use belay_facts::{EtcdFacts, Span};
 use belay_node::{Held, LinkError};
 use belay_plan::{Step, StepKind};
 use belay_wire::{LaterVersion, Mutation, Observation, Op, Progress as NodeProgress, Reply, Request, StartupWork, Way};
 
-use super::Session;
 use super::short_deadlines::shortened_in_tests;
+use super::{ClusterAccess, NodeHelper, Session};
 
 /// What a node remembers of a run, from its own journal.
 pub struct NodeMemory {
@@ -24,26 +24,12 @@ pub struct NodeMemory {
 const ANSWER_GRACE: Span = Span::seconds(20);
 /// How long a question may take. This is longer than the helper's own limits, so that its answer still arrives and does
 /// not stay in the channel.
-pub(super) const QUESTION_TIMEOUT: Span = Span::seconds(45);
+pub const QUESTION_TIMEOUT: Span = Span::seconds(45);
 
 impl Session {
-    /// Sends a request to the node, over a new link if the old one is broken.
-    pub(super) async fn call(
-        &mut self,
-        request: &Request,
-        what: &str,
-        within: Span,
-        progress: impl FnMut(NodeProgress),
-    ) -> Result<Reply, LinkError> {
-        if self.helper.link.is_broken() {
-            self.reconnect().await?;
-        }
-        self.helper.link.call(request, what, within, progress).await
-    }
-
     fn mutation(&self, step: &str, way: Way, deadline: Span, op: Op) -> Request {
         Request::Mutate(Mutation {
-            run: self.run.clone(),
+            run: self.info.run.clone(),
             generation: self.helper.generation,
             channel: self.helper.channel,
             step: step.to_owned(),
@@ -72,7 +58,7 @@ impl Session {
             Way::Do => format!("run step {}", step.id),
             Way::Probe => format!("check whether {} was done", step.id),
         };
-        self.call(&request, &what, step.deadline + ANSWER_GRACE, progress).await
+        self.helper.call(&mut self.cluster, &request, &what, step.deadline + ANSWER_GRACE, progress).await
     }
 
     /// Asks the node to do a step, and sends it a file with the request.
@@ -94,17 +80,21 @@ impl Session {
     /// Has the node write something into its journal that is not a step of the plan.
     pub async fn note_on_node(&mut self, step: &str, op: Op) -> Result<(), LinkError> {
         let request = self.mutation(step, Way::Do, QUESTION_TIMEOUT, op);
-        match self.call(&request, "write a journal record", QUESTION_TIMEOUT + ANSWER_GRACE, |_| {}).await? {
+        match self
+            .helper
+            .call(&mut self.cluster, &request, "write a journal record", QUESTION_TIMEOUT + ANSWER_GRACE, |_| {})
+            .await?
+        {
             Reply::Noted => Ok(()),
-            _ => Err(self.unexpected_reply("write a journal record")),
+            _ => Err(self.helper.unexpected_reply("write a journal record")),
         }
     }
 
     /// Asks the node what it remembers of this run.
     pub async fn node_memory(&mut self) -> Result<NodeMemory, LinkError> {
-        let request = Request::Remember { run: self.run.clone() };
+        let request = Request::Remember { run: self.info.run.clone() };
         let what = "report its records of the run";
-        match self.call(&request, what, QUESTION_TIMEOUT + ANSWER_GRACE, |_| {}).await? {
+        match self.helper.call(&mut self.cluster, &request, what, QUESTION_TIMEOUT + ANSWER_GRACE, |_| {}).await? {
             Reply::Remembered {
                 turned, class, generation, ended, guard, stopped, started, put_back, later, ..
             } => {
@@ -112,27 +102,13 @@ impl Session {
                 let tale = NodeTale { turned, class, stopped, started, put_back, ended, guard };
                 Ok(NodeMemory { tale, generation, later })
             }
-            _ => Err(self.unexpected_reply("remember")),
+            _ => Err(self.helper.unexpected_reply("remember")),
         }
     }
 
-    /// The present state of the K3s unit and its process.
+    /// See [`NodeHelper::observe`].
     pub async fn observe(&mut self) -> Result<Observation, LinkError> {
-        self.observe_unit(false).await
-    }
-
-    /// The same, with the digest of the running executable.
-    pub async fn observe_executable(&mut self) -> Result<Observation, LinkError> {
-        self.observe_unit(true).await
-    }
-
-    async fn observe_unit(&mut self, digest: bool) -> Result<Observation, LinkError> {
-        let (unit, data_dir) = (self.helper.target.unit.clone(), self.helper.target.data_dir.clone());
-        let request = Request::Observe { unit, data_dir, digest };
-        match self.call(&request, "report the state of the K3s service", QUESTION_TIMEOUT, |_| {}).await? {
-            Reply::Observation(observation) => Ok(*observation),
-            _ => Err(self.unexpected_reply("report the state of the K3s service")),
-        }
+        self.helper.observe(&mut self.cluster).await
     }
 
     /// What K3s is working on, and whether the node shuts down.
@@ -141,9 +117,13 @@ impl Session {
             unit: self.helper.target.unit.clone(),
             data_dir: self.helper.target.data_dir.clone(),
         };
-        match self.call(&request, "report K3s startup progress", QUESTION_TIMEOUT, |_| {}).await? {
+        match self
+            .helper
+            .call(&mut self.cluster, &request, "report K3s startup progress", QUESTION_TIMEOUT, |_| {})
+            .await?
+        {
             Reply::StartupWork(under_way) => Ok(*under_way),
-            _ => Err(self.unexpected_reply("report K3s startup progress")),
+            _ => Err(self.helper.unexpected_reply("report K3s startup progress")),
         }
     }
 
@@ -169,19 +149,78 @@ impl Session {
             data_dir: self.helper.target.data_dir.clone(),
             lines,
         };
-        match self.call(&request, "show its log", QUESTION_TIMEOUT, |_| {}).await {
+        match self.helper.call(&mut self.cluster, &request, "show its log", QUESTION_TIMEOUT, |_| {}).await {
             Ok(Reply::Log { unit, containerd }) => (unit, containerd),
             _ => (Vec::new(), Vec::new()),
         }
     }
 
-    /// Sends the helper a question that changes nothing on the node.
+    /// See [`NodeHelper::ask`].
     pub async fn ask_helper(&mut self, request: &Request, what: &str, within: Span) -> Result<Reply, LinkError> {
-        self.call(request, what, within, |_| {}).await
+        self.helper.ask(&mut self.cluster, request, what, within).await
+    }
+}
+
+impl NodeHelper {
+    /// Sends a request to the node, over a new link if the old one is broken.
+    async fn call(
+        &mut self,
+        cluster: &mut ClusterAccess,
+        request: &Request,
+        what: &str,
+        within: Span,
+        progress: impl FnMut(NodeProgress),
+    ) -> Result<Reply, LinkError> {
+        if self.link.is_broken() {
+            self.reconnect(cluster).await?;
+        }
+        self.link.call(request, what, within, progress).await
+    }
+
+    /// Sends a request that changes nothing on the node.
+    pub async fn ask(
+        &mut self,
+        cluster: &mut ClusterAccess,
+        request: &Request,
+        what: &str,
+        within: Span,
+    ) -> Result<Reply, LinkError> {
+        self.call(cluster, request, what, within, |_| {}).await
+    }
+
+    /// The current state of the K3s unit and its process.
+    pub async fn observe(&mut self, cluster: &mut ClusterAccess) -> Result<Observation, LinkError> {
+        self.observe_unit(cluster, false).await
+    }
+
+    /// The same, with the digest of the running executable.
+    pub async fn observe_executable(&mut self, cluster: &mut ClusterAccess) -> Result<Observation, LinkError> {
+        self.observe_unit(cluster, true).await
+    }
+
+    async fn observe_unit(&mut self, cluster: &mut ClusterAccess, digest: bool) -> Result<Observation, LinkError> {
+        let (unit, data_dir) = (self.target.unit.clone(), self.target.data_dir.clone());
+        let request = Request::Observe { unit, data_dir, digest };
+        match self.call(cluster, &request, "report the state of the K3s service", QUESTION_TIMEOUT, |_| {}).await? {
+            Reply::Observation(observation) => Ok(*observation),
+            _ => Err(self.unexpected_reply("report the state of the K3s service")),
+        }
+    }
+
+    /// The status of the etcd member on this node.
+    ///
+    /// # Errors
+    /// The reason why the node did not report it.
+    pub async fn etcd_status(&mut self, cluster: &mut ClusterAccess) -> Result<EtcdFacts, String> {
+        match self.ask(cluster, &Request::Etcd, "report its etcd status", Span::seconds(10)).await {
+            Ok(Reply::Etcd { etcd, .. }) => Ok(*etcd),
+            Ok(_) => Err(format!("{} sent an unexpected response", self.link.node())),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     /// The helper sent a reply that does not belong to the request.
     fn unexpected_reply(&self, what: &str) -> LinkError {
-        LinkError::Confused { node: self.helper.link.node().to_owned(), what: what.to_owned() }
+        LinkError::Confused { node: self.link.node().to_owned(), what: what.to_owned() }
     }
 }

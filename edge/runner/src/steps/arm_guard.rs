@@ -7,6 +7,7 @@ use belay_engine::EndState;
 use belay_plan::{Goal, Step, StepKind};
 use belay_steps::{ArmGuard, ArmProof};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -18,7 +19,7 @@ use crate::steps::on_node::take_on_node;
 const WITHIN: Duration = Duration::from_secs(2);
 
 impl Take for ArmGuard {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<ArmProof> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<ArmProof> {
         // K3s must not stop for gates that could not judge its successor.
         recorder.proofs_for_gates()?;
         watch_dns(session, recorder).await;
@@ -28,7 +29,7 @@ impl Take for ArmGuard {
         take_on_node(session, step, recorder).await
     }
 
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+    async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         tell_of_end(session, recorder).await;
         Vec::new()
     }

@@ -12,11 +12,11 @@ use belay_steps::{Baseline, BaselineProof, Stage, StageProof, Unsettled};
 use belay_vitals::find_worse;
 use tokio::task::JoinHandle;
 
-use crate::gates;
 use crate::gates::workloads::{known_before, list, list_from};
+use crate::gates::{self, GateStates};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, NodeInfo, Session};
 use crate::steps::disturbed::list_pods;
 use crate::steps::gate::expectation;
 use crate::steps::helm::wait_for_helm;
@@ -31,30 +31,40 @@ type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
 
 /// Starts the canary pod of the baseline before that step, because a pod takes longer than all other gates. It tries once. The gate
 /// starts another pod if there is none, or if this one is too old by then.
-pub async fn begin_canary_ahead(session: &mut Session, plan: &NodePlan) {
+pub async fn begin_canary_ahead(session: &mut Session, gate_states: &mut GateStates, plan: &NodePlan) {
     let is_asked =
         plan.steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::CanaryPod));
-    if !is_asked || std::mem::replace(&mut session.cluster.has_begun_canary_ahead, true) {
+    if !is_asked || std::mem::replace(&mut gate_states.canary_pod.has_begun_ahead, true) {
         return;
     }
     // The server may have renewed its certificates at its start.
     if !session.lacks_api() || session.renew_credentials().await.is_ok() {
-        let _ = session.begin_canary(false).await;
+        let _ = gate_states.canary_pod.begin(&mut session.cluster, &session.info, false).await;
     }
 }
 
 impl Take for Stage {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<StageProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<StageProof> {
         // The only server goes first, so its canary pod can come up meanwhile. Any other node may wait long for its turn.
         if !session.lacks_api() && !session.is_member() {
-            begin_canary_ahead(session, recorder.plan()).await;
+            begin_canary_ahead(session, gate_states, recorder.plan()).await;
         }
         take_on_node(session, step, recorder).await
     }
 }
 
 impl Take for Baseline {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<BaselineProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<BaselineProof> {
         // The gates must not see a chart half installed.
         wait_for_helm(session, recorder).await?;
         ensure_images(session, recorder).await?;
@@ -68,10 +78,14 @@ impl Take for Baseline {
         let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
         let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
         Ok(BaselineProof {
-            answers: gates::ask_all(session, step, &expected, recorder).await?,
+            answers: gates::ask_all(session, gate_states, step, &expected, recorder).await?,
             workloads: Some(list_workloads(session, step, recorder, listing).await?),
-            unsettled: if session.add_ons.is_some() { Some(read_unsettled(session).await?) } else { None },
-            pods: list_pods(session).await,
+            unsettled: if session.info.add_ons.is_some() {
+                Some(read_unsettled(&mut session.cluster).await?)
+            } else {
+                None
+            },
+            pods: list_pods(&mut session.cluster, &session.info.name).await,
             known_errors: vitals::read_known_errors(session).await,
             counted: vitals::count(session).await,
         })
@@ -79,12 +93,12 @@ impl Take for Baseline {
 }
 
 /// Without this, the gates would blame the new version for every chart and rollout that has long been stuck.
-async fn read_unsettled(session: &mut Session) -> Result<Unsettled, Fault> {
-    let mut read = list_unsettled(session).await;
+async fn read_unsettled(cluster: &mut ClusterAccess) -> Result<Unsettled, Fault> {
+    let mut read = list_unsettled(cluster).await;
     for _ in 1..ATTEMPTS {
         if read.is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            read = list_unsettled(session).await;
+            read = list_unsettled(cluster).await;
         }
     }
     read.map_err(|error| {
@@ -92,8 +106,8 @@ async fn read_unsettled(session: &mut Session) -> Result<Unsettled, Fault> {
     })
 }
 
-async fn list_unsettled(session: &mut Session) -> Result<Unsettled, ClusterError> {
-    let api = session.cluster.api().await?;
+async fn list_unsettled(cluster: &mut ClusterAccess) -> Result<Unsettled, ClusterError> {
+    let api = cluster.api().await?;
     let (rollouts, charts, activity) = tokio::try_join!(api.rollouts(), api.chart_states(), api.pod_activity())?;
     // An earlier upgrade may have left one of K3s' own charts behind, and this one must bring it.
     let is_behind = |chart: &belay_vitals::ChartState| chart.unapplied.is_some() && !chart.is_on_servers;
@@ -114,10 +128,10 @@ async fn list_workloads(
     recorder: &Recorder,
     mut listing: Option<Listing>,
 ) -> Result<Vec<Workload>, Fault> {
-    let known = known_before(session);
+    let known = known_before(&session.cluster.before, &session.info);
     let mut patience = Patience::new(step.deadline, session.clock.since_boot());
     loop {
-        let listed = finish_listing(session, listing.take()).await;
+        let listed = finish_listing(&mut session.cluster, &session.info, listing.take()).await;
         let now = session.clock.since_boot();
         let waits = match &listed {
             Ok(workloads) => {
@@ -147,10 +161,14 @@ async fn list_workloads(
 }
 
 /// Waits for the list that was already requested, or requests a new one.
-async fn finish_listing(session: &mut Session, listing: Option<Listing>) -> Result<Vec<Workload>, String> {
+async fn finish_listing(
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    listing: Option<Listing>,
+) -> Result<Vec<Workload>, String> {
     let listed = match listing {
         Some(listing) => listing.await.map_err(|error| error.to_string())?,
-        None => list(session).await,
+        None => list(cluster, node).await,
     };
     listed.map_err(|error| error.to_string())
 }

@@ -15,6 +15,7 @@ use belay_steps::{BootBackup, BootProof, CopyProof, ProveBackup, ProvenBackup};
 use belay_system::digest_of;
 use belay_wire::BackupReceipt;
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
@@ -31,7 +32,12 @@ const MANIFEST: &str = "manifest.json";
 impl Take for ProveBackup {
     const ENDS_HERE: bool = true;
 
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<ProvenBackup> {
+    async fn take(
+        session: &mut Session,
+        _: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<ProvenBackup> {
         let mut proof: ProvenBackup = take_on_node(session, step, recorder).await?;
         if let Some(to) = session.backup_copy.clone() {
             proof.copy = Some(bring_backup(session, &proof.receipt, &to, recorder).await?);
@@ -48,7 +54,7 @@ impl Take for ProveBackup {
 impl Take for BootBackup {
     const ENDS_HERE: bool = true;
 
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<BootProof> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<BootProof> {
         let proof = take_on_node(session, step, recorder).await?;
         if let Some(copy) = session.backup_copy.clone() {
             renew_receipt(session, &copy).await?;
@@ -87,7 +93,7 @@ async fn renew_receipt(session: &mut Session, copy: &Path) -> Result<(), Fault> 
     if copy.is_file() {
         return Ok(());
     }
-    let run = session.run.clone();
+    let run = session.info.run.clone();
     let (to, new) = (copy.join(RECEIPT), copy.with_extension("receipt"));
     durable::remove(&new).map_err(copy_fault("renew", copy))?;
     session.helper.link.fetch(&run, RECEIPT, &new, FILE_TIMEOUT).await.map_err(|error| link_fault(&error))?;
@@ -109,7 +115,7 @@ async fn fetch_and_verify(
 ) -> Result<(), Fault> {
     durable::remove_tree(to).map_err(copy_fault("clear", to))?;
     durable::create_dir(to, 0o700).map_err(copy_fault("create", to))?;
-    let run = session.run.clone();
+    let run = session.info.run.clone();
     let listing = session.helper.link.backup(&run).await.map_err(|error| link_fault(&error))?;
     let total: u64 = listing.files.iter().map(|(_, size)| size).sum();
     let mut done = 0;

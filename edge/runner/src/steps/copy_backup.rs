@@ -16,6 +16,7 @@ use belay_plan::Step;
 use belay_steps::{BackupReceipt, CopyBackup, CopyProof, ProveBackup};
 use belay_system::{digest_of, share};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::run_dir::{folder_of_copies, name_of_copy};
 use crate::records::step_error::Taken;
@@ -107,7 +108,7 @@ fn copy_fault(kind: FaultKind, message: String) -> Fault {
 
 /// The coordinator takes it itself, because the directory in the plan is on its machine.
 impl Take for CopyBackup {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<CopyProof> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<CopyProof> {
         let failed = |message: String| Fault::failed(message);
         let plan = recorder.plan();
         let to = plan.backup_to.clone().ok_or_else(|| failed(format!("{} has no directory to copy to", step.id)))?;

@@ -7,21 +7,21 @@ use belay_vitals::PodLife;
 
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, Session};
 use crate::sites::watch::SiteWatch;
 
 /// Adds what became of the pods and the sites that `baseline` saw. This is only for the report.
 pub async fn add_disturbed(session: &mut Session, recorder: &Recorder, impact: &mut Impact) -> Taken<()> {
     if let Some(before) = recorder.proof::<Baseline>()?.and_then(|proof| proof.pods) {
-        impact.disturbed = list_pods(session).await.map(|now| disturbed(&before, &now));
+        impact.disturbed =
+            list_pods(&mut session.cluster, &session.info.name).await.map(|now| disturbed(&before, &now));
     }
     impact.sites = session.cluster.sites.as_ref().map(SiteWatch::report);
     Ok(())
 }
 
-pub(super) async fn list_pods(session: &mut Session) -> Option<Vec<PodLife>> {
-    let node = session.node().to_owned();
-    session.cluster.api().await.ok()?.pod_lives(&node).await.ok()
+pub(super) async fn list_pods(cluster: &mut ClusterAccess, node: &str) -> Option<Vec<PodLife>> {
+    cluster.api().await.ok()?.pod_lives(node).await.ok()
 }
 
 fn disturbed(before: &[PodLife], now: &[PodLife]) -> Disturbed {

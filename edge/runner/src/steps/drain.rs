@@ -11,7 +11,7 @@ use belay_steps::{Baseline, Drain, MoveProof, NOT_DRAINED};
 use belay_vitals::{PodLife, full_name};
 use tokio::time::Instant;
 
-use crate::gates::{network, routes};
+use crate::gates::{GateStates, network, routes};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -28,7 +28,12 @@ const LIFT_TIME: Duration = Duration::from_secs(10);
 
 /// A failure leaves K3s as it is, and the end of the run lifts the cordon.
 impl Take for Drain {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<MoveProof> {
         if is_reboot_needless(session, recorder).await? {
             return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
         }
@@ -40,7 +45,7 @@ impl Take for Drain {
         loop {
             session.renew_lease().await?;
             let waits = match go_on(session, recorder, &cordon, &at_baseline, &mut drain).await {
-                Ok(Turn::Over(says)) => return prove(session, step, recorder, says).await,
+                Ok(Turn::Over(says)) => return prove(session, gate_states, step, recorder, says).await,
                 Ok(Turn::Waits(waits)) => a_few(&waits),
                 Err(error) => error.to_string(),
             };
@@ -57,7 +62,7 @@ impl Take for Drain {
         }
     }
 
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+    async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         Vec::from_iter(end_cordon(session, recorder).await)
     }
 }
@@ -98,7 +103,7 @@ pub(super) fn cordon_for(session: &Session, step: &Step, recorder: &Recorder) ->
     let rest =
         recorder.plan().steps().skip_while(|other| other.id != step.id).take_while(|it| it.kind != StepKind::Gate);
     let until = session.clock.wall().checked_add(rest.map(|step| step.deadline).sum::<Span>().duration());
-    Cordon { node: session.node().to_owned(), run: session.run.clone(), until: until.unwrap_or_default() }
+    Cordon { node: session.node().to_owned(), run: session.info.run.clone(), until: until.unwrap_or_default() }
 }
 
 async fn leaving_pods(api: &Api, node: &str) -> Result<NodePods, ClusterError> {
@@ -254,13 +259,15 @@ impl Draining {
 /// blame the new version for that, so the proof names what does not answer any more.
 pub(super) async fn prove(
     session: &mut Session,
+    gate_states: &mut GateStates,
     step: &Step,
     recorder: &Recorder,
     mut says: String,
 ) -> Taken<MoveProof> {
     let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
-    let (unreached, silent) =
-        (network::unreached(session, &expected).await, routes::silent_sites(session, &expected).await);
+    let unreached =
+        network::unreached(&mut session.helper, &mut session.cluster, &mut gate_states.network, &expected).await;
+    let silent = routes::silent_sites(&session.helper.link, &mut session.cluster, &expected).await;
     let lost: Vec<String> = silent.iter().chain(&unreached).cloned().collect();
     if !lost.is_empty() {
         says.push_str(&format!("; the health checks skip what this node can no longer reach: {}", a_few(&lost)));

@@ -50,7 +50,7 @@ async fn stream_from_node(
     to: &Path,
     recorder: &Recorder,
 ) -> Result<io::Result<(Digest, u64)>, LinkError> {
-    let run = session.run.clone();
+    let run = session.info.run.clone();
     let mut listing = session.helper.link.backup(&run).await?;
     // Whoever chooses among many copies then decrypts only the beginning of each.
     listing.files.sort_by_key(|(name, _)| name != "receipt.json");

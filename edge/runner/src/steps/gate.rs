@@ -6,7 +6,7 @@ use belay_steps::stored::UnreadableProof;
 use belay_steps::{Asked, Gate, GateProof, Impact, Op, Soak, SoakProof};
 use tokio::time::Instant;
 
-use crate::gates;
+use crate::gates::{self, GateStates};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
 use crate::session::{Session, link_fault};
@@ -15,7 +15,12 @@ use crate::steps::drain::may_be_cordoned;
 use crate::steps::{Take, vitals};
 
 impl Take for Gate {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<GateProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<GateProof> {
         // A node that has just booted reaches no Service yet, which says nothing of the cluster's DNS.
         if recorder.plan().goal != Goal::Reboot {
             watch_dns(session, recorder).await;
@@ -23,15 +28,15 @@ impl Take for Gate {
         session.must_lift_cordon = may_be_cordoned(recorder);
         let expected = match recorder.proofs_for_gates() {
             Err(unreadable) if recorder.state().turn().is_some() => {
-                return ask_without_proofs(session, step, recorder, &unreadable).await;
+                return ask_without_proofs(session, gate_states, step, recorder, &unreadable).await;
             }
             proofs => expectation(session, step, recorder, proofs?),
         };
-        let answers = gates::ask_all(session, step, &expected, recorder).await;
+        let answers = gates::ask_all(session, gate_states, step, &expected, recorder).await;
         let mut impact = Impact::default();
         match &answers {
             Ok(_) if expected.goes_back => {
-                gates::wait_for_applications(session, (step, &expected), recorder, &mut impact).await?;
+                gates::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact).await?;
                 read_refused_log(session, recorder).await?;
             }
             // Without this, the node would take a good version back after a boot.
@@ -53,11 +58,16 @@ impl Take for Gate {
 }
 
 impl Take for Soak {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<SoakProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<SoakProof> {
         watch_dns(session, recorder).await;
         let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
         let (begun, counted) = (Instant::now(), vitals::count(session).await);
-        let mut proof = gates::soak(session, step, &expected, recorder).await?;
+        let mut proof = gates::soak(session, gate_states, step, &expected, recorder).await?;
         // After a reboot there is no new version to compare.
         if recorder.plan().goal != Goal::Reboot {
             let soaked = begun.elapsed().into();
@@ -68,12 +78,12 @@ impl Take for Soak {
         Ok(proof)
     }
 
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+    async fn clean_up(session: &mut Session, gate_states: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         if recorder.plan().volume_class.is_none() {
             return Vec::new();
         }
-        session.cluster.since_start.volume.attempt.shutdown().await;
-        let run = session.run.clone();
+        gate_states.since_start.canary_volume.cancel().await;
+        let run = session.info.run.clone();
         match async { session.cluster.api().await?.remove_canary_volume(&run).await }.await {
             Ok(existed) => Vec::from_iter(existed.then(|| "removed the canary volume".to_owned())),
             Err(error) => vec![format!("the canary volume may be left: {error}")],
@@ -84,6 +94,7 @@ impl Take for Soak {
 /// A no of the other gates may still lead to a second way back. Their yes does not prove that the applications are back.
 async fn ask_without_proofs(
     session: &mut Session,
+    gate_states: &mut GateStates,
     step: &Step,
     recorder: &mut Recorder,
     unreadable: &UnreadableProof,
@@ -91,10 +102,10 @@ async fn ask_without_proofs(
     let mut step = step.clone();
     step.gates.retain(|gate| !gate.is(Asked::AgainstBaseline));
     let expected = expectation(session, &step, recorder, Proofs::default());
-    gates::ask_all(session, &step, &expected, recorder).await?;
+    gates::ask_all(session, gate_states, &step, &expected, recorder).await?;
     let message =
         format!("{} is running again, but Belay cannot compare the applications: {unreadable}", expected.version);
-    let hint = format!("check the applications yourself, then end the run: belay abandon {}", session.run);
+    let hint = format!("check the applications yourself, then end the run: belay abandon {}", session.info.run);
     Err(Fault::new(FaultKind::Human, message).with_hint(hint).into())
 }
 

@@ -9,6 +9,7 @@ use belay_steps::{Hooks, Summary, Update};
 use belay_wire::{HookCall, HookInput, HookState, Reply, Request};
 use tokio::time::Instant;
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
@@ -20,12 +21,12 @@ const RECONNECT: Duration = Duration::from_secs(2);
 const GRACE: Span = Span::seconds(90);
 
 impl Take for Hooks {
-    async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+    async fn take(session: &mut Session, _: &mut GateStates, _: &Step, recorder: &mut Recorder) -> Taken<Summary> {
         run_hooks(session, recorder.plan().host.hooks.clone(), recorder).await
     }
 
     /// Tells the hooks how the run has ended, the last one first, and returns a note for each. A failure changes no outcome.
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+    async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         let Some((end, _)) = recorder.coming_end().filter(|_| recorder.has_begun(StepKind::Hooks)) else {
             return Vec::new();
         };
@@ -38,7 +39,7 @@ impl Take for Hooks {
 }
 
 impl Take for Update {
-    async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+    async fn take(session: &mut Session, _: &mut GateStates, _: &Step, recorder: &mut Recorder) -> Taken<Summary> {
         run_hooks(session, recorder.plan().host.updates.clone(), recorder).await
     }
 }

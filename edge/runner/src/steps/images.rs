@@ -8,6 +8,7 @@ use belay_plan::{Step, StepKind};
 use belay_steps::{Images, ImagesProof, Op};
 use belay_wire::{Progress, Reply, StepProbe, Way};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{Session, link_fault};
@@ -19,25 +20,34 @@ const HALT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Has the node get its images. A pull can take long, so a user or the end of a window can halt it.
 impl Take for Images {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<ImagesProof> {
-        let node = session.node().to_owned();
-        let halt = async {
-            loop {
-                match recorder.forward_halt_reason() {
-                    Some(why) => return why,
-                    None => tokio::time::sleep(HALT_INTERVAL).await,
-                }
+    async fn take(
+        session: &mut Session,
+        _: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<ImagesProof> {
+        add_images(session, step, recorder).await
+    }
+}
+
+async fn add_images(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<ImagesProof> {
+    let node = session.node().to_owned();
+    let halt = async {
+        loop {
+            match recorder.forward_halt_reason() {
+                Some(why) => return why,
+                None => tokio::time::sleep(HALT_INTERVAL).await,
             }
-        };
-        let reply = tokio::select! {
-            reply = request_images(session, step, recorder) => reply,
-            // The link counts as broken now. The helper ends the pull when the next step replaces the link.
-            why = halt => return Err(Fault::refused(format!("stopped waiting for the images: {why}")).into()),
-        };
-        match reply.map_err(|error| link_fault(&error))? {
-            Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(read_answer(step, proof)?),
-            _ => Err(link_fault(&LinkError::Confused { node, what: format!("run step {}", step.id) }).into()),
         }
+    };
+    let reply = tokio::select! {
+        reply = request_images(session, step, recorder) => reply,
+        // The link counts as broken now. The helper ends the pull when the next step replaces the link.
+        why = halt => return Err(Fault::refused(format!("stopped waiting for the images: {why}")).into()),
+    };
+    match reply.map_err(|error| link_fault(&error))? {
+        Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(read_answer(step, proof)?),
+        _ => Err(link_fault(&LinkError::Confused { node, what: format!("run step {}", step.id) }).into()),
     }
 }
 
@@ -56,7 +66,7 @@ pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> Ta
         );
         return Ok(recorder.note(says)?);
     }
-    let ImagesProof { added, .. } = Images::take(session, &step, recorder).await?;
+    let ImagesProof { added, .. } = add_images(session, &step, recorder).await?;
     if !added.is_empty() {
         recorder.note(format!("{} no longer had {}; Belay added it again", session.node(), added.join(", ")))?;
     }
@@ -65,7 +75,7 @@ pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> Ta
 
 /// What the plan wants the node to have.
 pub(super) fn wanted_images(session: &Session) -> Option<Images> {
-    let add_ons = session.add_ons.as_ref()?;
+    let add_ons = session.info.add_ons.as_ref()?;
     // The backup follows. The room for the stopped copy is reserved already.
     let node = session.cluster.before.asked_node().filter(|node| node.datastore.is_some());
     let sizes = node.map(|node| [node.binary.as_ref().map(|it| it.size), node.datastore.as_ref().map(|it| it.size)]);

@@ -7,9 +7,10 @@ use belay_engine::Fault;
 use belay_plan::{Step, StepKind};
 use belay_steps::{Kured, Summary};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, Session};
 use crate::steps::Take;
 use crate::steps::wait::Wait;
 
@@ -18,7 +19,7 @@ const TRIES_AT_THE_END: u32 = 5;
 
 /// A failure leaves K3s as it is.
 impl Take for Kured {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<Summary> {
         let (wait, plan) = (Wait::begin(step.deadline, POLL), recorder.plan());
         let kured = plan.host.kured.as_deref().unwrap_or_default();
         let lasts = plan.steps().skip_while(|other| other.id != step.id).skip(1).map(|step| step.deadline).sum();
@@ -48,21 +49,21 @@ impl Take for Kured {
         }
     }
 
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
-        Vec::from_iter(give_lock_back(session, recorder).await)
+    async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
+        Vec::from_iter(give_lock_back(&mut session.cluster, recorder).await)
     }
 }
 
 /// Gives the lock back after the last node, and returns a note if there was one or may be one. While a node needs a human, the
 /// lock stays until it expires: one more reboot could cost the cluster its majority.
-async fn give_lock_back(session: &mut Session, recorder: &Recorder) -> Option<String> {
+async fn give_lock_back(cluster: &mut ClusterAccess, recorder: &Recorder) -> Option<String> {
     let kured = recorder.plan().host.kured.as_deref().filter(|_| recorder.do_all_end_well())?;
     if !recorder.has_begun(StepKind::Kured) && !recorder.has_any_node_done(StepKind::Kured) {
         return None;
     }
     let mut note = None;
     for _ in 0..TRIES_AT_THE_END {
-        match async { session.cluster.api().await?.give_kured_lock_back(kured).await }.await {
+        match async { cluster.api().await?.give_kured_lock_back(kured).await }.await {
             Ok(had_it) => return had_it.then(|| "released kured's lock".to_owned()),
             Err(error) => note = Some(format!("kured's lock stays until it expires: {error}")),
         }

@@ -8,9 +8,10 @@ use belay_plan::{Step, StepKind};
 use belay_steps::MoveProof;
 use tokio::time::Instant;
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, Session};
 use crate::steps::drain::{cordon_for, prove};
 use crate::steps::wait::{GaveUp, Wait};
 
@@ -21,13 +22,25 @@ const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
 const RETURN: Duration = Duration::from_secs(120);
 
 /// This never fails, because a reboot without it is no worse than one by hand.
-pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+pub async fn move_dns(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    recorder: &mut Recorder,
+) -> Taken<MoveProof> {
     let (wait, cordon) = (Wait::begin(step.deadline, POLL), cordon_for(session, step, recorder));
-    let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life: LIFE };
+    let owner = SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life: LIFE };
     let why = loop {
-        let waits = match go_on(session, &cordon, &owner).await {
+        let waits = match go_on(&mut session.cluster, &cordon, &owner).await {
             Ok(SpareState::Ready) => {
-                return prove(session, step, recorder, "no CoreDNS pod serves DNS on this node".to_owned()).await;
+                return prove(
+                    session,
+                    gate_states,
+                    step,
+                    recorder,
+                    "no CoreDNS pod serves DNS on this node".to_owned(),
+                )
+                .await;
             }
             Ok(SpareState::Impossible(why)) => break why,
             Err(error) if error.is_denied() => break error.to_string(),
@@ -44,8 +57,8 @@ pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorde
     Ok(MoveProof::saying("CoreDNS stays on this node"))
 }
 
-async fn go_on(session: &mut Session, cordon: &Cordon, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
-    let api = session.cluster.api().await?;
+async fn go_on(cluster: &mut ClusterAccess, cordon: &Cordon, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
+    let api = cluster.api().await?;
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         api.dns_nodes().await?.into_iter().partition(|(node, _)| *node == cordon.node);
     if here.is_empty() {
@@ -67,10 +80,10 @@ pub fn may_have_moved_dns(recorder: &Recorder) -> bool {
 }
 
 /// Waits while only Belay's pod answers. Returns a note if that one has to stay.
-pub async fn wait_for_own_dns(session: &mut Session, recorder: &Recorder) -> Option<String> {
+pub async fn wait_for_own_dns(cluster: &mut ClusterAccess, recorder: &Recorder) -> Option<String> {
     let begun = Instant::now();
     while may_have_moved_dns(recorder) {
-        let nodes = session.cluster.api().await.ok()?.dns_nodes().await.ok()?;
+        let nodes = cluster.api().await.ok()?.dns_nodes().await.ok()?;
         if nodes.is_empty() || nodes.iter().any(|(_, is_of_belay)| !is_of_belay) {
             break;
         } else if begun.elapsed() >= RETURN {

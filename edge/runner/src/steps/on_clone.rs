@@ -11,7 +11,7 @@ use belay_steps::{CloneProof, GateProof, KeepProof, PutBackProof, StartProof, St
 use belay_wire::{CLONE_UNIT, Reply, Request};
 use serde_json::{Value, json};
 
-use crate::gates;
+use crate::gates::{self, GateStates};
 use crate::own_checks::ask_each_until_yes;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
@@ -27,20 +27,25 @@ const USAGE_TIME: Span = Span::seconds(60);
 /// How often `stay` looks for Ctrl-C, and whether the clone is still there.
 const STAY_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn take_on_clone(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Value> {
+pub async fn take_on_clone(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    recorder: &mut Recorder,
+) -> Taken<Value> {
     if step.kind == StepKind::Stop && session.rehearsing.phase == Phase::New {
         compare_logs(session, recorder).await;
     }
     let proof = match step.kind {
         StepKind::MakeClone => json!(make_clone(session, step, recorder).await?),
         StepKind::Baseline | StepKind::Gate | StepKind::Soak => {
-            let taken = ask_gates(session, step, recorder).await;
-            session.own_checks = None;
+            let taken = ask_gates(session, gate_states, step, recorder).await;
+            gate_states.checks.stop();
             note_usage(session).await;
             taken?
         }
         StepKind::Start => json!(start(session, step, recorder).await?),
-        _ => super::take(session, step, recorder).await?,
+        _ => super::take(session, gate_states, step, recorder).await?,
     };
     let clone = &mut session.rehearsing;
     match step.kind {
@@ -106,17 +111,22 @@ async fn reach_api(session: &mut Session, took: Span) -> Taken<()> {
     Ok(())
 }
 
-async fn ask_gates(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Value> {
+async fn ask_gates(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    recorder: &mut Recorder,
+) -> Taken<Value> {
     let mut expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
     expected.own_checks.retain(|check| !session.rehearsing.failing_checks.contains(&check.name));
     if step.kind == StepKind::Soak {
-        let proof = gates::soak(session, step, &expected, recorder).await?;
-        session.own_checks = None;
+        let proof = gates::soak(session, gate_states, step, &expected, recorder).await?;
+        gate_states.checks.stop();
         // K3s applies its add-ons after it has reported READY, so the objects are compared once more.
         let again = Step { gates: vec![GateName::Objects, GateName::Invocation], ..step.clone() };
-        return gates::ask_all(session, &again, &expected, recorder).await.map(|_| json!(proof));
+        return gates::ask_all(session, gate_states, &again, &expected, recorder).await.map(|_| json!(proof));
     }
-    let answers = gates::ask_all(session, step, &expected, recorder).await?;
+    let answers = gates::ask_all(session, gate_states, step, &expected, recorder).await?;
     if step.kind == StepKind::Baseline {
         leave_out_failing_checks(session, recorder).await;
     }
@@ -148,7 +158,7 @@ async fn leave_out_failing_checks(session: &mut Session, recorder: &Recorder) {
 }
 
 impl Take for Stay {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<()> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<()> {
         let kubeconfig = session.rehearsing.kubeconfig().unwrap_or_default();
         // sudo drops an exported variable, and the kubectl of K3s then talks to the live cluster.
         let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };

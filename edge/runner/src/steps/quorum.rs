@@ -8,6 +8,7 @@ use belay_plan::Step;
 use belay_steps::{Quorum, QuorumProof};
 use serde_json::{Value, json};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -21,23 +22,32 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A failure leaves K3s as it is.
 impl Take for Quorum {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<QuorumProof> {
-        let wait = Wait::begin(step.deadline, RETRY_INTERVAL);
-        let why = loop {
-            session.renew_lease().await?;
-            let why = match ask(session, recorder.state().turn().is_some()).await {
-                Ok(proof) => return Ok(proof),
-                Err(why) => why,
-            };
-            match wait.pause(recorder, &format!("waiting: {why}")).await {
-                Ok(()) => {}
-                Err(GaveUp::Late(_)) => break why,
-                Err(halt) => break format!("{why}; {halt}"),
-            }
-        };
-        let hint = "make the other servers healthy, then run the same command again";
-        Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint).into())
+    async fn take(
+        session: &mut Session,
+        _: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<QuorumProof> {
+        wait_for_quorum(session, step, recorder).await
     }
+}
+
+async fn wait_for_quorum(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<QuorumProof> {
+    let wait = Wait::begin(step.deadline, RETRY_INTERVAL);
+    let why = loop {
+        session.renew_lease().await?;
+        let why = match ask(session, recorder.state().turn().is_some()).await {
+            Ok(proof) => return Ok(proof),
+            Err(why) => why,
+        };
+        match wait.pause(recorder, &format!("waiting: {why}")).await {
+            Ok(()) => {}
+            Err(GaveUp::Late(_)) => break why,
+            Err(halt) => break format!("{why}; {halt}"),
+        }
+    };
+    let hint = "make the other servers healthy, then run the same command again";
+    Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint).into())
 }
 
 /// Makes sure that the answers are fresh just before a stop, and journals new ones. On the way back, a server whose own
@@ -48,26 +58,29 @@ pub async fn ensure_fresh_quorum(session: &mut Session, step: &Step, recorder: &
         return Ok(());
     }
     // A server without etcd takes no vote away, and the bad version must not stay for the sake of the API.
-    if goes_back && !session.has_etcd() {
+    if goes_back && !session.info.has_etcd {
         return Ok(());
     }
-    if goes_back && session.own_etcd().await.is_ok_and(|own| own.healthy != Some(true)) {
+    if goes_back && session.helper.etcd_status(&mut session.cluster).await.is_ok_and(|own| own.healthy != Some(true)) {
         return Ok(());
     }
-    let QuorumProof { says, .. } = Quorum::take(session, step, recorder).await?;
+    let QuorumProof { says, .. } = wait_for_quorum(session, step, recorder).await?;
     Ok(recorder.note(format!("checked quorum again before {}: {says}", step.id))?)
 }
 
 async fn ask(session: &mut Session, goes_back: bool) -> Result<QuorumProof, String> {
-    if !session.has_etcd() {
-        return Ok(QuorumProof { says: keeps_api(&session.ask_other_apis().await)?, members: Value::Null });
+    if !session.info.has_etcd {
+        return Ok(QuorumProof {
+            says: keeps_api(&session.peers.ask_other_apis(&session.cluster.before).await)?,
+            members: Value::Null,
+        });
     }
     // Where every member of etcd has the API, the majority says enough.
     if session.is_split() && !session.lacks_api() && !goes_back {
-        keeps_api(&session.ask_other_apis().await)?;
+        keeps_api(&session.peers.ask_other_apis(&session.cluster.before).await)?;
     }
-    let own = session.own_etcd().await?;
-    let peers = session.ask_members().await;
+    let own = session.helper.etcd_status(&mut session.cluster).await?;
+    let peers = session.peers.ask_members(&session.cluster.before).await;
     let says = keeps_quorum(&own, &peers)?;
     let told = |etcd: &belay_facts::EtcdFacts| json!({ "healthy": etcd.healthy, "leads": etcd.leads, "applied": etcd.applied });
     let servers: serde_json::Map<String, Value> =

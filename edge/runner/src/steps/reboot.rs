@@ -9,10 +9,10 @@ use belay_steps::{Drain, Op, Reboot, RebootProof, Rebooted, SparePods};
 use belay_wire::{Reply, StepProbe, Way};
 use tokio::time::Instant;
 
+use crate::gates::{GateStates, SinceStart};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
 use crate::session::short_deadlines::shortened_in_tests;
-use crate::session::since_start::SinceStart;
 use crate::session::{Session, link_fault};
 use crate::steps::Take;
 use crate::steps::absence::wait_until_node_can_go;
@@ -35,7 +35,12 @@ enum Stand {
 
 /// Only a fault of the kind `Refused` says that the node was left alone. On its own machine, the shutdown ends this wait.
 impl Take for Reboot {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Rebooted> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<Rebooted> {
         let (mut begun, deadline) = (Instant::now(), shortened_in_tests(step.deadline));
         let (short, node) = (Step { deadline: ANSWER_TIME, ..step.clone() }, session.node().to_owned());
         let mut refusal: Option<Fault> = None;
@@ -67,7 +72,7 @@ impl Take for Reboot {
                 (Ok(Stand::GoesDown), _) => format!("{node} has not shut down yet"),
                 // The gates tell best why K3s does not start.
                 (Ok(Stand::StartsK3s), _) if !is_late => format!("{node} has booted, and K3s is starting"),
-                (Ok(Stand::StartsK3s | Stand::Back), _) => return Ok(prove(session, step, recorder).await),
+                (Ok(Stand::StartsK3s | Stand::Back), _) => return Ok(prove(session, gate_states, step, recorder).await),
             };
             if is_late {
                 let hint = format!("check the console of {node}; its boot menu may offer the previous kernel");
@@ -133,12 +138,12 @@ async fn ask_for_reboot(session: &mut Session, step: &Step, recorder: &mut Recor
     reply.map(drop).map_err(|error| link_fault(&error).into())
 }
 
-async fn prove(session: &mut Session, step: &Step, recorder: &Recorder) -> Rebooted {
-    session.cluster.since_start = SinceStart::default();
+async fn prove(session: &mut Session, gate_states: &mut GateStates, step: &Step, recorder: &Recorder) -> Rebooted {
+    gate_states.since_start = SinceStart::default();
     // K3s may have renewed its certificates. If they cannot be read now, the gates meet that error.
     let _ = session.renew_credentials().await;
     if session.is_member() {
-        session.note_leases().await;
+        gate_states.peers.note_leases(&mut session.cluster).await;
     }
     let since = first_intent(recorder.records(), &step.id).map(|intent| session.clock.wall().duration_since(intent.at));
     let away = Span::seconds(since.and_then(|since| since.as_secs().try_into().ok()).unwrap_or(0));

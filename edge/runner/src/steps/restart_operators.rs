@@ -6,6 +6,7 @@ use belay_plan::Step;
 use belay_steps::{Restart, RestartOperators, RestartOutcome, RestartsProof};
 
 use crate::facts::retry::retry;
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::restarts::{Method, Round, Version};
@@ -13,7 +14,12 @@ use crate::session::Session;
 use crate::steps::Take;
 
 impl Take for RestartOperators {
-    async fn take(session: &mut Session, _: &Step, recorder: &mut Recorder) -> Taken<RestartsProof> {
+    async fn take(
+        session: &mut Session,
+        _: &mut GateStates,
+        _: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<RestartsProof> {
         let workloads = recorder.plan().restarts.as_ref().map(|it| it.workloads.clone()).unwrap_or_default();
         let unfinished =
             |error| Fault::new(FaultKind::Inconclusive, format!("the operators could not be restarted: {error}"));
@@ -44,7 +50,7 @@ impl Take for RestartOperators {
     }
 
     /// The soak's restarts end here too.
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+    async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         if recorder.plan().restarts.as_ref().is_none_or(|it| it.workloads.is_empty()) {
             return Vec::new();
         }

@@ -9,6 +9,7 @@ use belay_plan::{AddOns, Goal, Step};
 use belay_steps::{MoveProof, SparePods};
 use tokio::time::Instant;
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -30,7 +31,12 @@ const WITHOUT_BALANCER: (&str, &str) =
     ("a load balancer", "its Ingress routes are unavailable on that node until the new pod is ready");
 
 impl Take for SparePods {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<MoveProof> {
         ensure_still_drained(session, step, recorder).await?;
         if recorder.plan().goal != Goal::Reboot {
             return start_spare_pods(session, step, recorder).await;
@@ -40,16 +46,18 @@ impl Take for SparePods {
         }
         // CoreDNS moves only for a reboot that can follow.
         wait_until_node_can_go(session, recorder).await?;
-        move_dns(session, step, recorder).await
+        move_dns(session, gate_states, step, recorder).await
     }
 
     /// The objects of the gates go too.
-    async fn clean_up(session: &mut Session, recorder: &Recorder) -> Vec<String> {
+    async fn clean_up(session: &mut Session, gate_states: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         let needs_human = recorder.coming_end().is_some_and(|(end, _)| end == EndState::NeedsHuman);
         let is_unwell =
             needs_human || recorder.records().iter().filter_map(Record::impact).any(|it| it.unfinished.is_some());
-        let mut notes = Vec::from_iter(if is_unwell { None } else { wait_for_own_dns(session, recorder).await });
+        let mut notes =
+            Vec::from_iter(if is_unwell { None } else { wait_for_own_dns(&mut session.cluster, recorder).await });
         let restored = recorder.plan().restore.as_ref().map(|source| source.run.as_str());
+        gate_states.canary_pod.finish().await;
         notes.extend(session.clean_cluster(restored, is_unwell).await);
         notes
     }
@@ -58,7 +66,7 @@ impl Take for SparePods {
 /// Starts the spare pods and waits until they are ready. The run goes on without those that do not get ready.
 async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
     let life = LIFE + recorder.plan().steps().filter_map(|step| step.length).sum();
-    let owner = SpareOwner { run: session.run.clone(), turn: session.name_in_cluster(), life };
+    let owner = SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life };
     let wait = Wait::begin(step.deadline, POLL);
     let (dns, balancers) = loop {
         let (dns, balancers) =
@@ -99,7 +107,9 @@ async fn exchange_dns(
     may_begin: bool,
     recorder: &mut Recorder,
 ) -> Result<(), String> {
-    let Some(image) = session.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else { return Ok(()) };
+    let Some(image) = session.info.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else {
+        return Ok(());
+    };
     let api = session.cluster.api().await.map_err(|error| error.to_string())?;
     recorder.set_activity("replacing the CoreDNS pod");
     let begun = if may_begin { api.begin_dns_exchange(&image, owner).await } else { Ok(None) };
@@ -127,15 +137,17 @@ fn states(started: Result<Vec<SpareState>, ClusterError>) -> Vec<SpareState> {
 }
 
 async fn start_dns(session: &mut Session, owner: &SpareOwner) -> Result<Vec<SpareState>, ClusterError> {
-    if session.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
+    if session.info.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
         return Ok(Vec::new());
     }
     Ok(vec![session.cluster.api().await?.start_spare_dns(owner).await?])
 }
 
 async fn start_balancers(session: &mut Session, owner: &SpareOwner) -> Result<Vec<SpareState>, ClusterError> {
-    let Some(AddOns { spare_balancers: true, images, .. }) = session.add_ons.clone() else { return Ok(Vec::new()) };
-    let Some(idle) = session.canary_image().await? else {
+    let Some(AddOns { spare_balancers: true, images, .. }) = session.info.add_ons.clone() else {
+        return Ok(Vec::new());
+    };
+    let Some(idle) = session.cluster.canary_image(&session.info).await? else {
         return Ok(vec![SpareState::Impossible("no suitable image was found for it".to_owned())]);
     };
     session.cluster.api().await?.start_spare_balancers(owner, &idle, &images).await

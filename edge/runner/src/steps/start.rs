@@ -3,24 +3,29 @@
 use belay_plan::Step;
 use belay_steps::{Start, StartProof};
 
+use crate::gates::{GateStates, SinceStart};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
-use crate::session::since_start::SinceStart;
 use crate::steps::Take;
 use crate::steps::on_node::take_on_node;
 
 impl Take for Start {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<StartProof> {
+    async fn take(
+        session: &mut Session,
+        gate_states: &mut GateStates,
+        step: &Step,
+        recorder: &mut Recorder,
+    ) -> Taken<StartProof> {
         let proof = take_on_node(session, step, recorder).await?;
-        session.cluster.since_start = SinceStart::default();
+        gate_states.since_start = SinceStart::default();
         // When a server starts, it renews certificates that expire soon. If the new ones cannot be read now, the gates meet
         // that error. The start of an agent renews none of the server's.
         if !session.lacks_api() {
             let _ = session.renew_credentials().await;
         }
-        if session.is_member() || session.is_restored_together() {
-            session.note_leases().await;
+        if session.is_member() || session.info.is_restored_together {
+            gate_states.peers.note_leases(&mut session.cluster).await;
         }
         Ok(proof)
     }

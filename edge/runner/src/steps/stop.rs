@@ -3,6 +3,7 @@
 use belay_plan::Step;
 use belay_steps::{Stop, StopProof};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::Session;
@@ -13,7 +14,7 @@ use crate::steps::on_node::take_on_node;
 use crate::steps::quorum::ensure_fresh_quorum;
 
 impl Take for Stop {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<StopProof> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<StopProof> {
         ensure_still_drained(session, step, recorder).await?;
         // A job may have begun again since `baseline`.
         wait_for_helm(session, recorder).await?;

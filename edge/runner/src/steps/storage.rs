@@ -7,9 +7,10 @@ use belay_engine::Fault;
 use belay_plan::{Step, StorageKind};
 use belay_steps::{Storage, Summary};
 
+use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
-use crate::session::Session;
+use crate::session::{ClusterAccess, Session};
 use crate::steps::Take;
 use crate::steps::wait::{Wait, a_few};
 
@@ -19,11 +20,11 @@ const HINT: &str = "let the storage recover first: if you run the command again,
 
 /// A failure leaves K3s as it is.
 impl Take for Storage {
-    async fn take(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<Summary> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<Summary> {
         let (wait, kinds) = (Wait::begin(step.deadline, POLL), &recorder.plan().host.storage);
         loop {
             session.renew_lease().await?;
-            let waits = match unwell(session, kinds).await {
+            let waits = match unwell(&mut session.cluster, kinds).await {
                 Ok(unwell) if unwell.is_empty() => break,
                 Ok(unwell) => format!("not as healthy as before the run: {}", a_few(&unwell)),
                 Err(error) => {
@@ -40,10 +41,10 @@ impl Take for Storage {
     }
 }
 
-async fn unwell(session: &mut Session, kinds: &[StorageKind]) -> Result<Vec<String>, ClusterError> {
-    let (api, mut unwell) = (session.cluster.api().await?, Vec::new());
+async fn unwell(cluster: &mut ClusterAccess, kinds: &[StorageKind]) -> Result<Vec<String>, ClusterError> {
+    let (api, mut unwell) = (cluster.api().await?, Vec::new());
     for kind in kinds {
-        let before = session.cluster.before.cluster.as_ref().and_then(|it| it.healthy_storage.get(&kind.name));
+        let before = cluster.before.cluster.as_ref().and_then(|it| it.healthy_storage.get(&kind.name));
         let Some(before) = before else { continue };
         // A server that has just started may not serve the kind yet, which does not mean that its objects are deleted.
         let absent = || ClusterError::Absent { asking: format!("listing the {} objects", kind.kind) };

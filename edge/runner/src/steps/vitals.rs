@@ -104,7 +104,7 @@ pub async fn add_changes(
         };
         proof.impact.changes = Some(changes);
     }
-    (proof.counted, proof.pods) = (now, list_pods(session).await);
+    (proof.counted, proof.pods) = (now, list_pods(&mut session.cluster, &session.info.name).await);
     proof.k3s = session.observe().await.ok().map(|seen| K3sLife { boot: seen.boot_id, restarts: seen.restarts });
     Ok(())
 }

@@ -4,34 +4,35 @@ use belay_cluster::{Api, ClusterError};
 use belay_posture::{KUBELET, Reading, key, live_kubelet_values};
 use belay_wire::{Reply, Request};
 
-use super::Session;
-use super::requests::QUESTION_TIMEOUT;
+use crate::session::{ClusterAccess, NodeHelper, NodeInfo, QUESTION_TIMEOUT};
 
-impl Session {
-    /// Single values may be missing, for example because the log that had them was rotated.
-    ///
-    /// # Errors
-    /// If a request fails. An unknown value never counts as a change, so a partial reading would hide a regression.
-    pub async fn read_posture(&mut self) -> Result<Reading, String> {
-        let target = &self.helper.target;
-        let request = Request::Posture { unit: target.unit.clone(), data_dir: target.data_dir.clone() };
-        let mut reading = match self.ask_helper(&request, "read the security posture", QUESTION_TIMEOUT).await {
-            Ok(Reply::Posture(reading)) => *reading,
-            Ok(_) => return Err("unexpected response from the helper".to_owned()),
-            Err(error) => return Err(error.to_string()),
-        };
-        let api = self.cluster.api().await.map_err(|error| error.to_string())?;
-        // The Services are read after the sockets, so that each port of a new one is known.
-        add_node(&api, self.node(), &mut reading).await.map_err(|error| error.to_string())?;
-        // The API of an agent's session is that of a server, which has its own turn.
-        if !self.lacks_api() {
-            let anonymous = self.cluster.lets_anonymous_in().await;
-            let anonymous = anonymous.ok_or("the API did not show whether it accepts anonymous requests")?;
-            reading.values.insert(key::ANONYMOUS.to_owned(), anonymous.to_string());
-            add_server(&api, &mut reading).await.map_err(|error| error.to_string())?;
-        }
-        Ok(reading)
+/// Single values may be missing, for example because the log that had them was rotated.
+///
+/// # Errors
+/// If a request fails. An unknown value never counts as a change, so a partial reading would hide a regression.
+pub(super) async fn read_posture(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+) -> Result<Reading, String> {
+    let target = &helper.target;
+    let request = Request::Posture { unit: target.unit.clone(), data_dir: target.data_dir.clone() };
+    let mut reading = match helper.ask(cluster, &request, "read the security posture", QUESTION_TIMEOUT).await {
+        Ok(Reply::Posture(reading)) => *reading,
+        Ok(_) => return Err("unexpected response from the helper".to_owned()),
+        Err(error) => return Err(error.to_string()),
+    };
+    let api = cluster.api().await.map_err(|error| error.to_string())?;
+    // The Services are read after the sockets, so that each port of a new one is known.
+    add_node(&api, &node.name, &mut reading).await.map_err(|error| error.to_string())?;
+    // The API of an agent's session is that of a server, which has its own turn.
+    if !node.lacks_api {
+        let anonymous = cluster.lets_anonymous_in().await;
+        let anonymous = anonymous.ok_or("the API did not show whether it accepts anonymous requests")?;
+        reading.values.insert(key::ANONYMOUS.to_owned(), anonymous.to_string());
+        add_server(&api, &mut reading).await.map_err(|error| error.to_string())?;
     }
+    Ok(reading)
 }
 
 async fn add_node(api: &Api, node: &str, reading: &mut Reading) -> Result<(), ClusterError> {

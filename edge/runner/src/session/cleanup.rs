@@ -1,0 +1,52 @@
+use super::Session;
+
+impl Session {
+    /// Removes what the gates of this run may have left in the cluster. Returns a sentence for each removed object, and
+    /// one if something could not be removed.
+    ///
+    /// After a restore this also removes what the restored run had left: its backup was taken while its canary pod came
+    /// up. Spare pods of all earlier runs go too. Its own stay if the cluster `is_unwell`, because they may be all that serves.
+    pub async fn clean_cluster(&mut self, restored: Option<&str>, is_unwell: bool) -> Vec<String> {
+        let runs = runs_to_clean(&self.info.name_in_cluster(), restored);
+        let Ok(api) = self.cluster.api().await else { return Vec::new() };
+        let mut notes = Vec::new();
+        for run in runs {
+            let cleaned = api.cleanup(&run).await;
+            notes.extend(cleaned.removed.into_iter().map(|what| format!("removed {what}")));
+            if let Some(error) = cleaned.stopped {
+                notes.push(format!("objects of run {run} may be left in the cluster: {error}"));
+                break;
+            }
+        }
+        let own = self.info.name_in_cluster();
+        // Another server of this run may still need its pods.
+        match api.remove_spares(|run, turn| run == self.info.run && (turn != own || is_unwell)).await {
+            Ok(removed) if removed.len() > 1 => notes.push(format!("removed {} spare pods", removed.len())),
+            Ok(removed) => notes.extend(removed.into_iter().map(|what| format!("removed {what}"))),
+            Err(error) if self.info.add_ons.as_ref().is_some_and(belay_plan::AddOns::has_spares) => {
+                notes.push(format!("spare pods of run {} may be left in kube-system: {error}", self.info.run));
+            }
+            Err(_) => {}
+        }
+        notes
+    }
+}
+
+/// This run, and the restored one if there is one.
+fn runs_to_clean(run: &str, restored: Option<&str>) -> Vec<String> {
+    let restored = restored.filter(|restored| *restored != run);
+    [Some(run), restored].into_iter().flatten().map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: the canary pod of a restored run ran on for ever, and `belay check` took it for a pod of the user.
+    #[test]
+    fn the_canary_pod_of_a_restored_run_is_removed() {
+        assert_eq!(runs_to_clean("r2", Some("r1")), ["r2", "r1"]);
+        assert_eq!(runs_to_clean("r2", None), ["r2"]);
+        assert_eq!(runs_to_clean("r2", Some("r2")), ["r2"]);
+    }
+}
