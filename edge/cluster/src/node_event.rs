@@ -9,7 +9,7 @@ use kube::api::PostParams;
 use crate::{Api, ClusterError};
 
 /// The API takes no longer message in its newer form of events.
-const LONGEST: usize = 900;
+const MAX_MESSAGE_CHARS: usize = 900;
 
 #[derive(Clone, Debug)]
 pub struct NodeEvent {
@@ -40,7 +40,7 @@ impl Api {
                 ..ObjectReference::default()
             },
             reason: Some((*reason).to_owned()),
-            message: Some(format!("{} (belay report {run})", says.chars().take(LONGEST).collect::<String>())),
+            message: Some(format!("{} (belay report {run})", says.chars().take(MAX_MESSAGE_CHARS).collect::<String>())),
             type_: Some(if *is_warning { "Warning" } else { "Normal" }.to_owned()),
             source: Some(EventSource { component: Some("belay".to_owned()), host: None }),
             first_timestamp: Some(Time(*at)),

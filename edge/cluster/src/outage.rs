@@ -58,19 +58,19 @@ impl Causes {
 /// the next, so the order in which they were sent counts. If there is only one success between two outages, its
 /// duration belongs to both.
 #[must_use]
-pub fn outages(shots: &[Probe]) -> Vec<Outage> {
-    let shots = mark_severed(shots);
+pub fn outages(probes: &[Probe]) -> Vec<Outage> {
+    let probes = mark_severed(probes);
     let mut found = Vec::new();
     let mut last_up: Option<Probe> = None;
     let mut open: Option<Open> = None;
-    for shot in &shots {
-        if shot.is_up() {
+    for probe in &probes {
+        if probe.is_up() {
             if let Some(open) = open.take() {
-                found.push(open.close(Some(shot.end())));
+                found.push(open.close(Some(probe.end())));
             }
-            last_up = Some(*shot);
+            last_up = Some(*probe);
         } else {
-            open.get_or_insert_with(|| Open::begin(last_up, shot)).add(shot);
+            open.get_or_insert_with(|| Open::begin(last_up, probe)).add(probe);
         }
     }
     found.extend(open.map(|open| open.close(None)));
@@ -85,15 +85,15 @@ const UNDER_WAY: u64 = 300_000;
 /// Marks the probes that failed because the SSH connection was lost. The loss is noticed only after some time. Probes
 /// that hung until then, or that broke off together with the connection, say nothing about the server. Probes that
 /// broke off earlier do count, because the server may have closed their connections.
-fn mark_severed(shots: &[Probe]) -> Vec<Probe> {
-    let mut marked = shots.to_vec();
+fn mark_severed(probes: &[Probe]) -> Vec<Probe> {
+    let mut marked = probes.to_vec();
     let mut noticed = None;
-    for shot in marked.iter_mut().rev() {
-        let within = |limit: u64| noticed.is_some_and(|at: u64| shot.end().saturating_add(limit) >= at);
-        match shot.answer {
-            Answer::Severed => noticed = Some(shot.at),
-            Answer::Timeout if within(UNNOTICED) => shot.answer = Answer::Severed,
-            Answer::Broken if within(UNDER_WAY) => shot.answer = Answer::Severed,
+    for probe in marked.iter_mut().rev() {
+        let within = |limit: u64| noticed.is_some_and(|at: u64| probe.end().saturating_add(limit) >= at);
+        match probe.answer {
+            Answer::Severed => noticed = Some(probe.at),
+            Answer::Timeout if within(UNNOTICED) => probe.answer = Answer::Severed,
+            Answer::Broken if within(UNDER_WAY) => probe.answer = Answer::Severed,
             _ => noticed = None,
         }
     }
@@ -131,9 +131,9 @@ impl Open {
         }
     }
 
-    fn add(&mut self, shot: &Probe) {
-        self.last_end = self.last_end.max(shot.end());
-        self.causes.add(shot.answer);
+    fn add(&mut self, probe: &Probe) {
+        self.last_end = self.last_end.max(probe.end());
+        self.causes.add(probe.answer);
     }
 
     fn close(self, to: Option<u64>) -> Outage {
@@ -155,19 +155,19 @@ mod tests {
 
     use super::*;
 
-    fn shot(at_ms: u64, took_ms: u32, answer: Answer) -> Probe {
+    fn probe(at_ms: u64, took_ms: u32, answer: Answer) -> Probe {
         Probe { at: at_ms * 1000, took: took_ms * 1000, answer }
     }
 
     #[test]
     fn an_outage_lasts_from_the_start_of_a_success_to_the_end_of_the_next() {
-        let shots = [
-            shot(0, 5, Answer::Up),
-            shot(100, 7, Answer::Up),
-            shot(200, 1, Answer::Refused),
-            shot(300, 1000, Answer::Timeout),
-            shot(400, 3, Answer::Status(503)),
-            shot(500, 40, Answer::Up),
+        let probes = [
+            probe(0, 5, Answer::Up),
+            probe(100, 7, Answer::Up),
+            probe(200, 1, Answer::Refused),
+            probe(300, 1000, Answer::Timeout),
+            probe(400, 3, Answer::Status(503)),
+            probe(500, 40, Answer::Up),
         ];
         let causes = Causes { refused: 1, timeout: 1, status: [(503, 1)].into(), ..Causes::default() };
         let expected = Outage {
@@ -177,20 +177,20 @@ mod tests {
             seen_to_begin: true,
             causes,
         };
-        assert_eq!(outages(&shots), vec![expected]);
+        assert_eq!(outages(&probes), vec![expected]);
     }
 
     #[test]
     fn each_outage_is_listed_and_the_last_may_have_no_end() {
-        let shots = [
-            shot(0, 1, Answer::Refused),
-            shot(100, 5, Answer::Up),
-            shot(200, 5, Answer::Broken),
-            shot(300, 5, Answer::Up),
-            shot(400, 500, Answer::Timeout),
-            shot(500, 1, Answer::Refused),
+        let probes = [
+            probe(0, 1, Answer::Refused),
+            probe(100, 5, Answer::Up),
+            probe(200, 5, Answer::Broken),
+            probe(300, 5, Answer::Up),
+            probe(400, 500, Answer::Timeout),
+            probe(500, 1, Answer::Refused),
         ];
-        let found = outages(&shots);
+        let found = outages(&probes);
         assert_eq!(found.len(), 3);
         assert!(!found[0].seen_to_begin);
         assert_eq!((found[1].from, found[1].to), (Span::millis(100), Some(Span::millis(305))));
@@ -201,19 +201,19 @@ mod tests {
 
     #[test]
     fn probes_that_hang_until_the_loss_of_ssh_is_noticed_say_nothing_about_the_server() {
-        let shots = [
-            shot(0, 5, Answer::Up),
-            shot(100, 1, Answer::Refused),
-            shot(200, 1000, Answer::Timeout),
-            shot(300, 2, Answer::Broken),
-            shot(400, 1, Answer::Severed),
-            shot(500, 1000, Answer::Timeout),
-            shot(600, 5, Answer::Up),
+        let probes = [
+            probe(0, 5, Answer::Up),
+            probe(100, 1, Answer::Refused),
+            probe(200, 1000, Answer::Timeout),
+            probe(300, 2, Answer::Broken),
+            probe(400, 1, Answer::Severed),
+            probe(500, 1000, Answer::Timeout),
+            probe(600, 5, Answer::Up),
         ];
-        let causes = outages(&shots).remove(0).causes;
+        let causes = outages(&probes).remove(0).causes;
         assert_eq!(causes, Causes { refused: 1, severed: 3, timeout: 1, ..Causes::default() });
         // K3s was stopped, which breaks a forwarded connection off, and the SSH connection was lost some time later.
-        let stopped = [shot(0, 5, Answer::Up), shot(100, 2, Answer::Broken), shot(3000, 1, Answer::Severed)];
+        let stopped = [probe(0, 5, Answer::Up), probe(100, 2, Answer::Broken), probe(3000, 1, Answer::Severed)];
         assert_eq!(outages(&stopped).remove(0).causes, Causes { broken: 1, severed: 1, ..Causes::default() });
     }
 
@@ -239,47 +239,47 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_failed_probe_belongs_to_exactly_one_outage(shots in timeline()) {
-            let found = outages(&shots);
-            let failed = shots.iter().filter(|shot| !shot.is_up()).count();
+        fn each_failed_probe_belongs_to_exactly_one_outage(probes in timeline()) {
+            let found = outages(&probes);
+            let failed = probes.iter().filter(|probe| !probe.is_up()).count();
             prop_assert_eq!(found.iter().map(|outage| failed_probes(&outage.causes) as usize).sum::<usize>(), failed);
             prop_assert!(found.iter().all(|outage| failed_probes(&outage.causes) > 0));
         }
 
         #[test]
-        fn each_series_of_failures_is_one_outage(shots in timeline()) {
-            let runs = shots.chunk_by(|a, b| a.is_up() == b.is_up()).filter(|run| !run[0].is_up()).count();
-            prop_assert_eq!(outages(&shots).len(), runs);
+        fn each_series_of_failures_is_one_outage(probes in timeline()) {
+            let runs = probes.chunk_by(|a, b| a.is_up() == b.is_up()).filter(|run| !run[0].is_up()).count();
+            prop_assert_eq!(outages(&probes).len(), runs);
         }
 
         #[test]
-        fn an_outage_begins_and_ends_with_successful_probes(shots in timeline()) {
-            for outage in outages(&shots) {
+        fn an_outage_begins_and_ends_with_successful_probes(probes in timeline()) {
+            for outage in outages(&probes) {
                 let (from, to) = (outage.from.as_millis(), outage.to.map(Span::as_millis));
-                let starts_at = |shot: &Probe| shot.at / 1000 == from;
-                prop_assert!(shots.iter().any(|shot| starts_at(shot) && shot.is_up() == outage.seen_to_begin));
+                let starts_at = |probe: &Probe| probe.at / 1000 == from;
+                prop_assert!(probes.iter().any(|probe| starts_at(probe) && probe.is_up() == outage.seen_to_begin));
                 if let Some(to) = to {
-                    prop_assert!(shots.iter().any(|shot| shot.is_up() && shot.end().div_ceil(1000) == to));
+                    prop_assert!(probes.iter().any(|probe| probe.is_up() && probe.end().div_ceil(1000) == to));
                     prop_assert_eq!(outage.length.as_millis(), to - from);
                 }
             }
         }
 
         #[test]
-        fn the_last_outage_is_open_if_the_last_probe_failed(shots in timeline()) {
-            let found = outages(&shots);
+        fn the_last_outage_is_open_if_the_last_probe_failed(probes in timeline()) {
+            let found = outages(&probes);
             let open = found.iter().filter(|outage| outage.to.is_none()).count();
-            let down = shots.last().is_some_and(|shot| !shot.is_up());
+            let down = probes.last().is_some_and(|probe| !probe.is_up());
             prop_assert_eq!(open, usize::from(down));
             prop_assert_eq!(found.last().is_some_and(|outage| outage.to.is_none()), down);
         }
 
         #[test]
-        fn the_total_counts_no_time_twice(shots in timeline()) {
-            let found = outages(&shots);
+        fn the_total_counts_no_time_twice(probes in timeline()) {
+            let found = outages(&probes);
             let sum: Span = found.iter().map(|outage| outage.length).sum();
             let longest = found.iter().map(|outage| outage.length).max().unwrap_or(Span::ZERO);
-            let end = shots.iter().map(Probe::end).max().unwrap_or(0).div_ceil(1000);
+            let end = probes.iter().map(Probe::end).max().unwrap_or(0).div_ceil(1000);
             prop_assert!(total(&found) <= sum && total(&found) >= longest && total(&found).as_millis() <= end);
         }
     }

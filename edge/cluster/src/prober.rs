@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::address::Address;
 use crate::outage::{Outage, outages, total};
-use crate::shot::{Probe, Target, probe};
+use crate::probe::{Probe, Target, probe};
 use crate::{ClusterError, Endpoint, tls};
 
 /// The time between two probes.
@@ -46,7 +46,8 @@ pub struct Measured {
     /// clock.
     pub began: Timestamp,
     pub lasted: Span,
-    pub shots: u64,
+    #[serde(rename = "shots")]
+    pub probes: u64,
     pub failed: u64,
     /// Every outage, in order.
     pub outages: Vec<Outage>,
@@ -77,7 +78,7 @@ impl Prober {
         let record = Arc::new(Record {
             began: Timestamp::now(),
             origin: Instant::now(),
-            shots: Mutex::default(),
+            probes: Mutex::default(),
             latest: watch::Sender::new(None),
             revision: AtomicU64::new(0),
         });
@@ -118,10 +119,10 @@ impl Prober {
 
     /// All finished probes, sorted by their start.
     #[must_use]
-    pub fn shots(&self) -> Vec<Probe> {
-        let mut shots = self.record.shots().clone();
-        shots.sort_by_key(|shot| shot.at);
-        shots
+    pub fn probes(&self) -> Vec<Probe> {
+        let mut probes = self.record.probes().clone();
+        probes.sort_by_key(|probe| probe.at);
+        probes
     }
 
     /// The time since the prober started. With it the runner marks its own steps on the time scale of the outages.
@@ -133,14 +134,14 @@ impl Prober {
     /// Computes the outages so far.
     #[must_use]
     pub fn measure(&self) -> Measured {
-        let shots = self.shots();
-        let outages = outages(&shots);
-        let blind = shots.windows(2).filter_map(|pair| pair.last()?.at.checked_sub(pair.first()?.at)).max();
+        let probes = self.probes();
+        let outages = outages(&probes);
+        let blind = probes.windows(2).filter_map(|pair| pair.last()?.at.checked_sub(pair.first()?.at)).max();
         Measured {
             began: self.record.began,
             lasted: self.now(),
-            shots: shots.len() as u64,
-            failed: shots.iter().filter(|shot| !shot.is_up()).count() as u64,
+            probes: probes.len() as u64,
+            failed: probes.iter().filter(|probe| !probe.is_up()).count() as u64,
             away: total(&outages),
             outages,
             seen_revision: self.seen_revision(),
@@ -177,14 +178,14 @@ struct Record {
     began: Timestamp,
     origin: Instant,
     /// In the order in which the probes finished.
-    shots: Mutex<Vec<Probe>>,
+    probes: Mutex<Vec<Probe>>,
     latest: watch::Sender<Option<Probe>>,
     revision: AtomicU64,
 }
 
 impl Record {
-    fn shots(&self) -> MutexGuard<'_, Vec<Probe>> {
-        self.shots.lock().unwrap_or_else(PoisonError::into_inner)
+    fn probes(&self) -> MutexGuard<'_, Vec<Probe>> {
+        self.probes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn probe_once(&self, target: Arc<Target>, with_revision: bool) {
@@ -192,9 +193,9 @@ impl Record {
         let at = micros(started.duration_since(self.origin));
         let (answer, connection) = probe(&target).await;
         let took = u32::try_from(micros(started.elapsed())).unwrap_or(u32::MAX);
-        let shot = Probe { at, took, answer };
-        self.shots().push(shot);
-        self.latest.send_replace(Some(shot));
+        let finished = Probe { at, took, answer };
+        self.probes().push(finished);
+        self.latest.send_replace(Some(finished));
         if with_revision
             && let Some(connection) = connection
             && let Some(revision) = connection.revision().await

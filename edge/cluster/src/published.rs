@@ -1,8 +1,8 @@
 //! The sites that a cluster publishes, and where Belay can ask for them.
 //!
-//! `places` finds the hosts and paths of Ingresses, IngressRoutes and HTTPRoutes. `doors` finds the web ports of Services.
+//! `places` finds the hosts and paths of Ingresses, IngressRoutes and HTTPRoutes. `endpoints` finds the web ports of Services.
 
-mod doors;
+mod endpoints;
 mod places;
 mod traefik_rule;
 
@@ -16,7 +16,7 @@ use k8s_openapi::api::networking::v1::Ingress;
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 
-pub use self::doors::{Door, Entrance};
+pub use self::endpoints::{Exposure, IngressEndpoint};
 pub use self::places::Place;
 use self::places::Routes;
 use crate::{Api, ClusterError};
@@ -30,7 +30,7 @@ const GATEWAY_API: &str = "gateway.networking.k8s.io";
 pub struct Published {
     /// Sorted, without duplicates.
     pub places: Vec<Place>,
-    pub doors: Vec<Door>,
+    pub endpoints: Vec<IngressEndpoint>,
     /// The rules that name no host literally, so that nobody can ask for them.
     patterns: Vec<String>,
 }
@@ -38,13 +38,17 @@ pub struct Published {
 impl Published {
     fn new(services: &[Service], routes: &Routes) -> Self {
         let (places, patterns) = routes.places();
-        Self { places, doors: doors::doors(services, routes), patterns }
+        Self { places, endpoints: endpoints::endpoints(services, routes), patterns }
     }
 
-    /// The places to ask for at a door.
+    /// The places to ask for at an endpoint.
     #[must_use]
-    pub fn places_at(&self, door: &Door) -> Vec<Place> {
-        if door.is_controller { self.places.iter().take(MAX_PLACES).cloned().collect() } else { vec![Place::root()] }
+    pub fn places_at(&self, endpoint: &IngressEndpoint) -> Vec<Place> {
+        if endpoint.is_controller {
+            self.places.iter().take(MAX_PLACES).cloned().collect()
+        } else {
+            vec![Place::root()]
+        }
     }
 
     /// Says what Belay cannot see as visitors do, a sentence for each cause. `of_nodes` are the addresses of all nodes.
@@ -52,7 +56,7 @@ impl Published {
     pub fn unwatched(&self, of_nodes: &BTreeSet<String>) -> Vec<String> {
         let listed = |places: &[Place]| first_of(places.iter().map(Place::to_string).collect());
         let mut says = Vec::new();
-        let controllers = || self.doors.iter().filter(|door| door.is_controller);
+        let controllers = || self.endpoints.iter().filter(|endpoint| endpoint.is_controller);
         if controllers().next().is_none() && !self.places.is_empty() {
             says.push(format!("{}: no ingress controller Service has an HTTP or HTTPS port", listed(&self.places)));
         } else if let Some(rest @ [_, ..]) = self.places.get(MAX_PLACES..) {
@@ -61,13 +65,13 @@ impl Published {
         if !self.patterns.is_empty() {
             says.push(format!("{}: the host is a pattern", first_of(self.patterns.clone())));
         }
-        if controllers().any(|door| matches!(door.entrance, Entrance::Inside(_))) && !self.places.is_empty() {
+        if controllers().any(|endpoint| matches!(endpoint.exposure, Exposure::Inside(_))) && !self.places.is_empty() {
             let way =
                 "the tunnel or host port in front of them; Belay probes the ingress controller from inside the cluster";
             says.push(format!("{}: {way}", listed(&self.places)));
         }
-        let of_balancers = self.doors.iter().flat_map(|door| match &door.entrance {
-            Entrance::Addresses(addresses) => addresses.as_slice(),
+        let of_balancers = self.endpoints.iter().flat_map(|endpoint| match &endpoint.exposure {
+            Exposure::Addresses(addresses) => addresses.as_slice(),
             _ => &[],
         });
         let floating: BTreeSet<String> =
@@ -81,9 +85,9 @@ impl Published {
 }
 
 fn first_of(mut names: Vec<String>) -> String {
-    const MOST: usize = 10;
-    let more = names.len().saturating_sub(MOST);
-    names.truncate(MOST);
+    const MAX_NAMES: usize = 10;
+    let more = names.len().saturating_sub(MAX_NAMES);
+    names.truncate(MAX_NAMES);
     if more == 0 { names.join(", ") } else { format!("{} and {more} more", names.join(", ")) }
 }
 

@@ -26,6 +26,7 @@ mod cluster;
 mod cordon;
 mod dns;
 mod helper;
+mod ingress_endpoints;
 mod lease;
 mod link_fault;
 mod load;
@@ -35,7 +36,6 @@ mod peers;
 mod requests;
 mod server_link;
 pub mod short_deadlines;
-mod site_doors;
 
 pub use cluster::ClusterAccess;
 pub use helper::NodeHelper;

@@ -26,7 +26,7 @@ use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use crate::records::run_dir::RunDir;
 use crate::session::ServerNode;
-use crate::sites::doors::{doors_of, site_client};
+use crate::sites::endpoints::{endpoints_of, site_client};
 
 /// How long a node may take to tell the state of K3s.
 const OBSERVE: Span = Span::seconds(45);
@@ -161,7 +161,7 @@ async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
     let known = earlier.iter().map(|one| one.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
     let mut lost = Vec::new();
     if !known.is_empty() {
-        let Ok(client) = site_client(link, doors_of(&known)).await else { return };
+        let Ok(client) = site_client(link, endpoints_of(&known)).await else { return };
         for site in &known {
             let mut answer = client.ask(&site.site).await;
             if answer.as_ref().is_none_or(|answer| answer.is_worse_than(&site.answer)) {

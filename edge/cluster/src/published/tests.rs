@@ -87,23 +87,29 @@ fn only_web_ports_get_requests_and_an_application_only_its_own() {
         service("broker", json!([{ "name": "mqtts", "port": 443 }]), at()),
         service("backend", json!([{ "name": "http", "port": 80 }]), json!([])),
     ]);
-    let asked: Vec<String> =
-        published.doors.iter().map(|door| format!("{} {}", door.port, published.places_at(door)[0])).collect();
+    let asked: Vec<String> = published
+        .endpoints
+        .iter()
+        .map(|endpoint| format!("{} {}", endpoint.port, published.places_at(endpoint)[0]))
+        .collect();
     assert_eq!(asked, ["80 shop.example/", "8080 /", "9443 shop.example/"]);
 }
 
 #[test]
 fn a_controller_is_asked_at_its_outermost_entrance() {
-    let door = |name, port: Value, balancer| {
-        let door = shop(&[service(name, json!([port]), balancer)]).doors.remove(0);
-        assert!(door.is_controller);
-        (door.entrance, door.port)
+    let endpoint = |name, port: Value, balancer| {
+        let endpoint = shop(&[service(name, json!([port]), balancer)]).endpoints.remove(0);
+        assert!(endpoint.is_controller);
+        (endpoint.exposure, endpoint.port)
     };
     let (plain, on_nodes) = (json!({ "port": 80 }), json!({ "port": 80, "nodePort": 30080 }));
-    assert_eq!(door("traefik", on_nodes.clone(), json!([{ "hostname": "lb" }])), (Entrance::Named("lb".into()), 80));
-    assert_eq!(door("ingress-nginx", on_nodes.clone(), json!([])), (Entrance::EveryNode, 30080));
-    assert_eq!(door("unknown", on_nodes, json!([])), (Entrance::EveryNode, 30080));
-    assert_eq!(door("traefik", plain, json!([])), (Entrance::Inside(vec!["10.43.0.9".parse().unwrap()]), 80));
+    assert_eq!(
+        endpoint("traefik", on_nodes.clone(), json!([{ "hostname": "lb" }])),
+        (Exposure::Named("lb".into()), 80)
+    );
+    assert_eq!(endpoint("ingress-nginx", on_nodes.clone(), json!([])), (Exposure::EveryNode, 30080));
+    assert_eq!(endpoint("unknown", on_nodes, json!([])), (Exposure::EveryNode, 30080));
+    assert_eq!(endpoint("traefik", plain, json!([])), (Exposure::Inside(vec!["10.43.0.9".parse().unwrap()]), 80));
 }
 
 #[test]
@@ -138,7 +144,10 @@ fn a_controller_of_any_name_is_found_by_the_address_of_its_ingress() {
     inside.spec.as_mut().unwrap().type_ = Some("ClusterIP".to_owned());
     let services =
         [at("pomerium", 80, "192.0.2.1"), at("wiki", 8080, "192.0.2.1"), at("blog", 443, "192.0.2.2"), inside];
-    let doors: Vec<(u16, bool)> =
-        Published::new(&services, &routes).doors.iter().map(|door| (door.port, door.is_controller)).collect();
-    assert_eq!(doors, [(80, true), (8080, false), (443, false)]);
+    let endpoints: Vec<(u16, bool)> = Published::new(&services, &routes)
+        .endpoints
+        .iter()
+        .map(|endpoint| (endpoint.port, endpoint.is_controller))
+        .collect();
+    assert_eq!(endpoints, [(80, true), (8080, false), (443, false)]);
 }

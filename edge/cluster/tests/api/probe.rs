@@ -19,7 +19,7 @@ fn start(server: &Server, authority: &Authority, client: &Client) -> Prober {
 /// Waits until a probe has this result.
 async fn wait_for(prober: &Prober, answer: Answer) {
     let mut latest = prober.latest();
-    let seen = latest.wait_for(|shot| shot.is_some_and(|shot| shot.answer == answer));
+    let seen = latest.wait_for(|probe| probe.is_some_and(|probe| probe.answer == answer));
     timeout(LONG, seen).await.unwrap_or_else(|_| panic!("never saw {answer:?}")).unwrap();
 }
 
@@ -85,7 +85,7 @@ async fn every_probe_is_a_new_connection_with_the_client_certificate() {
     let (readyz, lists) = *requests.borrow();
     let connections = server.counts.connections.load(Ordering::SeqCst);
     assert!(connections >= readyz, "{connections} connections for {readyz} probes");
-    assert_eq!(u64::from(connections), measured.shots);
+    assert_eq!(u64::from(connections), measured.probes);
     assert_eq!(server.counts.certificates.load(Ordering::SeqCst), readyz);
     assert!(lists <= readyz.div_ceil(10), "{lists} lists for {readyz} probes");
 }

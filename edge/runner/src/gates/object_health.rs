@@ -19,7 +19,7 @@ use crate::session::short_deadlines::shortened_in_tests;
 const GRACE: Span = Span::seconds(90);
 /// Hundreds of Applications are slow to list, and must not keep a small server busy.
 const IDLE_PER_READ: u32 = 5;
-const LONGEST_IDLE: Duration = Duration::from_secs(15);
+const MAX_IDLE: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub struct State {
@@ -57,7 +57,7 @@ pub async fn ask(cluster: &mut ClusterAccess, clock: &Clock, state: &mut State, 
         Some(cached) if began < cached.valid_until => cached,
         _ => {
             let reading = api.object_health(before.kinds()).await;
-            CachedReading { reading, valid_until: Instant::now() + (began.elapsed() * IDLE_PER_READ).min(LONGEST_IDLE) }
+            CachedReading { reading, valid_until: Instant::now() + (began.elapsed() * IDLE_PER_READ).min(MAX_IDLE) }
         }
     };
     let (now, grace) = (clock.since_boot().duration(), shortened_in_tests(GRACE).duration());

@@ -13,7 +13,7 @@ use crate::session::clone::{Phase, Rehearsing};
 /// For how long a kind may fail to be listed. The API server prepares a custom kind only when somebody asks for it.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// How many problems the answer names. Its evidence has all.
-const NAMED: usize = 3;
+const MAX_NAMED_PROBLEMS: usize = 3;
 
 #[derive(Default)]
 pub struct State {
@@ -37,7 +37,7 @@ pub async fn ask(cluster: &mut ClusterAccess, clone: &mut Rehearsing, state: &mu
         }
         Phase::Back => not_restored(&clone.old, &census, clone.revisions),
     };
-    let says = problems.iter().take(NAMED).cloned().collect::<Vec<_>>().join("; ");
+    let says = problems.iter().take(MAX_NAMED_PROBLEMS).cloned().collect::<Vec<_>>().join("; ");
     if !problems.is_empty() && state.missing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
         return GateResult::Working { says, late: false };
     }

@@ -10,7 +10,7 @@ const STEADY_OF_FEW: usize = 3;
 
 /// Has the API answered every probe of the last two seconds?
 pub fn ask(cluster: &ClusterAccess) -> GateResult {
-    let good = cluster.probes().iter().rev().take_while(|shot| shot.is_up()).count();
+    let good = cluster.probes().iter().rev().take_while(|probe| probe.is_up()).count();
     let steady = if belay_cluster::few_probes() { STEADY_OF_FEW } else { STEADY };
     let evidence = json!({ "good-in-a-row": good });
     if good >= steady {

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use belay_cluster::{Door, Place, Published};
+use belay_cluster::{IngressEndpoint, Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
 use belay_facts::{Facts, KubeNode};
 use belay_node::Link;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::{Expectation, GateResult, unchecked};
 use crate::session::ClusterAccess;
-use crate::sites::doors::{nearest_addresses, site_client};
+use crate::sites::endpoints::{nearest_addresses, site_client};
 
 #[derive(Default)]
 pub struct State {
@@ -51,9 +51,9 @@ pub async fn ask(
     let Some(watch) = &cluster.sites else {
         return GateResult::not_yet("Ingress routes could not be checked, because monitoring did not start");
     };
-    let seen = watch.seen();
-    if seen.iter().any(|seen| seen.last.as_ref().is_none_or(|(at, _)| *at < first_asked)) {
-        return GateResult::Working { says: format!("probing {} Ingress routes", seen.len()), late: false };
+    let histories = watch.histories();
+    if histories.iter().any(|history| history.last.as_ref().is_none_or(|(at, _)| *at < first_asked)) {
+        return GateResult::Working { says: format!("probing {} Ingress routes", histories.len()), late: false };
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
@@ -79,7 +79,8 @@ pub async fn silent_sites(link: &Link, cluster: &mut ClusterAccess, expected: &E
     }
     let (Some(watch), begun) = (&cluster.sites, Instant::now()) else { return Vec::new() };
     loop {
-        let is_fresh = watch.seen().iter().all(|seen| seen.last.as_ref().is_some_and(|(at, _)| *at >= begun));
+        let is_fresh =
+            watch.histories().iter().all(|history| history.last.as_ref().is_some_and(|(at, _)| *at >= begun));
         let silent: Vec<String> = watch.report().into_iter().filter(WatchedSite::is_worse).map(|it| it.url).collect();
         if is_fresh && silent.is_empty() || begun.elapsed() >= Duration::from_secs(10) {
             return silent;
@@ -149,34 +150,36 @@ fn node_addresses(before: &Facts, name: &str) -> Vec<IpAddr> {
     own.filter_map(|address| address.parse().ok()).collect()
 }
 
-/// The places of every door, at each of its addresses that this node asks.
+/// The places of every endpoint, at each of its addresses that this node asks.
 fn candidates(published: &Published, own: &[IpAddr]) -> Vec<Candidate> {
-    let at_door = |door: &Door| {
-        let places = published.places_at(door);
-        let at = |door: String| places.iter().map(move |place| Candidate { place: place.clone(), door: door.clone() });
-        nearest_addresses(door, own).into_iter().flat_map(at).collect::<Vec<_>>()
+    let at_endpoint = |endpoint: &IngressEndpoint| {
+        let places = published.places_at(endpoint);
+        let at = |endpoint: String| {
+            places.iter().map(move |place| Candidate { place: place.clone(), endpoint: endpoint.clone() })
+        };
+        nearest_addresses(endpoint, own).into_iter().flat_map(at).collect::<Vec<_>>()
     };
-    published.doors.iter().flat_map(at_door).collect()
+    published.endpoints.iter().flat_map(at_endpoint).collect()
 }
 
 #[derive(Clone, Debug)]
 struct Candidate {
     place: Place,
     /// The host and the port.
-    door: String,
+    endpoint: String,
 }
 
 impl Candidate {
     /// The site by this scheme, with the address that users type.
     fn site(&self, scheme: &str) -> Site {
-        let (address, port) = self.door.rsplit_once(':').unwrap_or_default();
+        let (address, port) = self.endpoint.rsplit_once(':').unwrap_or_default();
         let host = if self.place.host.is_empty() { address } else { &self.place.host };
         let port = if matches!((scheme, port), ("http", "80") | ("https", "443")) {
             String::new()
         } else {
             format!(":{port}")
         };
-        Site { url: format!("{scheme}://{host}{port}{}", self.place.path), door: self.door.clone() }
+        Site { url: format!("{scheme}://{host}{port}{}", self.place.path), door: self.endpoint.clone() }
     }
 }
 
@@ -195,8 +198,8 @@ async fn ask_twice(
     link: &Link,
     candidates: &[Candidate],
 ) -> Result<(Vec<KnownSite>, Vec<(String, SiteAnswer)>), String> {
-    let doors = candidates.iter().map(|candidate| candidate.door.clone()).collect();
-    let client = Arc::new(site_client(link, doors).await?);
+    let endpoints = candidates.iter().map(|candidate| candidate.endpoint.clone()).collect();
+    let client = Arc::new(site_client(link, endpoints).await?);
     let secure: Vec<Site> = candidates.iter().map(|candidate| candidate.site("https")).collect();
     let plain: Vec<Site> = candidates.iter().map(|candidate| candidate.site("http")).collect();
     let (by_https, by_http) = (client.ask_all(&secure).await, client.ask_all(&plain).await);
@@ -229,7 +232,7 @@ mod tests {
     fn the_baseline_names_only_a_site_that_answers_at_no_port() {
         let at = |(host, port): (&str, u16)| Candidate {
             place: Place { host: host.to_owned(), path: "/".to_owned() },
-            door: format!("192.0.2.1:{port}"),
+            endpoint: format!("192.0.2.1:{port}"),
         };
         let candidates = [("farm", 80), ("farm", 443), ("old", 80), ("old", 443)].map(at);
         let known = [KnownSite { site: candidates[0].site("http"), answer: SiteAnswer::default() }];
@@ -250,9 +253,9 @@ mod tests {
 
     #[test]
     fn a_site_has_the_address_that_users_type() {
-        let url = |host: &str, door: &str, scheme| {
+        let url = |host: &str, endpoint: &str, scheme| {
             let place = Place { host: host.to_owned(), path: "/a".to_owned() };
-            Candidate { place, door: door.to_owned() }.site(scheme).url
+            Candidate { place, endpoint: endpoint.to_owned() }.site(scheme).url
         };
         assert_eq!(url("shop.example", "192.0.2.1:443", "https"), "https://shop.example/a");
         assert_eq!(url("shop.example", "192.0.2.1:80", "https"), "https://shop.example:80/a");

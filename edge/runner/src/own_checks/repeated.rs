@@ -12,14 +12,14 @@ use super::{OwnAnswer, question};
 /// The checks of a plan, asked again and again until this is dropped.
 pub struct RepeatedChecks {
     checks: Vec<OwnCheck>,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    statuses: Arc<Mutex<Vec<CheckStatus>>>,
     /// The tasks that ask. They are aborted when this is dropped.
     _tasks: JoinSet<()>,
 }
 
 /// What one check has said.
 #[derive(Clone, Debug, Default)]
-struct Seen {
+struct CheckStatus {
     last: Option<OwnAnswer>,
     /// When the first of the present noes was asked for.
     no_since: Option<Instant>,
@@ -38,25 +38,25 @@ pub enum Together {
 impl RepeatedChecks {
     /// Begins at once. Must be called inside a tokio runtime.
     pub fn begin(checks: Vec<OwnCheck>, api: &Api, kubeconfig: Option<PathBuf>) -> Self {
-        let seen = Arc::new(Mutex::new(vec![Seen::default(); checks.len()]));
+        let statuses = Arc::new(Mutex::new(vec![CheckStatus::default(); checks.len()]));
         let mut tasks = JoinSet::new();
         for (index, check) in checks.iter().cloned().enumerate() {
-            let (seen, api, kubeconfig) = (Arc::clone(&seen), api.clone(), kubeconfig.clone());
+            let (statuses, api, kubeconfig) = (Arc::clone(&statuses), api.clone(), kubeconfig.clone());
             tasks.spawn(async move {
                 loop {
                     let began = Instant::now();
                     let answer = question::ask(&check, Some(&api), kubeconfig.as_deref()).await;
                     let pause = pause_after(&check, answer.is_ok());
-                    lock(&seen).get_mut(index).into_iter().for_each(|seen| seen.add(began, answer.clone()));
+                    lock(&statuses).get_mut(index).into_iter().for_each(|status| status.add(began, answer.clone()));
                     tokio::time::sleep(pause).await;
                 }
             });
         }
-        Self { checks, seen, _tasks: tasks }
+        Self { checks, statuses, _tasks: tasks }
     }
 
     pub fn together(&self) -> Together {
-        judge(&self.checks, &lock(&self.seen), Instant::now())
+        judge(&self.checks, &lock(&self.statuses), Instant::now())
     }
 }
 
@@ -72,7 +72,7 @@ pub fn pause_after(check: &OwnCheck, said_yes: bool) -> Duration {
     })
 }
 
-impl Seen {
+impl CheckStatus {
     fn add(&mut self, began: Instant, answer: OwnAnswer) {
         match &answer {
             Ok(_) => self.no_since = None,
@@ -82,10 +82,10 @@ impl Seen {
     }
 }
 
-fn judge(checks: &[OwnCheck], seen: &[Seen], now: Instant) -> Together {
+fn judge(checks: &[OwnCheck], statuses: &[CheckStatus], now: Instant) -> Together {
     let (mut lost, mut waiting) = (Vec::new(), Vec::new());
-    for (check, seen) in checks.iter().zip(seen) {
-        match (&seen.last, seen.no_since) {
+    for (check, status) in checks.iter().zip(statuses) {
+        match (&status.last, status.no_since) {
             (Some(Err(why)), Some(since)) if now.duration_since(since) >= check.within.duration() => {
                 lost.push(format!("{}: {why}", check.name));
             }
@@ -101,8 +101,8 @@ fn judge(checks: &[OwnCheck], seen: &[Seen], now: Instant) -> Together {
     }
 }
 
-fn lock(seen: &Mutex<Vec<Seen>>) -> MutexGuard<'_, Vec<Seen>> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(statuses: &Mutex<Vec<CheckStatus>>) -> MutexGuard<'_, Vec<CheckStatus>> {
+    statuses.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -122,18 +122,18 @@ mod tests {
         let checks = [check("shop"), check("stock")];
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
-        let mut seen = [Seen::default(), Seen::default()];
-        seen[0].add(at(0), Ok("fine".into()));
-        assert_eq!(judge(&checks, &seen, at(1)), Together::Waiting("stock has no result yet".into()));
-        seen[1].add(at(1), Err("exit code 1".into()));
-        assert_eq!(judge(&checks, &seen, at(2)), Together::Waiting("stock: exit code 1".into()));
-        seen[1].add(at(20), Err("exit code 2".into()));
-        assert_eq!(judge(&checks, &seen, at(31)), Together::No("stock: exit code 2".into()));
-        seen[1].add(at(31), Ok("fine".into()));
-        assert_eq!(judge(&checks, &seen, at(100)), Together::Yes);
-        seen[1].add(at(100), Err("exit code 1".into()));
+        let mut statuses = [CheckStatus::default(), CheckStatus::default()];
+        statuses[0].add(at(0), Ok("fine".into()));
+        assert_eq!(judge(&checks, &statuses, at(1)), Together::Waiting("stock has no result yet".into()));
+        statuses[1].add(at(1), Err("exit code 1".into()));
+        assert_eq!(judge(&checks, &statuses, at(2)), Together::Waiting("stock: exit code 1".into()));
+        statuses[1].add(at(20), Err("exit code 2".into()));
+        assert_eq!(judge(&checks, &statuses, at(31)), Together::No("stock: exit code 2".into()));
+        statuses[1].add(at(31), Ok("fine".into()));
+        assert_eq!(judge(&checks, &statuses, at(100)), Together::Yes);
+        statuses[1].add(at(100), Err("exit code 1".into()));
         assert_eq!(
-            judge(&checks, &seen, at(129)),
+            judge(&checks, &statuses, at(129)),
             Together::Waiting("stock: exit code 1".into()),
             "its time begins anew"
         );

@@ -351,7 +351,7 @@ impl Recorder {
                     total: now.total,
                     elapsed: Span::from(now.began.elapsed()),
                     deadline: now.step.deadline,
-                    api: latest.borrow().map(|shot| shot.is_up()),
+                    api: latest.borrow().map(|probe| probe.is_up()),
                 };
                 for sink in sinks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
                     sink.progress(&progress);

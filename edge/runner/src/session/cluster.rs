@@ -168,7 +168,7 @@ impl ClusterAccess {
     /// All finished probes, sorted by their start.
     #[must_use]
     pub fn probes(&self) -> Vec<Probe> {
-        self.prober.as_ref().map(Prober::shots).unwrap_or_default()
+        self.prober.as_ref().map(Prober::probes).unwrap_or_default()
     }
 
     /// The highest datastore revision that the probe has read.

@@ -62,7 +62,7 @@ impl NodeHelper {
         let endpoint = endpoint_of_route(link.api_route(&cluster.credentials.address).await?);
         self.continue_on(link).await;
         cluster.continue_at(endpoint);
-        cluster.reopen_doors(&self.link).await;
+        cluster.reopen_ingress_endpoints(&self.link).await;
         Ok(())
     }
 

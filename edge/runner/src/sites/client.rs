@@ -27,7 +27,7 @@ const NAMELESS: &str = "site.invalid";
 
 /// Sends requests to the load balancers of a cluster, whatever the DNS on this machine says.
 pub struct SiteClient {
-    doors: BTreeMap<String, OpenDoor>,
+    endpoints: BTreeMap<String, EndpointClient>,
 }
 
 /// How this machine reaches a port of a load balancer.
@@ -39,7 +39,7 @@ pub struct Reached {
     pub forwarded: bool,
 }
 
-struct OpenDoor {
+struct EndpointClient {
     http: reqwest::Client,
     forwarded: bool,
 }
@@ -55,14 +55,14 @@ impl Resolve for Always {
 }
 
 impl SiteClient {
-    /// `doors` has the addresses of load balancers, as in [`Site::door`], and how to reach each.
+    /// `endpoints` has the addresses of load balancers, as in [`Site::door`], and how to reach each.
     ///
     /// # Errors
     /// If the TLS library cannot be set up.
-    pub fn new(doors: &BTreeMap<String, Reached>) -> Result<Self, reqwest::Error> {
+    pub fn new(endpoints: &BTreeMap<String, Reached>) -> Result<Self, reqwest::Error> {
         // `reqwest` asks for the provider of the process. An error means that it was set before.
         let _ = aws_lc_rs::default_provider().install_default();
-        let open = |(door, reached): (&String, &Reached)| {
+        let open = |(endpoint, reached): (&String, &Reached)| {
             let http = reqwest::Client::builder()
                 .dns_resolver(Always(reached.at))
                 .no_proxy()
@@ -76,19 +76,19 @@ impl SiteClient {
                 .timeout(TIMEOUT)
                 .user_agent(concat!("belay/", env!("CARGO_PKG_VERSION")))
                 .build()?;
-            Ok((door.clone(), OpenDoor { http, forwarded: reached.forwarded }))
+            Ok((endpoint.clone(), EndpointClient { http, forwarded: reached.forwarded }))
         };
-        Ok(Self { doors: doors.iter().map(open).collect::<Result<_, reqwest::Error>>()? })
+        Ok(Self { endpoints: endpoints.iter().map(open).collect::<Result<_, reqwest::Error>>()? })
     }
 
     /// Requests a site once. `None` if the request never left this machine.
     pub async fn ask(&self, site: &Site) -> Option<SiteAnswer> {
-        let Some(door) = self.doors.get(&site.door) else {
+        let Some(endpoint) = self.endpoints.get(&site.door) else {
             return Some(SiteAnswer { why: format!("{} does not resolve", site.door), ..SiteAnswer::default() });
         };
         let (url, host) = request_of(site)?;
         let began = Instant::now();
-        let answer = door.http.get(url).header(HOST, host).send().await;
+        let answer = endpoint.http.get(url).header(HOST, host).send().await;
         let took = began.elapsed().into();
         match answer {
             Ok(answer) => Some(SiteAnswer {
@@ -98,7 +98,7 @@ impl SiteClient {
                 certificate_fits: certificate_fits(&answer),
                 leads_away: leads_away(site, &answer).unwrap_or(false),
             }),
-            Err(error) if door.forwarded && is_refused(&error) => None,
+            Err(error) if endpoint.forwarded && is_refused(&error) => None,
             Err(error) => Some(SiteAnswer { took, why: cause(&error), ..SiteAnswer::default() }),
         }
     }
@@ -217,10 +217,10 @@ mod tests {
             "",
         ])
         .await;
-        let door = "192.0.2.10:80".to_owned();
-        let doors = BTreeMap::from([(door.clone(), Reached { at, forwarded: false })]);
-        let client = SiteClient::new(&doors).unwrap();
-        let site = Site { url: "http://shop.example/api".into(), door };
+        let endpoint = "192.0.2.10:80".to_owned();
+        let endpoints = BTreeMap::from([(endpoint.clone(), Reached { at, forwarded: false })]);
+        let client = SiteClient::new(&endpoints).unwrap();
+        let site = Site { url: "http://shop.example/api".into(), door: endpoint };
         let mut answers = Vec::new();
         for _ in 0..3 {
             answers.push(client.ask(&site).await.unwrap());
@@ -242,7 +242,7 @@ mod tests {
         let config = rustls::ServerConfig::builder().with_no_client_auth();
         let config = Arc::new(config.with_single_cert(vec![made.cert.der().clone()], key).unwrap());
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let doors =
+        let endpoints =
             BTreeMap::from([("d".to_owned(), Reached { at: listener.local_addr().unwrap(), forwarded: false })]);
         std::thread::spawn(move || {
             use std::io::{Read as _, Write as _};
@@ -253,7 +253,7 @@ mod tests {
                 tls.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").unwrap();
             }
         });
-        let client = SiteClient::new(&doors).unwrap();
+        let client = SiteClient::new(&endpoints).unwrap();
         for (url, fits) in [("https://shop.example/", true), ("https://farm.example/", false)] {
             let answer = client.ask(&Site { url: url.into(), door: "d".into() }).await.unwrap();
             assert_eq!((answer.status, answer.certificate_fits), (Some(200), Some(fits)), "{url}");
@@ -267,8 +267,8 @@ mod tests {
         drop(listener);
         let site = Site { url: "https://shop.example/".into(), door: "d".into() };
         let ask = async |forwarded| {
-            let doors = BTreeMap::from([("d".to_owned(), Reached { at, forwarded })]);
-            SiteClient::new(&doors).unwrap().ask(&site).await
+            let endpoints = BTreeMap::from([("d".to_owned(), Reached { at, forwarded })]);
+            SiteClient::new(&endpoints).unwrap().ask(&site).await
         };
         let direct = ask(false).await.unwrap();
         assert!(direct.status.is_none() && direct.why.contains("refused"), "{direct:?}");

@@ -1,6 +1,6 @@
 use std::net::IpAddr;
 
-use belay_cluster::{Entrance, Published};
+use belay_cluster::{Exposure, Published};
 use belay_facts::{ClusterFacts, Destination, KubeNode};
 use url::Host;
 
@@ -45,17 +45,17 @@ fn is_inside(host: &str, addresses: &[IpAddr], published: &Published) -> bool {
     let is_service = [".svc", ".cluster.local"].iter().any(|end| host.ends_with(end));
     let is_name = matches!(Host::parse(host), Ok(Host::Domain(_)));
     let is_site = is_name && published.places.iter().any(|place| place.host.eq_ignore_ascii_case(host));
-    let is_door = published.doors.iter().any(|door| match &door.entrance {
-        Entrance::Addresses(own) | Entrance::Inside(own) => own.iter().any(|address| addresses.contains(address)),
-        Entrance::Named(name) => name.eq_ignore_ascii_case(host),
-        Entrance::EveryNode => false,
+    let is_endpoint = published.endpoints.iter().any(|endpoint| match &endpoint.exposure {
+        Exposure::Addresses(own) | Exposure::Inside(own) => own.iter().any(|address| addresses.contains(address)),
+        Exposure::Named(name) => name.eq_ignore_ascii_case(host),
+        Exposure::EveryNode => false,
     });
-    is_service || is_site || is_door
+    is_service || is_site || is_endpoint
 }
 
 #[cfg(test)]
 mod tests {
-    use belay_cluster::{Door, Place};
+    use belay_cluster::{IngressEndpoint, Place};
 
     use super::*;
 
@@ -63,8 +63,8 @@ mod tests {
     fn sites_and_load_balancers_of_the_cluster_are_inside() {
         let mut published = Published::default();
         published.places = vec![Place { host: "ntfy.home".into(), path: "/".into() }];
-        let entrance = Entrance::Addresses(vec!["192.0.2.10".parse().unwrap()]);
-        published.doors = vec![Door { entrance, port: 443, is_controller: true }];
+        let exposure = Exposure::Addresses(vec!["192.0.2.10".parse().unwrap()]);
+        published.endpoints = vec![IngressEndpoint { exposure, port: 443, is_controller: true }];
         let inside = |host: &str, address: &str| is_inside(host, &[address.parse().unwrap()], &published);
         assert!(inside("ntfy.home", "192.0.2.99") && inside("mail.home", "192.0.2.10"));
         assert!(inside("ntfy.tools.svc", "192.0.2.99") && !inside("ntfy.sh", "192.0.2.99"));

@@ -20,7 +20,7 @@ const MAX_TIMES: usize = 1000;
 /// Requests sites again and again until it is dropped.
 pub struct SiteWatch {
     known: Vec<KnownSite>,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    histories: Arc<Mutex<Vec<RouteHistory>>>,
     client: watch::Sender<Arc<SiteClient>>,
     /// The task that sends the requests. It is aborted when the watch is dropped.
     _task: JoinSet<()>,
@@ -28,7 +28,7 @@ pub struct SiteWatch {
 
 /// What was seen of one site.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct RouteHistory {
     /// The end of the last good answer.
     last_good: Instant,
     /// When the first bad answer came since then.
@@ -39,7 +39,7 @@ pub struct Seen {
     times: Vec<Span>,
 }
 
-impl Seen {
+impl RouteHistory {
     const fn new(now: Instant) -> Self {
         Self { last_good: now, bad_since: None, last: None, away: Duration::ZERO, times: Vec::new() }
     }
@@ -79,11 +79,11 @@ impl SiteWatch {
     /// Begins at once. Must be called inside a tokio runtime.
     pub fn begin(known: Vec<KnownSite>, client: SiteClient) -> Self {
         let now = Instant::now();
-        let seen = Arc::new(Mutex::new(vec![Seen::new(now); known.len()]));
+        let histories = Arc::new(Mutex::new(vec![RouteHistory::new(now); known.len()]));
         let (client, clients) = watch::channel(Arc::new(client));
         let mut task = JoinSet::new();
-        task.spawn(repeat(known.clone(), Arc::clone(&seen), clients));
-        Self { known, seen, client, _task: task }
+        task.spawn(repeat(known.clone(), Arc::clone(&histories), clients));
+        Self { known, histories, client, _task: task }
     }
 
     /// Uses another client from now on, because the old one's port forwards are gone.
@@ -96,17 +96,21 @@ impl SiteWatch {
     }
 
     /// What was seen of each site so far, in the order of [`Self::known`].
-    pub fn seen(&self) -> Vec<Seen> {
-        lock(&self.seen).clone()
+    pub fn histories(&self) -> Vec<RouteHistory> {
+        lock(&self.histories).clone()
     }
 
     pub fn report(&self) -> Vec<WatchedSite> {
         let now = Instant::now();
-        self.seen().iter().zip(&self.known).map(|(seen, known)| seen.report(known, now)).collect()
+        self.histories().iter().zip(&self.known).map(|(history, known)| history.report(known, now)).collect()
     }
 }
 
-async fn repeat(known: Vec<KnownSite>, seen: Arc<Mutex<Vec<Seen>>>, clients: watch::Receiver<Arc<SiteClient>>) {
+async fn repeat(
+    known: Vec<KnownSite>,
+    histories: Arc<Mutex<Vec<RouteHistory>>>,
+    clients: watch::Receiver<Arc<SiteClient>>,
+) {
     let sites: Vec<Site> = known.iter().map(|known| known.site.clone()).collect();
     let round = INTERVAL.max(PER_SITE * u32::try_from(sites.len()).unwrap_or(u32::MAX));
     loop {
@@ -114,15 +118,15 @@ async fn repeat(known: Vec<KnownSite>, seen: Arc<Mutex<Vec<Seen>>>, clients: wat
         let client = Arc::clone(&clients.borrow());
         let answers = client.ask_all(&sites).await;
         let now = Instant::now();
-        for ((seen, answer), known) in lock(&seen).iter_mut().zip(answers).zip(&known) {
-            answer.into_iter().for_each(|answer| seen.add(now, answer, known));
+        for ((history, answer), known) in lock(&histories).iter_mut().zip(answers).zip(&known) {
+            answer.into_iter().for_each(|answer| history.add(now, answer, known));
         }
         tokio::time::sleep(round.saturating_sub(began.elapsed())).await;
     }
 }
 
-fn lock(seen: &Mutex<Vec<Seen>>) -> MutexGuard<'_, Vec<Seen>> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(histories: &Mutex<Vec<RouteHistory>>) -> MutexGuard<'_, Vec<RouteHistory>> {
+    histories.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -139,17 +143,17 @@ mod tests {
         let known = KnownSite { site, answer: answer(200, 9) };
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
-        let mut seen = Seen::new(begin);
+        let mut history = RouteHistory::new(begin);
         for (second, status, took) in
             [(2, 200, 500), (4, 502, 1), (6, 404, 1), (8, 200, 30), (10, 200, 10), (12, 302, 20)]
         {
-            seen.add(at(second), answer(status, took), &known);
+            history.add(at(second), answer(status, took), &known);
         }
-        let report = seen.report(&known, at(13));
+        let report = history.report(&known, at(13));
         assert_eq!((report.away, report.now), (Span::seconds(6), Some(answer(302, 20))), "the median of 30, 10 and 20");
-        seen.add(at(14), answer(403, 1), &known);
-        let report = seen.report(&known, at(20));
+        history.add(at(14), answer(403, 1), &known);
+        let report = history.report(&known, at(20));
         assert_eq!((report.away, report.now), (Span::seconds(14), Some(answer(403, 1))), "it is still away");
-        assert_eq!(seen.bad_since, Some(at(14)));
+        assert_eq!(history.bad_since, Some(at(14)));
     }
 }

@@ -14,11 +14,11 @@ use crate::session::short_deadlines::shortened_in_tests;
 use crate::steps::drain::is_going_down;
 use crate::steps::wait::{GaveUp, Wait};
 
-const LONGEST: Span = Span::seconds(10 * 60);
+const MAX_WAIT: Span = Span::seconds(10 * 60);
 /// A version that a gate or a user has refused must not stay long.
-const LONGEST_GOING_BACK: Span = Span::seconds(30);
+const MAX_WAIT_IN_ROLLBACK: Span = Span::seconds(30);
 /// As long as a health check waits for an API that is starting.
-const LONGEST_UNKNOWN: Span = Span::seconds(180);
+const MAX_WAIT_FOR_API: Span = Span::seconds(180);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(500);
 
@@ -30,7 +30,7 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
     if session.lacks_api() || drops_data || cluster.and_then(|it| it.charts.as_ref()).is_none_or(Vec::is_empty) {
         return Ok(());
     }
-    let wait = Wait::begin(if goes_back { LONGEST_GOING_BACK } else { LONGEST }, POLL);
+    let wait = Wait::begin(if goes_back { MAX_WAIT_IN_ROLLBACK } else { MAX_WAIT }, POLL);
     let mut answered = Instant::now();
     loop {
         let now = session.clock.wall();
@@ -49,7 +49,7 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
             Err(error) => format!("Belay could not determine whether Helm is running: {error}"),
         };
         let why = match wait.pause(recorder, &format!("waiting: {work}")).await {
-            Ok(()) if answered.elapsed() < shortened_in_tests(LONGEST_UNKNOWN).duration() => {
+            Ok(()) if answered.elapsed() < shortened_in_tests(MAX_WAIT_FOR_API).duration() => {
                 session.renew_lease().await?;
                 continue;
             }

@@ -21,7 +21,7 @@ const WEEK_TIME: Span = Span::seconds(60);
 /// How long the API may take to tell its metrics.
 const METRICS_TIME: Duration = Duration::from_secs(10);
 /// How many new errors a note names.
-const NAMED: usize = 3;
+const MAX_NAMED_ERRORS: usize = 3;
 /// How much of the log is kept if it is unknown when K3s was started.
 const USUAL_TIME: Span = Span::seconds(15 * 60);
 
@@ -67,7 +67,8 @@ pub fn note_new_errors(node: &str, recorder: &mut Recorder, log: &str) -> Taken<
     if new.is_empty() {
         return Ok(());
     }
-    let named: Vec<String> = new.iter().take(NAMED).map(|error| format!("{} {} ×", error.kind, error.count)).collect();
+    let named: Vec<String> =
+        new.iter().take(MAX_NAMED_ERRORS).map(|error| format!("{} {} ×", error.kind, error.count)).collect();
     let says = format!(
         "{node} logged errors that the previous version never logged: {}. See: belay logs --new",
         named.join(", ")

@@ -18,16 +18,16 @@ const CONTROLLERS: [&str; 9] =
 
 /// A web port of a Service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Door {
-    pub entrance: Entrance,
+pub struct IngressEndpoint {
+    pub exposure: Exposure,
     pub port: u16,
-    /// It belongs to an ingress controller, so it serves all places. Any other door leads to one application.
+    /// It belongs to an ingress controller, so it serves all places. Any other endpoint leads to one application.
     pub is_controller: bool,
 }
 
-/// Where a door is.
+/// How an endpoint is exposed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Entrance {
+pub enum Exposure {
     /// All addresses of a load balancer. K3s' own has one for each node.
     Addresses(Vec<IpAddr>),
     /// A load balancer that has only a name.
@@ -38,9 +38,9 @@ pub enum Entrance {
     Inside(Vec<IpAddr>),
 }
 
-pub(super) fn doors(services: &[Service], routes: &Routes) -> Vec<Door> {
+pub(super) fn endpoints(services: &[Service], routes: &Routes) -> Vec<IngressEndpoint> {
     let (entry_points, gateway_ports) = (routes.entry_points(), routes.gateway_ports());
-    let mut doors = BTreeSet::new();
+    let mut endpoints = BTreeSet::new();
     for service in services {
         let Some(spec) = &service.spec else { continue };
         let is_controller = has_name_of_controller(service, spec) || serves_an_ingress(service, spec, routes);
@@ -51,19 +51,19 @@ pub(super) fn doors(services: &[Service], routes: &Routes) -> Vec<Door> {
         let is_tcp = |port: &&ServicePort| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP");
         let ports = spec.ports.iter().flatten().filter(is_tcp);
         let web = ports.filter(|port| is_web(port) || is_controller && is_named_by_route(port));
-        doors.extend(web.filter_map(|port| {
-            let (entrance, number) = entrance(service, spec, port)?;
-            Some(Door { entrance, port: u16::try_from(number).ok()?, is_controller })
+        endpoints.extend(web.filter_map(|port| {
+            let (exposure, number) = exposure(service, spec, port)?;
+            Some(IngressEndpoint { exposure, port: u16::try_from(number).ok()?, is_controller })
         }));
     }
-    let (mut outside, mut inside): (Vec<Door>, Vec<Door>) =
-        doors.into_iter().partition(|door| !matches!(door.entrance, Entrance::Inside(_)));
-    inside.retain(|door| door.is_controller);
+    let (mut outside, mut inside): (Vec<IngressEndpoint>, Vec<IngressEndpoint>) =
+        endpoints.into_iter().partition(|endpoint| !matches!(endpoint.exposure, Exposure::Inside(_)));
+    inside.retain(|endpoint| endpoint.is_controller);
     let has_places = !(routes.ingresses.is_empty() && routes.of_traefik.is_empty() && routes.http_routes.is_empty());
-    if has_places && !outside.iter().any(|door| door.is_controller) {
+    if has_places && !outside.iter().any(|endpoint| endpoint.is_controller) {
         if inside.is_empty() {
-            // The controller has a name that Belay does not know, so every door may be its own.
-            outside.iter_mut().for_each(|door| door.is_controller = true);
+            // The controller has a name that Belay does not know, so every endpoint may be its own.
+            outside.iter_mut().for_each(|endpoint| endpoint.is_controller = true);
         }
         outside.append(&mut inside);
     }
@@ -101,16 +101,16 @@ fn is_web(port: &ServicePort) -> bool {
 }
 
 /// The outermost way to a port, and its number there.
-fn entrance(service: &Service, spec: &ServiceSpec, port: &ServicePort) -> Option<(Entrance, i32)> {
+fn exposure(service: &Service, spec: &ServiceSpec, port: &ServicePort) -> Option<(Exposure, i32)> {
     let balancer = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
     let balancer = || balancer.into_iter().flatten();
     let outer = balancer().filter_map(|one| one.ip.as_ref()).chain(spec.external_ips.iter().flatten());
     let outer: Vec<IpAddr> = outer.filter_map(|address| address.parse().ok()).collect();
     let inner: Vec<IpAddr> = spec.cluster_ips.iter().flatten().filter_map(|address| address.parse().ok()).collect();
     match (balancer().find_map(|one| one.hostname.clone()), port.node_port) {
-        _ if !outer.is_empty() => Some((Entrance::Addresses(outer), port.port)),
-        (Some(name), _) => Some((Entrance::Named(name), port.port)),
-        (None, Some(number)) => Some((Entrance::EveryNode, number)),
-        (None, None) => (!inner.is_empty()).then_some((Entrance::Inside(inner), port.port)),
+        _ if !outer.is_empty() => Some((Exposure::Addresses(outer), port.port)),
+        (Some(name), _) => Some((Exposure::Named(name), port.port)),
+        (None, Some(number)) => Some((Exposure::EveryNode, number)),
+        (None, None) => (!inner.is_empty()).then_some((Exposure::Inside(inner), port.port)),
     }
 }
