@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 /// The crates of its own floor that each crate may use. It may also use everything on the floors below.
-const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 30] = [
+const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 31] = [
     ("belay-facts", &[]),
     // Interprets K3s' configuration. The helper reads the files.
     ("belay-config", &["belay-facts"]),
@@ -32,6 +32,11 @@ const ALLOWED_ON_SAME_FLOOR: [(&str, &[&str]); 30] = [
     ("belay-rehearsal", &["belay-facts", "belay-engine", "belay-plan", "belay-vitals"]),
     // Reads the policy for upgrades that nobody types, and what earlier runs mean for the next one.
     ("belay-policy", &["belay-facts", "belay-steps", "belay-checks", "belay-engine", "belay-plan", "belay-written"]),
+    // Computes the report of a run. The operations store it, and belay-report renders it.
+    (
+        "belay-report-model",
+        &["belay-facts", "belay-posture", "belay-checks", "belay-engine", "belay-plan", "belay-steps", "belay-vitals"],
+    ),
     ("belay-wire", &[]),
     ("belay-journal", &[]),
     ("belay-cluster", &[]),
@@ -82,9 +87,6 @@ const ONLY: [(&str, &[&str]); 1] = [(
 
 /// Crates that may use the floor `core`, but not `edge`.
 const CORE_ONLY: [&str; 2] = ["belay-report", "xtask"];
-
-/// The report is pure, and a run writes it and tells it to people. So the operations may use it, although it lies above them.
-const UPWARD: (&str, &str) = ("belay-operations", "belay-report");
 
 /// Only `belay` reads a command line, or knows the terminal.
 const ONLY_IN_CLI: [&str; 3] = ["clap", "indicatif", "anstream"];
@@ -189,7 +191,7 @@ fn may_use(name: &str, floor: Floor, same_floor: &[&str], used: &str, used_floor
         return false;
     }
     let is_below = used_floor < floor && used_floor != Floor::Beside;
-    is_below || used_floor == floor && same_floor.contains(&used) || (name, used) == UPWARD
+    is_below || used_floor == floor && same_floor.contains(&used)
 }
 
 fn belongs_to_family(name: &str, family: &str) -> bool {
@@ -258,6 +260,16 @@ mod tests {
         assert_eq!(with(("edge/belay-helper", &["belay-checks"])), ["belay-helper must not use belay-checks"]);
         assert_eq!(with(("face/belay-report", &["belay-checks"])), [""; 0]);
         assert_eq!(with(("face/belay-report", &["belay-wire"])), ["belay-report must not use belay-wire"]);
+    }
+
+    #[test]
+    fn the_operations_must_not_use_the_renderers() {
+        let crates: [(&str, &[&str]); 3] = [
+            ("core/belay-report-model", &[]),
+            ("edge/belay-operations", &["belay-report-model", "belay-report"]),
+            ("face/belay-report", &["belay-report-model"]),
+        ];
+        assert_eq!(forbidden(&crates), ["belay-operations must not use belay-report"]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use belay_facts::{Destination, K3sVersion};
 use belay_knowledge::Known;
 use belay_plan::{NodePlan, Plan};
 use belay_releases::Download;
+use belay_report_model::Report;
 use belay_runner::{Clock, Sink, StateDir};
 
 use crate::error::Error;
@@ -26,6 +27,8 @@ pub trait Screen: Sync {
     /// Whoever shows the records of the run as they come.
     fn sinks(&self, plan: &Plan) -> Vec<Box<dyn Sink>>;
     fn show_end(&self, ended: &Ended);
+    /// The content of `report.html`. Every run stores that file, even if nobody is watching.
+    fn render_html(&self, report: &Report) -> String;
 }
 
 /// What all operations share.
@@ -103,6 +106,9 @@ mod tests {
             Vec::new()
         }
         fn show_end(&self, _: &Ended) {}
+        fn render_html(&self, report: &Report) -> String {
+            report.run.clone()
+        }
     }
 
     impl Context {

@@ -6,7 +6,7 @@ use belay_knowledge::BundleError;
 use belay_node::{Difference, LinkError, Restorable};
 use belay_plan::{PlanError, Refusal, VolumeEffect};
 use belay_releases::ReleaseError;
-use belay_report::LostObject;
+use belay_report_model::LostObject;
 use belay_runner::{ClusterError, KubeconfigError, RunError};
 
 use crate::exit::Exit;

@@ -34,7 +34,7 @@ pub mod weekly;
 
 // The sample runs of the report's tests.
 #[cfg(test)]
-#[path = "../../../face/report/tests/report/story/mod.rs"]
+#[path = "../../../core/report/tests/story/mod.rs"]
 mod story;
 
 pub use context::{Context, Meter, Screen, today};

@@ -7,7 +7,7 @@ use belay_engine::ClosingTask;
 use belay_facts::{Facts, K3sVersion, Span};
 use belay_plan::{NodePlan, Plan, Preview};
 use belay_policy::Allowance;
-use belay_report::Report;
+use belay_report_model::Report;
 use belay_runner::StoredCopy;
 
 use crate::exit::Exit;

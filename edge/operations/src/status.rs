@@ -5,7 +5,7 @@ use belay_facts::{Facts, Life, NodeFacts, RehearsalOutcome, Retention, choose_ba
 use belay_node::Restorable;
 use belay_plan::Goal;
 use belay_policy::State;
-use belay_report::NodeReport;
+use belay_report_model::NodeReport;
 use belay_runner::{Clock, Holding, RunDir, gather, timer, worse_than_before};
 
 use crate::context::Context;

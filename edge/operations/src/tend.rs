@@ -5,7 +5,7 @@ use belay_checks::{Finding, Policy, Severity, Verdict};
 use belay_engine::FollowUp;
 use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
 use belay_policy::{Outlook, State};
-use belay_report::{count, date_and_time, planned_duration};
+use belay_report_model::{count, date_and_time, planned_duration};
 use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_worse, remove_leftover_pods};
 
 use crate::context::{Context, today};

@@ -12,7 +12,7 @@ mod terminal;
 
 // The sample runs of the report's tests, so that the live display and the report are tested with the same records.
 #[cfg(test)]
-#[path = "../../report/tests/report/story/mod.rs"]
+#[path = "../../../core/report/tests/story/mod.rs"]
 mod story;
 
 use std::process::ExitCode;

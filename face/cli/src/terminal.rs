@@ -7,7 +7,7 @@ use belay_checks::{Finding, Severity};
 use belay_facts::K3sVersion;
 use belay_operations::{Begin, Ended, Error, Exit, Outcome, Prepared, Screen};
 use belay_plan::{Plan, StepKind};
-use belay_report::{Mark, cluster_plan_text, count, past_rehearsals_text, preview_text};
+use belay_report::{Mark, Report, cluster_plan_text, count, past_rehearsals_text, preview_text};
 use belay_runner::Sink;
 
 use crate::display::Display;
@@ -82,6 +82,10 @@ impl Screen for Terminal {
             }
             output::print(&text(report, output::style(), ended.page.as_ref().and_then(|page| page.to_str())));
         }
+    }
+
+    fn render_html(&self, report: &Report) -> String {
+        belay_report::html(report)
     }
 }
 

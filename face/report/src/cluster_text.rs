@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use belay_facts::Span;
 use belay_plan::{Goal, Group, NodePlan, Plan, StepKind, WayClass};
+use belay_report_model::planned_duration;
 
 use crate::host_text::{host_rows, storage_row};
-use crate::quantity::planned_duration;
 use crate::restarts_text::{restart_rows, restarts_among_servers};
 use crate::{Mark, Style, count, names, plan_text};
 

@@ -1,5 +1,6 @@
+use belay_report_model::Report;
+
 use crate::duration;
-use crate::model::Report;
 
 /// How long the cluster's DNS was away, as a sentence without its full stop. `None` if it was not measured.
 pub(crate) fn dns_sentence(report: &Report) -> Option<String> {

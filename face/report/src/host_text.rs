@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use belay_facts::HookFacts;
 use belay_plan::{Drain, NodePlan, Plan};
+use belay_report_model::{planned_duration, short_digest};
 
 use crate::Report;
-use crate::quantity::{planned_duration, short_digest};
 use crate::reboot_text::{absence_rows, reboot_row};
 
 /// The rows of one node, each with its label.

@@ -2,12 +2,10 @@
 
 use belay_engine::EndState;
 use belay_plan::Goal;
+use belay_report_model::{NodeReport, Report, capitalised, level_words, planned_duration};
 use maud::{DOCTYPE, Markup, PreEscaped, html as markup};
 
-use crate::model::{NodeReport, Report};
-use crate::quantity::planned_duration;
 use crate::summary_text::summary_rows;
-use crate::wording::capitalised;
 use crate::{count, date_and_time, duration};
 
 mod add_ons;
@@ -132,7 +130,7 @@ fn head(report: &Report) -> Markup {
                     (figure("Took", &duration(took), expected.as_deref().unwrap_or("in total")))
                 }
                 @if let Some(level) = report.nodes.iter().find_map(|own| own.receipt.as_ref()?.level.as_ref()) {
-                    (figure("Backup", "verified", crate::proof::level_words(level)))
+                    (figure("Backup", "verified", level_words(level)))
                 }
                 @if !report.resumes.is_empty() {
                     (figure("Resumed", &count(report.resumes.len(), "time", "times"), "after an interruption"))

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use belay_engine::{EndState, Verdict};
 use belay_facts::Span;
+use belay_report_model::{NodeReport, Report, StepOutcome, StepReport};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
-
-use crate::model::{NodeReport, Report, StepOutcome, StepReport};
 
 /// Writes a test case for each step, for each gate of a step (with its last answer), and for the end of the run.
 ///

@@ -1,7 +1,7 @@
 //! Everything that Belay shows to users and writes for other programs: reports, plans, findings and lists.
 //!
-//! The model of a report ([`Report`]) is computed from the plan, the journal and the facts of a run. Text, HTML,
-//! Markdown, JUnit and JSON are made from that model. This crate reads no files and makes no decisions.
+//! Text, HTML, Markdown and JUnit are rendered from the [`Report`] of `belay-report-model`, whose types this crate
+//! re-exports. It reads no files and makes no decisions.
 
 mod add_ons_text;
 mod advisories_text;
@@ -11,7 +11,6 @@ mod changes_text;
 mod check;
 mod check_verdict;
 mod cluster_text;
-mod cluster_verdict;
 mod config_fix_text;
 mod config_text;
 mod dns_text;
@@ -23,16 +22,11 @@ mod junit;
 mod knowledge_report;
 mod knowledge_text;
 mod markdown;
-mod measured_run;
-mod model;
-mod next_steps;
 mod nodes_text;
 mod objects_text;
 mod plan_text;
 mod posture_text;
 mod preview_text;
-mod proof;
-mod quantity;
 mod reboot_text;
 mod rehearsal_text;
 mod restarts_text;
@@ -48,12 +42,16 @@ mod status_text;
 mod style;
 mod summary_text;
 mod text;
-mod verdict;
 mod versions_text;
-mod wording;
 
 pub use advisories_text::advisories_text;
 pub use api_users_text::{api_users_text, folder_text};
+pub use belay_report_model::{
+    ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
+    JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, Receipt, Report,
+    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, clock, count, date_and_time, duration, end_name,
+    measured_run, names, planned_duration, proof_summary, restore_effects, size, step_failure, title,
+};
 pub use check::{CheckReport, check_junit, check_markdown, check_sarif};
 pub use check_verdict::{CheckVerdict, Tally, api_scope_markdown, needs_node_text};
 pub use cluster_text::cluster_plan_text;
@@ -65,17 +63,9 @@ pub use junit::junit;
 pub use knowledge_report::{BundleReport, KnowledgeReport};
 pub use knowledge_text::knowledge_text;
 pub use markdown::markdown;
-pub use measured_run::measured_run;
-pub use model::{
-    ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
-    JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, Receipt, Report,
-    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, restore_effects,
-};
 pub use objects_text::objects_text;
 pub use plan_text::{caveats_text, plan_text};
 pub use preview_text::preview_text;
-pub use proof::proof_summary;
-pub use quantity::{clock, count, date_and_time, duration, end_name, names, planned_duration, size, title};
 pub use rehearsal_text::past_rehearsals_text;
 pub use route_dot::route_dot;
 pub use route_text::{no_route_text, route_text};
@@ -87,5 +77,4 @@ pub use software_text::software_text;
 pub use status_text::status_text;
 pub use style::{Mark, Style};
 pub use text::{outcome_text, text};
-pub use verdict::step_failure;
 pub use versions_text::{hazards_text, versions_text};

@@ -1,9 +1,9 @@
 use std::fmt::Write as _;
 
 use belay_facts::defused;
+use belay_report_model::{NodeReport, Report, StepOutcome};
 
 use crate::advisories_text::{advisories_sentence, in_effect};
-use crate::model::{NodeReport, Report, StepOutcome};
 use crate::summary_text::summary_rows;
 use crate::{date_and_time, duration, nodes_text};
 

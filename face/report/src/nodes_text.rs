@@ -2,9 +2,8 @@
 
 use belay_engine::EndState;
 use belay_plan::Goal;
+use belay_report_model::{NodeReport, Report, what_was_done};
 
-use crate::model::{NodeReport, Report};
-use crate::reboot_text::what_was_done;
 use crate::{Mark, Style, duration};
 
 /// The text tells why this many nodes went back. The table and the HTML page have all.

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use belay_facts::CopyKind;
 use belay_plan::{GateName, Goal, NodePlan, Plan, StepKind, WayClass};
+use belay_report_model::{planned_duration, short_digest};
 
 use crate::add_ons_text::add_ons_rows;
 use crate::host_text::host_rows;
-use crate::quantity::{planned_duration, short_digest};
 use crate::rehearsal_text::last_drill;
 use crate::restarts_text::restart_rows;
 use crate::{Style, size, title};

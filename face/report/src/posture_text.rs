@@ -44,14 +44,3 @@ pub(crate) fn posture_text(report: &Report, style: Style) -> String {
     let marks = std::iter::once(if is_worse { Mark::Unsure } else { Mark::Yes }).chain(std::iter::repeat(Mark::Plain));
     marks.zip(lines).map(|(mark, line)| style.paragraph(mark, &line)).collect()
 }
-
-/// The verdict and the next step of a rehearsal that held, if the gate `posture` would take its upgrade back.
-pub(crate) fn would_go_back(report: &Report) -> Option<(String, Vec<String>)> {
-    let comparison = &report.posture.first()?.comparison;
-    let verdict = format!(
-        "Rehearsal failed. The upgrade would be rolled back, because it weakens security: {}.",
-        comparison.cause()?
-    );
-    let accept = format!("`belay upgrade --to {} {}`", report.to, comparison.accept_options());
-    Some((verdict, vec![format!("choose another release, or accept the change: {accept}")]))
-}

@@ -2,10 +2,10 @@
 
 use belay_facts::Span;
 use belay_plan::{Basis, Expected, Fate, Hold, Preview, Range, StepKind, ToldBy, WorkloadPreview};
+use belay_report_model::{capitalised, uncapitalised};
 
 use crate::plan_text::Sheet;
-use crate::wording::capitalised;
-use crate::{Style, duration, quantity::planned_duration};
+use crate::{Style, duration, planned_duration};
 
 /// How many workloads are named in a row. The JSON output has all.
 const MAX_NAMES: usize = 6;
@@ -91,9 +91,7 @@ fn api_gap(expected: &Expected, node: &str) -> String {
                 let steps =
                     [StepKind::Stop, StepKind::Keep, StepKind::Swap, StepKind::Start].into_iter().filter_map(took);
                 let steps: Vec<String> = steps
-                    .map(|(kind, took)| {
-                        format!("{} {}", crate::wording::uncapitalised(kind.declaration().title), unbroken(took))
-                    })
+                    .map(|(kind, took)| format!("{} {}", uncapitalised(kind.declaration().title), unbroken(took)))
                     .collect();
                 format!(
                     "; the last one, {} → {}, took {}, of which {}",

@@ -1,12 +1,8 @@
-//! What a plan and a report say of a reboot. K3s keeps its version there, and nothing goes back.
+//! What a plan says about a reboot.
 
-use belay_engine::EndState;
-use belay_plan::{NodePlan, StepKind, USUAL_BOOT};
-use belay_steps::Reboot;
+use belay_plan::{NodePlan, USUAL_BOOT};
 
-use crate::model::{NodeReport, Report, StepOutcome, StepReport};
-use crate::quantity::planned_duration;
-use crate::{count, names};
+use crate::planned_duration;
 
 /// When the node of this plan reboots. `None` in other plans.
 pub(crate) fn reboot_row(plan: &NodePlan) -> Option<(&'static str, String)> {
@@ -36,80 +32,4 @@ pub(crate) fn absence_rows(plan: &NodePlan) -> Vec<(&'static str, String)> {
         .filter(|(_, names, _)| !names.is_empty())
         .map(|(label, names, end)| (label, Vec::from_iter(names.iter().map(String::as_str)).join(", ") + end));
     rows.chain(absence.blocks.iter().map(|block| ("  blocks", block.clone()))).collect()
-}
-
-fn step_of(report: &NodeReport, kind: StepKind) -> Option<&StepReport> {
-    report.steps.iter().find(|step| step.kind == Some(kind) && step.state != StepOutcome::NotReached)
-}
-
-/// What the run of one node has done to its system, such as `updated and rebooted`.
-pub(crate) fn what_was_done(report: &NodeReport) -> &'static str {
-    let has_rebooted = report.steps.iter().find_map(|step| step.proof_of::<Reboot>()?.boot_id).is_some();
-    match (step_of(report, StepKind::Update).map(|step| step.state == StepOutcome::Done), has_rebooted) {
-        (Some(true), true) => "updated and rebooted",
-        (Some(true), false) => "updated without a reboot",
-        (Some(false), _) => "possibly partly updated",
-        (None, true) => "rebooted",
-        (None, false) => "not rebooted",
-    }
-}
-
-/// The result of one node. `None` if the sentence of other runs fits.
-pub(crate) fn headline(report: &NodeReport) -> Option<String> {
-    let (node, done) = (&report.node, what_was_done(report));
-    Some(match report.state()? {
-        EndState::Committed => format!("{node} was {done}, and passed all health checks."),
-        EndState::Unchanged => format!("The run ended early. {node} was {done}, and Belay did not stop K3s there."),
-        EndState::NeedsHuman if is_back(report) => {
-            format!("{node} needs manual intervention. It was {done}, and is not healthy. Belay cannot undo that.")
-        }
-        EndState::NeedsHuman if step_of(report, StepKind::Reboot).is_some() => {
-            format!("{node} needs manual intervention. It did not come up in time after the reboot.")
-        }
-        EndState::NeedsHuman => {
-            format!("{node} needs manual intervention. It was {done}, and the run could not finish.")
-        }
-        EndState::Restored | EndState::Abandoned => return None,
-    })
-}
-
-fn is_back(report: &NodeReport) -> bool {
-    step_of(report, StepKind::Reboot).is_some_and(|step| step.state == StepOutcome::Done)
-}
-
-/// How all nodes stand.
-pub(crate) fn tally(report: &Report) -> String {
-    let (done, rest): (Vec<_>, Vec<_>) =
-        report.nodes.iter().partition(|node| node.state() == Some(EndState::Committed));
-    let untouched = rest.iter().filter(|node| node.state() == Some(EndState::Unchanged) && node.turn_took().is_none());
-    let untouched: Vec<String> = untouched.map(|node| node.node.clone()).collect();
-    let gates = if rest.is_empty() { ", and all health checks passed" } else { "" };
-    let untouched = if untouched.is_empty() { String::new() } else { format!(" Not started: {}.", names(&untouched)) };
-    format!(
-        "`belay reboot` has finished {} of {}{gates}.{untouched}",
-        done.len(),
-        count(report.nodes.len(), "node", "nodes")
-    )
-}
-
-/// What the user should do next. `None` if the advice of other runs fits.
-pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
-    let (run, failed) = (&report.run, report.steps.iter().rev().find_map(StepReport::fault));
-    let advice = match report.state() {
-        None if step_of(report, StepKind::Reboot).is_some() => vec![format!("continue with `belay resume {run}`")],
-        Some(EndState::Committed) => return Some(vec!["nothing.".to_owned()]),
-        Some(EndState::Unchanged) => vec![again(report)],
-        Some(EndState::NeedsHuman) => vec![
-            format!("when {} is up again, rerun its health checks: `belay resume {run}`", report.node),
-            format!("or end the run without them: `belay abandon {run}`"),
-        ],
-        _ => return None,
-    };
-    Some(failed.and_then(|fault| fault.hint.clone()).into_iter().chain(advice).collect())
-}
-
-/// How to go on after a run that has left nodes out.
-fn again(worst: &NodeReport) -> String {
-    let is_at_fault = worst.turn.as_ref().is_some_and(|turn| turn.step.is_some() && turn.halted.is_none());
-    format!("{}run the same `belay reboot` again.", if is_at_fault { "fix the cause, then " } else { "to continue, " })
 }

@@ -12,37 +12,6 @@ use crate::{Mark, Report, Style, date_and_time, duration, size};
 const SHOWN: usize = 3;
 const LABEL_WIDTH: usize = 10;
 
-/// The result in one or two sentences, and what to do next.
-pub(crate) fn verdict_and_next(result: Option<&Rehearsal>) -> (String, Vec<String>) {
-    use RehearsalOutcome::{Failed, Halted, Held, NotTried};
-    let Some(result) = result else {
-        let verdict = "This run was interrupted, and has no result. The live K3s was not changed.";
-        return (verdict.to_owned(), vec!["run the same command again.".to_owned()]);
-    };
-    let Rehearsal { run, to, .. } = result;
-    let why = result.refused.first().filter(|_| result.new.is_none()).unwrap_or(&result.why).trim_end_matches('.');
-    let again = "fix the cause, then run the same command again.".to_owned();
-    let (verdict, next) = match (result.outcome, result.drill) {
-        (Held, false) => (
-            "Rehearsal passed. A clone cannot test the kubelet, pods or DNS.".to_owned(),
-            format!("upgrade with `belay upgrade --to {to}`"),
-        ),
-        (Held, true) => (
-            format!("Rollback drill passed. The rollback took {}.", duration(result.way_back.unwrap_or_default())),
-            "nothing.".to_owned(),
-        ),
-        (Failed, false) => (
-            format!("Rehearsal failed: {why}."),
-            format!("read the log of {to} with `belay logs {run}`. Fix the cause, then rehearse again."),
-        ),
-        (Failed, true) => (format!("Rollback drill failed: {why}."), again),
-        (NotTried, false) => (format!("The upgrade could not be rehearsed: {why}."), again),
-        (NotTried, true) => (format!("The rollback drill could not run: {why}."), again),
-        (Halted, _) => ("The run was halted before it had a result.".to_owned(), "nothing.".to_owned()),
-    };
-    (verdict, vec![next])
-}
-
 /// The report of a run on a clone, between its title and what to do next.
 pub(crate) fn rehearsal_text(report: &Report, style: Style, place: Option<&str>) -> String {
     let width = style.width.saturating_sub(LABEL_WIDTH + 2);

@@ -2,8 +2,8 @@
 
 use belay_engine::SiteAnswer;
 use belay_plan::{Goal, StepKind, WayClass};
+use belay_report_model::{Report, StepOutcome, StepReport};
 
-use crate::model::{Report, StepOutcome, StepReport};
 use crate::{Mark, Style, count, duration};
 
 /// The number of sites that answer as before, and those that were away or still are.

@@ -1,10 +1,8 @@
 //! The outcome of a run with its cause, downtime, data and next step.
 
 use belay_engine::EndState;
+use belay_report_model::{BEFORE_COMMAND, Report, capitalised, data_impact};
 
-use crate::cluster_verdict::BEFORE_COMMAND;
-use crate::model::Report;
-use crate::wording::capitalised;
 use crate::{Mark, Style, advisories_text, count, impact_text};
 
 /// The end of a run must fit on a phone.
@@ -19,7 +17,7 @@ pub(crate) fn summary_rows(report: &Report) -> Vec<(&'static str, String)> {
         ("Left open", report.left_open_sentence()),
         ("Warning", invalid),
         ("Downtime", Some(impact_text::downtime(report))),
-        ("Data", Some(impact_text::data(report))),
+        ("Data", Some(data_impact(report))),
     ];
     rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
 }

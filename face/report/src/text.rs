@@ -2,12 +2,12 @@
 
 use belay_engine::Verdict;
 use belay_plan::StepKind;
+use belay_report_model::{GateReport, Lost, NodeReport, Report, StepOutcome, StepReport};
 use serde_json::Value;
 
 use crate::advisories_text::{advisories_text, in_effect};
 use crate::changes_text::changes_text;
 use crate::dns_text::dns_sentence;
-use crate::model::{GateReport, Lost, NodeReport, Report, StepOutcome, StepReport};
 use crate::posture_text::posture_text;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
 use crate::since_text::follow_ups_text;

@@ -111,7 +111,7 @@ impl Site {
     pub async fn run_pods(&self, nodes: &[String], edit: &Edit) -> BTreeMap<String, Result<String, Trouble>> {
         if !nodes.is_empty() {
             let does = if edit.line.is_some() { "adds" } else { "removes" };
-            log::info!("a pod {does} Belay's authorized_keys line on {}", belay_report::names(nodes));
+            log::info!("a pod {does} Belay's authorized_keys line on {}", belay_report_model::names(nodes));
         }
         let run = |node: &String| {
             let (api, pod) = (self.api.clone(), self.pod(node, edit.clone()));

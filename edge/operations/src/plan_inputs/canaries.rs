@@ -28,7 +28,7 @@ pub async fn find_canaries(context: &Context, wanted: &[String], facts: &Facts) 
             let there = if agents.is_empty() {
                 "it has no agents".to_owned()
             } else {
-                format!("its agents are {}", belay_report::names(&agents))
+                format!("its agents are {}", belay_report_model::names(&agents))
             };
             return Err(Error::refused(format!("the canary `{one}` is not an agent in this upgrade; {there}"))
                 .with_hint("list the nodes: k3s kubectl get nodes --show-labels"));

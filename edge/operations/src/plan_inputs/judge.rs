@@ -5,7 +5,7 @@
 use belay_checks::{Edge, Finding, Knowledge, Policy, ReleaseGraph, Standing, check};
 use belay_facts::{DatastoreKind, Facts, ForeignK3s, K3sVersion, NodeFacts, Unread};
 use belay_plan::Refusal;
-use belay_report::count;
+use belay_report_model::count;
 use belay_runner::Holding;
 
 use crate::error::{Detail, Error};

@@ -111,7 +111,7 @@ pub async fn ensure_checks_say_yes(context: &Context, checks: &[OwnCheck]) -> Re
     if checks.is_empty() {
         return Ok(());
     }
-    log::info!("Running {}\n", belay_report::count(checks.len(), "application check", "application checks"));
+    log::info!("Running {}\n", belay_report_model::count(checks.len(), "application check", "application checks"));
     let answers = ask_own_checks(context.node(), &checks).await?;
     let failing: Vec<(&OwnCheck, &String)> =
         checks.iter().zip(&answers).filter_map(|(check, answer)| Some((check, answer.as_ref().err()?))).collect();

@@ -40,7 +40,7 @@ fn measured_runs(context: &Context, facts: &Facts) -> Vec<MeasuredRun> {
         .rev()
         .take(MAX_SEARCHED)
         .filter(|run| run.first_node_plan().is_ok_and(|plan| of_this_node(&plan)));
-    runs.filter_map(|run| belay_report::measured_run(&read_report(&run).ok()?)).take(MAX_MEASURED).collect()
+    runs.filter_map(|run| belay_report_model::measured_run(&read_report(&run).ok()?)).take(MAX_MEASURED).collect()
 }
 
 #[cfg(test)]

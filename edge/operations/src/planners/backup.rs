@@ -4,7 +4,7 @@ use std::path::Path;
 
 use belay_facts::{BackupReason, NodeFacts};
 use belay_plan::{BackupRequest, Plan, backup_plan};
-use belay_report::size;
+use belay_report_model::size;
 
 use crate::context::{Context, today};
 use crate::error::Error;

@@ -3,7 +3,7 @@
 use belay_facts::{CopyKind, Destination, Span};
 use belay_node::{Difference, LinkError, Restorable};
 use belay_plan::{GoingBack, VolumeEffect};
-use belay_report::restore_effects;
+use belay_report_model::restore_effects;
 use jiff::Timestamp;
 
 use super::volumes::read_volume_effects;

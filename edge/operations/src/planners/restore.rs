@@ -5,7 +5,7 @@ use std::path::Path;
 use belay_facts::{CopyKind, Destination};
 use belay_node::{Link, Restorable};
 use belay_plan::{EarlierState, GoingBack, Refusal};
-use belay_report::size;
+use belay_report_model::size;
 
 use super::loss::ensure_loss_is_confirmed;
 use super::several_servers::plan_servers;

@@ -48,7 +48,7 @@ fn empty_folder(folder: &ManifestFolder) -> Error {
         0 => "it has no file that ends in .yaml, .yml or .json".to_owned(),
         _ => format!(
             "{} there, but none has an object with an apiVersion and a kind",
-            belay_report::count(usize::try_from(*files).unwrap_or(usize::MAX), "file is", "files are")
+            belay_report_model::count(usize::try_from(*files).unwrap_or(usize::MAX), "file is", "files are")
         ),
     };
     Error::refused(format!("there is no manifest in {dir}: {why}"))

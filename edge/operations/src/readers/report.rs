@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Coordinator, Facts, Life};
-use belay_report::{NodeReport, Noted, Report};
+use belay_report_model::{NodeReport, Noted, Report};
 use belay_runner::{Clock, RunDir};
 
 use crate::error::Error;

@@ -3,7 +3,7 @@
 use belay_engine::{ClusterEnd, EndState};
 use belay_facts::{BackupOrigin, BackupReason, CopyKind, Digest, KnownBackup, Retention, choose_backups};
 use belay_plan::GoingBack;
-use belay_report::date_and_time;
+use belay_report_model::date_and_time;
 use belay_runner::{Identities, StoredCopy};
 use belay_steps::Backup;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use belay_facts::Destination;
 use belay_journal::durable;
-use belay_report::{LostObject, Report, SavedObjects};
+use belay_report_model::{LostObject, Report, SavedObjects};
 use belay_runner::open_api;
 use serde_json::json;
 use tokio::time::Instant;

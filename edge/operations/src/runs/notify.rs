@@ -7,7 +7,7 @@ use belay_messages::{
     Delivery, Level, Message, Recipient, Topic, deliver, deliver_about, read_recipients, salvage_recipients,
 };
 use belay_plan::Goal;
-use belay_report::Report;
+use belay_report_model::Report;
 use belay_runner::StateDir;
 
 use crate::error::{Error, Kind};

@@ -45,7 +45,7 @@ pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts)
         report.findings = judge_rehearsal(context, facts.clone(), result)?;
     }
     dir.keep("findings.json", &report.findings)?;
-    let page = write_report(&dir, &report)?;
+    let page = write_report(context, &dir, &report)?;
     Ok(Ended { exit: report.exit_code.map_or(Exit::No, Exit::of_code), report: Some(report), page: Some(page) })
 }
 

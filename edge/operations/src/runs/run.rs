@@ -7,7 +7,7 @@ use belay_facts::{Destination, Facts, Span};
 use belay_messages::Recipient;
 use belay_plan::{Goal, NodePlan, Plan, Server};
 use belay_releases::cached_path;
-use belay_report::Report;
+use belay_report_model::Report;
 use belay_runner::{Host, Hosts, Interrupt, RunDir, RunError, Runner, ServerNode, timer};
 
 use crate::context::Context;
@@ -183,7 +183,7 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
     let untold = tell_of_end(&context.state, recipients, &report).await;
     report.later_notes.extend(keep_notes(dir, untold));
     let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
-    let page = write_report(dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
+    let page = write_report(context, dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
         let next = format!(
             "free up space on the disk or repair it, then write it again: belay report {} --out FILE",
             dir.id()
@@ -194,8 +194,8 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
 }
 
 /// Writes both forms, also if one fails. Returns the path of the page.
-pub fn write_report(dir: &RunDir, report: &Report) -> Result<PathBuf, RunError> {
-    dir.keep("report.json", report).and(dir.write("report.html", belay_report::html(report).as_bytes()))
+pub fn write_report(context: &Context, dir: &RunDir, report: &Report) -> Result<PathBuf, RunError> {
+    dir.keep("report.json", report).and(dir.write("report.html", context.screen.render_html(report).as_bytes()))
 }
 
 /// How a run reaches the nodes of its plan. `--node` names another address of the server.
@@ -223,8 +223,6 @@ fn cached_artifact(context: &Context, plan: &NodePlan) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use belay_runner::StateDir;
-
     use super::*;
 
     /// Regression: on a full disk, Belay stopped at the first file of the report, and a good upgrade ended with exit
@@ -232,12 +230,13 @@ mod tests {
     #[test]
     fn one_unwritable_file_does_not_stop_the_others() {
         let root = tempfile::tempdir().unwrap();
-        let dir = StateDir::new(root.path()).run("r1");
+        let context = Context::silent(root.path());
+        let dir = context.state.run("r1");
         // Even root cannot replace a directory with a file.
         std::fs::create_dir_all(dir.path().join("report.json/in-the-way")).unwrap();
         let story = crate::story::committed();
         let report = story.report();
-        let error = write_report(&dir, &report).unwrap_err().to_string();
+        let error = write_report(&context, &dir, &report).unwrap_err().to_string();
         assert!(error.contains("report.json"), "{error}");
         assert!(std::fs::read_to_string(dir.report_path("html")).unwrap().contains(&story.plan.id));
     }

@@ -6,7 +6,7 @@ use belay_facts::{BackupReason, KnownBackup, Retention, choose_backups};
 use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_node::Restorable;
 use belay_policy::{BackupMemory, Memory, Outlook, State, UpgradePolicy};
-use belay_report::{count, date_and_time};
+use belay_report_model::{count, date_and_time};
 use belay_runner::{Clock, RunDir, open_api, publish_worse};
 use belay_steps::ProveBackup;
 use belay_system::share;

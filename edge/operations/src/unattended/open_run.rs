@@ -61,7 +61,7 @@ pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
     // The lock of the journal names this process even after it has ended the run.
     let is_at_work = dir.is_held() && dir.holding().by.is_some_and(|by| by.pid != std::process::id());
     let (state, says, next) = if let Some(since) = is_at_work.then(|| stalled_since(&dir)).flatten() {
-        let says = format!("run {id} has made no progress since {}", belay_report::date_and_time(since));
+        let says = format!("run {id} has made no progress since {}", belay_report_model::date_and_time(since));
         (State::NeedsHuman, says, format!("stop its Belay process, then run: belay resume {id}"))
     } else if is_at_work {
         (State::Running, format!("run {id} is in progress"), format!("follow it: belay watch {id}"))

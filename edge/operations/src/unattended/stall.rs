@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use belay_messages::{Level, Message, SentMessages, Topic, deliver_about};
 use belay_plan::NodePlan;
 use belay_policy::{Outlook, State};
-use belay_report::date_and_time;
+use belay_report_model::date_and_time;
 use belay_runner::{Clock, RunDir, StateDir};
 use jiff::Timestamp;
 

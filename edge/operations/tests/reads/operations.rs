@@ -10,6 +10,7 @@ use belay_facts::{K3sVersion, Span};
 use belay_operations::request::{Checks, GoBack, Nodes, Reboot, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
 use belay_plan::{Plan, RestartChoice};
+use belay_report_model::Report;
 use belay_runner::{RunDir, Sink, StateDir};
 
 use crate::cluster::{Cluster, NEW, Shared, binary, digest};
@@ -40,6 +41,9 @@ impl Screen for Recording {
     }
     fn show_end(&self, ended: &Ended) {
         ended.report.iter().for_each(|report| log::info!("{}\n{}", report.verdict, report.next.join("\n")));
+    }
+    fn render_html(&self, report: &Report) -> String {
+        report.run.clone()
     }
 }
 

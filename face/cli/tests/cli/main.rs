@@ -11,5 +11,5 @@ mod logs;
 mod manifests;
 mod proofs;
 mod software;
-#[path = "../../../report/tests/report/story/mod.rs"]
+#[path = "../../../../core/report/tests/story/mod.rs"]
 mod story;

@@ -1,7 +1,7 @@
+use belay_report_model::Report;
 use maud::{Markup, html};
 
 use super::section;
-use crate::model::Report;
 
 pub(super) fn left_open(report: &Report) -> Markup {
     let list = html! { ul { @for open in &report.left_open { li { (open.says) } } } };

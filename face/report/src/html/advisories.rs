@@ -1,9 +1,9 @@
 use belay_checks::CountedAdvisory;
+use belay_report_model::Report;
 use maud::{Markup, html};
 
 use super::section;
 use crate::advisories_text::advisories_sentence;
-use crate::model::Report;
 
 /// The advisories that the upgrade opens, closes and leaves, and the versions for which they were counted.
 pub(super) fn advisories(report: &Report) -> Markup {

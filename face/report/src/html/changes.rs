@@ -1,10 +1,9 @@
+use belay_report_model::{NodeReport, Report, planned_duration};
 use maud::{Markup, html as markup};
 
 use super::section;
 use crate::changes_text::{figure, growth};
 use crate::date_and_time;
-use crate::model::{NodeReport, Report};
-use crate::quantity::planned_duration;
 
 /// What the new version does differently: latencies, errors and memory.
 pub(super) fn changes(report: &NodeReport) -> Markup {

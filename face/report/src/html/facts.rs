@@ -1,7 +1,7 @@
+use belay_report_model::{FactRow, FactsReport, Report};
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{FactRow, FactsReport, Report};
 use crate::{count, date_and_time};
 
 pub(super) fn facts(report: &Report) -> Markup {

@@ -1,10 +1,10 @@
 use belay_engine::Verdict;
 use belay_facts::{RehearsalOutcome, Span};
 use belay_plan::{Reached, StepKind};
+use belay_report_model::{GateReport, NodeReport, TurnReport};
 use maud::{Markup, html};
 
 use super::{section, steps, value};
-use crate::model::{GateReport, NodeReport, TurnReport};
 use crate::{clock, date_and_time, duration};
 
 /// Why the run went back.

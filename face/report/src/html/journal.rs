@@ -1,7 +1,7 @@
+use belay_report_model::{Direction, NodeReport};
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Direction, NodeReport};
 use crate::{clock, count, date_and_time, duration};
 
 /// Notes, resumes, the results of the API probe, and details of the journal.

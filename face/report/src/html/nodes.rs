@@ -3,10 +3,10 @@
 use belay_engine::EndState;
 use belay_facts::RehearsalOutcome;
 use belay_plan::Goal;
+use belay_report_model::{NodeReport, Report};
 use maud::{Markup, PreEscaped, html};
 
 use super::{class_and_name, course, journal, section};
-use crate::model::{NodeReport, Report};
 use crate::{clock, duration};
 
 pub(super) fn table(report: &Report) -> Markup {

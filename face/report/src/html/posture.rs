@@ -1,7 +1,7 @@
+use belay_report_model::Report;
 use maud::{Markup, html as markup};
 
 use super::section;
-use crate::model::Report;
 use crate::posture_text::directed;
 
 /// What got worse, better and different about the security of each node.

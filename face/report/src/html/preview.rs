@@ -1,8 +1,8 @@
 use belay_plan::{Basis, Fate, Preview};
+use belay_report_model::{Disturbed, Report};
 use maud::{Markup, html};
 
 use super::section;
-use crate::model::{Disturbed, Report};
 use crate::{count, duration};
 
 /// The effect on workloads that was expected when the run started, and what happened to the pods.

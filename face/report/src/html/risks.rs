@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
+use belay_report_model::Report;
 use maud::{Markup, html};
 
 use super::{section, steps, value};
-use crate::model::Report;
 use crate::size;
 
 pub(super) fn artifacts(report: &Report) -> Markup {

@@ -1,9 +1,9 @@
+use belay_report_model::Report;
 use maud::{Markup, html as markup};
 
 use super::section;
 use crate::duration;
 use crate::impact_text::measured;
-use crate::model::Report;
 use crate::sites_text::unwatched_time;
 
 /// The sites that answered before the upgrade, and how they answer now.

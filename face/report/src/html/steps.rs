@@ -1,9 +1,8 @@
 use belay_engine::{FaultKind, ProbeState};
+use belay_report_model::{Attempt, NodeReport, StepOutcome, StepReport, planned_duration};
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Attempt, NodeReport, StepOutcome, StepReport};
-use crate::quantity::planned_duration;
 use crate::{clock, duration};
 
 pub(super) fn steps(report: &NodeReport) -> Markup {

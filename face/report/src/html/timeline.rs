@@ -2,11 +2,11 @@
 
 use axis::Axis;
 use belay_plan::StepKind;
+use belay_report_model::{NodeReport, StepOutcome, StepReport};
 use jiff::Timestamp;
 use maud::{Markup, html};
 
 use super::section;
-use crate::model::{NodeReport, StepOutcome, StepReport};
 use crate::{clock, duration};
 
 mod axis;

@@ -1,7 +1,6 @@
+use belay_report_model::short_digest;
 use maud::{Markup, html};
 use serde_json::Value;
-
-use crate::quantity::short_digest;
 
 /// Shows evidence or a proof completely, whatever its structure is.
 pub(super) fn value(value: &Value) -> Markup {

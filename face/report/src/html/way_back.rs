@@ -1,9 +1,8 @@
 use belay_facts::Author;
+use belay_report_model::{Lost, NodeReport, level_words, planned_duration};
 use maud::{Markup, html};
 
 use super::{section, value};
-use crate::model::{Lost, NodeReport};
-use crate::quantity::planned_duration;
 use crate::{count, date_and_time, size};
 
 /// The objects that the abandoned version wrote, or that a restore gave up.
@@ -94,7 +93,7 @@ pub(super) fn receipt(report: &NodeReport) -> Markup {
         @if let Some(receipt) = &report.receipt {
             h3 { "Backup on " (receipt.node) }
             dl.pairs {
-                @if let Some(level) = &receipt.level { div { dt { "verified" } dd { b { (crate::proof::level_words(level)) } } } }
+                @if let Some(level) = &receipt.level { div { dt { "verified" } dd { b { (level_words(level)) } } } }
                 @if let Some(path) = &receipt.path { div { dt { "path" } dd { code { (path) } } } }
                 @if let Some(at) = receipt.taken_at_unix.and_then(|at| jiff::Timestamp::from_second(at).ok()) {
                     div { dt { "taken" } dd { (date_and_time(at)) } }

@@ -16,6 +16,7 @@ mod route;
 mod several_servers;
 mod sites;
 mod status;
+#[path = "../../../../core/report/tests/story/mod.rs"]
 mod story;
 mod summary;
 mod text;

@@ -1,9 +1,8 @@
 //! The time axis of the timeline.
 
 use belay_facts::Span;
+use belay_report_model::between;
 use jiff::Timestamp;
-
-use crate::quantity::between;
 
 /// Converts times to positions. A long pause, such as the night before a run was resumed, is drawn short, so that the
 /// steps stay visible.

@@ -1,12 +1,12 @@
 //! The timeline of a cluster, with a lane for each node.
 
+use belay_report_model::{NodeReport, Report};
 use jiff::Timestamp;
 use maud::{Markup, html};
 
 use super::axis::Axis;
 use super::{LEFT, MIN_BAR, RIGHT, ROW, Row, TOP, WIDTH, bars, grid, legend, px};
 use crate::html::section;
-use crate::model::{NodeReport, Report};
 use crate::{Style, duration};
 
 /// How many characters of a name fit to the left of its lane.

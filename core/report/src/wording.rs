@@ -1,6 +1,7 @@
 //! Small changes to a text that is used inside another.
 
-pub(crate) fn capitalised(text: &str) -> String {
+#[must_use]
+pub fn capitalised(text: &str) -> String {
     // A name such as `n1` or `k3s.service` keeps its spelling.
     let is_word = text.split([' ', ':', ',']).next().is_some_and(|word| {
         word.trim_end_matches('.').chars().all(|letter| letter.is_ascii_lowercase())
@@ -13,7 +14,8 @@ pub(crate) fn capitalised(text: &str) -> String {
     }
 }
 
-pub(crate) fn uncapitalised(text: &str) -> String {
+#[must_use]
+pub fn uncapitalised(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| format!("{}{}", first.to_ascii_lowercase(), letters.as_str()))
 }

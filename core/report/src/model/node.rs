@@ -34,13 +34,13 @@ pub struct NodeReport {
     pub last_look: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
     pub started: Option<jiff::Timestamp>,
     pub took: Option<Span>,
-    /// The steps of the way forward. If the run went back, the steps of the way back follow.
+    /// The steps of the plan, followed by those of the rollback if there was one.
     pub steps: Vec<StepReport>,
     pub gates: Vec<GateReport>,
     pub turn: Option<TurnReport>,
-    /// Why class binary failed, so that the stopped copy was put back.
+    /// Why the binary-only rollback failed, so that the datastore was restored.
     pub fall: Option<TurnReport>,
-    /// The class of the way back, if the new version may have written to the datastore. After a failure of class binary
+    /// The class of the rollback, if the new version may have written to the datastore. After a failed binary-only rollback
     /// it is `keep`.
     pub went_back_by: Option<WayClass>,
     pub api: ApiGap,
@@ -146,7 +146,7 @@ impl NodeReport {
         self.end.as_ref().map(|end| end.state)
     }
 
-    /// What the node does if nobody resumes its upgrade. `None` unless its guard surely takes it back: before `stop` it has nothing
+    /// What the node does if nobody resumes its upgrade. `None` unless its watchdog is sure to roll back: before `stop` it has nothing
     /// to undo, and the step `gate` may have told it to keep the new version.
     #[must_use]
     pub fn guard_sentence(&self) -> Option<String> {
@@ -160,7 +160,8 @@ impl NodeReport {
     }
 
     /// The first step of this kind, if it has begun.
-    pub(crate) fn begun(&self, kind: StepKind) -> Option<&StepReport> {
+    #[must_use]
+    pub fn begun(&self, kind: StepKind) -> Option<&StepReport> {
         self.steps.iter().find(|step| step.kind == Some(kind) && !step.attempts.is_empty())
     }
 
@@ -174,21 +175,23 @@ impl NodeReport {
         self.end.as_ref().map_or("", |end| &end.why)
     }
 
-    /// Its time without that in which it was prepared and waited for others. `None` if its turn never came.
-    pub(crate) fn turn_took(&self) -> Option<Span> {
+    /// The node's duration, without its preparation and its wait for other nodes. `None` if its turn never came.
+    #[must_use]
+    pub fn turn_took(&self) -> Option<Span> {
         use belay_plan::StepKind::{ArmGuard, Baseline, Stop};
         let mut begun = self.steps.iter().filter(|step| !step.back && step.state != StepOutcome::NotReached);
         let first = begun.find(|step| matches!(step.kind, Some(Baseline | ArmGuard | Stop)))?;
         Some(quantity::between(first.started?, self.journal.last?))
     }
 
-    /// Whether a step or a gate of this node made it go back. The others only follow.
+    /// Whether a step or a health check of this node caused its rollback. Other nodes only follow.
     pub(crate) fn is_at_fault(&self) -> bool {
         self.turn.as_ref().is_some_and(|turn| !turn.asked && !turn.is_without_fault())
     }
 
-    /// Whether the node has something to tell besides that it committed, or that it followed another one.
-    pub(crate) fn has_trouble(&self) -> bool {
+    /// Whether the node has a problem of its own to report. A commit is none, nor is following another node's rollback.
+    #[must_use]
+    pub fn has_trouble(&self) -> bool {
         match self.state() {
             Some(EndState::Committed) => false,
             Some(EndState::Unchanged) => self.is_at_fault(),
@@ -198,7 +201,8 @@ impl NodeReport {
     }
 
     /// Sorts nodes by how urgently somebody must look at them.
-    pub(crate) fn urgency(&self) -> (u8, bool) {
+    #[must_use]
+    pub fn urgency(&self) -> (u8, bool) {
         let rank = match self.state() {
             Some(EndState::Committed) => 0,
             Some(EndState::Unchanged) if !self.is_at_fault() => 1,
@@ -213,7 +217,8 @@ impl NodeReport {
     }
 
     /// The result in a word or two.
-    pub(crate) fn result_name(&self) -> &'static str {
+    #[must_use]
+    pub fn result_name(&self) -> &'static str {
         self.state().map_or("not finished", |state| crate::end_name(state, self.goal))
     }
 }

@@ -8,19 +8,19 @@ use serde::Serialize;
 use super::{StepOutcome, StepReport};
 use crate::count;
 
-/// One answer of a gate.
+/// One result of a health check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct GateReport {
     pub step: String,
-    /// The gate was asked on the way back.
+    /// The health check ran during the rollback.
     pub back: bool,
     pub at: Timestamp,
     #[serde(flatten)]
     pub answer: GateAnswer,
 }
 
-/// Sets the summary line of each finished step that asked gates, such as `6 health checks passed`.
+/// Sets the summary line of each finished step that ran health checks, such as `6 health checks passed`.
 pub(super) fn summarise(steps: &mut [StepReport], gates: &[GateReport]) {
     for step in steps.iter_mut().filter(|step| step.state == StepOutcome::Done && step.says.is_empty()) {
         let yes: BTreeSet<GateName> = gates

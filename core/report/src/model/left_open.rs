@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::{EndReport, NodeReport, Report};
 use crate::{cluster_verdict, next_steps, verdict};
 
-/// How many open things the verdict names.
+/// How many unresolved problems the verdict names.
 const MAX_NAMED: usize = 3;
 
 /// One of K3s' add-ons after the run.
@@ -26,7 +26,7 @@ pub(super) fn add_ons(after: Option<&Facts>) -> Vec<AddOnReport> {
     all.filter(|it| AddOn::of_workload(&it.workload).is_some()).collect()
 }
 
-/// When the gates of a node last looked at the add-ons, and what they left open.
+/// When the health checks of a node last checked the add-ons, and the problems that remained.
 pub(super) fn last_look(records: &[Record]) -> Option<(jiff::Timestamp, Vec<LeftOpen>)> {
     records.iter().rev().find_map(|record| Some((record.at, record.impact()?.left_open?)))
 }
@@ -68,11 +68,12 @@ impl Report {
     }
 
     /// What is left open and not in the headline yet.
-    pub(crate) fn left_open_sentence(&self) -> Option<String> {
+    #[must_use]
+    pub fn left_open_sentence(&self) -> Option<String> {
         untold(&self.headline, &self.left_open)
     }
 
-    /// Whether no gate has let anything pass.
+    /// Whether all health checks passed without tolerating a problem.
     pub(crate) fn passed_every_gate(&self) -> bool {
         self.left_open.iter().all(|it| !it.is_about_health())
     }
@@ -108,7 +109,7 @@ fn with_left_open(mut next: Vec<String>, open: &[LeftOpen]) -> Vec<String> {
     next
 }
 
-/// Puts these things to do before the others, which then no longer begin with "nothing".
+/// Puts these next steps before the others, which then no longer begin with "nothing".
 pub(super) fn put_first(next: &mut Vec<String>, mut first: Vec<String>) {
     if !first.is_empty() {
         first.dedup();

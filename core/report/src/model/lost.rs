@@ -1,4 +1,4 @@
-//! The objects that are no longer in the cluster after a way back or a restore.
+//! The objects that are no longer in the cluster after a rollback or a restore.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use super::{Report, StepReport};
 use crate::count;
 
 /// The objects that the abandoned version had written, from the proof of `put-back`. For a successful restore, the
-/// objects that it gave up.
+/// objects that it discarded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Lost {
     /// The path of the abandoned directory, or the table of an external database.
     pub abandoned: String,
-    /// A restore gave the objects up, as the user wanted.
+    /// A restore discarded the objects, as the user wanted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
     /// `false` if the abandoned datastore could not be read completely.
@@ -74,7 +74,7 @@ pub struct SavedObjects {
     pub left_out: Vec<String>,
 }
 
-/// For each change since the earlier state, what the return to it does to one such object and to several.
+/// For each kind of change since the backup, how a restore affects such an object, in singular and plural.
 const EFFECTS: [(&str, &str, &str); 3] = [
     ("deleted", "is recreated", "are recreated"),
     ("changed", "is reverted", "are reverted"),
@@ -93,7 +93,7 @@ impl LostObject {
         self.author() == Author::User && matches!(self.change.as_str(), "created" | "changed")
     }
 
-    /// What the earlier state does to it.
+    /// What a restore does to it.
     #[must_use]
     pub fn effect(&self) -> &'static str {
         EFFECTS.iter().find(|(change, ..)| *change == self.change).map_or("stays deleted", |(_, of_one, _)| of_one)
@@ -112,7 +112,8 @@ impl LostObject {
 
 impl Lost {
     /// Says what a restore has done to the objects, and where the state before it is.
-    pub(crate) fn given_up_sentence(&self) -> Option<String> {
+    #[must_use]
+    pub fn given_up_sentence(&self) -> Option<String> {
         let effects = restore_effects(
             &self.objects,
             self.unlisted,
@@ -136,7 +137,8 @@ impl Lost {
     }
 
     /// What a restore does to the object, or what the abandoned version had done.
-    pub(crate) fn word_for(&self, object: &LostObject) -> String {
+    #[must_use]
+    pub fn word_for(&self, object: &LostObject) -> String {
         if self.given_up {
             format!("{}:", object.effect().trim_start_matches("is "))
         } else {
@@ -144,11 +146,12 @@ impl Lost {
         }
     }
 
-    pub(crate) fn by(&self, author: Author) -> impl Iterator<Item = &LostObject> {
+    pub fn by(&self, author: Author) -> impl Iterator<Item = &LostObject> {
         self.objects.iter().filter(move |object| object.author() == author)
     }
 
-    pub(crate) fn counted(&self) -> String {
+    #[must_use]
+    pub fn counted(&self) -> String {
         count_by_author(self.objects.iter().map(LostObject::author), self.unlisted)
     }
 }
@@ -192,7 +195,7 @@ pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool
 }
 
 impl Report {
-    /// What the cluster's data have lost. A plan that replaces them begins with the server that compares both states.
+    /// The objects that the cluster has lost. A plan that replaces them begins with the server that compares both states.
     #[must_use]
     pub fn lost(&self) -> Option<&Lost> {
         self.nodes.first()?.lost.as_ref()
@@ -221,8 +224,8 @@ impl Report {
     }
 }
 
-/// The lost objects of the first node that was put back. If the run restored a state and did not go back, the objects
-/// that the restore gave up.
+/// The lost objects of the first node that was put back. If the run restored a state and was not rolled back, the objects
+/// that the restore discarded.
 pub(super) fn lost(steps: &[StepReport], turned: bool) -> Option<Lost> {
     let proof_of = |kind| steps.iter().find(|step| step.kind == Some(kind)).and_then(StepReport::proof);
     let (proof, given_up) = match proof_of(StepKind::PutBack) {

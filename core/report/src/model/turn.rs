@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::{GateReport, StepOutcome, StepReport};
 use crate::quantity;
 
-/// The point from which the run went back, and why.
+/// The point at which the rollback started, and why.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct TurnReport {
@@ -21,18 +21,19 @@ pub struct TurnReport {
     pub step: Option<String>,
     pub why: String,
     pub fault: Option<Fault>,
-    /// The gates of that step that did not say yes, in the order in which they answered.
+    /// The health checks of that step that did not pass, in the order of their results.
     pub gates: Vec<GateReport>,
-    /// The time until the last gate of the way back answered; `None` if none did.
+    /// The time until the last health check of the rollback had a result; `None` if none had one.
     pub back_after: Option<Span>,
 }
 
 impl TurnReport {
-    pub(crate) fn is_by_user(&self) -> bool {
+    #[must_use]
+    pub fn is_by_user(&self) -> bool {
         self.asked || Halt::from_cause(&self.why).is_some_and(|halt| halt != Halt::OutsideWindow)
     }
 
-    /// Whether the release was not at fault: a user halted the run, or no step caused the turn, but the guard of the
+    /// Whether the release was not at fault: a user halted the run, or the rollback was caused by the watchdog of the
     /// node or a missing journal.
     #[must_use]
     pub fn is_without_fault(&self) -> bool {
@@ -44,7 +45,7 @@ pub(super) fn turn(records: &[Record], turn_at: Option<usize>, gates: &[GateRepo
     let record = records.get(turn_at?)?;
     let Event::Turn { reached, cause } = &record.event else { return None };
     let is_cause = |gate: &&GateReport| cause.step.as_ref() == Some(&gate.step) && gate.answer.verdict != Verdict::Yes;
-    // Gates are asked again after a resume. Only the last answer of each counts.
+    // Health checks run again after a resume. Only the last result of each counts.
     let is_last = |gate: &&GateReport| {
         let is_same = |other: &&GateReport| other.step == gate.step && other.answer.name == gate.answer.name;
         gates.iter().rfind(is_same).is_some_and(|last| std::ptr::eq(last, *gate))
@@ -63,7 +64,7 @@ pub(super) fn turn(records: &[Record], turn_at: Option<usize>, gates: &[GateRepo
     })
 }
 
-/// The class of the way back, from the steps that began and not from the plan. `None` if only the binary was put back
+/// The class of the rollback, from the steps that began and not from the plan. `None` if only the binary was put back
 /// and the new version had never run, because nothing could be lost then.
 pub(super) fn class(planned: WayClass, steps: &[StepReport]) -> Option<WayClass> {
     let has_begun =

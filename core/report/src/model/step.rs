@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::proof_summary;
 
-/// A step of the plan or of the way back, with all its attempts.
+/// A step of the plan or of the rollback, with all its attempts.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct StepReport {
@@ -18,7 +18,7 @@ pub struct StepReport {
     pub node: String,
     /// `None` if the journal names the step but the plan does not.
     pub kind: Option<StepKind>,
-    /// The step belongs to the way back.
+    /// The step belongs to the rollback.
     pub back: bool,
     pub state: StepOutcome,
     pub started: Option<Timestamp>,
@@ -28,7 +28,7 @@ pub struct StepReport {
     /// The planned length of a soak.
     #[serde(rename = "for")]
     pub length: Option<Span>,
-    /// Gates that the step did not ask, because they gave no answer when the plan was made.
+    /// Health checks that the step skipped, because they had no result when the plan was made.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_asked: Vec<GateName>,
     /// The proof of the step, or the reason of its failure, in one line.
@@ -40,7 +40,7 @@ pub struct StepReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepOutcome {
-    /// The run ended or went back before this step.
+    /// The run ended or started its rollback before this step.
     NotReached,
     /// The step began, but its result is unknown.
     Unknown,
@@ -95,7 +95,7 @@ impl StepOutcome {
 }
 
 impl StepReport {
-    /// Since when the step is at work, and why it is repeated; `None` if it has not begun, or has ended.
+    /// Since when the step has been running, and why it is repeated; `None` if it has not begun, or has ended.
     pub(super) fn under_way(&self) -> Option<String> {
         let (present, earlier) = self.attempts.split_last().filter(|_| self.state == StepOutcome::Unknown)?;
         let failed = earlier.last().and_then(|attempt| attempt.fault.as_ref());
@@ -174,7 +174,8 @@ impl StepReport {
     }
 
     /// The same, if this is such a step. A report leaves out what it cannot read, and shows the proof itself with its step.
-    pub(crate) fn proof_of<S: StepType>(&self) -> Option<S::Proof> {
+    #[must_use]
+    pub fn proof_of<S: StepType>(&self) -> Option<S::Proof> {
         stored::read::<S>(&self.id, self.proof().filter(|_| self.kind == Some(S::KIND))?).ok()?
     }
 
@@ -201,7 +202,7 @@ impl StepReport {
     }
 }
 
-/// All steps of the plan, those of the way back if the run went back, and any other steps that the journal names.
+/// All steps of the plan, those of the rollback if there was one, and any other steps that the journal names.
 pub(super) fn steps(plan: &NodePlan, records: &[Record], turn_at: Option<usize>) -> Vec<StepReport> {
     let mut steps: Vec<StepReport> = plan.steps().map(|step| StepReport::from_plan(step, false)).collect();
     for reached in records.iter().filter_map(turning_point) {
@@ -241,7 +242,7 @@ pub(super) fn steps(plan: &NodePlan, records: &[Record], turn_at: Option<usize>)
     steps
 }
 
-/// How far the run had come when this record made it go back.
+/// How far the run had come when this record started its rollback.
 fn turning_point(record: &Record) -> Option<Reached> {
     match &record.event {
         Event::Turn { reached, .. } => Some(*reached),
@@ -253,7 +254,7 @@ fn turning_point(record: &Record) -> Option<Reached> {
 fn step_with_id<'a>(steps: &'a mut Vec<StepReport>, plan: &NodePlan, id: &str, back: bool) -> &'a mut StepReport {
     let known = steps.iter().position(|step| step.id == id);
     let index = known.unwrap_or_else(|| match plan.any_step(id) {
-        // The step belongs to another way back than the one that was planned first, because the new version had run
+        // The step belongs to another rollback than the one that was planned first, because the new version had run
         // after all.
         Some(step) => {
             steps.push(StepReport::from_plan(&step, back));

@@ -6,7 +6,7 @@ use belay_plan::Goal;
 use crate::model::{NodeReport, Report};
 use crate::next_steps::{next_for_node, next_for_sites, on_same_nodes, where_to_look};
 use crate::verdict::{how_it_was_undone, operation, state_after_rollback};
-use crate::{count, names, reboot_text};
+use crate::{count, names, reboot_verdict};
 
 /// What happened to the worst node, and then the state of all nodes.
 pub(crate) fn headline(report: &Report) -> String {
@@ -16,7 +16,7 @@ pub(crate) fn headline(report: &Report) -> String {
     let sentences = [
         outcome(report, worst),
         (!others.is_empty()).then(|| format!("Also affected: {}.", names(&others))),
-        Some(if report.goal == Goal::Reboot { reboot_text::tally(report) } else { tally(report) }),
+        Some(if report.goal == Goal::Reboot { reboot_verdict::tally(report) } else { tally(report) }),
         (!report.without.is_empty()).then(|| format!("Left out: {}.", names(&report.without))),
     ];
     sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -57,7 +57,7 @@ fn tally(report: &Report) -> String {
 }
 
 /// A command follows these words, and ends the sentence.
-pub(crate) const BEFORE_COMMAND: &str = "with the same options as before: ";
+pub const BEFORE_COMMAND: &str = "with the same options as before: ";
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {

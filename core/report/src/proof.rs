@@ -38,7 +38,8 @@ pub fn proof_summary(kind: StepKind, proof: &Value, with_details: bool) -> Strin
 }
 
 /// What the level of a backup's proof means.
-pub(crate) fn level_words(level: &str) -> &str {
+#[must_use]
+pub fn level_words(level: &str) -> &str {
     match level {
         "decrypts" => "decrypts with the cluster's token",
         "boots" => "K3s starts from it",

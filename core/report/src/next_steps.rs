@@ -6,7 +6,7 @@ use belay_plan::{Goal, Reached, StepKind, WayClass, etcd_restore_commands};
 use belay_steps::{ExchangeRows, Keep, ProveBackup, Swap};
 
 use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
-use crate::reboot_text;
+use crate::reboot_verdict;
 use crate::verdict::unavailable_routes;
 
 /// What the user should do next, in order.
@@ -73,7 +73,7 @@ pub(crate) fn next_for_sites(report: &NodeReport) -> Option<String> {
 
 fn next_for_run(report: &NodeReport) -> Vec<String> {
     if report.goal == Goal::Reboot
-        && let Some(next) = reboot_text::next(report)
+        && let Some(next) = reboot_verdict::next(report)
     {
         return next;
     }
@@ -100,7 +100,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
             vec!["nothing. `belay restore` lists all backups.".to_owned()]
         }
         EndState::Committed if report.way_back.class == WayClass::Aside => {
-            // What K3s has begun after the loss of its data is no state to return to, and may not know all servers.
+            // The datastore that K3s created after losing its data is not worth restoring, and may not know all servers.
             let is_lost = report.lost.as_ref().is_some_and(|lost| lost.present_lost);
             let back = report
                 .receipt

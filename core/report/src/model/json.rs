@@ -1,6 +1,6 @@
 //! The released format `report/v1`. Times are in UTC, durations in `ms` or `s`.
 //!
-//! It was made for one server. So it has the first node's steps, gates and way back at its top, and each entry of `per-node` has
+//! It was made for one server. So it has the first node's steps, health checks and rollback at its top, and each entry of `per-node` has
 //! the report of that node as a cluster of one.
 
 use serde::ser::{Error as _, SerializeMap as _};

@@ -33,18 +33,18 @@ pub struct Story {
 }
 
 impl Story {
-    pub fn report(&self) -> belay_report::Report {
-        let node = belay_report::NodeReport::from_journal(&self.plan, &self.records, "");
-        belay_report::Report::new(&belay_plan::Plan::of_one(self.plan.clone()), vec![node]).unwrap()
+    pub fn report(&self) -> belay_report_model::Report {
+        let node = belay_report_model::NodeReport::from_journal(&self.plan, &self.records, "");
+        belay_report_model::Report::new(&belay_plan::Plan::of_one(self.plan.clone()), vec![node]).unwrap()
     }
 
     /// The report of these nodes in a cluster whose server has this story.
-    pub fn report_of_cluster(&self, nodes: Vec<belay_report::NodeReport>) -> belay_report::Report {
+    pub fn report_of_cluster(&self, nodes: Vec<belay_report_model::NodeReport>) -> belay_report_model::Report {
         let plan = belay_plan::Plan {
             belay: belay_plan::CLUSTER_FORMAT.into(),
             ..belay_plan::Plan::of_one(self.plan.clone())
         };
-        belay_report::Report::new(&plan, nodes).unwrap()
+        belay_report_model::Report::new(&plan, nodes).unwrap()
     }
 
     pub fn begin() -> Self {

@@ -20,7 +20,7 @@ pub struct ClientGap {
     /// `false` if a part was not measured. Belay stops to probe a server when its upgrade has ended, so nobody watches the
     /// others while the last of three restarts.
     pub complete: bool,
-    /// Whether the run of a server was interrupted, so that nobody asked for a while.
+    /// Whether the run of a server was interrupted, so that the API was not probed for a while.
     pub interrupted: bool,
     /// The run of a server has not ended. Its probes reach the journal only then.
     #[serde(skip)]
@@ -48,7 +48,7 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
     let mut periods = Vec::new();
     for server in &servers {
         for outage in outages(server) {
-            // The only server has no other, and one of two has no majority without the other.
+            // A single server has no failover, and one of two servers has no quorum alone.
             if !server.way_back.class.is_of_member() || server.expect.api_gap != Span::ZERO {
                 periods.push(outage);
                 continue;
@@ -78,7 +78,7 @@ fn overlaps(these: &[Period], those: &[Period]) -> Vec<Period> {
     pairs.filter(|(from, to)| from < to).collect()
 }
 
-/// Makes one period of those that overlap.
+/// Merges periods that overlap.
 fn joined(mut periods: Vec<Period>) -> Vec<Period> {
     periods.sort_unstable();
     let mut joined: Vec<Period> = Vec::new();

@@ -67,7 +67,7 @@ impl Report {
         if self.unsound().is_some() {
             (self.end, self.result, self.exit_code) = (None, None, None);
         }
-        // Add-ons belong to the whole cluster, so a later look replaces an earlier one.
+        // Add-ons belong to the whole cluster, so a later reading replaces an earlier one.
         let looked = |own: &NodeReport| own.last_look.as_ref().map(|(at, _)| *at);
         let newest = self.nodes.iter().filter_map(looked).max();
         for own in self.nodes.iter_mut().filter(|own| looked(own) < newest) {
@@ -78,12 +78,14 @@ impl Report {
         self
     }
 
-    pub(crate) fn worst_node(&self) -> Option<&NodeReport> {
+    #[must_use]
+    pub fn worst_node(&self) -> Option<&NodeReport> {
         worst_of(&self.nodes)
     }
 
     /// Whether some nodes have the new version and some the old one, and all are healthy.
-    pub(crate) fn is_halted(&self) -> bool {
+    #[must_use]
+    pub fn is_halted(&self) -> bool {
         self.result == Some(ClusterEnd::Halted.name())
     }
 }
@@ -93,7 +95,7 @@ fn worst_of(nodes: &[NodeReport]) -> Option<&NodeReport> {
     nodes.iter().rev().max_by_key(|node| node.urgency())
 }
 
-/// How each site answered before the first node and after the last one, and how long it was away in all.
+/// How each route answered before the first node and after the last one, and its total downtime.
 fn sites(nodes: &[NodeReport]) -> Vec<WatchedSite> {
     let mut reports: Vec<&NodeReport> = nodes.iter().collect();
     reports.sort_by_key(|own| own.journal.last);

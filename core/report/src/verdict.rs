@@ -8,7 +8,7 @@ use serde::Deserialize as _;
 
 use crate::model::{GateReport, NodeReport, StepOutcome, StepReport, TurnReport};
 use crate::wording::{capitalised, sentence, uncapitalised};
-use crate::{count, duration, reboot_text};
+use crate::{count, duration, reboot_verdict};
 
 /// Such as `Upgrade to v1.36.3+k3s1`.
 pub(crate) fn operation(report: &NodeReport) -> String {
@@ -29,7 +29,7 @@ pub(crate) fn headline(report: &NodeReport) -> String {
     let (node, from, to, operation) = (&report.node, &report.from, &report.to, operation(report));
     let Some(state) = report.state() else { return interrupted(report) };
     if report.goal == Goal::Reboot
-        && let Some(headline) = reboot_text::headline(report)
+        && let Some(headline) = reboot_verdict::headline(report)
     {
         return headline;
     }

@@ -5,8 +5,7 @@ use belay_engine::{DnsProbe, EndState, FollowUp, LeftOpen, WatchedSite};
 use belay_facts::{Destination, Facts, K3sVersion, Rehearsal, RehearsalOutcome, Span};
 use belay_plan::{Goal, Preview};
 
-use crate::posture_text::would_go_back;
-use crate::rehearsal_text::verdict_and_next;
+use crate::rehearsal_verdict::{verdict_and_next, would_roll_back};
 
 mod api;
 mod client_gap;
@@ -44,10 +43,10 @@ pub use step::{Attempt, Found, StepOutcome, StepReport};
 pub use turn::TurnReport;
 pub use unmeasured::Unmeasured;
 
-/// The verdict of a run at work names the present step of so many nodes.
+/// The verdict of a run in progress names the current step of at most this many nodes.
 const MAX_UNDER_WAY: usize = 3;
 
-/// What holds for a whole run. One server is a cluster of one. `json.rs` has the released format.
+/// The report of a whole run. One server is a cluster of one. `json.rs` has the released format.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
     /// In the order of the plan.
@@ -83,7 +82,7 @@ pub struct Report {
     pub took: Option<Span>,
     /// How long no server answered, if the run has several nodes and a server among them.
     pub client_gap: Option<ClientGap>,
-    /// How the cluster's DNS answered. With several nodes, each has asked during its own turn.
+    /// How the cluster's DNS answered. With several nodes, each has sent queries during its own turn.
     pub dns: Option<DnsProbe>,
     pub findings: Vec<Finding>,
     /// What the upgrade has closed, left and opened. Unless it is `seen`, this is what the plan expected.
@@ -92,7 +91,7 @@ pub struct Report {
     pub preview: Option<Preview>,
     /// What happened to the pods that ran before.
     pub disturbed: Option<Disturbed>,
-    /// How the sites answered that ingress controllers publish.
+    /// How the Ingress routes answered.
     pub sites: Vec<WatchedSite>,
     /// What got worse, better and different about security, on each node that the new version has run on.
     pub posture: Vec<NodePosture>,
@@ -124,7 +123,7 @@ impl Report {
         if self.goal.is_on_clone() {
             self.exit_code = rehearsal.as_ref().map(|result| u8::from(result.outcome != RehearsalOutcome::Held));
             (self.verdict, self.next) = verdict_and_next(rehearsal.as_ref());
-            if let Some((verdict, next)) = would_go_back(&self).filter(|_| self.exit_code == Some(0)) {
+            if let Some((verdict, next)) = would_roll_back(&self).filter(|_| self.exit_code == Some(0)) {
                 (self.verdict, self.next, self.exit_code) = (verdict, next, Some(1));
             }
             (self.headline, self.cause) = (self.verdict.clone(), None);
@@ -164,7 +163,7 @@ impl Report {
     /// Whether objects were lost, as a sentence.
     #[must_use]
     pub fn data_sentence(&self) -> String {
-        crate::wording::sentence(&format!("Data: {}", crate::impact_text::data(self)))
+        crate::wording::sentence(&format!("Data: {}", crate::data_impact(self)))
     }
 
     /// The end state; `None` while the run is open.
@@ -186,20 +185,23 @@ impl Report {
     }
 
     /// The first record that does not fit the plan.
-    pub(crate) fn unsound(&self) -> Option<&String> {
+    #[must_use]
+    pub fn unsound(&self) -> Option<&String> {
         self.nodes.iter().find_map(|node| node.journal.unsound.as_ref())
     }
 
     /// Its node, if the texts need no table of nodes.
-    pub(crate) fn single_server(&self) -> Option<&NodeReport> {
+    #[must_use]
+    pub fn single_server(&self) -> Option<&NodeReport> {
         self.nodes.first().filter(|_| self.is_single_server)
     }
 
-    pub(crate) fn has_several_servers(&self) -> bool {
+    #[must_use]
+    pub fn has_several_servers(&self) -> bool {
         self.nodes.iter().any(|node| node.way_back.class.is_of_member())
     }
 
-    pub(crate) fn steps(&self) -> impl Iterator<Item = &StepReport> {
+    pub fn steps(&self) -> impl Iterator<Item = &StepReport> {
         self.nodes.iter().flat_map(|node| &node.steps)
     }
 }

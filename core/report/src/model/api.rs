@@ -15,11 +15,11 @@ use crate::duration;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ApiGap {
-    /// The total time before the run went back; `None` if there was no outage.
+    /// The total time before the rollback started; `None` if there was no outage.
     pub forward: Option<Span>,
-    /// The total time after the run went back.
+    /// The total time after the rollback started.
     pub back: Option<Span>,
-    /// The total time of outages that began before the run went back and ended after it, because the API did not work
+    /// The total time of outages that began before the rollback started and ended after it, because the API did not work
     /// in between.
     pub through: Option<Span>,
     /// `false` if a part was not measured, because the run was interrupted and resumed, or the API was still down at
@@ -42,11 +42,11 @@ pub struct ApiGap {
 #[serde(rename_all = "kebab-case")]
 pub struct PortReport {
     pub port: u16,
-    /// The closed time before the run went back, as in [`ApiGap::forward`].
+    /// The closed time before the rollback started, as in [`ApiGap::forward`].
     pub forward: Option<Span>,
-    /// The closed time after it went back.
+    /// The closed time after the rollback started.
     pub back: Option<Span>,
-    /// The closed time that began before it went back and ended after it.
+    /// The closed time that began before the rollback started and ended after it.
     pub through: Option<Span>,
     /// `false` if a part was not measured, because the run was interrupted and resumed, or the connection was lost.
     pub complete: bool,
@@ -90,7 +90,7 @@ pub struct OutageReport {
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
     Forward,
-    /// The outage began before the run went back and ended after it.
+    /// The outage began before the rollback started and ended after it.
     Through,
     Back,
 }
@@ -103,15 +103,16 @@ impl OutageReport {
 }
 
 impl ApiGap {
-    /// The gaps forward and back, such as `8.1 s + 7.9 s`, with a remark if a part was not measured.
+    /// The downtime before and during the rollback, such as `8.1 s + 7.9 s`, with a remark if a part was not measured.
     #[must_use]
     pub fn sentence(&self) -> String {
         let (gaps, remark) = self.parts();
         if remark.is_empty() { gaps } else { format!("{gaps} {remark}") }
     }
 
-    /// The gaps, and a remark about them.
-    pub(crate) fn parts(&self) -> (String, String) {
+    /// The downtime, and a remark about it.
+    #[must_use]
+    pub fn parts(&self) -> (String, String) {
         let gaps = sum_of_spans([self.forward, self.through, self.back]);
         let still_down = self.outages.last().is_some_and(|outage| outage.to.is_none());
         let remark = match (self.complete, self.through) {
@@ -201,7 +202,7 @@ fn sum(outages: &[OutageReport], direction: Direction) -> Option<Span> {
     (!gaps.is_empty()).then(|| gaps.into_iter().sum())
 }
 
-/// Adds to an outage whether it was on the way forward or back.
+/// Records whether an outage was before or during the rollback.
 fn outage_report(outage: &Outage, turn: Option<Timestamp>) -> OutageReport {
     let direction = match turn {
         Some(turn) if outage.from >= turn => Direction::Back,

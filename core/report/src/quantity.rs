@@ -87,12 +87,14 @@ pub fn date_and_time(at: Timestamp) -> String {
 }
 
 /// The duration between two times; zero if the clock was set back in between.
-pub(crate) fn between(from: Timestamp, to: Timestamp) -> Span {
+#[must_use]
+pub fn between(from: Timestamp, to: Timestamp) -> Span {
     Span::millis(u64::try_from(to.as_millisecond().saturating_sub(from.as_millisecond())).unwrap_or(0))
 }
 
 /// Shortens a digest to `sha256:3fa94be0a1c2…`. The JSON output has the complete one.
-pub(crate) fn short_digest(text: &str) -> String {
+#[must_use]
+pub fn short_digest(text: &str) -> String {
     match text.strip_prefix("sha256:") {
         Some(hex) if hex.len() == 64 => format!("sha256:{}…", hex.chars().take(12).collect::<String>()),
         _ => text.to_owned(),
