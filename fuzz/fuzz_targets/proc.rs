@@ -40,7 +40,7 @@ fuzz_target!(|data: &[u8]| {
     for file in FILES {
         std::fs::write(PLACES.proc.join(file), parts.next().unwrap_or_default()).expect("/dev/shm can be written");
     }
-    let seen = fuzzing::seen(&PLACES, Path::new(DATA), 7);
+    let seen = fuzzing::read_proc(&PLACES, Path::new(DATA), 7);
     assert_eq!(seen.processes, 1);
     assert!(seen.k3s.len() <= 1);
     if let Some(facts) = seen.facts {

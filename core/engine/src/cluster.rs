@@ -156,7 +156,7 @@ impl WaysBack {
         must_wait
     }
 
-    /// The agents that have all places, if this one needs a place to go back.
+    /// The agents that hold the concurrency slots, if this node needs a slot for its rollback.
     #[must_use]
     pub fn waits_for<'a>(&self, plan: &'a Plan, states: &NodeStates, node: &str) -> Vec<&'a String> {
         let needs_place = states.get(node).is_some_and(|own| own.turn().is_some() && !self.has_place(node, own));

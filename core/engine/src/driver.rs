@@ -133,7 +133,7 @@ impl Driver {
             ),
             (Phase::End(ending), answer) => self.continue_ending(ending, answer),
             (Phase::AskNodeAgain, _) => self.enter(Phase::AskNode, Act::AskNode),
-            (Phase::AskNode, Answer::NodeMemory(tale)) => self.receive_tale(plan, state, now, tale),
+            (Phase::AskNode, Answer::NodeMemory(history)) => self.receive_history(plan, state, now, history),
             (Phase::FindUndo(undo), Answer::Found(found)) => self.after_finding_undo(plan, state, now, undo, found),
             (Phase::Nothing | Phase::Record(None) | Phase::Adopt, _) => self.next_command(plan, state, now),
             // The answer does not belong to the last act, so the engine is asked for its command again.

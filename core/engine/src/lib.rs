@@ -58,6 +58,6 @@ pub use outage::Outage;
 pub use patience::{Patience, WaitingIsPointless};
 pub use quorum::{Peer, keeps_api, keeps_quorum};
 pub use restore_decision::RestoreDecision;
-pub use state::{IllegalEvent, NodeTale, RunState, StepState};
+pub use state::{IllegalEvent, NodeHistory, RunState, StepState};
 pub use status::{Advice, PolicyLine, Proven, RunStatus, Status};
 pub use unknown::Unknown;

@@ -22,7 +22,7 @@ mod onward;
 mod proofs;
 mod reached;
 
-pub use adopt::NodeTale;
+pub use adopt::NodeHistory;
 
 /// The state of a run after the records of its journal. A replay gives the same state as the run itself had.
 #[derive(Clone, Debug, Default, PartialEq)]

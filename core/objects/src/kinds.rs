@@ -48,12 +48,12 @@ pub(crate) fn note(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
     }
 }
 
-/// The longest path of a node; no other text that is kept is as long.
-const LONGEST: usize = 4096;
+/// The maximum length of a path on a node. Every other text that is kept is shorter.
+const MAX_TEXT_LENGTH: usize = 4096;
 
 fn text(value: Option<Value<'_>>) -> String {
     let text = value.map(|value| value.text().into_owned()).unwrap_or_default();
-    if text.len() > LONGEST { text.chars().take(LONGEST).collect() } else { text }
+    if text.len() > MAX_TEXT_LENGTH { text.chars().take(MAX_TEXT_LENGTH).collect() } else { text }
 }
 
 fn unsigned(value: Option<Value<'_>>) -> u64 {
@@ -204,7 +204,8 @@ fn budget(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
 
 fn slice(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
     let Some(service) = meta.label("kubernetes.io/service-name") else { return };
-    let Some(backend) = tally::note(&mut tally.backends, &[meta.namespace, b"/", service].concat(), tally::ALL) else {
+    let Some(backend) = tally::note(&mut tally.backends, &[meta.namespace, b"/", service].concat(), tally::UNLIMITED)
+    else {
         return;
     };
     for endpoint in body.all(Field(2, "endpoints")) {

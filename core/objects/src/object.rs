@@ -7,8 +7,8 @@ const MAGIC: &[u8] = b"k8s\0";
 /// What an apiserver writes before a value that it encrypted (`storage/value/encrypt/envelope`).
 const ENCRYPTED: &[u8] = b"k8s:enc:";
 
-/// Of a group with its version, or of a kind: longer than any that Kubernetes allows.
-const LONGEST: usize = 512;
+/// The limit for an API group with its version, or for a kind. Kubernetes allows only shorter ones.
+const MAX_NAME_BYTES: usize = 512;
 
 /// Bytes of an object in JSON: an apiserver takes 3 MiB in a request, and what is larger could become a multiple of itself in memory.
 const LARGEST: usize = 4 * 1024 * 1024;
@@ -43,7 +43,7 @@ impl<'a> Object<'a> {
             None if value.starts_with(ENCRYPTED) => return Err(Undecoded::Encrypted),
             None => Self::json(value),
         };
-        let is_name = |text: &str| !text.is_empty() && text.len() <= LONGEST;
+        let is_name = |text: &str| !text.is_empty() && text.len() <= MAX_NAME_BYTES;
         object.filter(|object| is_name(object.api_version) && is_name(object.kind)).ok_or(Undecoded::Foreign)
     }
 

@@ -10,15 +10,15 @@ use belay_facts::ReleaseChart;
 use flate2::bufread::GzDecoder;
 use serde::Deserialize;
 
-/// No record is longer: etcd takes 1.5 MiB.
-const LONGEST: usize = 4 * 1024 * 1024;
-/// As much as one may become; the largest charts are a fourth of it.
-const INFLATED: usize = 32 * 1024 * 1024;
-/// As much as the records of a cluster may become together, some seconds on a slow node: whoever may write Secrets can fill it with ones
-/// that inflate a thousandfold.
-const ALL: usize = 1024 * 1024 * 1024;
-/// How many versions of one release are kept.
-const MOST: usize = 200;
+/// The maximum size of a stored record. etcd accepts at most 1.5 MiB.
+const MAX_RECORD_BYTES: usize = 4 * 1024 * 1024;
+/// The maximum size of a decompressed record. The largest charts need a quarter of it.
+const MAX_DECOMPRESSED_BYTES: usize = 32 * 1024 * 1024;
+/// The maximum decompressed size of all records of a cluster, which takes a few seconds on a slow node. Anyone who can write Secrets
+/// could store records that grow a thousandfold.
+const MAX_TOTAL_DECOMPRESSED_BYTES: usize = 1024 * 1024 * 1024;
+/// How many unstable APIs of one release are kept.
+const MAX_APIS: usize = 200;
 /// How many characters of a chart's name or version are kept.
 const MAX_TEXT: usize = 256;
 
@@ -56,19 +56,19 @@ pub(crate) struct Content {
 
 /// `None` if the record cannot be read. `taken` is the unpacked size of all records so far.
 pub(crate) fn content(record: &[u8], taken: &mut usize) -> Option<Content> {
-    if record.len() > LONGEST || *taken > ALL {
+    if record.len() > MAX_RECORD_BYTES || *taken > MAX_TOTAL_DECOMPRESSED_BYTES {
         return None;
     }
     let packed = STANDARD.decode(record.trim_ascii()).ok()?;
     // Records of the first Helm 3 are not packed.
-    let json = if packed.starts_with(b"{") { Some(packed) } else { gunzip(&packed, INFLATED) };
+    let json = if packed.starts_with(b"{") { Some(packed) } else { gunzip(&packed, MAX_DECOMPRESSED_BYTES) };
     // The worst is assumed of what did not open.
-    *taken += json.as_ref().map_or(INFLATED, Vec::len);
+    *taken += json.as_ref().map_or(MAX_DECOMPRESSED_BYTES, Vec::len);
     let json = json?;
     let record: Record<'_> = serde_json::from_slice(&json).ok()?;
     let mut apis = named_apis(&record.manifest);
     apis.retain(|api| !is_stable(api.split(' ').next().unwrap_or_default().as_bytes()));
-    apis.truncate(MOST);
+    apis.truncate(MAX_APIS);
     let metadata = record.chart.and_then(|chart| chart.metadata).unwrap_or_default();
     let chart = ReleaseChart {
         chart: bounded(metadata.name),

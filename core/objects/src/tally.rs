@@ -19,11 +19,12 @@ const PROBE: &[u8] = b"health";
 const LARGE: usize = 512 * 1024;
 /// The longest name that Kubernetes allows.
 const NAME: usize = 253;
-/// How many examples of one thing are kept, and how many things that only an odd cluster has so many of.
+/// How many examples of one thing are kept.
 const EXAMPLES: usize = 3;
-const MOST: usize = 5000;
-/// Of what another one is looked up in, none may be missing.
-pub(crate) const ALL: usize = usize::MAX;
+/// The limit for lists that are this long only in an unusual cluster.
+const MAX_ENTRIES: usize = 5000;
+/// For tables that are used for lookups, and so must be complete.
+pub(crate) const UNLIMITED: usize = usize::MAX;
 
 /// An inventory in the making: live values of a datastore go in, one by one and in any order.
 #[derive(Debug, Default)]
@@ -129,7 +130,7 @@ impl Tally {
         for part in [object.api_version, "\0", object.kind] {
             self.scratch.extend_from_slice(part.as_bytes());
         }
-        if let Some(known) = note(&mut self.kinds, &self.scratch, ALL) {
+        if let Some(known) = note(&mut self.kinds, &self.scratch, UNLIMITED) {
             known.number += 1;
         }
         let meta = object.meta();
@@ -151,14 +152,14 @@ impl Tally {
         for part in [api_version, b"\0", kind, b"\0", by] {
             self.scratch.extend_from_slice(part);
         }
-        if let Some(known) = note(&mut self.named, &self.scratch, MOST) {
+        if let Some(known) = note(&mut self.named, &self.scratch, MAX_ENTRIES) {
             known.count(title(meta));
         }
     }
 
     /// Somebody's pods ask a node for this label.
     pub(crate) fn select(&mut self, label: &str, who: &dyn Fn() -> String) {
-        if let Some(known) = note(&mut self.selected, label.as_bytes(), MOST) {
+        if let Some(known) = note(&mut self.selected, label.as_bytes(), MAX_ENTRIES) {
             known.count(who());
         }
     }
@@ -181,8 +182,8 @@ impl Tally {
         definitions.sort_unstable();
         webhooks.sort_unstable();
         nodes.sort_unstable();
-        definitions.truncate(MOST);
-        webhooks.truncate(MOST);
+        definitions.truncate(MAX_ENTRIES);
+        webhooks.truncate(MAX_ENTRIES);
         let helm = match self.encrypted_releases {
             true => HelmReleases::default(),
             false => releases.finish(source.taken_at_unix.cast_signed()),

@@ -5,7 +5,7 @@ use belay_facts::K3sVersion;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::{Approval, ChannelFile, History, Memory, Outlook, State, Switch, UpgradePolicy, enters_unknown_minor};
+use crate::{Approval, ChannelFile, History, Memory, PolicyStatus, State, Switch, UpgradePolicy, enters_unknown_minor};
 
 /// Everything by which a pass decides, if no run is open.
 #[derive(Clone, Debug)]
@@ -28,9 +28,9 @@ pub struct Situation {
 #[derive(Clone, Debug)]
 pub enum Decision {
     /// There is nothing to do now, and this says why.
-    Rest(Outlook),
+    Rest(PolicyStatus),
     /// Only the time is not right yet. The release can be downloaded meanwhile.
-    Later(Outlook, Box<Work>),
+    Later(PolicyStatus, Box<Work>),
     /// The upgrade may start, or it needs a plan: for people to approve, or to see whether it is still refused.
     Work(Box<Work>),
 }
@@ -59,7 +59,7 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
     let Situation { policy, switch, approval, history, release, running, proposed_plan, now, .. } = situation.clone();
     let Some(wanted) = &policy.wanted else {
         (memory.proposal, memory.refusal) = (None, None);
-        return Decision::Rest(Outlook::new(
+        return Decision::Rest(PolicyStatus::new(
             State::UpToDate,
             "the policy specifies only backups, no upgrades".to_owned(),
         ));
@@ -69,10 +69,10 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
         let newer = if *oldest > release { format!(", which is newer than {release}") } else { String::new() };
         let left_out = if policy.without.is_empty() { "" } else { "; excluded: " };
         let says = format!("up to date: the cluster runs {oldest}{newer}{left_out}{}", policy.without.join(", "));
-        return Decision::Rest(Outlook::new(State::UpToDate, says).about(&release));
+        return Decision::Rest(PolicyStatus::new(State::UpToDate, says).about(&release));
     }
-    if let Some(outlook) = situation.went_back(&release) {
-        return Decision::Rest(outlook);
+    if let Some(status) = situation.went_back(&release) {
+        return Decision::Rest(status);
     }
     if let Some((run, worse)) = history.worse_since_upgrade() {
         let (id, says) = (
@@ -83,10 +83,10 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
             format!("see the regressions: belay check --since {id}"),
             format!("accept it: belay auto approve {id}"),
         ];
-        return Decision::Rest(Outlook {
+        return Decision::Rest(PolicyStatus {
             run: Some(id.clone()),
             next,
-            ..Outlook::new(State::Blocked, says).about(&release)
+            ..PolicyStatus::new(State::Blocked, says).about(&release)
         });
     }
     let options =
@@ -111,7 +111,7 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
         }
         belay_checks::Decision::Wait { obstacles, next } => (obstacles, next),
     };
-    let waiting = Outlook::waiting(&policy.schedule, &obstacles, next).about(&release);
+    let waiting = PolicyStatus::waiting(&policy.schedule, &obstacles, next).about(&release);
     if obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::Paused { .. })) {
         return Decision::Rest(waiting);
     }
@@ -132,37 +132,37 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
     if !policy.approval {
         says += &format!(". It needs approval because Belay does not know what Kubernetes {} removes", to.minor_name());
     }
-    Decision::Rest(Outlook { state: State::NeedsApproval, says, run: Some(id.clone()), next, ..waiting })
+    Decision::Rest(PolicyStatus { state: State::NeedsApproval, says, run: Some(id.clone()), next, ..waiting })
 }
 
 /// A run that failed before it stopped K3s gets another attempt. Until then the cluster must not look as if all were well.
-fn with_failed_attempt(waiting: Outlook, history: &History, release: &K3sVersion) -> Outlook {
+fn with_failed_attempt(waiting: PolicyStatus, history: &History, release: &K3sVersion) -> PolicyStatus {
     let Some((run, why)) = history.failed_attempt(release) else { return waiting };
     let says = format!("run {} failed ({why}). The retry is {}", run.id, waiting.says);
     let next = vec![format!("see the details: belay report {}", run.id)];
-    Outlook { state: State::Blocked, says, run: Some(run.id.clone()), next, ..waiting }
+    PolicyStatus { state: State::Blocked, says, run: Some(run.id.clone()), next, ..waiting }
 }
 
 impl Situation {
     /// `rung` is the release of the policy, or one on the way there.
-    fn went_back(&self, rung: &K3sVersion) -> Option<Outlook> {
+    fn went_back(&self, rung: &K3sVersion) -> Option<PolicyStatus> {
         let (run, given_up) = self.history.went_back(rung, &self.running)?;
         let so = if *given_up == self.release {
             "so Belay is waiting for another release"
         } else {
             "and the upgrade path includes it"
         };
-        let outlook = Outlook::new(State::WentBack, format!("{given_up} was rolled back (run {}), {so}", run.id));
+        let status = PolicyStatus::new(State::WentBack, format!("{given_up} was rolled back (run {}), {so}", run.id));
         let next =
             vec![format!("see why: belay report {}", run.id), format!("to retry: belay upgrade --to {given_up}")];
-        Some(Outlook { run: Some(run.id.clone()), next, ..outlook.about(&self.release) })
+        Some(PolicyStatus { run: Some(run.id.clone()), next, ..status.about(&self.release) })
     }
 }
 
 impl Work {
     /// Why the policy does not take this rung next, although a user could.
     #[must_use]
-    pub fn refuse_rung(&self, rung: &K3sVersion, releases: &Releases) -> Option<Outlook> {
+    pub fn refuse_rung(&self, rung: &K3sVersion, releases: &Releases) -> Option<PolicyStatus> {
         // Only an accepted risk lets the next rung skip a minor.
         let is_new = self.situation.running.iter().all(|running| running.minor < rung.minor);
         let skips = is_new && releases.is_later_minor(rung.minor) && !self.needs_approval;
@@ -172,29 +172,29 @@ impl Work {
     }
 
     #[must_use]
-    pub fn blocked(&self, why: &str, next: Vec<String>) -> Outlook {
+    pub fn blocked(&self, why: &str, next: Vec<String>) -> PolicyStatus {
         let says = format!("the upgrade to {} cannot start: {why}", self.situation.release);
-        Outlook { next, ..Outlook::new(State::Blocked, says).about(&self.situation.release) }
+        PolicyStatus { next, ..PolicyStatus::new(State::Blocked, says).about(&self.situation.release) }
     }
 
     /// Nothing is known to be wrong, so people hear of it only if it lasts.
     #[must_use]
-    pub fn waits_for_facts(&self, next: Vec<String>) -> Outlook {
+    pub fn waits_for_facts(&self, next: Vec<String>) -> PolicyStatus {
         let says = format!(
             "the upgrade to {} is waiting: some facts could not be read, and the next reconciliation will retry",
             self.situation.release
         );
-        Outlook { next, ..Outlook::new(State::NoAnswer, says).about(&self.situation.release) }
+        PolicyStatus { next, ..PolicyStatus::new(State::NoAnswer, says).about(&self.situation.release) }
     }
 }
 
 impl Decision {
     /// Where the cluster stands if nothing more is done.
     #[must_use]
-    pub fn outlook(self, memory: &Memory) -> Outlook {
+    pub fn status(self, memory: &Memory) -> PolicyStatus {
         let work = match (self, &memory.refusal) {
-            (Self::Rest(outlook) | Self::Later(outlook, _), _) => return outlook,
-            (Self::Work(_), Some(refusal)) => return refusal.outlook.clone(),
+            (Self::Rest(status) | Self::Later(status, _), _) => return status,
+            (Self::Work(_), Some(refusal)) => return refusal.status.clone(),
             (Self::Work(work), None) => work,
         };
         let release = &work.situation.release;
@@ -202,9 +202,9 @@ impl Decision {
             Some(_) => format!("the upgrade to {release} is due and starts at the next reconciliation"),
             None => format!("the next reconciliation creates a plan for {release}, for you to approve"),
         };
-        Outlook {
+        PolicyStatus {
             next_start: work.permission.as_ref().map(|it| it.at),
-            ..Outlook::new(State::Due, says).about(release)
+            ..PolicyStatus::new(State::Due, says).about(release)
         }
     }
 }

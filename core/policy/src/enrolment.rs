@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::ssh_server::SshServer;
 pub use self::trouble::Trouble;
-use crate::{Outlook, State};
+use crate::{PolicyStatus, State};
 
 const CHECK_AGAIN: SignedDuration = SignedDuration::from_hours(24);
 const TRY_AGAIN: SignedDuration = SignedDuration::from_hours(1);
@@ -164,7 +164,7 @@ impl Enrolment {
 
     /// People hear of a node that stays out of reach at once, and not only in the window of the next release.
     #[must_use]
-    pub fn add_troubles(&self, outlook: Outlook) -> Outlook {
+    pub fn add_troubles(&self, status: PolicyStatus) -> PolicyStatus {
         let (causes, cures): (Vec<_>, Vec<_>) = self
             .lasting_troubles()
             .map(|(name, trouble)| {
@@ -172,14 +172,14 @@ impl Enrolment {
             })
             .unzip();
         if causes.is_empty() {
-            return outlook;
+            return status;
         }
-        let is_calm = matches!(outlook.state, State::UpToDate | State::Waiting);
-        Outlook {
-            state: if is_calm { State::Blocked } else { outlook.state },
-            says: format!("{}. Also: {}", causes.join("; "), outlook.says),
-            next: [cures, outlook.next].concat(),
-            ..outlook
+        let is_calm = matches!(status.state, State::UpToDate | State::Waiting);
+        PolicyStatus {
+            state: if is_calm { State::Blocked } else { status.state },
+            says: format!("{}. Also: {}", causes.join("; "), status.says),
+            next: [cures, status.next].concat(),
+            ..status
         }
     }
 }

@@ -3,7 +3,7 @@
 use belay_facts::K3sVersion;
 use serde::{Deserialize, Serialize};
 
-use crate::{Outlook, SucPlan};
+use crate::{PolicyStatus, SucPlan};
 
 /// A disabled Plan that wants a newer release than the policy does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,12 +23,12 @@ impl NewerPlan {
     }
 
     #[must_use]
-    pub fn add_to(self, mut outlook: Outlook) -> Outlook {
+    pub fn add_to(self, mut status: PolicyStatus) -> PolicyStatus {
         let Self { plan, release } = &self;
-        let says = outlook.says.trim_end_matches('.');
-        outlook.says = format!("{says}. {plan} specifies {release}, but it is disabled and upgrades nothing");
-        outlook.next.push(format!("to upgrade, set `version: {release}` in the policy. Then remove the Plan from Git"));
-        Outlook { newer_plan: Some(self), ..outlook }
+        let says = status.says.trim_end_matches('.');
+        status.says = format!("{says}. {plan} specifies {release}, but it is disabled and upgrades nothing");
+        status.next.push(format!("to upgrade, set `version: {release}` in the policy. Then remove the Plan from Git"));
+        PolicyStatus { newer_plan: Some(self), ..status }
     }
 }
 

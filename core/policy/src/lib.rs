@@ -36,6 +36,6 @@ pub use policy::{Field, UpgradePolicy, WrongField};
 pub use proposal::{Approval, Proposal, enters_unknown_minor};
 pub use reboots::RebootAttempt;
 pub use spec::{BackupsSpec, FreezeSpec, NAME, PolicySpec, WindowSpec};
-pub use state::{Outlook, State};
-pub use status::PolicyStatus;
+pub use state::{PolicyStatus, State};
+pub use status::UpgradePolicyStatus;
 pub use values::read_duration;

@@ -7,7 +7,7 @@ use belay_facts::K3sVersion;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{BackupMemory, Outlook, Proposal, RebootAttempt, State};
+use crate::{BackupMemory, PolicyStatus, Proposal, RebootAttempt, State};
 
 /// Lines to farms and shops are often down for a while. Nobody wants a message each time.
 const SHORT_OUTAGE: SignedDuration = SignedDuration::from_hours(6);
@@ -56,7 +56,7 @@ pub struct Memory {
     pub cleaned: Option<(Timestamp, String)>,
     pub last_pass: Option<Pass>,
     /// What people have heard last.
-    pub told: Option<Outlook>,
+    pub told: Option<PolicyStatus>,
 }
 
 /// Why the last plan could not be made. It stays the state outside the window, so that people see it in the morning.
@@ -66,14 +66,15 @@ pub struct Refusal {
     pub at: Timestamp,
     /// The options of `belay upgrade` that were refused.
     pub options: Vec<String>,
-    pub outlook: Outlook,
+    #[serde(rename = "outlook")]
+    pub status: PolicyStatus,
 }
 
 impl Refusal {
     /// A plan logs in to every node, so passes outside the window try one only every hour. A missing fact is asked for at once.
     #[must_use]
     pub fn is_fresh(&self, now: Timestamp) -> bool {
-        self.outlook.state != State::NoAnswer && now.duration_since(self.at).abs() < SignedDuration::from_hours(1)
+        self.status.state != State::NoAnswer && now.duration_since(self.at).abs() < SignedDuration::from_hours(1)
     }
 }
 
@@ -121,7 +122,7 @@ pub struct Pass {
     /// Since when all passes have ended in this state.
     pub since: Timestamp,
     #[serde(flatten)]
-    pub outlook: Outlook,
+    pub status: PolicyStatus,
 }
 
 impl Memory {
@@ -134,23 +135,23 @@ impl Memory {
         *self.first_seen.entry(key).or_insert(now)
     }
 
-    pub fn note_pass(&mut self, outlook: Outlook, at: Timestamp) {
-        let same = self.last_pass.as_ref().filter(|last| last.outlook.state == outlook.state);
-        self.last_pass = Some(Pass { at, since: same.map_or(at, |last| last.since), outlook });
+    pub fn note_pass(&mut self, status: PolicyStatus, at: Timestamp) {
+        let same = self.last_pass.as_ref().filter(|last| last.status.state == status.state);
+        self.last_pass = Some(Pass { at, since: same.map_or(at, |last| last.since), status });
     }
 
     /// Whether the last pass got no answer, but that is not news yet.
     #[must_use]
     pub fn is_in_short_outage(&self) -> bool {
         self.last_pass.as_ref().is_some_and(|pass| {
-            pass.outlook.state == State::NoAnswer && pass.at.duration_since(pass.since) < SHORT_OUTAGE
+            pass.status.state == State::NoAnswer && pass.at.duration_since(pass.since) < SHORT_OUTAGE
         })
     }
 
-    /// The outlook of the last pass, if people have not heard of it. A run tells of itself.
+    /// The status of the last reconciliation, if nobody has been notified of it. A run sends its own notifications.
     #[must_use]
-    pub fn news(&self) -> Option<&Outlook> {
-        let now = &self.last_pass.as_ref()?.outlook;
+    pub fn news(&self) -> Option<&PolicyStatus> {
+        let now = &self.last_pass.as_ref()?.status;
         let is_told = self.told.as_ref().is_some_and(|told| {
             (told.state, &told.release, &told.run, &told.newer_plan)
                 == (now.state, &now.release, &now.run, &now.newer_plan)

@@ -5,7 +5,7 @@ use belay_facts::Span;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{Memory, Outlook, Permission, Situation, State};
+use crate::{Memory, Permission, PolicyStatus, Situation, State};
 
 /// When a pass last looked for nodes to reboot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,7 +13,7 @@ use crate::{Memory, Outlook, Permission, Situation, State};
 pub struct RebootAttempt {
     pub at: Timestamp,
     /// Why it failed. This stays the state until the next attempt, so that people see it in the morning.
-    pub failure: Option<Outlook>,
+    pub failure: Option<PolicyStatus>,
 }
 
 impl Situation {
@@ -45,9 +45,9 @@ impl Memory {
 
     /// A failed reboot shows unless the upgrades have news of their own.
     #[must_use]
-    pub fn with_failed_reboot(&self, outlook: Outlook, situation: Option<&Situation>) -> Outlook {
+    pub fn with_failed_reboot(&self, status: PolicyStatus, situation: Option<&Situation>) -> PolicyStatus {
         let shows =
-            matches!(outlook.state, State::UpToDate | State::Waiting) && situation.is_some_and(|it| it.policy.reboot);
-        self.reboot.as_ref().and_then(|last| last.failure.clone()).filter(|_| shows).unwrap_or(outlook)
+            matches!(status.state, State::UpToDate | State::Waiting) && situation.is_some_and(|it| it.policy.reboot);
+        self.reboot.as_ref().and_then(|last| last.failure.clone()).filter(|_| shows).unwrap_or(status)
     }
 }

@@ -31,10 +31,10 @@ impl State {
     }
 }
 
-/// The state in words, and what comes next.
+/// The state of the policy in words, and what happens next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Outlook {
+pub struct PolicyStatus {
     pub state: State,
     pub says: String,
     /// The release that the policy wants.
@@ -42,13 +42,13 @@ pub struct Outlook {
     /// The run, or the plan that waits for its approval.
     pub run: Option<String>,
     pub next_start: Option<Timestamp>,
-    /// What to type.
+    /// The commands to run next.
     pub next: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newer_plan: Option<crate::NewerPlan>,
 }
 
-impl Outlook {
+impl PolicyStatus {
     #[must_use]
     pub const fn new(state: State, says: String) -> Self {
         Self { state, says, release: None, run: None, next_start: None, next: Vec::new(), newer_plan: None }
@@ -72,7 +72,7 @@ impl Outlook {
 }
 
 /// One line for the state, so that a search in the system's log finds it whole, and one for each thing to type.
-impl std::fmt::Display for Outlook {
+impl std::fmt::Display for PolicyStatus {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         writeln!(f, "{}{}", if self.state == State::Invalid { "error: " } else { "" }, self.says)?;
         self.next.iter().try_for_each(|next| writeln!(f, "  next: {next}"))

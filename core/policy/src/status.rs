@@ -4,14 +4,14 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Outlook, State};
+use crate::{PolicyStatus, State};
 
 /// The state of the policy, as last observed by Belay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename = "PolicyStatus", rename_all = "camelCase")]
 // Without this default, Flux calls a new object healthy before Belay has read it.
 #[schemars(extend("default" = { "observedGeneration": -1 }))]
-pub struct PolicyStatus {
+pub struct UpgradePolicyStatus {
     /// The generation that Belay last read; -1 if it has not read the policy yet.
     pub observed_generation: i64,
     /// Ready, also while Belay is waiting; Reconciling during a run; Stalled if a run was rolled back or cannot start.
@@ -36,10 +36,10 @@ struct Condition {
     last_transition_time: String,
 }
 
-impl PolicyStatus {
+impl UpgradePolicyStatus {
     /// The status for this generation of the object. It equals `before` if nothing has changed.
     #[must_use]
-    pub fn new(outlook: &Outlook, generation: i64, before: Option<&Self>, now: Timestamp) -> Self {
+    pub fn new(policy: &PolicyStatus, generation: i64, before: Option<&Self>, now: Timestamp) -> Self {
         let condition = |kind: &str, holds: bool| {
             let status = if holds { "True" } else { "False" };
             let same =
@@ -47,14 +47,14 @@ impl PolicyStatus {
             Condition {
                 r#type: kind.to_owned(),
                 status: status.to_owned(),
-                reason: format!("{:?}", outlook.state),
-                message: outlook.next.iter().fold(outlook.says.clone(), |text, next| format!("{text}; {next}")),
+                reason: format!("{:?}", policy.state),
+                message: policy.next.iter().fold(policy.says.clone(), |text, next| format!("{text}; {next}")),
                 observed_generation: generation,
                 last_transition_time: same
                     .map_or_else(|| format!("{now:.0}"), |same| same.last_transition_time.clone()),
             }
         };
-        let unusual = match outlook.state {
+        let unusual = match policy.state {
             State::Due | State::Running => Some("Reconciling"),
             state => state.is_stalled().then_some("Stalled"),
         };
@@ -63,9 +63,9 @@ impl PolicyStatus {
         Self {
             observed_generation: generation,
             conditions,
-            release: outlook.release.as_ref().map(ToString::to_string),
-            run: outlook.run.clone(),
-            next_start: outlook.next_start.map(|at| at.to_string()),
+            release: policy.release.as_ref().map(ToString::to_string),
+            run: policy.run.clone(),
+            next_start: policy.next_start.map(|at| at.to_string()),
         }
     }
 }

@@ -14,7 +14,7 @@ mod weekly;
 pub use census::{Census, Kind, Listed, Resource};
 pub use compare::{Revisions, compare, not_restored};
 pub use logs::{new_warnings, refusals};
-pub use result::{Seen, result};
+pub use result::{CloneObservations, result};
 pub use starved::explain_lateness;
 pub use webhook::Webhook;
 pub use weekly::WeeklyDrill;

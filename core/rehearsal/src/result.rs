@@ -6,10 +6,10 @@ use belay_plan::{CLONE, Goal, NodePlan, Reached, Step, StepKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What the runner has seen on a clone so far. It adds this to the proofs of steps, and the last one counts.
+/// What the runner has observed on a clone so far. It adds this to the proof of each step, and the last proof counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Seen {
+pub struct CloneObservations {
     pub old: Option<RehearsedStart>,
     pub new: Option<RehearsedStart>,
     pub back: Option<RehearsedStart>,
@@ -21,12 +21,12 @@ pub struct Seen {
 
 #[derive(Serialize, Deserialize)]
 struct ProofOnClone {
-    seen: Seen,
+    seen: CloneObservations,
     #[serde(flatten)]
     proof: Value,
 }
 
-impl Seen {
+impl CloneObservations {
     /// The proof of a step with this added.
     #[must_use]
     pub fn added_to(&self, proof: Value) -> Value {
@@ -52,7 +52,7 @@ pub fn result(plan: &NodePlan, records: &[Record], before: Option<&Facts>) -> Op
     let turned = records.iter().find(|record| matches!(record.event, Event::Turn { .. }));
     let way_back =
         turned.filter(|_| *end == EndState::Restored).map(|turn| Span::millis(last.up.saturating_sub(turn.up)));
-    let Seen { old, new, back, objects, refused, warnings, notes } = Seen::last_in(records);
+    let CloneObservations { old, new, back, objects, refused, warnings, notes } = CloneObservations::last_in(records);
     Some(Rehearsal {
         run: plan.id.clone(),
         at: last.at,

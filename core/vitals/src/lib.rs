@@ -1,5 +1,5 @@
-//! How K3s feels: what its components count, which errors it logs, how busy its node is, and what an upgrade changed about
-//! these.
+//! Health metrics of K3s: the counters of its components, the errors in its log, the load of its node, and how an upgrade
+//! changed them.
 //!
 //! The helper groups the lines of logs, the coordinator reads the metrics, and the report compares. All of them use the same
 //! functions from here, so that a kind of error has the same name everywhere.

@@ -1,7 +1,7 @@
 //! The object `UpgradePolicy/default`: its definition, and the requests with which a pass reads it and writes its status.
 
 use belay_facts::K3sVersion;
-use belay_policy::{NAME, PolicySpec, PolicyStatus};
+use belay_policy::{NAME, PolicySpec, UpgradePolicyStatus};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Patch, PatchParams};
 use kube::{CustomResource, CustomResourceExt as _};
@@ -15,7 +15,7 @@ use crate::{Api, ClusterError, Read};
     group = "upgrade.belay",
     version = "v1alpha1",
     kind = "UpgradePolicy",
-    status = "PolicyStatus",
+    status = "UpgradePolicyStatus",
     doc = "Specifies when Belay, which runs on a server of this cluster, upgrades K3s.",
     validation = Rule::new("self.metadata.name == 'default'").message("Belay reads only the policy with the name default"),
     printcolumn = r#"{"name":"State","type":"string","jsonPath":".status.conditions[0].reason"}"#,
@@ -30,7 +30,7 @@ struct Spec(PolicySpec);
 pub struct PolicyObject {
     pub spec: PolicySpec,
     pub generation: i64,
-    pub status: Option<PolicyStatus>,
+    pub status: Option<UpgradePolicyStatus>,
 }
 
 /// The custom resource definition.
@@ -55,7 +55,7 @@ impl Api {
 
     /// # Errors
     /// If the API does not take the status.
-    pub async fn write_policy_status(&self, status: &PolicyStatus) -> Result<(), ClusterError> {
+    pub async fn write_policy_status(&self, status: &UpgradePolicyStatus) -> Result<(), ClusterError> {
         let policies = kube::Api::<UpgradePolicy>::all(self.client.clone());
         let patch = Patch::Merge(serde_json::json!({ "status": status }));
         let asking = "writing the status of UpgradePolicy/default";

@@ -102,9 +102,9 @@ pub fn etcd_members(store: &Store) -> Result<EtcdFacts, StoreError> {
     etcd::stored(store)
 }
 
-/// What `/proc` says.
+/// What the helper reads from `/proc`.
 #[derive(Debug)]
-pub struct Seen {
+pub struct ProcReadings {
     /// Processes, and those of them that are of the K3s in the data directory.
     pub processes: usize,
     pub k3s: Vec<K3sRole>,
@@ -118,10 +118,10 @@ pub struct Seen {
 
 /// Reads all of `/proc` that the helper does, of the process `pid` and of the port 6443.
 #[must_use]
-pub fn seen(places: &Places, data_dir: &Path, pid: u32) -> Seen {
+pub fn read_proc(places: &Places, data_dir: &Path, pid: u32) -> ProcReadings {
     let k3s =
         process::k3s_processes(&process::processes(places).unwrap_or_default(), data_dir, "/system.slice/k3s.service");
-    Seen {
+    ProcReadings {
         processes: process::processes(places).map_or(0, |found| found.len()),
         k3s: k3s.into_iter().map(|(_, role)| role).collect(),
         facts: process::process_facts(places, pid),

@@ -1,6 +1,6 @@
 //! Lists the risks of an upgrade, or what is worse since one. It changes nothing.
 
-use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, InstalledSoftware, api_users, blocks};
+use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, api_users, blocks};
 use belay_facts::{Facts, K3sVersion};
 use belay_plan::Preview;
 use belay_runner::Gathered;
@@ -70,7 +70,6 @@ fn evaluate(context: &Context, asked: &Check, resolved: ResolvedCheck, gathered:
     Ok(Checked {
         users: to.as_ref().map(|to| api_users(facts, to, knowledge)).unwrap_or_default(),
         advisories: count_advisories(&participants, to.as_ref(), knowledge),
-        software: InstalledSoftware::of(facts, knowledge),
         next: next.unwrap_or_default(),
         to,
         findings,

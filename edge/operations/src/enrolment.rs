@@ -8,7 +8,7 @@ mod site;
 use std::fs::File;
 
 use belay_facts::Destination;
-use belay_policy::{Enrolment, Outlook, Trouble};
+use belay_policy::{Enrolment, PolicyStatus, Trouble};
 use belay_runner::{Clock, RunDir, StateDir};
 use serde::Serialize;
 
@@ -198,10 +198,10 @@ pub fn with_own_key(state: &StateDir, typed: Destination) -> Destination {
 }
 
 /// Adds the nodes that the key did not reach at the last try.
-pub(crate) fn with_troubles_of_enrolment(context: &Context, outlook: Outlook) -> Outlook {
+pub(crate) fn with_troubles_of_enrolment(context: &Context, status: PolicyStatus) -> PolicyStatus {
     match OwnKey::of(&context.state).enrolment() {
-        Ok(enrolment) => enrolment.add_troubles(outlook),
-        Err(error) => Outlook { next: [outlook.next, vec![error.message], error.hints].concat(), ..outlook },
+        Ok(enrolment) => enrolment.add_troubles(status),
+        Err(error) => PolicyStatus { next: [status.next, vec![error.message], error.hints].concat(), ..status },
     }
 }
 

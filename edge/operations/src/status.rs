@@ -151,10 +151,10 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
 /// What the last pass has found. `belay auto status` looks anew.
 fn policy_line(context: &Context) -> Option<PolicyLine> {
     let auto = context.state.auto();
-    let (says, needs_user) = match auto.memory().last_pass.map(|pass| pass.outlook) {
+    let (says, needs_user) = match auto.memory().last_pass.map(|pass| pass.status) {
         _ if !auto.wants_passes() => return None,
         _ if !timer::is_on() => ("on, but belay.timer is not active".to_owned(), true),
-        Some(outlook) => (outlook.says, outlook.state.is_stalled() || outlook.state == State::NeedsApproval),
+        Some(status) => (status.says, status.state.is_stalled() || status.state == State::NeedsApproval),
         None => ("on, but not reconciled yet".to_owned(), false),
     };
     Some(PolicyLine { says, needs_user })

@@ -4,7 +4,7 @@
 use belay_checks::{Finding, Policy, Severity, Verdict};
 use belay_engine::FollowUp;
 use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
-use belay_policy::{Outlook, State};
+use belay_policy::{PolicyStatus, State};
 use belay_report_model::{count, date_and_time, planned_duration};
 use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_worse, remove_leftover_pods};
 
@@ -27,7 +27,7 @@ pub struct Tended {
     pub says: String,
     pub follow_up: Option<FollowUp>,
     /// How the pass of the policy has ended.
-    pub policy: Option<Outlook>,
+    pub policy: Option<PolicyStatus>,
     #[serde(skip)]
     pub exit: Exit,
 }
@@ -39,7 +39,7 @@ impl Tended {
 }
 
 /// `show_pass` hears of the pass at once, because what follows may take long.
-pub async fn tend(context: &Context, mode: Mode, show_pass: impl Fn(&Outlook)) -> Result<Tended, Error> {
+pub async fn tend(context: &Context, mode: Mode, show_pass: impl Fn(&PolicyStatus)) -> Result<Tended, Error> {
     ensure_root(context.node())?;
     let (is_dry_run, is_on) = (mode == Mode::DryRun, context.state.auto().wants_passes());
     let _watchdog = is_on.then(|| Watchdog::start(context.state.clone()));

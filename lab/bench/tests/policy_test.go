@@ -47,7 +47,7 @@ func TestPolicyFile(t *testing.T) {
 	u.setClock(u.at(11, 20))
 	next := u.passes(0, "waiting", "waiting: outside the maintenance window.").NextStart
 	u.setClock(next)
-	u.outlookOf(u.run(0, "tend", "--dry-run"), "due")
+	u.policyStatusOf(u.run(0, "tend", "--dry-run"), "due")
 	u.stable.Store("nothing")
 	u.passes(0, "no-answer")
 	u.stable.Store(labtest.To)
@@ -163,7 +163,7 @@ func TestPolicyWithAnAgent(t *testing.T) {
 	u.setClock(u.at(2, 4))
 	p := u.passesUntil("outcome", "n1.stop")
 	u.setClock(u.at(2, 5))
-	next := u.outlookOf(u.ends(p, 3), "waiting", "outside the maintenance window").NextStart
+	next := u.policyStatusOf(u.ends(p, 3), "waiting", "outside the maintenance window").NextStart
 	u.allRun(labtest.To, labtest.From)
 	life := u.life()
 	u.setClock(next)

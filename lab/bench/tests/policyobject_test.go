@@ -65,7 +65,7 @@ func TestPolicyObject(t *testing.T) {
 	u.isJudged("Running", status.InProgressStatus, "Progressing")
 	u.passes(0, "running", "another reconciliation")
 	u.types("rm closed")
-	u.outlookOf(u.ends(p, 0), "up-to-date")
+	u.policyStatusOf(u.ends(p, 0), "up-to-date")
 	u.isJudged("UpToDate", status.CurrentStatus, "Healthy")
 	u.runsVersion(labtest.Next)
 	u.hasTold("waiting", "invalid policy", "needs manual intervention", "rolled back", "upgrade rolled back", "run succeeded")
@@ -77,7 +77,7 @@ func (u *unattended) needsAHuman() {
 	const interlock = "/etc/systemd/system/k3s.service.d/50-belay-interlock.conf"
 	p := u.passesUntil("intent", "n1.start")
 	u.types("mount --bind " + interlock + " " + interlock)
-	u.outlookOf(u.ends(p, 4), "needs-human")
+	u.policyStatusOf(u.ends(p, 4), "needs-human")
 	u.passes(0, "needs-human")
 	u.isJudged("NeedsHuman", status.FailedStatus, "Degraded")
 	u.types("umount " + interlock)

@@ -29,8 +29,8 @@ type unattended struct {
 	today  time.Time
 }
 
-// outlook is what a pass says.
-type outlook struct {
+// policyStatus is what a pass says.
+type policyStatus struct {
 	State, Says, Run string
 	NextStart        time.Time `json:"next-start"`
 }
@@ -101,14 +101,14 @@ func (u *unattended) setClock(to time.Time) {
 }
 
 // passes makes a pass that must end with this exit code, state and words.
-func (u *unattended) passes(code int, state string, words ...string) outlook {
+func (u *unattended) passes(code int, state string, words ...string) policyStatus {
 	u.t.Helper()
-	return u.outlookOf(u.run(code, "tend"), state, words...)
+	return u.policyStatusOf(u.run(code, "tend"), state, words...)
 }
 
-func (u *unattended) outlookOf(r belay.Result, state string, words ...string) outlook {
+func (u *unattended) policyStatusOf(r belay.Result, state string, words ...string) policyStatus {
 	u.t.Helper()
-	var said struct{ Policy outlook }
+	var said struct{ Policy policyStatus }
 	if err := json.Unmarshal([]byte(r.Stdout), &said); err != nil || said.Policy.State != state {
 		u.t.Fatalf("%s\nis not %s: %v", r, state, err)
 	}

@@ -4,7 +4,7 @@ use belay_facts::{Span, WayClass};
 use belay_plan::Step;
 use serde_json::Value;
 
-use crate::{Command, EndState, Event, Fault, NodeTale, ProbeState};
+use crate::{Command, EndState, Event, Fault, NodeHistory, ProbeState};
 
 /// What the host has to do next. Each variant names the [`Answer`] that the driver expects.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,7 +58,7 @@ pub enum Answer {
     Notes(Vec<String>),
     Measured(Event),
     /// `None` if the node answers but cannot say anything about the run.
-    NodeMemory(Result<Option<NodeTale>, Fault>),
+    NodeMemory(Result<Option<NodeHistory>, Fault>),
 }
 
 /// Whether a step was taken, its proof, and a sentence about it.

@@ -6,12 +6,12 @@ use belay_plan::{NodePlan, Step};
 
 use super::{Act, Driver, Finding, Phase};
 use crate::driver::act::Circumstances;
-use crate::{Event, Fault, FaultKind, NodeTale, ProbeState, RunState};
+use crate::{Event, Fault, FaultKind, NodeHistory, ProbeState, RunState};
 
 /// The progress of taking over what the node did alone.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Adoption {
-    tale: NodeTale,
+    history: NodeHistory,
     /// Whether the run had already turned back before this coordinator resumed it.
     had_turned: bool,
     turns_done: bool,
@@ -27,15 +27,15 @@ pub(super) struct Adoption {
 impl Driver {
     /// Receives what the node remembers. The driver waits for a node that cannot be reached, because otherwise it would
     /// not learn of a put-back and would end the run without the list of lost objects.
-    pub(super) fn receive_tale(
+    pub(super) fn receive_history(
         &mut self,
         plan: &NodePlan,
         state: &RunState,
         now: Circumstances<'_>,
-        tale: Result<Option<NodeTale>, Fault>,
+        history: Result<Option<NodeHistory>, Fault>,
     ) -> Act {
-        let tale = match tale {
-            Ok(Some(tale)) => tale,
+        let history = match history {
+            Ok(Some(history)) => history,
             Err(fault) if fault.kind == FaultKind::Fenced => return Act::Leave { why: fault.message },
             Err(fault) if fault.kind.leaves_outcome_unknown() => {
                 let act = self.reopen(fault);
@@ -46,7 +46,7 @@ impl Driver {
         };
         self.lost_connections = 0;
         self.adoption = Some(Adoption {
-            tale,
+            history,
             had_turned: state.turn().is_some(),
             turns_done: false,
             noted: false,
@@ -62,13 +62,13 @@ impl Driver {
     /// the lease.
     pub(super) fn continue_adoption(&mut self, plan: &NodePlan, state: &RunState, now: Circumstances<'_>) -> Act {
         let Some(adoption) = &mut self.adoption else { return self.next_command(plan, state, now) };
-        let tale = &adoption.tale;
+        let history = &adoption.history;
         if !adoption.turns_done
-            && let Some(event) = state.adopted_turn(plan, tale)
+            && let Some(event) = state.adopted_turn(plan, history)
         {
             return match event {
                 // The node does not know of this turn yet.
-                Event::Turn { reached, cause } if !tale.turned && tale.ended.is_none() => {
+                Event::Turn { reached, cause } if !history.turned && history.ended.is_none() => {
                     self.begin_turn(plan, reached, cause)
                 }
                 known => self.enter(Phase::Adopt, Act::Journal(known)),
@@ -77,11 +77,11 @@ impl Driver {
         adoption.turns_done = true;
         if !std::mem::replace(&mut adoption.noted, true)
             && adoption.had_turned
-            && let Some(says) = adoption.tale.guard.clone()
+            && let Some(says) = adoption.history.guard.clone()
         {
             return self.enter(Phase::Adopt, Act::NoteOnce(says));
         }
-        let released = adoption.tale.ended.is_some() && adoption.tale.guard.is_some();
+        let released = adoption.history.ended.is_some() && adoption.history.guard.is_some();
         let Some(undo) = adoption.undo.clone() else {
             let Some(undo) = state.undo_to_adopt(plan, released) else {
                 self.adoption = None;
@@ -114,7 +114,7 @@ impl Driver {
         found: Result<Finding, Fault>,
     ) -> Act {
         if let (Some(adoption), Ok((ProbeState::Done, proof, _))) = (&mut self.adoption, found) {
-            let released = adoption.tale.ended.is_some() && adoption.tale.guard.is_some();
+            let released = adoption.history.ended.is_some() && adoption.history.guard.is_some();
             adoption.events = state.adopted_steps(plan, &undo, &proof, released).into();
         } else {
             self.adoption = None;

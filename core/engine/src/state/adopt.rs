@@ -9,7 +9,7 @@ use crate::{Event, MAX_TRIES, ProbeState, TurnCause};
 
 /// What a node remembers about a run, from its own journal. It may have acted alone, or for another coordinator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeTale {
+pub struct NodeHistory {
     /// Whether the node knows that the run goes back, because a coordinator said so or because it decided this itself.
     pub turned: bool,
     /// The class of that way back, as it was decided last.
@@ -29,7 +29,7 @@ pub struct NodeTale {
 /// The text in the records of steps that the node took alone.
 const BY_ITSELF: &str = "the node did this automatically, at boot or after losing contact with Belay";
 
-impl NodeTale {
+impl NodeHistory {
     /// How far the run has gone on the node.
     const fn reached(&self) -> Reached {
         match (self.started || self.put_back, self.stopped) {
@@ -45,34 +45,37 @@ impl RunState {
     /// may have died before it could journal the turn. The caller journals it and asks again, because a second turn may
     /// follow.
     #[must_use]
-    pub fn adopted_turn(&self, plan: &NodePlan, tale: &NodeTale) -> Option<Event> {
+    pub fn adopted_turn(&self, plan: &NodePlan, history: &NodeHistory) -> Option<Event> {
         // A run that cannot go back continues from wherever the node is.
         let is_possible =
             |event: &Event| !matches!(event, Event::Turn { reached, .. } if !plan.can_go_back_from(*reached));
-        self.turn_from_tale(plan, tale).filter(is_possible)
+        self.turn_from_history(plan, history).filter(is_possible)
     }
 
-    fn turn_from_tale(&self, plan: &NodePlan, tale: &NodeTale) -> Option<Event> {
+    fn turn_from_history(&self, plan: &NodePlan, history: &NodeHistory) -> Option<Event> {
         // The process that holds the node decides. Besides, such a turn cannot be journalled, so the caller would get it
         // again and again.
         if self.end.is_some() || self.superseded.is_some() {
             return None;
         }
         let turn = |reached, reason: &str| {
-            let why = tale.guard.clone().unwrap_or_else(|| reason.to_owned());
+            let why = history.guard.clone().unwrap_or_else(|| reason.to_owned());
             Event::Turn { reached, cause: TurnCause { step: None, asked: self.asked(), why, fault: None } }
         };
         let Some((from, _)) = &self.turn else {
             // The guard ended the run, so `stop` never began on the node, even if this journal has its intent.
-            if tale.ended.is_some() && tale.guard.is_some() {
+            if history.ended.is_some() && history.guard.is_some() {
                 return Some(turn(Reached::Prepared, ""));
             }
             let own = self.reached(plan);
             // The guard goes back only while it can, so the node never got the request that passes that point.
-            let reached =
-                if tale.turned && !plan.can_go_back_from(own) { tale.reached() } else { own.max(tale.reached()) };
+            let reached = if history.turned && !plan.can_go_back_from(own) {
+                history.reached()
+            } else {
+                own.max(history.reached())
+            };
             // This journal is an older copy and lacks what was done since, so the run can only go back.
-            if reached > own && tale.ended.is_none() {
+            if reached > own && history.ended.is_none() {
                 return Some(turn(
                     reached,
                     "another Belay process continued this run, and its steps are missing from this journal",
@@ -80,12 +83,12 @@ impl RunState {
             }
             // If its disk was full, the node could not remember the turn, but the stopped copy may have been put back all
             // the same.
-            let back = tale.turned || tale.put_back;
+            let back = history.turned || history.put_back;
             let reason = "the rollback had started on the node before the Belay process was killed";
             return (back && reached > Reached::Prepared).then(|| turn(reached, reason));
         };
-        let knows_second_turn = tale.turned && tale.class == plan.class_from(Reached::SwappedBack);
-        let turned_again = plan.has_second_way_back_from(*from) && (knows_second_turn || tale.put_back);
+        let knows_second_turn = history.turned && history.class == plan.class_from(Reached::SwappedBack);
+        let turned_again = plan.has_second_way_back_from(*from) && (knows_second_turn || history.put_back);
         let reason = "restoring the rollback copy had been requested or completed before the run was resumed";
         turned_again.then(|| turn(Reached::SwappedBack, reason))
     }

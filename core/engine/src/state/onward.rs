@@ -19,7 +19,7 @@ impl RunState {
         {
             return self.begin_step(plan, step);
         }
-        let outlook = match (plan.way_back.class, is_gate) {
+        let consequence = match (plan.way_back.class, is_gate) {
             _ if plan.goal == Goal::Reboot => "Belay cannot undo a reboot, so no further node is rebooted",
             _ if step.kind == StepKind::ExchangeRows => {
                 "the database contains either all old rows or all new rows, and all servers stay down"
@@ -34,6 +34,6 @@ impl RunState {
             }
             (_, false) => "Belay cannot roll back, because only the previous server's files remain",
         };
-        Command::End { state: EndState::NeedsHuman, why: format!("{}: {}; {outlook}", step.id, fault.message) }
+        Command::End { state: EndState::NeedsHuman, why: format!("{}: {}; {consequence}", step.id, fault.message) }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::model;
 
-use belay_engine::{Event, NodeTale, ProbeState, Record, RunState, TurnCause};
+use belay_engine::{Event, NodeHistory, ProbeState, Record, RunState, TurnCause};
 use belay_plan::{NodePlan, Reached, StepKind, WayClass};
 use model::{binary, made};
 use serde_json::json;
@@ -36,9 +36,9 @@ impl<'a> OpenRun<'a> {
 
     /// Takes over what the node did, as the driver does. Returns the turns, and the list of lost objects from the proof
     /// of the undo.
-    fn adopt(&mut self, tale: &NodeTale) -> (Vec<Reached>, Option<serde_json::Value>) {
+    fn adopt(&mut self, history: &NodeHistory) -> (Vec<Reached>, Option<serde_json::Value>) {
         let mut turns = Vec::new();
-        while let Some(event) = self.state.adopted_turn(self.plan, tale) {
+        while let Some(event) = self.state.adopted_turn(self.plan, history) {
             let Event::Turn { reached, .. } = &event else { panic!("{event:?}") };
             turns.push(*reached);
             self.record(event);
@@ -61,26 +61,26 @@ impl<'a> OpenRun<'a> {
 /// lost objects.
 #[test]
 fn a_resume_takes_over_a_put_back_even_if_the_node_did_not_know_of_the_turn() {
-    let without_turn = NodeTale { stopped: true, started: true, put_back: true, ..NodeTale::default() };
-    let with_turn = NodeTale { turned: true, class: WayClass::Binary, ..without_turn.clone() };
+    let without_turn = NodeHistory { stopped: true, started: true, put_back: true, ..NodeHistory::default() };
+    let with_turn = NodeHistory { turned: true, class: WayClass::Binary, ..without_turn.clone() };
     for (plan, expected) in [(made(), vec![Reached::Started]), (binary(), vec![Reached::Started, Reached::SwappedBack])]
     {
         for last in [StepKind::Stage, StepKind::Stop, StepKind::Swap, StepKind::Start, StepKind::Gate, StepKind::Soak] {
-            for tale in [&without_turn, &with_turn] {
-                let (turns, lost) = OpenRun::new(&plan, last).adopt(tale);
+            for history in [&without_turn, &with_turn] {
+                let (turns, lost) = OpenRun::new(&plan, last).adopt(history);
                 assert_eq!((turns, lost), (expected.clone(), Some(json!(["web"]))), "{last} of {:?}", plan.way_back);
             }
         }
     }
     // The run had already turned back, with the first of its two ways back.
     let plan = binary();
-    for tale in [&without_turn, &with_turn] {
+    for history in [&without_turn, &with_turn] {
         let mut run = OpenRun::new(&plan, StepKind::Gate);
         let cause = TurnCause { step: None, asked: false, why: "t".into(), fault: None };
         run.record(Event::Turn { reached: Reached::Started, cause });
-        assert_eq!(run.adopt(tale), (vec![Reached::SwappedBack], Some(json!(["web"]))));
+        assert_eq!(run.adopt(history), (vec![Reached::SwappedBack], Some(json!(["web"]))));
     }
     // Without a put-back, the run stays on its first way back.
-    let no_put_back = NodeTale { put_back: false, ..with_turn };
+    let no_put_back = NodeHistory { put_back: false, ..with_turn };
     assert_eq!(OpenRun::new(&plan, StepKind::Gate).adopt(&no_put_back), (vec![Reached::Started], None));
 }

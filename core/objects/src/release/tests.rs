@@ -49,11 +49,11 @@ fn what_was_packed_comes_out_whole_or_not_at_all() {
 
 #[test]
 fn a_bomb_does_not_become_more_than_a_record_can_be_and_many_do_not_take_for_ever() {
-    let bomb = STANDARD.encode(packed(&vec![b' '; INFLATED + 1]));
-    assert!(bomb.len() < LONGEST, "it is small before");
+    let bomb = STANDARD.encode(packed(&vec![b' '; MAX_DECOMPRESSED_BYTES + 1]));
+    assert!(bomb.len() < MAX_RECORD_BYTES, "it is small before");
     let mut taken = 0;
-    assert_eq!((apis(bomb.as_bytes(), &mut taken), taken), (None, INFLATED));
-    let mut taken = ALL + 1;
+    assert_eq!((apis(bomb.as_bytes(), &mut taken), taken), (None, MAX_DECOMPRESSED_BYTES));
+    let mut taken = MAX_TOTAL_DECOMPRESSED_BYTES + 1;
     assert_eq!((told(&record(MANIFEST)).is_some(), apis(&record(MANIFEST), &mut taken)), (true, None));
 }
 

@@ -1,6 +1,6 @@
 use belay_checks::{Candidate, Decision, Freeze, Schedule, Window};
 use belay_facts::Span;
-use belay_policy::Outlook;
+use belay_policy::PolicyStatus;
 use jiff::civil::{Time, Weekday};
 use jiff::tz::TimeZoneDatabase;
 use jiff::{Timestamp, ToSpan as _};
@@ -34,7 +34,7 @@ fn says(policy: &str, candidate: &Candidate, now: &str) -> String {
         Decision::Go { until } => {
             format!("goes until {}", until.map_or("any time".into(), |at| schedule.local_time(at)))
         }
-        Decision::Wait { obstacles, next } => Outlook::waiting(&schedule, &obstacles, next).says,
+        Decision::Wait { obstacles, next } => PolicyStatus::waiting(&schedule, &obstacles, next).says,
     }
 }
 

@@ -1,5 +1,5 @@
 use belay_facts::KubeNode;
-use belay_policy::{Enrolment, Outlook, SshServer, State, Trouble};
+use belay_policy::{Enrolment, PolicyStatus, SshServer, State, Trouble};
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 
@@ -51,7 +51,7 @@ fn a_node_is_checked_daily_and_one_in_trouble_hourly() {
 
 #[test]
 fn only_a_lasting_trouble_of_a_node_that_counts_blocks() {
-    let state = |enrolment: &Enrolment, state| enrolment.add_troubles(Outlook::new(state, String::new())).state;
+    let state = |enrolment: &Enrolment, state| enrolment.add_troubles(PolicyStatus::new(state, String::new())).state;
     assert_eq!(state(&enrolled(Some(Trouble::NotReady)), State::UpToDate), State::UpToDate);
     let mut changed = enrolled(Some(Trouble::HostKeyChanged));
     assert_eq!(state(&changed, State::UpToDate), State::Blocked);

@@ -1,4 +1,4 @@
-use belay_policy::{Imported, Memory, NewerPlan, Outlook, State, SucPlan, import_plans};
+use belay_policy::{Imported, Memory, NewerPlan, PolicyStatus, State, SucPlan, import_plans};
 use serde_json::{Value, json};
 
 fn plan(node: &str, image: &str, mut spec: Value) -> SucPlan {
@@ -153,14 +153,14 @@ fn each_newer_release_of_a_disabled_plan_is_news_once() {
     assert_eq!(find(disabled("k3s-upgrade:v1.36.3-k3s1")), None);
     assert_eq!(find(disabled("other:v1.36.4-k3s1")), None);
     assert_eq!(find(plan("server", "k3s-upgrade:v1.36.4-k3s1", json!({}))), None);
-    let up_to_date = Outlook::new(State::UpToDate, "up to date".into());
+    let up_to_date = PolicyStatus::new(State::UpToDate, "up to date".into());
     let mut memory = Memory::default();
     memory.told = Some(up_to_date.clone());
     let news = ["k3s-upgrade:v1.36.4-k3s1", "k3s-upgrade:v1.36.4-k3s1", "k3s-upgrade:v1.36.5-k3s1"].map(|image| {
-        let outlook = find(disabled(image)).unwrap().add_to(up_to_date.clone());
-        memory.note_pass(outlook.clone(), jiff::Timestamp::UNIX_EPOCH);
+        let status = find(disabled(image)).unwrap().add_to(up_to_date.clone());
+        memory.note_pass(status.clone(), jiff::Timestamp::UNIX_EPOCH);
         let is_news = memory.news().is_some();
-        memory.told = Some(outlook);
+        memory.told = Some(status);
         is_news
     });
     assert_eq!(news, [true, false, true]);

@@ -2,7 +2,7 @@
 
 use belay_checks::Knowledge;
 use belay_plan::Goal;
-use belay_policy::{Decision, History, Memory, Outlook, PastRun, Refusal, Situation, State, Switch, decide};
+use belay_policy::{Decision, History, Memory, PastRun, PolicyStatus, Refusal, Situation, State, Switch, decide};
 
 use crate::given::{at, file_with, got_worse, read, tag, upgrade};
 
@@ -30,7 +30,7 @@ fn decided(situation: Situation, memory: &mut Memory) -> (&'static str, State) {
         Decision::Work(work) if work.permission.is_some() => "upgrade",
         Decision::Work(_) => "plan",
     };
-    (kind, decision.outlook(memory).state)
+    (kind, decision.status(memory).state)
 }
 
 #[test]
@@ -46,8 +46,8 @@ fn a_pass_upgrades_only_in_the_window_and_with_the_approval() {
 
 #[test]
 fn a_refusal_stands_until_the_policy_changes() {
-    let (mut memory, outlook) = (Memory::default(), Outlook::new(State::Blocked, String::new()));
-    memory.refusal = Some(Refusal { at: at("2027-01-09T03:00Z"), options: vec!["--to=v1.36.3+k3s1".into()], outlook });
+    let (mut memory, status) = (Memory::default(), PolicyStatus::new(State::Blocked, String::new()));
+    memory.refusal = Some(Refusal { at: at("2027-01-09T03:00Z"), options: vec!["--to=v1.36.3+k3s1".into()], status });
     assert_eq!(decided(situation(""), &mut memory), ("plan", State::Blocked));
     assert_eq!(decided(situation("without: [a1]"), &mut memory), ("download", State::Waiting));
 }
@@ -83,7 +83,7 @@ fn after_a_missing_fact_the_next_pass_plans_again_and_after_a_fault_it_does_not(
         panic!("no work")
     };
     let holds =
-        |outlook| Refusal { at: work.situation.now, options: Vec::new(), outlook }.is_fresh(at("2027-01-09T03:15Z"));
+        |status| Refusal { at: work.situation.now, options: Vec::new(), status }.is_fresh(at("2027-01-09T03:15Z"));
     assert_eq!([work.waits_for_facts(Vec::new()), work.blocked("a fault", Vec::new())].map(holds), [false, true]);
 }
 

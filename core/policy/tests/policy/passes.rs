@@ -1,7 +1,7 @@
 use belay_checks::Wanted;
 use belay_engine::{ClusterEnd, EndState};
 use belay_plan::Goal;
-use belay_policy::{Allowance, History, Memory, Outlook, PastRun, Situation, State};
+use belay_policy::{Allowance, History, Memory, PastRun, PolicyStatus, Situation, State};
 use jiff::ToSpan as _;
 
 use crate::given::{at, file_with, read, tag};
@@ -78,7 +78,7 @@ fn the_age_counts_for_each_channel_from_its_first_sight() {
 fn an_outage_is_told_once_and_only_if_it_lasts() {
     let mut memory = Memory::default();
     let mut tells = |hour: i32, state| {
-        memory.note_pass(Outlook::new(state, format!("at {hour}")), at("2027-01-01T00:00Z") + hour.hours());
+        memory.note_pass(PolicyStatus::new(state, format!("at {hour}")), at("2027-01-01T00:00Z") + hour.hours());
         memory.news().cloned().map(|news| memory.told = Some(news)).is_some()
     };
     assert!(tells(0, State::Waiting) && !tells(1, State::NoAnswer) && !tells(2, State::Waiting));

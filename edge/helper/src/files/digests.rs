@@ -56,10 +56,10 @@ pub fn digest_reader(mut from: impl Read) -> io::Result<(Digest, u64)> {
 /// Belay checks a binary before the stop, before and after an exchange, and before a start. Reading its 107 MB each
 /// time would prolong the outage.
 #[derive(Clone, Debug, Default)]
-pub struct SeenDigests(Rc<RefCell<Seen>>);
+pub struct SeenDigests(Rc<RefCell<DigestsByFile>>);
 
 /// By device and inode.
-type Seen = BTreeMap<(u64, u64), (Stamp, Digest)>;
+type DigestsByFile = BTreeMap<(u64, u64), (Stamp, Digest)>;
 
 impl SeenDigests {
     /// # Errors

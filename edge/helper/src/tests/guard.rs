@@ -64,9 +64,9 @@ fn a_guard_brings_every_point_of_an_upgrade_to_the_old_version() {
             }
             assert_old(&node, &before);
             let run = node.folded();
-            let tale = run.guard.unwrap();
-            assert_eq!((tale.attempt, tale.lease), (1, LEASE));
-            assert!(tale.silent > LEASE && tale.did.unwrap().contains(OLD), "after {done}");
+            let guard_report = run.guard.unwrap();
+            assert_eq!((guard_report.attempt, guard_report.lease), (1, LEASE));
+            assert!(guard_report.silent > LEASE && guard_report.did.unwrap().contains(OLD), "after {done}");
             assert!(run.seen_at_turn.is_some() && run.ended.is_none(), "`resume` asks the gates");
         }
     }

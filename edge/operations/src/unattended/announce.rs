@@ -6,7 +6,7 @@ use belay_engine::ClusterEnd;
 use belay_facts::K3sVersion;
 use belay_journal::metrics_file;
 use belay_messages::{Level, Message, Recipient, Topic, deliver_about};
-use belay_policy::{BackupMemory, History, Memory, Outlook, PolicyStatus, State};
+use belay_policy::{BackupMemory, History, Memory, PolicyStatus, State, UpgradePolicyStatus};
 use belay_runner::{Clock, StateDir, open_api};
 
 use crate::context::Context;
@@ -18,23 +18,23 @@ const METRICS: &str = "belay-policy.prom";
 /// Tells people if the state has changed. A service that watches for silence hears of every pass. Returns whether anybody
 /// got news.
 pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
-    let Some(outlook) = memory.last_pass.as_ref().map(|pass| &pass.outlook) else { return false };
+    let Some(status) = memory.last_pass.as_ref().map(|pass| &pass.status) else { return false };
     // A run pings by itself.
-    if outlook.state == State::Running || memory.is_in_short_outage() {
+    if status.state == State::Running || memory.is_in_short_outage() {
         return false;
     }
     let (mut recipients, _) = reachable_recipients();
     let is_news = memory.news().is_some();
     recipients.retain(|recipient| is_news || Recipient::watches_for_silence(recipient));
-    let release = outlook.release.as_ref().map(|release| format!(", target {release}")).unwrap_or_default();
+    let release = status.release.as_ref().map(|release| format!(", target {release}")).unwrap_or_default();
     let host = belay_journal::this_process().host;
     let message = Message {
         event: "policy",
-        run: outlook.run.clone().unwrap_or_default(),
-        state: state_name(outlook),
-        text: format!("{} (policy on {host}{release}): {}", verdict(outlook.state), outlook.says),
-        next: outlook.next.clone(),
-        level: if outlook.state.is_stalled() { Level::Bad } else { Level::Good },
+        run: status.run.clone().unwrap_or_default(),
+        state: state_name(status),
+        text: format!("{} (policy on {host}{release}): {}", verdict(status.state), status.says),
+        next: status.next.clone(),
+        level: if status.state.is_stalled() { Level::Bad } else { Level::Good },
     };
     let deliveries = deliver_about(state.path(), Topic::Policy, &recipients, &message).await;
     show_failures(&deliveries);
@@ -57,16 +57,16 @@ const fn verdict(state: State) -> &'static str {
     }
 }
 
-fn state_name(outlook: &Outlook) -> String {
-    serde_json::json!(outlook.state).as_str().unwrap_or_default().to_owned()
+fn state_name(status: &PolicyStatus) -> String {
+    serde_json::json!(status.state).as_str().unwrap_or_default().to_owned()
 }
 
-/// Adds to the outlook that `notify.yaml` is wrong. That holds up no upgrade, but nobody must take the silence for peace.
-pub fn with_fault_of_notify_file(mut outlook: Outlook) -> Outlook {
+/// Adds to the status that `notify.yaml` is wrong. That blocks no upgrade, but users must know that they get no notifications.
+pub fn with_fault_of_notify_file(mut status: PolicyStatus) -> PolicyStatus {
     if let (_, Some(fault)) = reachable_recipients() {
-        outlook.next.push(format!("some recipients are not notified until you fix {}", fault.message));
+        status.next.push(format!("some recipients are not notified until you fix {}", fault.message));
     }
-    outlook
+    status
 }
 
 /// Writes the last pass for Prometheus. Nothing depends on that, so errors are ignored.
@@ -77,9 +77,9 @@ pub fn write_metrics(
     backed_up: Option<jiff::Timestamp>,
 ) {
     if let (Some(pass), Some(directory)) = (&memory.last_pass, metrics_file::directory(Path::new("/"))) {
-        let of_cluster = cluster_metrics(&pass.outlook, running, &read_history(context).unwrap_or_default())
+        let of_cluster = cluster_metrics(&pass.status, running, &read_history(context).unwrap_or_default())
             + &backup_metrics(backed_up, memory.backups.as_ref());
-        let _ = metrics_file::publish(&directory, METRICS, &(metrics_text(&pass.outlook, pass.at) + &of_cluster));
+        let _ = metrics_file::publish(&directory, METRICS, &(metrics_text(&pass.status, pass.at) + &of_cluster));
     }
 }
 
@@ -90,29 +90,29 @@ pub fn remove_metrics() {
     }
 }
 
-fn metrics_text(outlook: &Outlook, at: jiff::Timestamp) -> String {
-    let release = outlook.release.as_ref().map(ToString::to_string).unwrap_or_default();
+fn metrics_text(status: &PolicyStatus, at: jiff::Timestamp) -> String {
+    let release = status.release.as_ref().map(ToString::to_string).unwrap_or_default();
     format!(
         "# HELP belay_policy Whether the upgrade policy is stalled (1) or not (0), labelled with its state.\n\
          # TYPE belay_policy gauge\n\
          belay_policy{{state=\"{}\",release=\"{release}\"}} {}\n\
          # HELP belay_policy_last_pass_timestamp_seconds Unix time of the last policy reconciliation.\n\
          # TYPE belay_policy_last_pass_timestamp_seconds gauge\nbelay_policy_last_pass_timestamp_seconds {}\n",
-        state_name(outlook),
-        u8::from(outlook.state.is_stalled()),
+        state_name(status),
+        u8::from(status.state.is_stalled()),
         at.as_second(),
     )
 }
 
 /// The row of this cluster in the table of a fleet. `running` is the release of its oldest node.
-fn cluster_metrics(outlook: &Outlook, running: Option<&K3sVersion>, history: &History) -> String {
+fn cluster_metrics(status: &PolicyStatus, running: Option<&K3sVersion>, history: &History) -> String {
     let (last, version) = (
         history.0.iter().rfind(|run| !run.is_regular).or(history.0.last()),
         running.map(ToString::to_string).unwrap_or_default(),
     );
     let (run, result) = last.map_or(("", ""), |run| (&run.id, run.end.map_or("open", ClusterEnd::name)));
     let labels =
-        format!("{{version=\"{version}\",policy=\"{}\",run=\"{run}\",result=\"{result}\"}} 1", state_name(outlook));
+        format!("{{version=\"{version}\",policy=\"{}\",run=\"{run}\",result=\"{result}\"}} 1", state_name(status));
 
     let number = running.map(|it| format!(" {}", u64::from(it.minor) * 1000 + u64::from(it.patch)));
     let gauges = [
@@ -159,7 +159,8 @@ pub async fn write_status(memory: &Memory, generation: Option<i64>) {
     let write = async {
         let (_link, api) = open_api("this node", None).await?;
         let before = api.policy_object().await?.and_then(|object| object.status);
-        let status = PolicyStatus::new(&pass.outlook, generation, before.as_ref(), Clock::of_this_machine().wall());
+        let status =
+            UpgradePolicyStatus::new(&pass.status, generation, before.as_ref(), Clock::of_this_machine().wall());
         if before.is_some_and(|before| {
             before == status || before.observed_generation == generation && memory.is_in_short_outage()
         }) {
@@ -178,7 +179,8 @@ mod tests {
 
     #[test]
     fn a_blocked_policy_has_a_metric() {
-        let text = |state| metrics_text(&Outlook::new(state, String::new()), "2026-01-01T00:00:00Z".parse().unwrap());
+        let text =
+            |state| metrics_text(&PolicyStatus::new(state, String::new()), "2026-01-01T00:00:00Z".parse().unwrap());
         assert!(text(State::Blocked).contains("\nbelay_policy{state=\"blocked\",release=\"\"} 1\n"));
         assert!(text(State::Waiting).contains("\nbelay_policy{state=\"waiting\",release=\"\"} 0\n"));
         assert!(text(State::Waiting).ends_with("_timestamp_seconds 1767225600\n"));

@@ -5,7 +5,7 @@ use std::path::Path;
 use belay_facts::{BackupReason, KnownBackup, Retention, choose_backups};
 use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_node::Restorable;
-use belay_policy::{BackupMemory, Memory, Outlook, State, UpgradePolicy};
+use belay_policy::{BackupMemory, Memory, PolicyStatus, State, UpgradePolicy};
 use belay_report_model::{count, date_and_time};
 use belay_runner::{Clock, RunDir, open_api, publish_worse};
 use belay_steps::ProveBackup;
@@ -208,7 +208,7 @@ pub async fn read_backup_state() -> BackupState {
     }
 }
 
-pub fn outlook_of_another_cluster(earlier: &KnownBackup) -> Outlook {
+pub fn status_of_another_cluster(earlier: &KnownBackup) -> PolicyStatus {
     let (run, at) = (&earlier.run, date_and_time(earlier.taken_at));
     let says = format!(
         "K3s is running a different cluster than before, so data may have been lost. The last backup of the previous \
@@ -218,5 +218,5 @@ pub fn outlook_of_another_cluster(earlier: &KnownBackup) -> Outlook {
         format!("restore it: belay restore {run}"),
         "if you reinstalled K3s on purpose: belay backup --new-cluster".to_owned(),
     ];
-    Outlook { run: Some(run.clone()), next, ..Outlook::new(State::Blocked, says) }
+    PolicyStatus { run: Some(run.clone()), next, ..PolicyStatus::new(State::Blocked, says) }
 }

@@ -3,12 +3,12 @@
 use belay_checks::Wanted;
 use belay_facts::{K3sVersion, KnownBackup};
 use belay_node::SignedApproval;
-use belay_policy::{Approval, ChannelFile, Decision, Memory, Outlook, Situation, State, decide};
+use belay_policy::{Approval, ChannelFile, Decision, Memory, PolicyStatus, Situation, State, decide};
 use belay_releases::{CHANNELS, ChannelFileError, read_channel_file, resolve_channel};
 use belay_runner::{Clock, open_api};
 
-use super::backups::{BackupState, outlook_of_another_cluster, read_backup_state};
-use super::open_run::outlook_of_unfinished;
+use super::backups::{BackupState, read_backup_state, status_of_another_cluster};
+use super::open_run::status_of_unfinished;
 use super::source::Source;
 use crate::context::{Context, today};
 use crate::defaults::read_defaults;
@@ -28,8 +28,8 @@ pub struct Observation {
 
 impl Observation {
     /// Where the cluster stands if nothing more is done.
-    pub fn outlook(self, memory: &Memory) -> Outlook {
-        memory.with_failed_reboot(self.decision.outlook(memory), self.situation.as_ref())
+    pub fn status(self, memory: &Memory) -> PolicyStatus {
+        memory.with_failed_reboot(self.decision.status(memory), self.situation.as_ref())
     }
 }
 
@@ -40,13 +40,13 @@ pub async fn look(context: &Context, memory: &mut Memory) -> Observation {
     let earlier = is_of_earlier_cluster.map(|is_earlier| last_good.as_ref().filter(|_| is_earlier));
     let (decision, situation) = find(context, source, earlier, memory).await.unwrap_or_else(|error| {
         let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
-        (Decision::Rest(outlook_of_error(state, error)), None)
+        (Decision::Rest(status_of_error(state, error)), None)
     });
     Observation { decision, generation, situation, backed_up: last_good.map(|backup| backup.taken_at) }
 }
 
-pub fn outlook_of_error(state: State, error: Error) -> Outlook {
-    Outlook { next: error.hints, ..Outlook::new(state, error.message) }
+pub fn status_of_error(state: State, error: Error) -> PolicyStatus {
+    PolicyStatus { next: error.hints, ..PolicyStatus::new(state, error.message) }
 }
 
 async fn find(
@@ -57,11 +57,11 @@ async fn find(
 ) -> Result<(Decision, Option<Situation>), Error> {
     let history = read_history(context)?;
     if let Some(run) = history.unfinished() {
-        return Ok((Decision::Rest(outlook_of_unfinished(context, run)), None));
+        return Ok((Decision::Rest(status_of_unfinished(context, run)), None));
     }
     // A policy that is an object is lost with its cluster, so this comes first.
     if let Ok(Some(earlier)) = earlier {
-        return Ok((Decision::Rest(outlook_of_another_cluster(earlier)), None));
+        return Ok((Decision::Rest(status_of_another_cluster(earlier)), None));
     }
     let mut policy = source?.valid_policy(context)?;
     let has_approvers = std::path::Path::new(belay_node::APPROVERS).exists();

@@ -2,7 +2,7 @@
 
 use belay_engine::ClosingTask;
 use belay_plan::Plan;
-use belay_policy::{Outlook, PastRun, State};
+use belay_policy::{PastRun, PolicyStatus, State};
 use belay_runner::Clock;
 
 use super::stall::stalled_since;
@@ -56,7 +56,7 @@ pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
 }
 
 /// What to say about a run that has not ended, or that needs a human.
-pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
+pub fn status_of_unfinished(context: &Context, run: &PastRun) -> PolicyStatus {
     let (id, dir) = (&run.id, context.state.run(&run.id));
     // The lock of the journal names this process even after it has ended the run.
     let is_at_work = dir.is_held() && dir.holding().by.is_some_and(|by| by.pid != std::process::id());
@@ -79,5 +79,5 @@ pub fn outlook_of_unfinished(context: &Context, run: &PastRun) -> Outlook {
             format!("see what to do: belay report {id}"),
         )
     };
-    Outlook { run: Some(id.clone()), next: vec![next], ..Outlook::new(state, says).about(&run.to) }
+    PolicyStatus { run: Some(id.clone()), next: vec![next], ..PolicyStatus::new(state, says).about(&run.to) }
 }

@@ -5,19 +5,19 @@ use std::ops::ControlFlow;
 use belay_facts::K3sVersion;
 use belay_plan::Goal;
 use belay_policy::{
-    Allowance, Decision, EarlyDownload, Memory, Outlook, Permission, Proposal, RebootAttempt, Refusal, Situation,
+    Allowance, Decision, EarlyDownload, Memory, Permission, PolicyStatus, Proposal, RebootAttempt, Refusal, Situation,
     State, Work,
 };
 use belay_runner::{AutoDir, Clock, StateDir};
 
 use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
 use super::backups::{back_up_if_due, clean_up_if_due, tell_of_backups};
-use super::look::{Observation, look, outlook_of_error};
+use super::look::{Observation, look, status_of_error};
 use super::newer_plan::with_newer_plan;
 use super::open_run::finish_open_run;
 use super::publish::publish;
-use super::reboot::{ensure_reboot_went_well, outlook_of_failed_reboot, prepare_reboot};
-use super::rung::{download_next_rung, outlook_of_refusal, prepare_next_rung, prepare_rehearsed_rung};
+use super::reboot::{ensure_reboot_went_well, prepare_reboot, status_of_failed_reboot};
+use super::rung::{download_next_rung, prepare_next_rung, prepare_rehearsed_rung, status_of_refusal};
 use super::stall::report_stuck_pass;
 use crate::admission::approval::ensure_approved;
 use crate::context::Context;
@@ -44,10 +44,11 @@ struct Pass<'a> {
 }
 
 /// Returns where the cluster stands afterwards, and the exit code.
-pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit), Error> {
+pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, Exit), Error> {
     let auto = context.state.auto();
     let Some(_lock) = auto.lock_for_pass()? else {
-        let running = (Outlook::new(State::Running, "another reconciliation is in progress".to_owned()), Exit::Done);
+        let running =
+            (PolicyStatus::new(State::Running, "another reconciliation is in progress".to_owned()), Exit::Done);
         return Ok(report_stuck_pass(&context.state).await.map_or(running, |stuck| (stuck, Exit::NeedsHuman)));
     };
     let mut pass = Pass {
@@ -59,46 +60,46 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(Outlook, Exit),
         backed_up: None,
         exit: None,
     };
-    let (outlook, exit) = match Box::pin(pass.work()).await {
-        Ok(outlook) => {
-            pass.note_what_its_run_told(&outlook);
-            let exit = pass.exit.unwrap_or_else(|| exit_of(&outlook));
-            (outlook, exit)
+    let (status, exit) = match Box::pin(pass.work()).await {
+        Ok(status) => {
+            pass.note_what_its_run_told(&status);
+            let exit = pass.exit.unwrap_or_else(|| exit_of(&status));
+            (status, exit)
         }
         Err(error) if error.exit() == Exit::Left => return Err(error),
         Err(error) => {
             // The object must hear of it too.
             pass.look().await;
-            (outlook_of_error(State::NeedsHuman, error), Exit::NeedsHuman)
+            (status_of_error(State::NeedsHuman, error), Exit::NeedsHuman)
         }
     };
-    let outlook = with_fault_of_notify_file(pass.publish(outlook).await);
-    let Err(error) = pass.announce(&outlook, &auto).await else {
+    let status = with_fault_of_notify_file(pass.publish(status).await);
+    let Err(error) = pass.announce(&status, &auto).await else {
         // So that people hear of the next failure of the disk too.
         let _ = belay_journal::durable::remove_tree(WITHOUT_DISK.as_ref());
-        return Ok((with_trouble_of_backups(outlook, &pass.memory), exit));
+        return Ok((with_trouble_of_backups(status, &pass.memory), exit));
     };
     // The disk is full or read-only. People must hear of that, and only once.
-    let (outlook, in_memory) = (outlook_of_error(State::NeedsHuman, error), StateDir::new(WITHOUT_DISK).auto());
+    let (status, in_memory) = (status_of_error(State::NeedsHuman, error), StateDir::new(WITHOUT_DISK).auto());
     pass.memory = in_memory.memory();
-    pass.announce(&outlook, &in_memory).await?;
-    Ok((outlook, Exit::NeedsHuman))
+    pass.announce(&status, &in_memory).await?;
+    Ok((status, Exit::NeedsHuman))
 }
 
 /// What a pass would do now. `with_plan`: if an upgrade is due, also make its plan and show it.
-pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit) {
+pub async fn foresee_pass(context: &Context, with_plan: bool) -> (PolicyStatus, Exit) {
     let context = &context.for_pass();
     let mut memory = context.state.auto().memory();
     let seen = Box::pin(look(context, &mut memory)).await;
     let situation = seen.situation.clone();
-    let outlook = match &seen.decision {
+    let status = match &seen.decision {
         Decision::Work(work) if with_plan => match prepare_next_rung(context, work).await {
-            ControlFlow::Break(outlook) => outlook,
+            ControlFlow::Break(status) => status,
             ControlFlow::Continue(prepared) => {
                 context.screen.show_plan(&prepared);
                 memory.refusal = None;
                 memory.proposal.take_if(|proposal| !proposal.covers(&prepared.plan));
-                Box::pin(look(context, &mut memory)).await.outlook(&memory)
+                Box::pin(look(context, &mut memory)).await.status(&memory)
             }
         },
         _ => {
@@ -108,28 +109,28 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (Outlook, Exit)
                     Err(error) => log::info!("{}", error.message),
                 }
             }
-            seen.outlook(&memory)
+            seen.status(&memory)
         }
     };
-    let outlook = with_newer_plan(with_troubles_of_enrolment(context, outlook), situation.as_ref(), &memory).await;
-    let exit = exit_of(&outlook);
-    (with_fault_of_notify_file(with_trouble_of_backups(outlook, &memory)), exit)
+    let status = with_newer_plan(with_troubles_of_enrolment(context, status), situation.as_ref(), &memory).await;
+    let exit = exit_of(&status);
+    (with_fault_of_notify_file(with_trouble_of_backups(status, &memory)), exit)
 }
 
 impl Pass<'_> {
     /// The parts are boxed, because each caller would hold a copy of them on its stack.
-    async fn work(&mut self) -> Result<Outlook, Error> {
+    async fn work(&mut self) -> Result<PolicyStatus, Error> {
         self.exit = finish_open_run(self.context).await?;
         let policy = Box::pin(back_up_if_due(self.context, &mut self.memory)).await?;
         tell_of_backups(self.context, &mut self.memory).await;
-        let outlook = with_troubles_of_enrolment(self.context, Box::pin(self.upgrade_or_reboot()).await?);
+        let status = with_troubles_of_enrolment(self.context, Box::pin(self.upgrade_or_reboot()).await?);
         if let Some(policy) = policy {
             Box::pin(clean_up_if_due(self.context, &policy, &mut self.memory)).await;
         }
-        Ok(with_newer_plan(outlook, self.situation.as_ref(), &self.memory).await)
+        Ok(with_newer_plan(status, self.situation.as_ref(), &self.memory).await)
     }
 
-    async fn upgrade_or_reboot(&mut self) -> Result<Outlook, Error> {
+    async fn upgrade_or_reboot(&mut self) -> Result<PolicyStatus, Error> {
         let mut seen = self.look().await;
         if let Some(situation) = &seen.situation {
             let is_due = matches!(&seen.decision, Decision::Work(work) if work.permission.is_some())
@@ -157,12 +158,12 @@ impl Pass<'_> {
             && (work.permission.is_some() || !is_just_refused)
         {
             self.memory.refusal = None;
-            if let ControlFlow::Break(outlook) = Box::pin(self.upgrade_or_propose(work)).await? {
+            if let ControlFlow::Break(status) = Box::pin(self.upgrade_or_propose(work)).await? {
                 let (at, options) = (Clock::of_this_machine().wall(), work.options.clone());
-                self.memory.refusal = Some(Refusal { at, options, outlook: outlook.clone() });
+                self.memory.refusal = Some(Refusal { at, options, status: status.clone() });
                 // A release that is blocked for months must not hold the system's updates up.
                 if !work.situation.policy.reboot {
-                    return Ok(outlook);
+                    return Ok(status);
                 }
             }
             seen = self.look().await;
@@ -170,13 +171,13 @@ impl Pass<'_> {
         if let Some(situation) = seen.situation.as_ref().filter(|it| self.memory.is_reboot_due(it)) {
             let failure = match Box::pin(self.reboot(situation)).await {
                 Err(error) if error.leaves_run_open() => return Err(error),
-                Err(error) if error.kind != Kind::NothingToDo => Some(outlook_of_failed_reboot(error)),
+                Err(error) if error.kind != Kind::NothingToDo => Some(status_of_failed_reboot(error)),
                 _ => None,
             };
             self.memory.reboot = Some(RebootAttempt { at: situation.now, failure });
             seen = self.look().await;
         }
-        Ok(seen.outlook(&self.memory))
+        Ok(seen.status(&self.memory))
     }
 
     async fn reboot(&mut self, situation: &Situation) -> Result<(), Error> {
@@ -202,21 +203,21 @@ impl Pass<'_> {
             return false;
         }
         self.memory.rehearsed = this;
-        if let ControlFlow::Break(outlook) = prepare_rehearsed_rung(self.context, work, &mut self.memory).await {
+        if let ControlFlow::Break(status) = prepare_rehearsed_rung(self.context, work, &mut self.memory).await {
             self.memory.refusal =
-                Some(Refusal { at: Clock::of_this_machine().wall(), options: work.options.clone(), outlook });
+                Some(Refusal { at: Clock::of_this_machine().wall(), options: work.options.clone(), status });
         }
         true
     }
 
     /// A failure shows unless the upgrades have news of their own.
-    async fn publish(&self, outlook: Outlook) -> Outlook {
+    async fn publish(&self, status: PolicyStatus) -> PolicyStatus {
         // Most policies publish nothing, and must not be read again for that.
         let may_publish = self.situation.as_ref().is_none_or(|it| it.policy.publish_after.is_some());
         match if may_publish { publish(self.context).await } else { Ok(()) } {
-            Err(error) if !outlook.state.is_stalled() => outlook_of_error(State::Blocked, error),
-            Err(error) => Outlook { next: [outlook.next, vec![error.message]].concat(), ..outlook },
-            Ok(()) => outlook,
+            Err(error) if !status.state.is_stalled() => status_of_error(State::Blocked, error),
+            Err(error) => PolicyStatus { next: [status.next, vec![error.message]].concat(), ..status },
+            Ok(()) => status,
         }
     }
 
@@ -238,10 +239,10 @@ impl Pass<'_> {
     }
 
     /// Breaks with the reason if it can do neither.
-    async fn upgrade_or_propose(&mut self, work: &Work) -> Result<ControlFlow<Outlook>, Error> {
+    async fn upgrade_or_propose(&mut self, work: &Work) -> Result<ControlFlow<PolicyStatus>, Error> {
         let prepared = match prepare_rehearsed_rung(self.context, work, &mut self.memory).await {
             ControlFlow::Continue(prepared) => prepared,
-            ControlFlow::Break(outlook) => return Ok(ControlFlow::Break(outlook)),
+            ControlFlow::Break(status) => return Ok(ControlFlow::Break(status)),
         };
         let (auto, plan) = (self.context.state.auto(), &prepared.plan);
         if work.needs_approval && !self.memory.proposal.as_ref().is_some_and(|proposal| proposal.covers(plan)) {
@@ -263,7 +264,7 @@ impl Pass<'_> {
         match self.run(&work.situation, permission, prepared).await {
             Ok(()) => Ok(ControlFlow::Continue(())),
             Err(error) if error.leaves_run_open() => Err(error),
-            Err(error) => Ok(ControlFlow::Break(outlook_of_refusal(work, error))),
+            Err(error) => Ok(ControlFlow::Break(status_of_refusal(work, error))),
         }
     }
 
@@ -282,8 +283,8 @@ impl Pass<'_> {
         } else {
             format!("is upgrading to {}", plan.to)
         };
-        let running = Outlook::new(State::Running, format!("run {} {does}", plan.id));
-        let running = Outlook { run: Some(plan.id.clone()), ..running.about(&situation.release) };
+        let running = PolicyStatus::new(State::Running, format!("run {} {does}", plan.id));
+        let running = PolicyStatus { run: Some(plan.id.clone()), ..running.about(&situation.release) };
         self.announce(&running, &self.context.state.auto()).await?;
         let boot = Clock::of_this_machine().boot_id().to_owned();
         let allowance = Allowance {
@@ -304,19 +305,19 @@ impl Pass<'_> {
     }
 
     /// A run tells people how it ended. The state is news if it says more, such as the next start, or if that message was lost.
-    fn note_what_its_run_told(&mut self, outlook: &Outlook) {
+    fn note_what_its_run_told(&mut self, status: &PolicyStatus) {
         if self.exit.is_some() {
-            let follows_from_end = matches!(outlook.state, State::UpToDate | State::WentBack | State::NeedsHuman);
+            let follows_from_end = matches!(status.state, State::UpToDate | State::WentBack | State::NeedsHuman);
             let is_told = follows_from_end
-                && outlook.newer_plan.is_none()
+                && status.newer_plan.is_none()
                 && self.context.state.find(None).is_ok_and(|run| is_end_told(&run));
-            self.memory.told = is_told.then(|| outlook.clone());
+            self.memory.told = is_told.then(|| status.clone());
         }
     }
 
     /// Tells nothing that it cannot remember in `dir`, because every pass would tell that again.
-    async fn announce(&mut self, outlook: &Outlook, dir: &AutoDir) -> Result<(), Error> {
-        self.memory.note_pass(outlook.clone(), Clock::of_this_machine().wall());
+    async fn announce(&mut self, status: &PolicyStatus, dir: &AutoDir) -> Result<(), Error> {
+        self.memory.note_pass(status.clone(), Clock::of_this_machine().wall());
         dir.keep_memory(&self.memory)?;
         write_status(&self.memory, self.generation).await;
         write_metrics(
@@ -326,19 +327,19 @@ impl Pass<'_> {
             self.backed_up,
         );
         if tell_of_pass(&self.context.state, &self.memory).await {
-            self.memory.told = Some(outlook.clone());
+            self.memory.told = Some(status.clone());
             dir.keep_memory(&self.memory)?;
         }
         Ok(())
     }
 }
 
-fn exit_of(outlook: &Outlook) -> Exit {
-    if outlook.state == State::Invalid { Exit::Usage } else { Exit::Done }
+fn exit_of(status: &PolicyStatus) -> Exit {
+    if status.state == State::Invalid { Exit::Usage } else { Exit::Done }
 }
 
 /// For the screen. People have had a message of its own.
-fn with_trouble_of_backups(mut outlook: Outlook, memory: &Memory) -> Outlook {
-    outlook.next.extend(memory.backups.as_ref().and_then(|it| it.trouble(Clock::of_this_machine().wall())));
-    outlook
+fn with_trouble_of_backups(mut status: PolicyStatus, memory: &Memory) -> PolicyStatus {
+    status.next.extend(memory.backups.as_ref().and_then(|it| it.trouble(Clock::of_this_machine().wall())));
+    status
 }

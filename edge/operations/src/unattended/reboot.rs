@@ -1,6 +1,6 @@
 //! Plans the reboot that the policy wants, and says why one has failed.
 
-use belay_policy::{Outlook, Situation, State};
+use belay_policy::{PolicyStatus, Situation, State};
 
 use super::request::upgrade_of_policy;
 use crate::context::Context;
@@ -37,8 +37,8 @@ pub fn ensure_reboot_went_well(context: &Context, id: &str) -> Result<(), Error>
     }
 }
 
-pub fn outlook_of_failed_reboot(error: Error) -> Outlook {
+pub fn status_of_failed_reboot(error: Error) -> PolicyStatus {
     let says = format!("the node reboot did not complete and will be retried: {}", error.message);
     let state = if error.only_lacks_facts() { State::NoAnswer } else { State::Blocked };
-    Outlook { next: error.hints_with_evidence(), ..Outlook::new(state, says) }
+    PolicyStatus { next: error.hints_with_evidence(), ..PolicyStatus::new(state, says) }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use belay_facts::{Facts, K3sVersion, RehearsalOutcome, Span};
-use belay_policy::{Memory, OpenRehearsal, Outlook, State, Work};
+use belay_policy::{Memory, OpenRehearsal, PolicyStatus, State, Work};
 
 use super::request::upgrade_of_policy;
 use crate::context::Context;
@@ -21,11 +21,11 @@ use crate::request::{Mode, Rehearsed, Request, Upgrade};
 const REHEARSAL_SOAK: Span = Span::seconds(20);
 
 /// Breaks with the reason if there is no plan.
-pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<Outlook, Prepared> {
+pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<PolicyStatus, Prepared> {
     let prepared = async {
         let (rung, request, _) = next_rung(context, work).await?;
-        if let Some(outlook) = work.refuse_rung(&rung, &context.known()?.knowledge.releases) {
-            return Ok(ControlFlow::Break(outlook));
+        if let Some(status) = work.refuse_rung(&rung, &context.known()?.knowledge.releases) {
+            return Ok(ControlFlow::Break(status));
         }
         let prepared = prepare(context, &Request::Upgrade(Box::new(request)), Mode::Yes).await?;
         if let Some(Err(why)) = work.situation.channel.as_ref().map(|channel| channel.ensure_names(&prepared.plan)) {
@@ -38,7 +38,7 @@ pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<Ou
             None => Ok(ControlFlow::Continue(prepared)),
         }
     };
-    prepared.await.unwrap_or_else(|error| ControlFlow::Break(outlook_of_refusal(work, error)))
+    prepared.await.unwrap_or_else(|error| ControlFlow::Break(status_of_refusal(work, error)))
 }
 
 /// The same, after a rehearsal if the policy wants one and none counts for the plan's binary. One that has failed blocks the
@@ -47,14 +47,14 @@ pub async fn prepare_rehearsed_rung(
     context: &Context,
     work: &Work,
     memory: &mut Memory,
-) -> ControlFlow<Outlook, Prepared> {
+) -> ControlFlow<PolicyStatus, Prepared> {
     let prepared = prepare_next_rung(context, work).await?;
     if !work.situation.policy.rehearse || !lacks_rehearsal(&prepared) {
         return ControlFlow::Continue(prepared);
     }
     if let Err(error) = rehearse_once(context, work, &prepared.plan.to, memory).await {
         let error = Error { message: format!("the rehearsal has no result: {}", error.message), ..error };
-        return ControlFlow::Break(outlook_of_refusal(
+        return ControlFlow::Break(status_of_refusal(
             work,
             error.with_hint(format!("fix that, then run: belay rehearse {}", prepared.plan.to)),
         ));
@@ -98,9 +98,9 @@ async fn rehearse(context: &Context, work: &Work, to: &K3sVersion) -> Result<(),
     }
 }
 
-pub fn outlook_of_refusal(work: &Work, error: Error) -> Outlook {
+pub fn status_of_refusal(work: &Work, error: Error) -> PolicyStatus {
     if error.kind == Kind::NothingToDo {
-        return Outlook::new(State::UpToDate, error.message).about(&work.situation.release);
+        return PolicyStatus::new(State::UpToDate, error.message).about(&work.situation.release);
     }
     if error.only_lacks_facts() {
         return work.waits_for_facts(error.hints_with_evidence());
@@ -128,7 +128,7 @@ pub async fn download_next_rung(context: &Context, work: &Work) -> Result<K3sVer
 async fn next_rung(context: &Context, work: &Work) -> Result<(K3sVersion, Upgrade, Facts), Error> {
     let request = upgrade_of_policy(&work.situation.policy, &work.situation.release)?;
     let facts = gather_facts(None).await?.ensure_up()?.facts;
-    let (rung, _) =
-        rungs(context, (&request.source.channels, &request.accept), &facts, work.situation.release.clone()).await?;
+    let target = work.situation.release.clone();
+    let rung = rungs(context, &request.source.channels, &request.accept, &facts, target).await?.first;
     Ok((rung.clone(), Upgrade { to: rung.tag(), ..request }, facts))
 }

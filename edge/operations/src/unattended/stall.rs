@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use belay_messages::{Level, Message, SentMessages, Topic, deliver_about};
 use belay_plan::NodePlan;
-use belay_policy::{Outlook, State};
+use belay_policy::{PolicyStatus, State};
 use belay_report_model::date_and_time;
 use belay_runner::{Clock, RunDir, StateDir};
 use jiff::Timestamp;
@@ -50,12 +50,12 @@ pub fn stalled_since(run: &RunDir) -> Option<Timestamp> {
 }
 
 /// For a scheduled run that finds the lock taken. Notifies people once if the holder is stuck.
-pub async fn report_stuck_pass(state: &StateDir) -> Option<Outlook> {
+pub async fn report_stuck_pass(state: &StateDir) -> Option<PolicyStatus> {
     let progress = Progress::of_pass(state).filter(|it| it.is_stalled())?;
     Some(notify(state, progress, "kill it, so that the next one can start: pkill -KILL -f 'belay.* tend'").await)
 }
 
-async fn notify(state: &StateDir, progress: Progress, next: &str) -> Outlook {
+async fn notify(state: &StateDir, progress: Progress, next: &str) -> PolicyStatus {
     let says = format!("a scheduled run of the policy has made no progress since {}", date_and_time(progress.at));
     let message = Message {
         event: "policy",
@@ -73,7 +73,7 @@ async fn notify(state: &StateDir, progress: Progress, next: &str) -> Outlook {
             sent.remember(&message.text);
         }
     }
-    Outlook { next: message.next, ..Outlook::new(State::NeedsHuman, says) }
+    PolicyStatus { next: message.next, ..PolicyStatus::new(State::NeedsHuman, says) }
 }
 
 /// Ends this process if its own pass stalls. That is as safe as a kill, and the next pass continues. Dropping it ends the watch.

@@ -207,7 +207,8 @@ async fn carry_out(operation: &Operation) -> Result<Exit, Error> {
             fs::write("/etc/belay/policy.yaml", format!("{head}\nspec: {spec}\n")).unwrap();
             CONTEXT.state.auto().make_directory()?;
             CONTEXT.state.auto().keep_switch(&belay_policy::Switch { enabled: true, paused_until: None })?;
-            let show = |it: &belay_policy::Outlook| log::info!("{:?}: {}\n{}", it.state, it.says, it.next.join("\n"));
+            let show =
+                |it: &belay_policy::PolicyStatus| log::info!("{:?}: {}\n{}", it.state, it.says, it.next.join("\n"));
             Ok(belay_operations::tend::tend(&CONTEXT, Mode::Yes, show).await?.exit)
         }
     }

@@ -6,7 +6,9 @@
 
 use std::time::Duration;
 
-use belay_engine::{Act, Answer, Circumstances, Command, Driver, Event, Fault, FaultKind, NodeTale, Record, RunState};
+use belay_engine::{
+    Act, Answer, Circumstances, Command, Driver, Event, Fault, FaultKind, NodeHistory, Record, RunState,
+};
 use belay_facts::{Facts, Mutant, mutated};
 use belay_plan::NodePlan;
 use belay_wire::Op;
@@ -241,10 +243,12 @@ impl NodeRunner {
 
     /// Asks the node what it did alone. The node must know this coordinator's generation first: its guard or a boot
     /// takes the next higher one, which would otherwise be the same.
-    async fn ask_node(&mut self) -> Result<Option<NodeTale>, Fault> {
+    async fn ask_node(&mut self) -> Result<Option<NodeHistory>, Fault> {
         match self.session.claim_node().await {
             Err(fault) if fault.kind == FaultKind::Fenced || fault.kind.leaves_outcome_unknown() => Err(fault),
-            _ => self.session.node_memory().await.map(|memory| Some(memory.tale)).map_err(|error| link_fault(&error)),
+            _ => {
+                self.session.node_memory().await.map(|memory| Some(memory.history)).map_err(|error| link_fault(&error))
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use belay_facts::RehearsedStart;
 use belay_plan::{Goal, NodePlan};
-use belay_rehearsal::{Census, Revisions, Seen, Webhook};
+use belay_rehearsal::{Census, CloneObservations, Revisions, Webhook};
 use belay_wire::{Credentials, MakeClone};
 use rustix::fs::{MemfdFlags, memfd_create};
 
@@ -34,9 +34,9 @@ pub struct Rehearsing {
     /// The copy of a backup from which the clone is made, if not from the live K3s.
     pub copy: Option<StoredCopy>,
     pub phase: Phase,
-    pub seen: Seen,
+    pub seen: CloneObservations,
     /// As much of it as the journal has.
-    pub journalled: Seen,
+    pub journalled: CloneObservations,
     /// What the old version served and logged.
     pub old: Census,
     pub old_log: String,

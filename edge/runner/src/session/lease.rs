@@ -15,17 +15,17 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Session {
     /// Describes what the node's guard did, for the journal and the report.
-    pub(super) fn guard_sentence(&self, tale: &GuardReport) -> String {
-        let at = i64::try_from(tale.wall).ok().and_then(|wall| jiff::Timestamp::from_millisecond(wall).ok());
+    pub(super) fn guard_sentence(&self, report: &GuardReport) -> String {
+        let at = i64::try_from(report.wall).ok().and_then(|wall| jiff::Timestamp::from_millisecond(wall).ok());
         let at = at.map(|at| format!(" at {}", at.strftime("%F %T UTC"))).unwrap_or_default();
-        let did = tale.did.clone().unwrap_or_else(|| "it has not finished".to_owned());
-        let tries = if tale.attempt > 1 { format!(" (attempt {})", tale.attempt) } else { String::new() };
+        let did = report.did.clone().unwrap_or_else(|| "it has not finished".to_owned());
+        let tries = if report.attempt > 1 { format!(" (attempt {})", report.attempt) } else { String::new() };
         format!(
             "the rollback watchdog on {} took over{at}{tries}: Belay had not contacted the node for {} (the limit is \
              {}); {did}",
             self.node(),
-            tale.silent,
-            tale.lease
+            report.silent,
+            report.lease
         )
     }
 

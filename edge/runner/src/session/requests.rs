@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_engine::NodeTale;
+use belay_engine::NodeHistory;
 use belay_facts::{EtcdFacts, Span};
 use belay_node::{Held, LinkError};
 use belay_plan::{Step, StepKind};
@@ -13,7 +13,7 @@ use super::{ClusterAccess, NodeHelper, Session};
 
 /// What a node remembers of a run, from its own journal.
 pub struct NodeMemory {
-    pub tale: NodeTale,
+    pub history: NodeHistory,
     /// The highest generation that the node knows. It raises this by itself when it goes back after a boot.
     pub generation: u64,
     /// Set if a later version of Belay did something on the node that its helper does not know.
@@ -98,9 +98,9 @@ impl Session {
             Reply::Remembered {
                 turned, class, generation, ended, guard, stopped, started, put_back, later, ..
             } => {
-                let guard = guard.map(|tale| self.guard_sentence(&tale));
-                let tale = NodeTale { turned, class, stopped, started, put_back, ended, guard };
-                Ok(NodeMemory { tale, generation, later })
+                let guard = guard.map(|report| self.guard_sentence(&report));
+                let history = NodeHistory { turned, class, stopped, started, put_back, ended, guard };
+                Ok(NodeMemory { history, generation, later })
             }
             _ => Err(self.helper.unexpected_reply("remember")),
         }

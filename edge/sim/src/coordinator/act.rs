@@ -1,6 +1,6 @@
 //! What a coordinator does on the simulated node, and what it asks the cluster.
 
-use belay_engine::{Event, Fault, FaultKind, NodeTale, ProbeState};
+use belay_engine::{Event, Fault, FaultKind, NodeHistory, ProbeState};
 use belay_plan::{Step, StepKind};
 use serde_json::Value;
 
@@ -31,14 +31,14 @@ impl Coordinator {
 
     /// Tells the node its generation before it asks what the node did. A guard or a boot unit that acts later takes a
     /// higher generation.
-    pub(super) fn ask_node(&mut self, world: &mut World) -> Result<Option<NodeTale>, Fault> {
+    pub(super) fn ask_node(&mut self, world: &mut World) -> Result<Option<NodeHistory>, Fault> {
         helper::renew(world, self.generation)?;
         world.settle();
         if !world.node.borrow().power {
             return Err(fault(FaultKind::Channel, "the connection broke"));
         }
         let Ok(run) = helper::remember(world) else { return Ok(None) };
-        Ok(Some(NodeTale {
+        Ok(Some(NodeHistory {
             turned: run.turned.is_some(),
             class: run.class,
             stopped: run.stop_intended,

@@ -180,7 +180,7 @@ impl Coordinator {
                 return Err("a server knows of a turn that the others cannot read in the journal".to_owned());
             }
             Act::TellTurn { class, .. } => Answer::Told(fence.map(|()| node.turned = Some(*class))),
-            Act::AskNode => Answer::NodeMemory(link.map(|()| node.taken = false).map(|()| Some(node.tale()))),
+            Act::AskNode => Answer::NodeMemory(link.map(|()| node.taken = false).map(|()| Some(node.history()))),
             Act::StandDown { .. } => {
                 node.armed &= link.is_err();
                 Answer::Done

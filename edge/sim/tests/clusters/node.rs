@@ -1,6 +1,6 @@
 //! A machine, and what its helper remembers of the run.
 
-use belay_engine::NodeTale;
+use belay_engine::NodeHistory;
 use belay_plan::{StepKind, WayClass};
 
 /// Which cluster of etcd the data of a server belong to.
@@ -69,8 +69,8 @@ impl Node {
         }
     }
 
-    pub fn tale(&self) -> NodeTale {
-        NodeTale {
+    pub fn history(&self) -> NodeHistory {
+        NodeHistory {
             turned: self.turned.is_some(),
             class: self.turned.unwrap_or_default(),
             stopped: self.stopped,

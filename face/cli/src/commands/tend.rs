@@ -6,9 +6,9 @@ use belay_report::Mark;
 use crate::output;
 
 pub async fn tend(context: &Context, mode: Mode) -> Result<Exit, Error> {
-    let show_pass = |outlook: &belay_policy::Outlook| {
+    let show_pass = |status: &belay_policy::PolicyStatus| {
         if output::is_text() {
-            output::print(&outlook.to_string());
+            output::print(&status.to_string());
         }
     };
     let tended = belay_operations::tend::tend(context, mode, show_pass).await?;

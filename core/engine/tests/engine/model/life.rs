@@ -34,8 +34,8 @@ impl Life<'_> {
         self.generation = self.generation.max(world.fence) + 1;
         self.record(Event::Resumed { by: "test".into(), belay: "0".into(), back: false });
         world.fence = self.generation;
-        let tale = world.tale();
-        while let Some(turn) = self.state.adopted_turn(self.plan, &tale) {
+        let history = world.history();
+        while let Some(turn) = self.state.adopted_turn(self.plan, &history) {
             self.record(turn);
         }
         let Some(undo) = self.state.undo_to_adopt(self.plan, world.let_go) else { return };

@@ -1,4 +1,4 @@
-use belay_engine::{FaultKind, NodeTale};
+use belay_engine::{FaultKind, NodeHistory};
 use belay_plan::{NodePlan, StepKind, WayClass};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,8 +123,8 @@ impl World {
         self.guarded = true;
     }
 
-    pub fn tale(&self) -> NodeTale {
-        NodeTale {
+    pub fn history(&self) -> NodeHistory {
+        NodeHistory {
             turned: self.turned.is_some(),
             class: self.turned.unwrap_or_default(),
             stopped: self.stop_asked,

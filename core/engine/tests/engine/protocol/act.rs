@@ -49,7 +49,7 @@ impl Protocol {
         }
         node.last = (request.generation, request.life);
         if request.what == What::Claim {
-            return Answer::Claimed { tale: node.tale(), copy: node.copy };
+            return Answer::Claimed { history: node.history(), copy: node.copy };
         }
         let further = |(generation, fold)| (generation, self.law.standing(fold).progress);
         let journal = (request.generation, request.journal);
@@ -188,9 +188,9 @@ impl Protocol {
     pub fn receive(&self, c: &mut Coordinator, what: What, answer: Answer) {
         let result = if let Answer::Not(no) = answer { Err(no) } else { Ok(()) };
         let heard = match (what, answer) {
-            (What::Claim, Answer::Claimed { tale, copy }) => {
+            (What::Claim, Answer::Claimed { history, copy }) => {
                 self.take_over(c, copy);
-                Heard::Memory(Ok(tale))
+                Heard::Memory(Ok(history))
             }
             (What::Claim, _) => Heard::Memory(result.and(Err(No::Failed))),
             (What::Do(step) | What::Vouch(step), _) => self.taken(c, step, result),

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
 
 use belay_engine::{
-    Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, FaultKind, NodeTale, ProbeState, Record,
+    Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, FaultKind, NodeHistory, ProbeState, Record,
     RunState, StepState,
 };
 use belay_facts::Span;

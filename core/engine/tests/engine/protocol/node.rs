@@ -4,7 +4,7 @@ use belay_facts::Mutant;
 use belay_plan::StepKind;
 
 use crate::protocol::flaw::Flaw;
-use crate::protocol::law::{End, Fold, Law, No, StepNo, Tale};
+use crate::protocol::law::{End, Fold, Law, ModelHistory, No, StepNo};
 
 /// A request to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,7 +34,7 @@ pub enum What {
 pub enum Answer {
     /// What the node remembers. `copy` is its copy of the coordinator's journal, with the generation that wrote it.
     Claimed {
-        tale: Tale,
+        history: ModelHistory,
         copy: (u8, Fold),
     },
     Noted,
@@ -249,8 +249,8 @@ impl Node {
     }
 
     /// What the node remembers for a coordinator that resumes the run.
-    pub fn tale(&self) -> Tale {
-        Tale {
+    pub fn history(&self) -> ModelHistory {
+        ModelHistory {
             turned: self.turned,
             stopped: self.stop_begun,
             started: self.new_ran,

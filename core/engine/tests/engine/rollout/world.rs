@@ -7,7 +7,7 @@ use belay_engine::{NodeStates, Permit, permit};
 use belay_plan::{Plan, StepKind};
 use stateright::{Model, Property};
 
-use crate::protocol::law::{End, Fold, Heard, Law, Loop, Next, No, Tale, Todo, Wish};
+use crate::protocol::law::{End, Fold, Heard, Law, Loop, ModelHistory, Next, No, Todo, Wish};
 use crate::rollout::plans;
 
 mod actions;
@@ -204,7 +204,7 @@ impl Rollout {
                     Some(lost) => Err(lost),
                     None => {
                         state.nodes[n].taken = false;
-                        Ok(state.nodes[n].tale())
+                        Ok(state.nodes[n].history())
                     }
                 }),
                 Todo::StandDown => {
@@ -252,9 +252,15 @@ impl Node {
         }
     }
 
-    fn tale(&self) -> Tale {
+    fn history(&self) -> ModelHistory {
         let guarded = self.guard == Guard::Done;
-        Tale { turned: self.turned, stopped: self.stop_begun, started: self.started, guarded, ended: self.ended }
+        ModelHistory {
+            turned: self.turned,
+            stopped: self.stop_begun,
+            started: self.started,
+            guarded,
+            ended: self.ended,
+        }
     }
 
     /// The guard acts when nobody was heard for the length of the lease, unless the gates have approved the new version.

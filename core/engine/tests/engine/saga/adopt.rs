@@ -1,6 +1,6 @@
 //! Tests that a resume takes over what the node did alone or for another coordinator.
 
-use belay_engine::{Command, Event, FaultKind, NodeTale, RunState};
+use belay_engine::{Command, Event, FaultKind, NodeHistory, RunState};
 use belay_plan::{Reached, StepKind};
 
 use super::model::{at, fault, live, made};
@@ -22,8 +22,9 @@ fn after_the_guard_has_ended_the_run_only_the_gates_are_asked() {
     };
     let Some(Command::Turn { reached, cause }) = state.ask_back(&plan, "Ctrl-C") else { panic!() };
     apply(&mut state, Event::Turn { reached, cause });
-    let tale = NodeTale { ended: Some("unchanged".into()), guard: Some("the guard".into()), ..NodeTale::default() };
-    assert_eq!(state.adopted_turn(&plan, &tale), None, "the rollback has already started");
+    let history =
+        NodeHistory { ended: Some("unchanged".into()), guard: Some("the guard".into()), ..NodeHistory::default() };
+    assert_eq!(state.adopted_turn(&plan, &history), None, "the rollback has already started");
     let undo = state.undo_to_adopt(&plan, true).unwrap();
     for event in state.adopted_steps(&plan, &undo, &serde_json::Value::Null, true) {
         apply(&mut state, event);
@@ -44,7 +45,7 @@ fn a_run_turns_back_from_where_the_node_is_even_if_the_journal_is_older() {
     for (stopped, started, expected) in
         [(true, false, Some(Reached::Stopped)), (true, true, Some(Reached::Started)), (false, false, None)]
     {
-        let turned = state.adopted_turn(&plan, &NodeTale { stopped, started, ..NodeTale::default() });
+        let turned = state.adopted_turn(&plan, &NodeHistory { stopped, started, ..NodeHistory::default() });
         let reached = turned.map(|event| match event {
             Event::Turn { reached, .. } => reached,
             other => panic!("{other:?}"),

@@ -1,7 +1,7 @@
 //! Tests two coordinators of the same run, each with a copy of its journal. The first one must leave the run to the
 //! second.
 
-use belay_engine::{Command, EndState, Event, FaultKind, NodeTale, Record, RunState};
+use belay_engine::{Command, EndState, Event, FaultKind, NodeHistory, Record, RunState};
 use belay_facts::Span;
 
 use super::model::{Life, fault, live, made};
@@ -80,8 +80,8 @@ fn a_superseded_coordinator_leaves_the_run_open_and_a_resume_probes_its_last_ste
     assert!(matches!(life.state.next(&plan), Command::Leave { .. }), "{:?}", life.state.next(&plan));
     assert_eq!(life.state.ask_back(&plan, "Ctrl-C"), None, "it no longer decides for the node");
     // Belay once took over the same turn of the node again and again.
-    let tale = NodeTale { turned: true, ..NodeTale::default() };
-    assert_eq!(life.state.adopted_turn(&plan, &tale), None);
+    let history = NodeHistory { turned: true, ..NodeHistory::default() };
+    assert_eq!(life.state.adopted_turn(&plan, &history), None);
     life.generation += 1;
     life.record(Event::Resumed { by: "t".into(), belay: "0".into(), back: false });
     assert!(matches!(life.state.next(&plan), Command::Probe { step } if step.id == "n1.commit"), "not a turn");

@@ -9,7 +9,7 @@ use crate::args::OutputFormat;
 use crate::output;
 
 pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Error> {
-    // The outlook says why, if the policy cannot be read.
+    // The status says why, if the policy cannot be read.
     let source = Source::read().await.ok();
     let last_pass = context.state.auto().memory().last_pass;
     let (now, exit) = foresee_pass(context, false).await;
@@ -36,7 +36,7 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Err
     }
     match last_pass {
         Some(pass) => {
-            section(&format!("Last reconciliation, {}", date_and_time(pass.at)), &format!("  {}", pass.outlook))
+            section(&format!("Last reconciliation, {}", date_and_time(pass.at)), &format!("  {}", pass.status))
         }
         None => section("Last reconciliation", "  none yet\n"),
     }

@@ -59,7 +59,7 @@ pub enum Heard {
     Taken(Result<(), No>),
     Found(Result<bool, No>),
     Told(Result<(), No>),
-    Memory(Result<Tale, No>),
+    Memory(Result<ModelHistory, No>),
 }
 
 impl Heard {
@@ -74,7 +74,7 @@ impl Heard {
                     .map_err(No::fault),
             ),
             Self::Told(result) => Answer::Told(result.map_err(No::fault)),
-            Self::Memory(tale) => Answer::NodeMemory(tale.map(|tale| Some(tale.told())).map_err(No::fault)),
+            Self::Memory(history) => Answer::NodeMemory(history.map(|history| Some(history.told())).map_err(No::fault)),
         }
     }
 }
@@ -128,9 +128,9 @@ pub enum Next {
     Finished(End),
 }
 
-/// What a node remembers, see [`NodeTale`].
+/// What a node remembers, see [`NodeHistory`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Tale {
+pub struct ModelHistory {
     pub turned: bool,
     pub stopped: bool,
     /// The new version may have run.
@@ -139,15 +139,15 @@ pub struct Tale {
     pub ended: bool,
 }
 
-impl Tale {
-    pub fn told(self) -> NodeTale {
-        NodeTale {
+impl ModelHistory {
+    pub fn told(self) -> NodeHistory {
+        NodeHistory {
             turned: self.turned,
             stopped: self.stopped,
             started: self.started,
             ended: self.ended.then(|| "ended".to_owned()),
             guard: self.guarded.then(|| "the guard acted".to_owned()),
-            ..NodeTale::default()
+            ..NodeHistory::default()
         }
     }
 }

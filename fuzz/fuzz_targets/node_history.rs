@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 const RUN: &str = "2026-11-23-3fa9";
 
 static PLACES: LazyLock<Places> = LazyLock::new(|| {
-    let places = Places::under(&PathBuf::from(format!("/dev/shm/belay-fuzz-tale-{}", std::process::id())));
+    let places = Places::under(&PathBuf::from(format!("/dev/shm/belay-fuzz-node_history-{}", std::process::id())));
     std::fs::create_dir_all(places.run_dir(RUN)).expect("/dev/shm can be written");
     places
 });
