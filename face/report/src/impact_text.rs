@@ -54,12 +54,14 @@ pub(crate) fn downtime(report: &Report) -> String {
 
 /// The downtime of the upgrade and its rollback together.
 fn total(api: &ApiGap) -> String {
+    const INTERRUPTED: &str = " (not measured while the run was interrupted)";
     let Some(sum) = [api.forward, api.through, api.back].into_iter().flatten().reduce(|all, part| all + part) else {
-        return api.parts().0;
+        let remark = if api.unmeasured.is_empty() || api.shots == 0 { "" } else { INTERRUPTED };
+        return format!("{}{remark}", api.parts().0);
     };
     let remark = match api.outages.last() {
         Some(outage) if outage.to.is_none() => ", and still down",
-        _ if !api.unmeasured.is_empty() => " (not measured while the run was interrupted)",
+        _ if !api.unmeasured.is_empty() => INTERRUPTED,
         _ => "",
     };
     format!("{}{remark}", measured(sum, api.complete))
