@@ -123,7 +123,7 @@ const NOT_IN_CLI: [&str; 7] =
     ["Runner", "plan_cluster", "backup_plan", "rehearsal_plan", "restore_plan", "GoingBack", "decide"];
 
 /// Files that may use everything: they are the door of the crate, or are not in the product.
-const DOORS: [&str; 5] = ["lib", "main", "tests", "fuzzing", "story"];
+const ENTRY_FILES: [&str; 5] = ["lib", "main", "tests", "fuzzing", "story"];
 
 /// Reads every source of these crates and holds what it uses against the order of its folders.
 ///
@@ -165,7 +165,7 @@ impl House {
     /// One sentence for each path in a file that leads up, or to a stranger. `module`: the file's own path below `src`.
     fn uses_upward(&self, module: &[&str], text: &str) -> Result<Vec<String>, String> {
         let [folder, rest @ ..] = module else { return Ok(Vec::new()) };
-        if DOORS.contains(folder) || module.contains(&"tests") {
+        if ENTRY_FILES.contains(folder) || module.contains(&"tests") {
             return Ok(Vec::new());
         }
         let place = |name: &str| self.floors.iter().position(|floor| *floor == name);

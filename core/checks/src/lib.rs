@@ -49,7 +49,7 @@ pub use releases::advisory::rating::Rating;
 pub use releases::components::Components;
 pub use releases::contents::Contents;
 pub use releases::release::{Hazard, Release, Releases};
-pub use releases::route::{Avoided, NoRoute, ReleaseGraph, Route, Rung, Standing};
+pub use releases::route::{Avoided, Hop, NoRoute, ReleaseGraph, Route, Standing};
 pub use releases::survey::{Channel, MinorLine, Support, Survey};
 pub use releases::wanted::Wanted;
 pub use rules::object_condition::ObjectCondition;

@@ -16,7 +16,7 @@ pub use window::Window;
 const PASS_MINUTES: u8 = 15;
 /// `belay.timer` makes a pass at every quarter of an hour.
 pub const PASS_PERIOD: Span = Span::seconds(PASS_MINUTES as u64 * 60);
-/// Without a window, this time lies between two rungs or two attempts.
+/// Without a window, this time lies between two hops or two attempts.
 const REST: Span = Span::seconds(24 * 60 * 60);
 
 /// When a policy allows upgrades.
@@ -44,7 +44,7 @@ pub struct Candidate {
     pub release: K3sVersion,
     pub first_seen: Timestamp,
     pub paused_until: Option<Timestamp>,
-    /// When the last rung or attempt began.
+    /// When the last hop or attempt began.
     pub last_start: Option<Timestamp>,
     pub lacks_approval: bool,
 }

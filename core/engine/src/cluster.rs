@@ -121,7 +121,7 @@ fn comes_after_others(plan: &Plan, states: &NodeStates, own: &NodePlan) -> bool 
         !lacks(own, StepKind::Hold) && others.any(|other| lacks(other, StepKind::ExchangeRows))
     } else {
         // A server with only the control plane ends at its start if no server with etcd answers.
-        let has_etcd = |node: &NodePlan| node.material.touched.iter().any(|it| it.datastore.is_embedded());
+        let has_etcd = |node: &NodePlan| node.preconditions.touched.iter().any(|it| it.datastore.is_embedded());
         let is_open = |node: &NodePlan| states.get(node.node()).is_none_or(|state| state.end().is_none());
         !has_etcd(own) && others.any(|other| has_etcd(other) && is_open(other) && lacks(other, StepKind::Start))
     }

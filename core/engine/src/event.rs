@@ -80,7 +80,8 @@ pub enum Event {
     /// What the probe has measured since this coordinator started, and the highest revision that it has seen.
     Measured {
         outages: Vec<Outage>,
-        shots: u64,
+        #[serde(rename = "shots")]
+        probes: u64,
         seen: u64,
         /// What the helper measured on the node, if that is another machine.
         #[serde(default, rename = "on-node", skip_serializing_if = "Option::is_none")]

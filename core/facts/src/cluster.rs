@@ -57,7 +57,7 @@ pub struct ClusterFacts {
     pub healthy_storage: BTreeMap<String, Vec<String>>,
     /// Obstacles that the run will encounter on its nodes. Only read for a plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hindrances: Vec<crate::Hindrance>,
+    pub hindrances: Vec<crate::Blocker>,
 }
 
 /// What `/readyz?verbose` reports, with the names of the checks that failed. Which checks exist depends on the

@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn versions_are_ordered_as_the_releases_follow_each_other() {
-        let ladder = [
+        let upgrade_path = [
             "v1.34.12-rc1+k3s1",
             "v1.34.12-rc2+k3s1",
             "v1.34.12-rc10+k3s1",
@@ -173,7 +173,7 @@ mod tests {
             "v1.35.0+k3s1",
             "v1.100.0+k3s1",
         ];
-        for pair in ladder.windows(2) {
+        for pair in upgrade_path.windows(2) {
             assert!(v(pair[0]) < v(pair[1]), "{} < {}", pair[0], pair[1]);
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_facts::{Facts, Hindrance, HindranceKind, NodeFacts, NodePod, NodePods};
+use belay_facts::{Blocker, BlockerKind, Facts, NodeFacts, NodePod, NodePods};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -158,14 +158,13 @@ impl RebootSurvey {
 
     /// What the reboot of this node will meet. The only node of a cluster has nobody to wait for.
     #[must_use]
-    pub fn hindrances(&self, facts: &Facts, node: &NodeFacts, is_drained: bool) -> Vec<Hindrance> {
-        let budgets =
-            self.refusing_budgets(&node.name, is_drained).into_iter().map(|says| (HindranceKind::Budget, says));
+    pub fn blockers(&self, facts: &Facts, node: &NodeFacts, is_drained: bool) -> Vec<Blocker> {
+        let budgets = self.refusing_budgets(&node.name, is_drained).into_iter().map(|says| (BlockerKind::Budget, says));
         let replicas =
-            self.last_replicas(&node.name, is_drained).into_iter().map(|says| (HindranceKind::LastReplica, says));
-        let all = budgets.chain(replicas).chain(database_on(facts, node).map(|says| (HindranceKind::Database, says)));
+            self.last_replicas(&node.name, is_drained).into_iter().map(|says| (BlockerKind::LastReplica, says));
+        let all = budgets.chain(replicas).chain(database_on(facts, node).map(|says| (BlockerKind::Database, says)));
         all.filter(|_| has_several_nodes(facts))
-            .map(|(kind, says)| Hindrance { kind, node: node.name.clone(), says })
+            .map(|(kind, says)| Blocker { kind, node: node.name.clone(), says })
             .collect()
     }
 }
@@ -193,6 +192,6 @@ pub(crate) fn database_on(facts: &Facts, node: &NodeFacts) -> Option<String> {
         .map(|(_, it)| it.address.clone())
 }
 
-pub(crate) fn hindrances_of(facts: &Facts, kind: HindranceKind) -> impl Iterator<Item = &Hindrance> {
+pub(crate) fn blockers_of(facts: &Facts, kind: BlockerKind) -> impl Iterator<Item = &Blocker> {
     facts.cluster.iter().flat_map(|cluster| &cluster.hindrances).filter(move |it| it.kind == kind)
 }

@@ -5,8 +5,8 @@ use belay_checks::Acceptance;
 use belay_facts::{Destination, Digest, Facts, K3sVersion, NodeFacts};
 
 use crate::{
-    AddOns, Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, Material, NodeMaterial, NodePlan, NodeWork,
-    OwnCheck, Refusal, RestoreSource, Step, WayBack,
+    AddOns, Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, NodePlan, NodePreconditions, NodeWork, OwnCheck,
+    Preconditions, Refusal, RestoreSource, Step, WayBack,
 };
 
 /// What differs between the plans of an upgrade, a backup and a restore.
@@ -29,20 +29,20 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// The finished plan for the node in `material`, with its digest and id.
+    /// The finished plan for the node in `preconditions`, with its digest and id.
     pub(crate) fn into_plan(
         self,
         facts: &Facts,
-        material: Material,
+        preconditions: Preconditions,
         date: jiff::civil::Date,
     ) -> Result<NodePlan, Refusal> {
-        let (node, touched) = only_node(facts, &material)?;
+        let (node, touched) = only_node(facts, &preconditions)?;
         let mut plan = NodePlan {
             belay: FORMAT.to_owned(),
             id: String::new(),
             goal: self.goal,
             parent: facts.digest().ok_or(Refusal::Facts)?,
-            cluster: ClusterRef { id: material.cluster.clone(), ca: material.ca },
+            cluster: ClusterRef { id: preconditions.cluster.clone(), ca: preconditions.ca },
             ssh: self.ssh,
             from: touched.version.clone(),
             to: self.to,
@@ -65,7 +65,7 @@ impl Draft {
             volume_class: None,
             host: crate::HostWork::default(),
             work: NodeWork { group: self.group.to_owned(), node: node.name.clone(), steps: self.steps },
-            material,
+            preconditions,
             digest: Digest::of(b""),
         };
         plan.sign(date);
@@ -76,9 +76,9 @@ impl Draft {
 /// The node that a plan is for. The facts for a plan have one node.
 pub(crate) fn only_node<'a>(
     facts: &'a Facts,
-    material: &'a Material,
-) -> Result<(&'a NodeFacts, &'a NodeMaterial), Refusal> {
+    preconditions: &'a Preconditions,
+) -> Result<(&'a NodeFacts, &'a NodePreconditions), Refusal> {
     let [node] = facts.nodes.as_slice() else { return Err(Refusal::Nodes(facts.nodes.len())) };
-    let [touched] = material.touched.as_slice() else { return Err(Refusal::Facts) };
+    let [touched] = preconditions.touched.as_slice() else { return Err(Refusal::Facts) };
     Ok((node, touched))
 }

@@ -53,7 +53,7 @@ pub fn nodes_to_roll_back<'a>(
     let member = committed.iter().find(|plan| plan.way_back.class.is_of_member());
     let Some(cluster) = &now.cluster else {
         let Some(server) = member else { return Ok(Vec::new()) };
-        return Err(match server.material.touched.first() {
+        return Err(match server.preconditions.touched.first() {
             Some(node) if server.way_back.class == WayClass::External && server.backs_up() => {
                 Refusal::NoApiOnDatabase { run: server.id.clone(), binary: node.binary.clone() }
             }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use belay_facts::{Facts, Hindrance, HindranceKind, HookFacts, NodePods, Span};
+use belay_facts::{Blocker, BlockerKind, Facts, HookFacts, NodePods, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::absence::hindrances_of;
+use crate::absence::blockers_of;
 use crate::{Changed, Drain, Plan, Reboot, Refusal, StepKind, StorageKind};
 
 /// Another node may first have to pull the image of CoreDNS.
@@ -91,11 +91,11 @@ impl HostWork {
 impl DrainRequest {
     /// The budgets that refuse an eviction on these nodes.
     #[must_use]
-    pub fn hindrances(&self, nodes: &[&str]) -> Vec<Hindrance> {
+    pub fn blockers(&self, nodes: &[&str]) -> Vec<Blocker> {
         let of = |node: &&str| {
             let node = (*node).to_owned();
-            self.of_node(&node).blocks.into_iter().map(move |says| Hindrance {
-                kind: HindranceKind::Budget,
+            self.of_node(&node).blocks.into_iter().map(move |says| Blocker {
+                kind: BlockerKind::Budget,
                 node: node.clone(),
                 says,
             })
@@ -137,7 +137,7 @@ impl Plan {
                 return Err(Refusal::Hook { node, hook, why });
             }
             let (kured, storage, drain) = (kured.clone(), storage.clone(), drain.map(|drain| drain.of_node(&node)));
-            let kured_held = hindrances_of(facts, HindranceKind::KuredLock).map(|it| it.says.clone()).collect();
+            let kured_held = blockers_of(facts, BlockerKind::KuredLock).map(|it| it.says.clone()).collect();
             plan.host = HostWork { kured, kured_held, storage, hooks, drain, ..std::mem::take(&mut plan.host) };
             if plan.host.reboot.as_ref().is_some_and(|reboot| reboot.moves_dns) {
                 plan.host.drain.iter_mut().for_each(Drain::count_dns_as_moved);

@@ -52,7 +52,7 @@ impl NodePlan {
     /// The optional steps that this plan must have.
     pub(crate) fn wanted_steps(&self) -> Vec<StepKind> {
         let has = |kind| self.steps().any(|step| step.kind == kind);
-        let datastore = self.material.touched.first().map_or(DatastoreKind::External, |node| node.datastore);
+        let datastore = self.preconditions.touched.first().map_or(DatastoreKind::External, |node| node.datastore);
         let has_database = self.way_back.class == WayClass::External && datastore != DatastoreKind::External;
         let backs_up = self.backup_to.is_some() || has(StepKind::Backup) || has_database;
         let exchanges_rows = has(StepKind::LoadRows) || has(StepKind::ExchangeRows);

@@ -5,8 +5,8 @@ use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AddOns, Expect, GateName, Goal, HostWork, LastDrill, Material, OwnCheck, PlanError, Restarts, RestoreSource, Step,
-    StepKind, WayBack,
+    AddOns, Expect, GateName, Goal, HostWork, LastDrill, OwnCheck, PlanError, Preconditions, Restarts, RestoreSource,
+    Step, StepKind, WayBack,
 };
 
 /// What a run will do on one node, in which order, and how it goes back. Plans are immutable: a change makes another plan.
@@ -72,7 +72,8 @@ pub struct NodePlan {
     pub host: HostWork,
     #[serde(rename = "waves", with = "crate::file::one_wave")]
     pub work: NodeWork,
-    pub material: Material,
+    #[serde(rename = "material")]
+    pub preconditions: Preconditions,
     /// SHA-256 of the canonical JSON of this plan without `id` and `digest`.
     pub digest: Digest,
 }
@@ -115,8 +116,8 @@ impl NodePlan {
     /// # Errors
     /// `Stale` lists everything that changed, `Blocked` the findings.
     pub fn ensure_still_valid(&self, facts: &Facts, findings: &[Finding]) -> Result<(), PlanError> {
-        let now = Material::of(facts).ok_or(PlanError::Facts)?;
-        let mut changed = self.material.changed(&now);
+        let now = Preconditions::of(facts).ok_or(PlanError::Facts)?;
+        let mut changed = self.preconditions.changed(&now);
         changed.extend(self.host.changed_hooks(self.node(), facts).filter(|_| self.goal == Goal::Upgrade));
         if !changed.is_empty() {
             return Err(PlanError::Stale(changed));

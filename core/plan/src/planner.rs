@@ -15,8 +15,8 @@ use crate::lease::set_lease;
 use crate::member::{backup_steps, keeps_api, members_with, servers_with, way_class};
 use crate::refusal::{Refusal, ensure_clone_can_start};
 use crate::{
-    AddOns, Artifact, Expect, GateName, Goal, Material, Mebibytes, NodePlan, OwnCheck, Part, Step, StepKind, WayBack,
-    WayClass,
+    AddOns, Artifact, Expect, GateName, Goal, Mebibytes, NodePlan, OwnCheck, Part, Preconditions, Step, StepKind,
+    WayBack, WayClass,
 };
 
 /// What the user asked for, and what Belay found for it.
@@ -54,8 +54,8 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
     if !blocking.is_empty() {
         return Err(Refusal::Blocked(blocking));
     }
-    let material = Material::of(facts).ok_or(Refusal::Facts)?;
-    let (node, touched) = only_node(facts, &material)?;
+    let preconditions = Preconditions::of(facts).ok_or(Refusal::Facts)?;
+    let (node, touched) = only_node(facts, &preconditions)?;
     let from = touched.version.clone();
     if from == request.to {
         return Err(Refusal::NothingToDo { node: node.name.clone(), tag: from });
@@ -108,7 +108,7 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         backup_to,
         boot_backup: false,
     };
-    draft.into_plan(facts, material, request.date)
+    draft.into_plan(facts, preconditions, request.date)
 }
 
 /// What the user wants of a backup.
@@ -132,8 +132,8 @@ pub struct BackupRequest {
 /// The refusal says what prevents the plan.
 pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Refusal> {
     let BackupRequest { ssh, backup_to, boots, reason, date } = request;
-    let material = Material::of(facts).ok_or(Refusal::Facts)?;
-    let (node, touched) = only_node(facts, &material)?;
+    let preconditions = Preconditions::of(facts).ok_or(Refusal::Facts)?;
+    let (node, touched) = only_node(facts, &preconditions)?;
     if node.has_only_control_plane() {
         return Err(Refusal::no_data(facts, node));
     }
@@ -176,7 +176,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Re
         accepted: Vec::new(),
         own_checks: Default::default(),
     };
-    let mut plan = NodePlan { reason, ..draft.into_plan(facts, material, date)? };
+    let mut plan = NodePlan { reason, ..draft.into_plan(facts, preconditions, date)? };
     plan.sign(date);
     Ok(plan)
 }

@@ -7,7 +7,7 @@ use belay_facts::{ClusterFacts, DatastoreKind, Digest, Facts, KubeNode, NodeFact
 use belay_steps::{Earlier, Restorable};
 
 use crate::restored_servers::REVISION_MARGIN;
-use crate::{NodeMaterial, Refusal};
+use crate::{NodePreconditions, Refusal};
 
 /// Why the present state can neither be backed up nor be put back; `None` if it can.
 #[must_use]
@@ -81,9 +81,9 @@ pub fn datastore_damage(node: &NodeFacts) -> Option<String> {
 
 /// The K3s installation to which the earlier state belongs, in the form of a plan.
 #[must_use]
-pub fn earlier_node(found: &Restorable) -> Option<NodeMaterial> {
+pub fn earlier_node(found: &Restorable) -> Option<NodePreconditions> {
     let node = found.of.as_deref()?;
-    Some(NodeMaterial {
+    Some(NodePreconditions {
         name: String::new(),
         version: found.version.clone(),
         binary: node.binary.clone(),

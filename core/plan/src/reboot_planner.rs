@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_checks::Acceptance;
-use belay_facts::{Destination, Facts, Hindrance, NodeFacts, NodeRole, Span, WayClass, Workload};
+use belay_facts::{Blocker, Destination, Facts, NodeFacts, NodeRole, Span, WayClass, Workload};
 use serde::{Deserialize, Serialize};
 
 use crate::absence::{Absence, RebootSurvey, database_on};
@@ -13,7 +13,7 @@ use crate::host_work::hooks_of;
 use crate::member::{backup_steps, keeps_api, way_class};
 use crate::planner::{Measures, askable_gates};
 use crate::{
-    DrainRequest, Expect, GateName, Goal, Group, Material, Mebibytes, NodePlan, OwnCheck, Plan, Refusal, Server,
+    DrainRequest, Expect, GateName, Goal, Group, Mebibytes, NodePlan, OwnCheck, Plan, Preconditions, Refusal, Server,
     StepKind, WayBack,
 };
 
@@ -59,10 +59,10 @@ pub struct RebootRequest {
 impl RebootRequest {
     /// What the run will meet on its nodes.
     #[must_use]
-    pub fn hindrances(&self, facts: &Facts, drain: Option<&DrainRequest>) -> Vec<Hindrance> {
+    pub fn blockers(&self, facts: &Facts, drain: Option<&DrainRequest>) -> Vec<Blocker> {
         let of_node = |node: &NodeFacts| {
-            let of_drain = drain.map(|drain| drain.hindrances(&[&node.name])).unwrap_or_default();
-            [of_drain, self.survey.hindrances(facts, node, is_drained(drain, node))].concat()
+            let of_drain = drain.map(|drain| drain.blockers(&[&node.name])).unwrap_or_default();
+            [of_drain, self.survey.blockers(facts, node, is_drained(drain, node))].concat()
         };
         self.nodes(facts).into_iter().flat_map(of_node).collect()
     }
@@ -135,8 +135,8 @@ fn can_move_dns(facts: &Facts, from: &str) -> bool {
 }
 
 fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_database: bool) -> Result<NodePlan, Refusal> {
-    let material = Material::of(facts).ok_or(Refusal::Facts)?;
-    let (node, touched) = only_node(facts, &material)?;
+    let preconditions = Preconditions::of(facts).ok_or(Refusal::Facts)?;
+    let (node, touched) = only_node(facts, &preconditions)?;
     if node.unit.as_ref().is_some_and(|unit| !unit.enabled) {
         return Err(Refusal::NotEnabled { node: node.name.clone(), unit: touched.unit.clone() });
     }
@@ -188,7 +188,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
     };
 
     let updates = if request.update { hooks_of(facts, &node.name, true) } else { Vec::new() };
-    let mut plan = draft.into_plan(facts, material, request.date)?;
+    let mut plan = draft.into_plan(facts, preconditions, request.date)?;
     (plan.host.reboot, plan.host.updates) = (Some(reboot), updates);
     Ok(plan)
 }

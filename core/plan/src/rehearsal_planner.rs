@@ -6,8 +6,8 @@ use crate::draft::{Draft, only_node};
 use crate::planner::{Measures, whole_seconds};
 use crate::refusal::ensure_clone_can_start;
 use crate::{
-    Artifact, Expect, GateName, Goal, Material, Mebibytes, NodeMaterial, NodePlan, OwnCheck, Refusal, Step, StepKind,
-    WayBack, WayClass,
+    Artifact, Expect, GateName, Goal, Mebibytes, NodePlan, NodePreconditions, OwnCheck, Preconditions, Refusal, Step,
+    StepKind, WayBack, WayClass,
 };
 
 /// The name of the node in such a plan, so that nobody reads its `stop` as that of a live server.
@@ -23,7 +23,7 @@ pub struct RehearsalRequest {
     /// The release to try. `None` for a drill.
     pub target: Option<(K3sVersion, Artifact)>,
     /// The path of a copy of a backup, and the K3s in it. `None`: the clone is one of the node in the facts.
-    pub copy: Option<(String, NodeMaterial)>,
+    pub copy: Option<(String, NodePreconditions)>,
     /// How Belay reaches the machine for the clone; `None` for this one.
     pub ssh: Option<Destination>,
     pub soak: Span,
@@ -44,8 +44,8 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodeP
     let RehearsalRequest { target, copy, ssh, soak, stays, own_checks: (mut checks, skipped), date } = request;
     let facts = facts_of_clone(facts);
     let (clone_from, in_copy) = copy.unzip();
-    let material = material_of_clone(&facts, in_copy).ok_or(Refusal::Facts)?;
-    let (node, touched) = only_node(&facts, &material)?;
+    let preconditions = preconditions_of_clone(&facts, in_copy).ok_or(Refusal::Facts)?;
+    let (node, touched) = only_node(&facts, &preconditions)?;
     ensure_clone_can_start(node)?;
     let (to, artifact) = target.unzip();
     if to.as_ref() == Some(&touched.version) {
@@ -88,7 +88,7 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodeP
         group: CLONE,
         steps,
     };
-    let mut plan = NodePlan { clone_from, ..draft.into_plan(&facts, material, date)? };
+    let mut plan = NodePlan { clone_from, ..draft.into_plan(&facts, preconditions, date)? };
     plan.sign(date);
     Ok((plan, facts))
 }
@@ -123,8 +123,8 @@ fn facts_of_clone(facts: &Facts) -> Facts {
     facts
 }
 
-fn material_of_clone(facts: &Facts, in_copy: Option<NodeMaterial>) -> Option<Material> {
-    let Some(node) = in_copy else { return Material::of(facts) };
-    let cluster = Material::of(&Facts { nodes: Vec::new(), ..facts.clone() })?;
-    Some(Material { touched: vec![NodeMaterial { name: CLONE.to_owned(), ..node }], ..cluster })
+fn preconditions_of_clone(facts: &Facts, in_copy: Option<NodePreconditions>) -> Option<Preconditions> {
+    let Some(node) = in_copy else { return Preconditions::of(facts) };
+    let cluster = Preconditions::of(&Facts { nodes: Vec::new(), ..facts.clone() })?;
+    Some(Preconditions { touched: vec![NodePreconditions { name: CLONE.to_owned(), ..node }], ..cluster })
 }

@@ -8,7 +8,9 @@ use crate::draft::{Draft, only_node};
 use crate::member::{backup_steps, keeps_api, members_with, way_class};
 use crate::planner::{Measures, USUAL_GATES_TIME, askable_gates, whole_seconds};
 use crate::present::takes_part;
-use crate::{Artifact, GateName, Goal, Material, NodeMaterial, NodePlan, Refusal, RestoreSource, StepKind, WayBack};
+use crate::{
+    Artifact, GateName, Goal, NodePlan, NodePreconditions, Preconditions, Refusal, RestoreSource, StepKind, WayBack,
+};
 
 /// What the user wants to restore, and what Belay found for it.
 #[derive(Clone, Debug)]
@@ -35,7 +37,7 @@ pub struct RestoreRequest {
 pub struct Unread {
     pub why: String,
     /// Facts about the K3s from which the state to restore comes. They fill in for what the node lacks now.
-    pub earlier_k3s: NodeMaterial,
+    pub earlier_k3s: NodePreconditions,
 }
 
 /// Makes the plan that brings back an earlier state of the server: its data and the version that wrote them. The
@@ -48,11 +50,11 @@ pub struct Unread {
 pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<NodePlan, Refusal> {
     let RestoreRequest { to, datastore, source, ssh, backs_up, backup_to, soak, date, unread } = request;
     let [node] = facts.nodes.as_slice() else { return Err(Refusal::Nodes(facts.nodes.len())) };
-    let material = match &unread {
-        Some(unread) => material_of_unread(facts, node, &unread.earlier_k3s).ok_or(Refusal::Facts)?,
-        None => Material::of(facts).ok_or(Refusal::Facts)?,
+    let preconditions = match &unread {
+        Some(unread) => preconditions_of_unread(facts, node, &unread.earlier_k3s).ok_or(Refusal::Facts)?,
+        None => Preconditions::of(facts).ok_or(Refusal::Facts)?,
     };
-    let (node, touched) = only_node(facts, &material)?;
+    let (node, touched) = only_node(facts, &preconditions)?;
     if !takes_part(node, touched.datastore, datastore) {
         return Err(Refusal::Datastore { node: node.name.clone(), what: source.what, run: source.run });
     }
@@ -98,7 +100,7 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<NodePlan, 
         accepted: Vec::new(),
         own_checks: Default::default(),
     };
-    draft.into_plan(facts, material, date)
+    draft.into_plan(facts, preconditions, date)
 }
 
 /// The earlier binary of a node that gets only its binary back, and where it is.
@@ -120,8 +122,8 @@ pub struct BinaryRestoreRequest {
 /// The refusal says what prevents the plan.
 pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Result<NodePlan, Refusal> {
     let BinaryRestoreRequest { to, source, ssh, soak, date } = request;
-    let material = Material::of(facts).ok_or(Refusal::Facts)?;
-    let (node, touched) = only_node(facts, &material)?;
+    let preconditions = Preconditions::of(facts).ok_or(Refusal::Facts)?;
+    let (node, touched) = only_node(facts, &preconditions)?;
     let measures = Measures::of(node, source.binary_size, soak);
     let (mut gates, not_asked) = askable_gates(facts);
     // The soak waits for the old charts all the same, but one that fails must not bring the unwanted version back.
@@ -149,7 +151,7 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
         accepted: Vec::new(),
         own_checks: Default::default(),
     };
-    draft.into_plan(facts, material, date)
+    draft.into_plan(facts, preconditions, date)
 }
 
 /// The earlier binary, which is on the node already.
@@ -212,11 +214,11 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
     }
 }
 
-/// The material of a plan for a server that cannot be read. It comes from the node as far as possible, and otherwise
+/// The preconditions of a plan for a server that cannot be read. They come from the node as far as possible, and otherwise
 /// from the K3s that is restored.
-fn material_of_unread(facts: &Facts, node: &NodeFacts, then: &NodeMaterial) -> Option<Material> {
+fn preconditions_of_unread(facts: &Facts, node: &NodeFacts, then: &NodePreconditions) -> Option<Preconditions> {
     let cluster = facts.cluster.as_ref()?;
-    let mut touched = NodeMaterial { name: node.name.clone(), ..then.clone() };
+    let mut touched = NodePreconditions { name: node.name.clone(), ..then.clone() };
     if node.has_only_control_plane() {
         touched.datastore = DatastoreKind::External;
     }
@@ -236,5 +238,5 @@ fn material_of_unread(facts: &Facts, node: &NodeFacts, then: &NodeMaterial) -> O
     }
     let mut nodes: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
     nodes.sort();
-    Some(Material { cluster: cluster.id.clone(), ca: cluster.ca, nodes, touched: vec![touched] })
+    Some(Preconditions { cluster: cluster.id.clone(), ca: cluster.ca, nodes, touched: vec![touched] })
 }

@@ -8,7 +8,7 @@ use crate::Approval;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Allowance {
-    /// The release that the policy wants. The run may be one rung of the way there.
+    /// The release that the policy wants. The run may be one hop of the way there.
     pub target: K3sVersion,
     pub given: Timestamp,
     /// When the window closes or a freeze begins.

@@ -144,9 +144,9 @@ fn with_failed_attempt(waiting: PolicyStatus, history: &History, release: &K3sVe
 }
 
 impl Situation {
-    /// `rung` is the release of the policy, or one on the way there.
-    fn went_back(&self, rung: &K3sVersion) -> Option<PolicyStatus> {
-        let (run, given_up) = self.history.went_back(rung, &self.running)?;
+    /// `hop` is the release of the policy, or one on the way there.
+    fn went_back(&self, hop: &K3sVersion) -> Option<PolicyStatus> {
+        let (run, given_up) = self.history.went_back(hop, &self.running)?;
         let so = if *given_up == self.release {
             "so Belay is waiting for another release"
         } else {
@@ -160,15 +160,15 @@ impl Situation {
 }
 
 impl Work {
-    /// Why the policy does not take this rung next, although a user could.
+    /// Why the policy does not take this hop next, although a user could.
     #[must_use]
-    pub fn refuse_rung(&self, rung: &K3sVersion, releases: &Releases) -> Option<PolicyStatus> {
-        // Only an accepted risk lets the next rung skip a minor.
-        let is_new = self.situation.running.iter().all(|running| running.minor < rung.minor);
-        let skips = is_new && releases.is_later_minor(rung.minor) && !self.needs_approval;
+    pub fn refuse_hop(&self, hop: &K3sVersion, releases: &Releases) -> Option<PolicyStatus> {
+        // Only an accepted risk lets the next hop skip a minor.
+        let is_new = self.situation.running.iter().all(|running| running.minor < hop.minor);
+        let skips = is_new && releases.is_later_minor(hop.minor) && !self.needs_approval;
         let why = "a policy never skips a minor version to reach one that is unknown to Belay";
         let next = vec!["set the policy to the next minor version first".to_owned()];
-        self.situation.went_back(rung).or_else(|| skips.then(|| self.blocked(why, next)))
+        self.situation.went_back(hop).or_else(|| skips.then(|| self.blocked(why, next)))
     }
 
     #[must_use]

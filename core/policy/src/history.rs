@@ -169,7 +169,7 @@ impl History {
         since_commit.find(|run| run.end.is_none() || run.needs_human)
     }
 
-    /// The run in which this release, or a rung of the way to it, went back, and which of them it was. `running` has
+    /// The run in which this release, or a hop of the way to it, went back, and which of them it was. `running` has
     /// the version of each node.
     #[must_use]
     pub fn went_back(&self, release: &K3sVersion, running: &[K3sVersion]) -> Option<(&PastRun, &K3sVersion)> {
@@ -199,7 +199,7 @@ impl History {
         (run.allowance.as_ref()?.target == *release).then_some((run, run.failure.as_deref()?))
     }
 
-    /// When the policy last began a rung, or an attempt at this release.
+    /// When the policy last began a hop, or an attempt at this release.
     #[must_use]
     pub fn last_start(&self, release: &K3sVersion) -> Option<Timestamp> {
         let mut upgrades = self.0.iter().rev().filter(|run| run.goal == Goal::Upgrade);

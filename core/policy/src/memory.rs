@@ -86,7 +86,7 @@ pub struct EarlyDownload {
     /// The release that the policy wanted.
     pub release: K3sVersion,
     pub running: Vec<K3sVersion>,
-    /// The rung that is in the cache now. `None` if the attempt has failed.
+    /// The hop that is in the cache now. `None` if the attempt has failed.
     pub got: Option<K3sVersion>,
 }
 

@@ -57,8 +57,9 @@ fn terms(plan: &Plan) -> Option<Digest> {
     let mut nodes: Vec<&NodePlan> = plan.nodes.iter().collect();
     // The order of servers changes with the leader of etcd.
     nodes.sort_by_key(|node| node.node());
-    let terms =
-        Digest::of_json(&nodes.iter().map(|node| (&node.material, binaries(node), &node.checks)).collect::<Vec<_>>());
+    let terms = Digest::of_json(
+        &nodes.iter().map(|node| (&node.preconditions, binaries(node), &node.checks)).collect::<Vec<_>>(),
+    );
     let hooks: Vec<_> = nodes.iter().map(|node| &node.host.hooks).collect();
     // Without hooks, the proposals of earlier versions stay valid.
     if hooks.iter().all(|hooks| hooks.is_empty()) { terms } else { Digest::of_json(&(terms, hooks)) }

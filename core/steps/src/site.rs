@@ -11,7 +11,8 @@ pub struct Site {
     /// has no name.
     pub url: String,
     /// The address and port of the load balancer, such as `192.0.2.10:443`.
-    pub door: String,
+    #[serde(rename = "door")]
+    pub endpoint: String,
 }
 
 /// How a site answered one request.
@@ -81,7 +82,7 @@ impl KnownSite {
     /// The site with its answer of now, and how long it was away.
     #[must_use]
     pub fn with_answer(&self, now: Option<SiteAnswer>, away: Span) -> WatchedSite {
-        let ipv6 = self.site.door.starts_with('[');
+        let ipv6 = self.site.endpoint.starts_with('[');
         WatchedSite { url: self.site.url.clone(), ipv6, before: self.answer.clone(), now, away }
     }
 }

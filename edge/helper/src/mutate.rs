@@ -11,7 +11,7 @@ use belay_wire::{CLONE_UNIT, Fault, FaultKind, Mutation, Op, Reply, StepProbe, W
 use crate::exchange::marker::drop_marker;
 use crate::exchange::whole::unfinished_exchange;
 use crate::facts::unit::{Unit, queue, reset_failed};
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 use crate::node::channel::Channel;
@@ -29,7 +29,7 @@ pub(crate) fn mutate(
     places: &Places,
     mutation: &Mutation,
     channel: &mut dyn Channel,
-    digests: &SeenDigests,
+    digests: &DigestCache,
 ) -> Result<Reply, Fault> {
     let begun = Instant::now();
     let by = channel.by().cloned();
@@ -62,7 +62,7 @@ pub(crate) fn mutate(
 struct Admitted<'a> {
     places: &'a Places,
     mutation: &'a Mutation,
-    digests: &'a SeenDigests,
+    digests: &'a DigestCache,
     begun: Instant,
     _lock: Lock,
 }
@@ -71,7 +71,7 @@ fn admit_request<'a>(
     places: &'a Places,
     mutation: &'a Mutation,
     begun: Instant,
-    digests: &'a SeenDigests,
+    digests: &'a DigestCache,
     by: Option<Coordinator>,
 ) -> Result<Admitted<'a>, Fault> {
     check_names(mutation)?;

@@ -22,7 +22,7 @@ use crate::clone;
 use crate::facts::credentials::api_port;
 use crate::facts::discovery::Installation;
 use crate::files::clock::Now;
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::places::Places;
 use crate::mutate;
@@ -156,7 +156,7 @@ fn answer_all<W: Write>(
     mut link: Link<W>,
     may_ask: fn(&Request) -> Result<(), Fault>,
 ) -> Result<(), ServeError> {
-    let digests = SeenDigests::default();
+    let digests = DigestCache::default();
     let mut renewal = Renewal::default();
     let mut watches = Watches::default();
     loop {
@@ -190,7 +190,7 @@ fn answer_request<W: Write>(
     places: &Places,
     request: &Request,
     link: &mut Link<W>,
-    digests: &SeenDigests,
+    digests: &DigestCache,
     (watches, renewal): (&mut Watches, &mut Renewal),
 ) -> Result<Reply, Fault> {
     match request {

@@ -91,7 +91,7 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
     let mut terms = terms_of(&plan, now, asked.until)?;
     let signed = match &asked.key {
         Some(key) => {
-            tell_what_vouches(&plan, &asked.witness).await?;
+            log_trust_source(&plan, &asked.witness).await?;
             (!asked.dry_run).then(|| sign(&terms, key, &beside)).transpose()?
         }
         // An approver on another machine has signed it.
@@ -144,7 +144,7 @@ fn terms_of(plan: &Plan, now: Timestamp, until: Option<Timestamp>) -> Result<App
 }
 
 /// The approver answers for the digests, and the plan only says what its maker wants it to. So this machine asks again.
-async fn tell_what_vouches(plan: &Plan, witness: &Witness) -> Result<(), Error> {
+async fn log_trust_source(plan: &Plan, witness: &Witness) -> Result<(), Error> {
     let Some(witness) = &witness.0 else { return Ok(()) };
     for (artifact, answer) in ask_witness_again(plan, witness).await {
         let (name, binary) = (witness.name(), format!("the binary for {}, {}", artifact.arch, artifact.sha256));

@@ -15,7 +15,7 @@ use crate::phases::resolve::{ResolvedCheck, resolve_check};
 use crate::plan_inputs::accepted::accepted_risks;
 use crate::plan_inputs::advisories::{count_advisories, learn_cached_contents};
 use crate::plan_inputs::components::learn_from_cache;
-use crate::plan_inputs::judge::{judge, ladder_hints};
+use crate::plan_inputs::judge::{judge, upgrade_path_hints};
 use crate::plan_inputs::preview::make_preview;
 pub use crate::request::Check;
 use crate::root::ensure_root;
@@ -66,7 +66,7 @@ fn evaluate(context: &Context, asked: &Check, resolved: ResolvedCheck, gathered:
     }
     let is_known = |finding: &Finding| baseline.as_ref().is_some_and(|baseline| baseline.knows(finding));
     let (known, findings): (Vec<Finding>, Vec<Finding>) = found.into_iter().partition(is_known);
-    let next = to.as_ref().filter(|_| blocks(&findings)).and_then(|to| ladder_hints(facts, to, knowledge));
+    let next = to.as_ref().filter(|_| blocks(&findings)).and_then(|to| upgrade_path_hints(facts, to, knowledge));
     Ok(Checked {
         users: to.as_ref().map(|to| api_users(facts, to, knowledge)).unwrap_or_default(),
         advisories: count_advisories(&participants, to.as_ref(), knowledge),

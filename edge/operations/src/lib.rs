@@ -44,7 +44,7 @@ pub use given_file::read_plan;
 pub use logins::inventory::Inventory;
 pub use logins::link::{node_name, open_link};
 pub use operation::{Outcome, operate};
-pub use plan_inputs::components::learn_rungs;
+pub use plan_inputs::components::learn_hops;
 pub use plan_inputs::judge::running_version;
 pub use plan_inputs::own_checks::read_check_file;
 pub use plan_inputs::target::{may_exist, target_release, unknown_release};

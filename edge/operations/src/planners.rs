@@ -34,8 +34,8 @@ pub fn with_default_run(context: &Context, request: &Request) -> Request {
 pub async fn plan_request(context: &Context, request: &Request, mode: Mode) -> Result<Prepared, Error> {
     match request {
         Request::Upgrade(asked) => upgrade::prepare(context, asked).await,
-        Request::Apply { file, mirror, vouchers, follow_ups, .. } => {
-            let prepared = apply::prepare(context, file, mirror.as_ref(), vouchers).await?;
+        Request::Apply { file, mirror, trust_sources, follow_ups, .. } => {
+            let prepared = apply::prepare(context, file, mirror.as_ref(), trust_sources).await?;
             Ok(Prepared { follow_ups: follow_ups.clone(), ..prepared })
         }
         Request::Reboot(asked) => reboot::prepare(context, asked).await,

@@ -19,7 +19,7 @@ pub enum Request {
     Apply {
         file: PathBuf,
         mirror: Option<Origin>,
-        vouchers: Vouchers,
+        trust_sources: TrustSources,
         approval: Option<PathBuf>,
         /// The keys that the plan must have.
         encrypt_to: Vec<String>,
@@ -39,14 +39,14 @@ pub enum Request {
     },
     Rollback {
         run: Option<String>,
-        back: GoBack,
+        back: RollbackOptions,
     },
     /// Without `run`, the newest backup in `from` counts.
     Restore {
         run: Option<String>,
         from: Option<Copies>,
         backup_to: Option<PathBuf>,
-        back: GoBack,
+        back: RollbackOptions,
     },
     /// A run on a clone: of the live server, or of the newest backup in `from`. Without a release it is a drill.
     Rehearse {
@@ -94,7 +94,7 @@ pub struct Upgrade {
     /// A tag, a minor version or a channel.
     pub to: String,
     /// Whether Belay makes several upgrades in a row if one is not enough.
-    pub climbs: bool,
+    pub allows_hops: bool,
     pub plan_file: Option<PathBuf>,
     pub soak: Span,
     pub way_back: WayClass,
@@ -150,7 +150,7 @@ pub struct Check {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct GoBack {
+pub struct RollbackOptions {
     /// The time by which the user confirms that later writes are lost.
     pub discard_writes_since: Option<Timestamp>,
     pub soak: Span,
@@ -162,7 +162,7 @@ pub struct GoBack {
 pub struct Rehearsed {
     pub to: String,
     /// If `to` needs several upgrades, try the first one. A policy has chosen that one already.
-    pub climbs: bool,
+    pub allows_hops: bool,
     pub soak: Span,
     pub stays: bool,
     pub checks: Checks,
@@ -177,19 +177,19 @@ pub struct Source {
     pub sha256: Vec<Digest>,
     pub allow_plain_http: bool,
     pub channels: String,
-    pub vouchers: Vouchers,
+    pub trust_sources: TrustSources,
 }
 
 impl Source {
     /// Whether the user verifies the binary by its checksum or by a signature.
     pub(crate) const fn is_pinned_or_signed(&self) -> bool {
-        !self.sha256.is_empty() || self.vouchers.release_key.is_some()
+        !self.sha256.is_empty() || self.trust_sources.release_key.is_some()
     }
 }
 
 /// Who vouches for a release, besides its mirror.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Vouchers {
+pub struct TrustSources {
     /// A public key of minisign, or its file.
     pub release_key: Option<String>,
     pub witness: Witness,

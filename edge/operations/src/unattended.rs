@@ -2,6 +2,7 @@
 
 mod announce;
 mod backups;
+mod hop;
 mod look;
 mod newer_plan;
 mod open_run;
@@ -9,7 +10,6 @@ mod pass;
 mod publish;
 mod reboot;
 mod request;
-mod rung;
 mod source;
 mod stall;
 

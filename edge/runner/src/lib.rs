@@ -25,8 +25,7 @@ pub use facts::admin_api::open_api;
 pub use facts::coming_up::gather_when_up;
 pub use facts::gather::{Gathered, gather, gather_passwords, gather_userland};
 pub use facts::host_work::{
-    add_healthy_storage, add_restart_candidates, kured_hindrances, nodes_with_labels, survey_for_drain,
-    survey_for_reboot,
+    add_healthy_storage, add_restart_candidates, kured_blockers, nodes_with_labels, survey_for_drain, survey_for_reboot,
 };
 pub use facts::objects::{gather_helm_releases, gather_inventory};
 pub use facts::traces::{has_k3s_service, trace_of_k3s};

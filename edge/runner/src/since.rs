@@ -260,7 +260,7 @@ async fn ask_node(
     let mut link = Link::open(name, destination).await?;
     let what = "report the state of the K3s service";
     let confused = || LinkError::Confused { node: name.to_owned(), what: what.to_owned() };
-    let touched = plan.material.touched.first().ok_or_else(confused)?;
+    let touched = plan.preconditions.touched.first().ok_or_else(confused)?;
     let (unit, data_dir) = (touched.unit.clone(), touched.data_dir.clone());
     let log = link.recent_log(&unit, &data_dir, passed).await?;
     match link.call(&Request::Observe { unit, data_dir, digest: false }, what, OBSERVE, |_| {}).await? {

@@ -371,5 +371,5 @@ impl Coordinator {
 /// The probe has seen a part of the revisions that clients have seen.
 fn measured(world: &mut World) -> Event {
     let seen = world.seen.saturating_sub(world.dice.below(3));
-    Event::Measured { outages: Vec::new(), shots: 1, seen, on_node: None, load: None, dns: None }
+    Event::Measured { outages: Vec::new(), probes: 1, seen, on_node: None, load: None, dns: None }
 }

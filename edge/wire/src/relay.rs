@@ -124,10 +124,10 @@ mod tests {
         };
         let relay = start(&near, |_| None);
         start(&far, |address| TcpStream::connect(address).ok());
-        let [door, server] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [endpoint, server] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let open = |address: &str| {
-            let client = TcpStream::connect(door.local_addr().unwrap()).unwrap();
-            relay.carry(door.accept().unwrap().0, address);
+            let client = TcpStream::connect(endpoint.local_addr().unwrap()).unwrap();
+            relay.carry(endpoint.accept().unwrap().0, address);
             client
         };
         let pair = || (open(&server.local_addr().unwrap().to_string()), server.accept().unwrap().0);

@@ -56,7 +56,7 @@ pub(crate) fn downtime(report: &Report) -> String {
 fn total(api: &ApiGap) -> String {
     const INTERRUPTED: &str = " (not measured while the run was interrupted)";
     let Some(sum) = [api.forward, api.through, api.back].into_iter().flatten().reduce(|all, part| all + part) else {
-        let remark = if api.unmeasured.is_empty() || api.shots == 0 { "" } else { INTERRUPTED };
+        let remark = if api.unmeasured.is_empty() || api.probes == 0 { "" } else { INTERRUPTED };
         return format!("{}{remark}", api.parts().0);
     };
     let remark = match api.outages.last() {

@@ -4,17 +4,17 @@ use serde::Serialize;
 
 mod build;
 mod graph;
+mod hop;
 mod no_route;
 mod obstacle;
-mod rung;
 mod standing;
 
 pub use graph::ReleaseGraph;
+pub use hop::{Avoided, Hop};
 pub use no_route::NoRoute;
-pub use rung::{Avoided, Rung};
 pub use standing::Standing;
 
-/// A ladder: a safe series of upgrades from the running version to the target. Each rung is one exact release.
+/// An upgrade path: a safe series of upgrades from the running version to the target. Each hop is one exact release.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Route {
@@ -25,5 +25,6 @@ pub struct Route {
     /// Why a single upgrade is not enough. `None` if it is.
     pub not_at_once: Option<String>,
     /// In order, with the target last. Empty if the target runs already.
-    pub rungs: Vec<Rung>,
+    #[serde(rename = "rungs")]
+    pub hops: Vec<Hop>,
 }

@@ -1,4 +1,4 @@
-//! Tests releases that are newer than the tables: their findings and their ladders.
+//! Tests releases that are newer than the tables: their findings and their upgrade paths.
 
 use belay_checks::{Components, Finding, Knowledge, ReleaseGraph, Releases, Severity, Standing, Verdict, check};
 use belay_facts::{DatastoreKind, K3sVersion};
@@ -67,7 +67,7 @@ fn the_binary_of_the_target_overrules_its_lower_bound_but_not_the_tables() {
     }
     assert_eq!(alarms(&server("1.35.4", "3.6.7", "1.36.6"), &learned), [ETCD_37, UNKNOWN]);
     assert_eq!(learned.releases.look_up(&tag("1.36.5")).etcd.as_deref(), Some("3.6.14"));
-    assert_eq!(ladder(&learned.releases, "1.35.4", None, "1.36.6").unwrap(), ["1.36.5", "1.36.6"].map(tag));
+    assert_eq!(upgrade_path(&learned.releases, "1.35.4", None, "1.36.6").unwrap(), ["1.36.5", "1.36.6"].map(tag));
 }
 
 #[test]
@@ -94,37 +94,37 @@ fn only_the_containerd_of_k3s_counts_as_its_component() {
     assert_eq!(running("containerd://1.7.2").containerd, None);
 }
 
-fn ladder(releases: &Releases, from: &str, etcd: Option<&str>, to: &str) -> Option<Vec<K3sVersion>> {
+fn upgrade_path(releases: &Releases, from: &str, etcd: Option<&str>, to: &str) -> Option<Vec<K3sVersion>> {
     let standing = Standing { tag: tag(from), datastore: Some(DatastoreKind::Etcd), etcd: etcd.map(str::to_owned) };
     let route = ReleaseGraph::new(releases, &standing).route(&tag(to)).ok()?;
-    Some(route.rungs.into_iter().map(|rung| rung.tag).collect())
+    Some(route.hops.into_iter().map(|hop| hop.tag).collect())
 }
 
 #[test]
-fn a_ladder_may_begin_and_end_beyond_the_tables() {
-    for (from, etcd, rungs) in [
+fn an_upgrade_path_may_begin_and_end_beyond_the_tables() {
+    for (from, etcd, hops) in [
         ("1.34.12", None, &["1.35.9", "1.36.6"][..]),
         ("1.36.1", None, &["1.36.5", "1.37.2"][..]),
         ("1.36.6", None, &["1.37.1", "1.38.0"][..]),
         ("1.36.6", Some("3.6.16"), &["1.36.7"][..]),
         ("1.38.1", Some("3.8.0"), &["1.39.0"][..]),
     ] {
-        let found = ladder(&knowledge().releases, from, etcd, rungs.last().unwrap());
-        assert_eq!(found, Some(rungs.iter().copied().map(tag).collect()), "{from}");
+        let found = upgrade_path(&knowledge().releases, from, etcd, hops.last().unwrap());
+        assert_eq!(found, Some(hops.iter().copied().map(tag).collect()), "{from}");
     }
 }
 
 #[test]
-fn a_rung_in_between_must_be_known_to_exist() {
+fn a_hop_in_between_must_be_known_to_exist() {
     let mut releases = knowledge().releases.clone();
     // The known releases of 1.36 have an older etcd than the one that runs.
-    let ladders = |releases: &Releases| {
-        [ladder(releases, "1.35.12", Some("3.6.16"), "1.37.4"), ladder(releases, "1.37.1", None, "1.39.0")]
+    let upgrade_paths = |releases: &Releases| {
+        [upgrade_path(releases, "1.35.12", Some("3.6.16"), "1.37.4"), upgrade_path(releases, "1.37.1", None, "1.39.0")]
     };
-    assert_eq!(ladders(&releases), [None, None]);
-    for rung in ["1.36.8", "1.38.3"] {
-        releases.learn(&tag(rung), Components::default());
+    assert_eq!(upgrade_paths(&releases), [None, None]);
+    for hop in ["1.36.8", "1.38.3"] {
+        releases.learn(&tag(hop), Components::default());
     }
     let expected = [["1.36.8", "1.37.4"], ["1.38.3", "1.39.0"]];
-    assert_eq!(ladders(&releases), expected.map(|rungs| Some(rungs.map(tag).to_vec())));
+    assert_eq!(upgrade_paths(&releases), expected.map(|hops| Some(hops.map(tag).to_vec())));
 }

@@ -1,4 +1,4 @@
-//! Tests the search for a ladder: properties of the ladders between all known releases, and the known cases in which a patch
+//! Tests the search for an upgrade path: properties of the upgrade paths between all known releases, and the known cases in which a patch
 //! release decides. The tests read problems and etcd versions from the tables themselves, so that an error in the search shows.
 
 use std::collections::BTreeMap;
@@ -17,14 +17,14 @@ fn find(from: &str, to: &str, datastore: Option<DatastoreKind>) -> Result<Route,
     ReleaseGraph::new(releases, &Standing { tag: tag(from), datastore, etcd: None }).route(&tag(to))
 }
 
-fn ladder(route: &Route) -> Vec<String> {
-    route.rungs.iter().map(|rung| rung.tag.tag()).collect()
+fn upgrade_path(route: &Route) -> Vec<String> {
+    route.hops.iter().map(|hop| hop.tag.tag()).collect()
 }
 
 #[test]
-fn ladders_obey_the_rules_of_etcd_between_patch_releases() {
+fn upgrade_paths_obey_the_rules_of_etcd_between_patch_releases() {
     let etcd = Some(DatastoreKind::Etcd);
-    for (from, to, rungs) in [
+    for (from, to, hops) in [
         // etcd 3.5.21 and 3.5.25 must not go to 3.6, neither with a patch release of 1.33 nor with the next minor.
         ("v1.33.6+k3s1", "v1.33.13+k3s2", vec!["v1.33.10+k3s1", "v1.33.13+k3s2"]),
         ("v1.33.7+k3s1", "v1.34.3+k3s1", vec!["v1.33.10+k3s1", "v1.34.3+k3s1"]),
@@ -45,8 +45,8 @@ fn ladders_obey_the_rules_of_etcd_between_patch_releases() {
         ),
     ] {
         let found = find(from, to, etcd).unwrap_or_else(|no| panic!("{from} → {to}: {no}"));
-        assert_eq!(ladder(&found), rungs, "{from} → {to}");
-        assert_eq!(found.not_at_once.is_some(), rungs.len() > 1, "{from} → {to}");
+        assert_eq!(upgrade_path(&found), hops, "{from} → {to}");
+        assert_eq!(found.not_at_once.is_some(), hops.len() > 1, "{from} → {to}");
     }
 }
 
@@ -54,12 +54,12 @@ fn ladders_obey_the_rules_of_etcd_between_patch_releases() {
 fn without_etcd_its_rules_do_not_count() {
     for kind in [DatastoreKind::Sqlite, DatastoreKind::External] {
         let found = find("v1.33.6+k3s1", "v1.34.12+k3s1", Some(kind)).unwrap();
-        assert_eq!(ladder(&found), ["v1.34.12+k3s1"]);
+        assert_eq!(upgrade_path(&found), ["v1.34.12+k3s1"]);
         let found = find("v1.24.17+k3s1", "v1.28.15+k3s1", Some(kind)).unwrap();
-        assert_eq!(ladder(&found), ["v1.25.16+k3s4", "v1.26.15+k3s1", "v1.27.16+k3s1", "v1.28.15+k3s1"]);
+        assert_eq!(upgrade_path(&found), ["v1.25.16+k3s4", "v1.26.15+k3s1", "v1.27.16+k3s1", "v1.28.15+k3s1"]);
     }
     // If the datastore is unknown, the strictest rules count, which are those of etcd.
-    assert_eq!(ladder(&find("v1.33.6+k3s1", "v1.34.12+k3s1", None).unwrap()).len(), 2);
+    assert_eq!(upgrade_path(&find("v1.33.6+k3s1", "v1.34.12+k3s1", None).unwrap()).len(), 2);
 }
 
 #[test]
@@ -89,9 +89,9 @@ fn an_impossible_target_is_refused_with_the_nearest_possible_one() {
 }
 
 #[test]
-fn a_ladder_to_the_running_version_is_empty() {
+fn an_upgrade_path_to_the_running_version_is_empty() {
     let found = find("v1.36.3+k3s1", "v1.36.3+k3s1", None).unwrap();
-    assert!(found.rungs.is_empty() && found.not_at_once.is_none());
+    assert!(found.hops.is_empty() && found.not_at_once.is_none());
 }
 
 #[test]
@@ -104,25 +104,25 @@ fn the_running_etcd_counts_if_the_tables_do_not_know_it() {
     let releases = &knowledge().releases;
     assert!(ReleaseGraph::new(releases, &standing(None)).route(&tag("v1.34.12+k3s1")).is_err());
     let found = ReleaseGraph::new(releases, &standing(Some("3.6.7"))).route(&tag("v1.34.12+k3s1")).unwrap();
-    assert_eq!(ladder(&found), ["v1.34.12+k3s1"]);
+    assert_eq!(upgrade_path(&found), ["v1.34.12+k3s1"]);
 }
 
 #[test]
 fn each_avoided_release_has_a_reason() {
     let found = find("v1.33.6+k3s1", "v1.34.12+k3s1", Some(DatastoreKind::Etcd)).unwrap();
-    let rung = &found.rungs[0];
-    assert!(rung.why.contains("3.5.26 can be upgraded to 3.6.14"), "{}", rung.why);
-    let avoided = |name: &str| rung.avoided.iter().find(|avoided| avoided.tag == tag(name)).map(|a| a.why.as_str());
-    assert!(avoided("v1.33.11+k3s1").unwrap().contains("3.6 needs 3.5.26"), "{:?}", rung.avoided);
-    assert!(avoided("v1.33.12+k3s1").unwrap().contains("does not know"), "{:?}", rung.avoided);
+    let hop = &found.hops[0];
+    assert!(hop.why.contains("3.5.26 can be upgraded to 3.6.14"), "{}", hop.why);
+    let avoided = |name: &str| hop.avoided.iter().find(|avoided| avoided.tag == tag(name)).map(|a| a.why.as_str());
+    assert!(avoided("v1.33.11+k3s1").unwrap().contains("3.6 needs 3.5.26"), "{:?}", hop.avoided);
+    assert!(avoided("v1.33.12+k3s1").unwrap().contains("does not know"), "{:?}", hop.avoided);
     let found = find("v1.31.14+k3s1", "v1.33.13+k3s2", Some(DatastoreKind::Etcd)).unwrap();
-    let bad = found.rungs[0].avoided.iter().find(|avoided| avoided.tag == tag("v1.32.3+k3s1")).unwrap();
+    let bad = found.hops[0].avoided.iter().find(|avoided| avoided.tag == tag("v1.32.3+k3s1")).unwrap();
     assert!(bad.why.contains("CVE-2025-46599"), "{}", bad.why);
 }
 
 /// Tests every pair of known releases, with etcd and without.
 #[test]
-fn every_ladder_obeys_all_rules_and_every_answer_has_a_reason() {
+fn every_upgrade_path_obeys_all_rules_and_every_answer_has_a_reason() {
     let releases = &knowledge().releases;
     let builds: Vec<K3sVersion> = releases.builds().into_iter().cloned().collect();
     assert!(builds.len() > 90, "{}", builds.len());
@@ -147,7 +147,7 @@ fn every_ladder_obeys_all_rules_and_every_answer_has_a_reason() {
                         refused += 1;
                         assert!(!no.why.is_empty(), "{case}");
                         if let Some(nearest) = &no.nearest {
-                            assert!(nearest.rungs.last().is_some_and(|rung| rung.tag == nearest.to), "{case}");
+                            assert!(nearest.hops.last().is_some_and(|hop| hop.tag == nearest.to), "{case}");
                             assert_ne!(nearest.to, *to, "{case}");
                         } else {
                             assert!(
@@ -159,31 +159,31 @@ fn every_ladder_obeys_all_rules_and_every_answer_has_a_reason() {
                     }
                 };
                 found += 1;
-                assert_eq!(route.rungs.is_empty(), from == to, "{case}");
-                assert!(route.rungs.is_empty() || route.rungs.last().is_some_and(|rung| rung.tag == *to), "{case}");
-                assert_eq!(route.not_at_once.is_some(), route.rungs.len() > 1, "{case}");
+                assert_eq!(route.hops.is_empty(), from == to, "{case}");
+                assert!(route.hops.is_empty() || route.hops.last().is_some_and(|hop| hop.tag == *to), "{case}");
+                assert_eq!(route.not_at_once.is_some(), route.hops.len() > 1, "{case}");
                 let mut below = from.clone();
-                for rung in &route.rungs {
-                    assert!(rung.tag > below, "{case}: goes back at {}", rung.tag);
-                    assert!(rung.tag.minor <= below.minor + 1, "{case}: skips a minor at {}", rung.tag);
-                    assert!(!rung.why.is_empty(), "{case}");
-                    assert!(rung.avoided.iter().all(|a| !a.why.is_empty() && a.tag != rung.tag), "{case}");
-                    let release = &known[&rung.tag];
-                    assert!(release.known && releases.exists(&rung.tag), "{case}: {} is not known", rung.tag);
+                for hop in &route.hops {
+                    assert!(hop.tag > below, "{case}: goes back at {}", hop.tag);
+                    assert!(hop.tag.minor <= below.minor + 1, "{case}: skips a minor at {}", hop.tag);
+                    assert!(!hop.why.is_empty(), "{case}");
+                    assert!(hop.avoided.iter().all(|a| !a.why.is_empty() && a.tag != hop.tag), "{case}");
+                    let release = &known[&hop.tag];
+                    assert!(release.known && releases.exists(&hop.tag), "{case}: {} is not known", hop.tag);
                     let bad = |h: &&belay_checks::Hazard| h.severity == Severity::Block;
                     assert_eq!(release.hazards.iter().find(bad), None, "{case}");
                     if datastore != Some(DatastoreKind::Sqlite) {
-                        let new = etcd_of(&rung.tag).unwrap_or_else(|| panic!("{case}: etcd of {}", rung.tag));
+                        let new = etcd_of(&hop.tag).unwrap_or_else(|| panic!("{case}: etcd of {}", hop.tag));
                         match etcd_of(&below) {
                             Some(old) => {
-                                assert!(old <= new, "{case}: etcd goes back at {}", rung.tag);
+                                assert!(old <= new, "{case}: etcd goes back at {}", hop.tag);
                                 assert!(new[1] < 6 || old[1] >= 6 || old >= vec![3, 5, 26], "{case}: {old:?} {new:?}");
                                 assert!(new[1] < 7 || old[1] >= 7 || old >= vec![3, 6, 11], "{case}: {old:?} {new:?}");
                             }
                             None => assert_eq!(new[1], 5, "{case}: from an unknown etcd to {new:?}"),
                         }
                     }
-                    below = rung.tag.clone();
+                    below = hop.tag.clone();
                 }
             }
         }

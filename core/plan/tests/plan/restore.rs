@@ -2,7 +2,7 @@
 
 use belay_facts::{CopyKind, DatastoreKind, Digest, Facts, NodeRole, Span};
 use belay_plan::{
-    BinaryRestoreRequest, ClusterLint, GateName, Goal, Lint, NodeMaterial, NodePlan, Plan, Reached, Refusal,
+    BinaryRestoreRequest, ClusterLint, GateName, Goal, Lint, NodePlan, NodePreconditions, Plan, Reached, Refusal,
     RestoreRequest, RestoreSource, Server, StepKind, Unread, WayClass, binary_restore_plan, plan_rollback,
     restore_plan,
 };
@@ -86,8 +86,8 @@ fn a_restore_into_another_kind_of_datastore_is_refused() {
     assert!(matches!(refused, Refusal::Datastore { .. }), "{refused}");
 }
 
-fn earlier_k3s() -> NodeMaterial {
-    NodeMaterial {
+fn earlier_k3s() -> NodePreconditions {
+    NodePreconditions {
         name: "pi".into(),
         version: "v1.34.1+k3s1".parse().unwrap(),
         binary: "/usr/local/bin/k3s".into(),
@@ -122,7 +122,7 @@ fn a_restore_over_an_unreadable_server_makes_no_backup_and_cannot_go_back() {
         assert_eq!((back(Reached::Prepared), back(Reached::Stopped)), (vec![Release], vec![Release]));
         assert_eq!((back(Reached::Started), plan.can_go_back_from(Reached::Started)), (vec![], false));
         assert_eq!(
-            plan.material.touched[0].name, facts.nodes[0].name,
+            plan.preconditions.touched[0].name, facts.nodes[0].name,
             "the present name of the node, not the earlier one"
         );
     }

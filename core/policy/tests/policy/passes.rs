@@ -45,7 +45,7 @@ fn a_run_stops_k3s_only_in_its_window_and_before_a_boot() {
 }
 
 #[test]
-fn a_rung_that_went_back_holds_its_target_until_the_cluster_is_past_it() {
+fn a_hop_that_went_back_holds_its_target_until_the_cluster_is_past_it() {
     let history = after_run("1.35.9", "1.36.5", EndState::Restored);
     let holds = |release, running| history.went_back(&tag(release), &[tag(running)]).is_some();
     assert!(holds("1.35.9", "1.34.1") && holds("1.36.5", "1.34.1"));
@@ -61,7 +61,7 @@ fn a_release_that_no_node_runs_after_its_commit_went_back() {
 }
 
 #[test]
-fn only_rungs_and_attempts_wait_for_the_next_window() {
+fn only_hops_and_attempts_wait_for_the_next_window() {
     let waits = |to, end, release| after_run(to, "1.36.5", end).last_start(&tag(release)).is_some();
     assert!(waits("1.35.9", EndState::Committed, "1.36.6") && waits("1.36.5", EndState::Unchanged, "1.36.5"));
     assert!(!waits("1.36.5", EndState::Restored, "1.36.6"));
@@ -103,14 +103,14 @@ fn only_the_step_into_a_minor_that_the_tables_lack_needs_an_approval() {
     };
     assert!(needs(&["1.37.3"], "1.38.0") && needs(&["1.38.4"], "1.39.1"));
     assert!(!needs(&["1.36.6"], "1.37.9") && !needs(&["1.38.0"], "1.38.1"));
-    // The next rung is of a known minor.
+    // The next hop is of a known minor.
     assert!(!needs(&["1.36.6"], "1.38.0"));
     // The window closed after the server.
     assert!(!needs(&["1.37.3", "1.38.0"], "1.38.0"));
 }
 
 #[test]
-fn a_download_before_the_window_is_made_once_for_each_rung_and_hourly_while_it_fails() {
+fn a_download_before_the_window_is_made_once_for_each_hop_and_hourly_while_it_fails() {
     let (release, running) = (tag("1.36.6"), vec![tag("1.34.1")]);
     let failed = belay_policy::EarlyDownload {
         at: at("2027-01-01T00:00Z"),

@@ -29,7 +29,8 @@ pub struct ApiGap {
     pub unmeasured: Vec<Unmeasured>,
     pub outages: Vec<OutageReport>,
     /// The number of probes.
-    pub shots: u64,
+    #[serde(rename = "shots")]
+    pub probes: u64,
     /// The highest revision of the datastore that the prober read.
     pub seen: u64,
     /// For a node over SSH, how long its API port was closed. This is another measurement than that of the prober, so
@@ -117,7 +118,7 @@ impl ApiGap {
         let still_down = self.outages.last().is_some_and(|outage| outage.to.is_none());
         let remark = match (self.complete, self.through) {
             _ if still_down => "and still down when Belay stopped measuring",
-            (false, _) if self.shots == 0 => "",
+            (false, _) if self.probes == 0 => "",
             (false, _) => self.unmeasured_remark(),
             (true, Some(_)) => "including the rollback",
             (true, None) => "",
@@ -127,7 +128,7 @@ impl ApiGap {
             format!("{least}{gaps}")
         } else if self.complete {
             "none".to_owned()
-        } else if self.shots == 0 {
+        } else if self.probes == 0 {
             "not measured".to_owned()
         } else {
             "none seen".to_owned()
@@ -155,8 +156,8 @@ pub(super) fn api(records: &[Record], turn_at: Option<usize>, steps: &[StepRepor
     let mut processes: BTreeMap<u64, (&Vec<Outage>, u64, u64)> = BTreeMap::new();
     let mut on_node: BTreeMap<u64, &NodeProbe> = BTreeMap::new();
     for record in records {
-        if let Event::Measured { outages, shots, seen, on_node: probe, .. } = &record.event {
-            processes.insert(record.generation, (outages, *shots, *seen));
+        if let Event::Measured { outages, probes, seen, on_node: probe, .. } = &record.event {
+            processes.insert(record.generation, (outages, *probes, *seen));
             on_node.extend(probe.iter().map(|probe| (record.generation, probe)));
         }
     }
@@ -174,7 +175,7 @@ pub(super) fn api(records: &[Record], turn_at: Option<usize>, steps: &[StepRepor
         through: sum(Direction::Through),
         unmeasured: unmeasured(records, steps),
         complete: !processes.is_empty() && !resumed && !unseen && outages.iter().all(|outage| outage.to.is_some()),
-        shots: processes.values().map(|(_, shots, _)| *shots).fold(0, u64::saturating_add),
+        probes: processes.values().map(|(_, probes, _)| *probes).fold(0, u64::saturating_add),
         seen: processes.values().map(|(_, _, seen)| *seen).max().unwrap_or(0),
         on_node: on_node.values().next_back().map(|last| {
             let closed: Vec<OutageReport> =

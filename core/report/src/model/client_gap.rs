@@ -53,7 +53,7 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
                 periods.push(outage);
                 continue;
             }
-            let is_probed = |other: &&&NodeReport| other.api.shots > 0 && other.journal.last >= Some(outage.1);
+            let is_probed = |other: &&&NodeReport| other.api.probes > 0 && other.journal.last >= Some(outage.1);
             let others: Vec<_> = servers.iter().filter(|other| other.node != server.node).filter(is_probed).collect();
             complete &= !others.is_empty();
             if !others.is_empty() {

@@ -157,7 +157,7 @@ impl Story {
         let outages = outages.iter().map(outage).collect();
         self.event(Event::Measured {
             outages,
-            shots: self.now / 100,
+            probes: self.now / 100,
             seen: 4790,
             on_node: None,
             load: None,

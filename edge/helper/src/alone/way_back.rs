@@ -12,7 +12,7 @@ use belay_wire::{Fault, Mutation, NodeTarget, Op, Way};
 
 use crate::exchange::stopped_copy::{new_version_ran, too_late};
 use crate::facts::unit::Unit;
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::places::Places;
 use crate::mutants;
@@ -130,7 +130,7 @@ impl<'a> Alone<'a> {
             remembered: NodeRun::default(),
             begun: self.begun,
             journal_fault: None,
-            digests: SeenDigests::default(),
+            digests: DigestCache::default(),
             at_boot: self.who == Who::BootUnit,
             seen: None,
         };

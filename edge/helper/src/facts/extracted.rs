@@ -7,12 +7,12 @@ use belay_facts::Digest;
 use belay_wire::Fault;
 
 use crate::facts::process::is_hash;
-use crate::files::digests::{SeenDigests, digest_file};
+use crate::files::digests::{DigestCache, digest_file};
 use crate::files::fault::{Attempt as _, failed};
 
 /// Checks every file against `.sha256sums` and every link against `.links`. K3s itself does this only when it extracts
 /// (`extract` in `cmd/k3s/main.go` of K3s). Returns the digest of `bin/k3s`, the program that will run.
-pub(crate) fn verify(dir: &Path, digests: &SeenDigests) -> Result<Digest, Fault> {
+pub(crate) fn verify(dir: &Path, digests: &DigestCache) -> Result<Digest, Fault> {
     let bin = dir.join("bin");
     let sums = read_pairs(&bin.join(".sha256sums"))?;
     let mut inner = None;

@@ -29,7 +29,7 @@ use crate::files::places::Places;
 /// Longer files of manifests are skipped, and so are files beyond this number. The manifests of a whole cluster are
 /// smaller.
 const LONGEST: u64 = 4 * 1024 * 1024;
-const MOST: usize = 500;
+const MAX_FILES: usize = 500;
 
 /// The values that a kubelet with `protect-kernel-defaults` insists on, and those that pods need for their network.
 const SYSCTLS: &str = "kernel/keys/root_maxbytes kernel/keys/root_maxkeys kernel/panic kernel/panic_on_oops kernel/pid_max \
@@ -250,7 +250,7 @@ fn manifests(dir: &Path) -> Option<(Vec<Manifest>, Vec<String>)> {
             let known = [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end));
             if meta.is_dir() && file.components().count() < 8 {
                 pending.push(file);
-            } else if meta.is_file() && known && meta.len() <= LONGEST && found.len() < MOST {
+            } else if meta.is_file() && known && meta.len() <= LONGEST && found.len() < MAX_FILES {
                 let objects = named_apis(&text(&path)?);
                 if !objects.is_empty() {
                     found.push(Manifest { file: file.to_string_lossy().into_owned(), objects });

@@ -56,12 +56,12 @@ pub fn digest_reader(mut from: impl Read) -> io::Result<(Digest, u64)> {
 /// Belay checks a binary before the stop, before and after an exchange, and before a start. Reading its 107 MB each
 /// time would prolong the outage.
 #[derive(Clone, Debug, Default)]
-pub struct SeenDigests(Rc<RefCell<DigestsByFile>>);
+pub struct DigestCache(Rc<RefCell<DigestsByFile>>);
 
 /// By device and inode.
 type DigestsByFile = BTreeMap<(u64, u64), (Stamp, Digest)>;
 
-impl SeenDigests {
+impl DigestCache {
     /// # Errors
     /// When the file cannot be read.
     pub fn digest(&self, path: &Path) -> io::Result<Digest> {
@@ -127,7 +127,7 @@ mod tests {
         let (a, b) = (dir.path().join("a"), dir.path().join("b"));
         std::fs::write(&a, "one").unwrap();
         settle(&a);
-        let (seen, one) = (SeenDigests::default(), Digest::of(b"one"));
+        let (seen, one) = (DigestCache::default(), Digest::of(b"one"));
         assert_eq!(seen.clone().digest(&a).unwrap(), one);
         let remembered = |path| {
             let stamp = Stamp::read(path).unwrap();

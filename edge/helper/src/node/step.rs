@@ -16,7 +16,7 @@ use belay_wire::{Fault, FaultKind, Mutation, NodeTarget, Op};
 use crate::datastore::home::Home;
 use crate::facts::unit::Unit;
 use crate::files::clock::Now;
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::places::Places;
 use crate::node::channel::Channel;
@@ -52,7 +52,7 @@ pub(crate) struct Step<'a> {
     pub remembered: NodeRun,
     pub begun: Instant,
     /// What this process has already hashed.
-    pub digests: SeenDigests,
+    pub digests: DigestCache,
     /// Why the journal takes no records, if this request leads back and may continue without them.
     pub journal_fault: Option<Fault>,
     /// At boot, the start of K3s is queued and waits for the boot unit. So a queued start does not mean that K3s runs.

@@ -12,7 +12,7 @@ use crate::datastore::etcd;
 use crate::facts::process::{K3sRole, Process, k3s_processes, process_facts, processes};
 use crate::facts::unit::Unit;
 use crate::files::clock::Now;
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::files::places::Places;
 
 /// Reads one observation. `digests` has the files that were hashed before. Without it, the running executable is not
@@ -24,7 +24,7 @@ pub fn observe(
     places: &Places,
     unit: &str,
     data_dir: &Path,
-    digests: Option<&SeenDigests>,
+    digests: Option<&DigestCache>,
 ) -> Result<Observation, Fault> {
     let unit = Unit::show(places, unit)?;
     let process = (unit.main_pid != 0).then(|| process_facts(places, unit.main_pid)).flatten();

@@ -101,7 +101,7 @@ pub fn interrupt_put_back(node: &Node, lines: usize) {
         journal: Some(journal),
         remembered: NodeRun::default(),
         begun: Instant::now(),
-        digests: crate::files::digests::SeenDigests::default(),
+        digests: crate::files::digests::DigestCache::default(),
         at_boot: false,
         seen: None,
         journal_fault: None,

@@ -12,7 +12,7 @@ use belay_wire::{ArtifactSpec, Fault, FaultKind, Mutation, NodeTarget, Op, Reply
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::files::places::Places;
 use crate::mutate::mutate;
 use crate::node::channel::Channel;
@@ -41,7 +41,7 @@ pub struct Node {
     /// K3s' database, if it is not in `server/db`.
     pub database: Option<PathBuf>,
     /// The digests that the helper's process has computed.
-    pub digests: SeenDigests,
+    pub digests: DigestCache,
 }
 
 /// The directory of a node: a temporary one that is removed with the node, or an existing one.
@@ -155,7 +155,7 @@ impl Node {
             target,
             generation: 1,
             run: RUN.into(),
-            digests: SeenDigests::default(),
+            digests: DigestCache::default(),
         };
         let database = node.database();
         database
@@ -184,7 +184,7 @@ impl Node {
             run: self.run.clone(),
             artifact: self.artifact.clone(),
             database: self.database.clone(),
-            digests: SeenDigests::default(),
+            digests: DigestCache::default(),
         }
     }
 

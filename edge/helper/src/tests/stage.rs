@@ -7,7 +7,7 @@ use belay_steps::Stage;
 use belay_wire::{ArtifactSpec, FaultKind, Op, Way};
 
 use super::node::{NEW, Node, OLD, Quiet, hash_of, k3s, listing, proven};
-use crate::files::digests::SeenDigests;
+use crate::files::digests::DigestCache;
 use crate::mutate::mutate;
 
 /// Offers `content` as the artifact. The plan names its true digest only if `honest`.
@@ -102,6 +102,6 @@ fn an_artifact_can_be_sent_over_the_channel() {
     let bytes = fs::read(&node.artifact).unwrap();
     let pieces = bytes.chunks(100).map(<[u8]>::to_vec).chain([Vec::new()]).collect();
     let mutation = node.mutation(Op::Stage(Stage { artifact, have: None }), Way::Do);
-    let reply = mutate(&node.places, &mutation, &mut Quiet(pieces), &SeenDigests::default()).unwrap();
+    let reply = mutate(&node.places, &mutation, &mut Quiet(pieces), &DigestCache::default()).unwrap();
     assert_eq!(proven::<Stage>(reply).digest, node.target.new);
 }

@@ -63,16 +63,16 @@ mod tests {
     }
 
     #[test]
-    fn a_ladder_announces_an_outage_only_if_there_is_one() {
-        let mut ladder = prepared(&Story::begin());
-        ladder.later = vec!["v1.37.1+k3s1".parse().unwrap()];
-        ladder.plan.nodes[0].expect.api_gap = Span::seconds(8);
+    fn an_upgrade_path_announces_an_outage_only_if_there_is_one() {
+        let mut upgrade_path = prepared(&Story::begin());
+        upgrade_path.later = vec!["v1.37.1+k3s1".parse().unwrap()];
+        upgrade_path.plan.nodes[0].expect.api_gap = Span::seconds(8);
         assert_eq!(
-            question(&ladder),
+            question(&upgrade_path),
             "Upgrade to v1.37.1+k3s1 in 2 hops? In each hop, the API will be unavailable for about 8s."
         );
-        ladder.plan.nodes[0].expect.api_gap = Span::ZERO;
-        assert_eq!(question(&ladder), "Upgrade to v1.37.1+k3s1 in 2 hops? In each hop, the API stays up.");
+        upgrade_path.plan.nodes[0].expect.api_gap = Span::ZERO;
+        assert_eq!(question(&upgrade_path), "Upgrade to v1.37.1+k3s1 in 2 hops? In each hop, the API stays up.");
     }
 
     #[test]

@@ -26,7 +26,8 @@ impl<'a> LaterHops<'a> {
         let mut reached = self.first;
         for release in self.later {
             let (Request::Upgrade(asked), Exit::Done) = (self.request, ended.exit) else { break };
-            let hop = Request::Upgrade(Box::new(Upgrade { to: release.tag(), climbs: false, ..(**asked).clone() }));
+            let hop =
+                Request::Upgrade(Box::new(Upgrade { to: release.tag(), allows_hops: false, ..(**asked).clone() }));
             let prepared = prepare(context, &hop, mode).await.map_err(|error| stopped_at(&reached, error))?;
             (ended, reached) = (carry_out(context, prepared).await?, release);
         }

@@ -16,7 +16,7 @@ use crate::plan_inputs::add_ons::{add_dropped_values, warn_of_unknown_images};
 use crate::plan_inputs::components::learn_from_binaries;
 use crate::plan_inputs::download::{artifact, download_release, download_trusted};
 use crate::plan_inputs::judge::judge;
-use crate::plan_inputs::ladder::UpgradePath;
+use crate::plan_inputs::upgrade_path::UpgradePath;
 use crate::readers::objects::add_remaining_objects;
 use crate::request::{Source, Upgrade};
 

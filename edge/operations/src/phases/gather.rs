@@ -13,7 +13,7 @@ use crate::logins::facts::{add_other_nodes, without_left_out};
 use crate::logins::options::NodeOptions;
 use crate::plan_inputs::canaries::find_canaries;
 use crate::plan_inputs::judge::describe_open_run;
-use crate::plan_inputs::ladder::{UpgradePath, ensure_can_climb, rungs};
+use crate::plan_inputs::upgrade_path::{UpgradePath, ensure_can_take_hops, find_upgrade_path};
 use crate::readers::facts::{add_rehearsals, gather_facts_with};
 use crate::request::{Objects, Upgrade};
 
@@ -101,11 +101,11 @@ async fn choose_path(
     facts: &Facts,
     target: K3sVersion,
 ) -> Result<UpgradePath, Error> {
-    let path = match asked.climbs {
-        true => rungs(context, &asked.source.channels, &asked.accept, facts, target).await?,
+    let path = match asked.allows_hops {
+        true => find_upgrade_path(context, &asked.source.channels, &asked.accept, facts, target).await?,
         false => UpgradePath::direct(target),
     };
-    ensure_can_climb(asked, facts, &path)?;
+    ensure_can_take_hops(asked, facts, &path)?;
     Ok(path)
 }
 

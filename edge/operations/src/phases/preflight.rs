@@ -1,20 +1,18 @@
 //! Phase 3: refuses blockers and failing application checks, and reads what only a plan needs. It downloads nothing.
 
 use belay_checks::{Edge, Finding, Knowledge, Operation, check_for, findings_before_download};
-use belay_facts::{Facts, Hindrance, K3sVersion};
+use belay_facts::{Blocker, Facts, K3sVersion};
 use belay_plan::{DrainRequest, RebootRequest, RebootSurvey, Refusal};
-use belay_runner::{
-    add_restart_candidates, add_unwatched, kured_hindrances, survey_for_drain, survey_for_reboot, timer,
-};
+use belay_runner::{add_restart_candidates, add_unwatched, kured_blockers, survey_for_drain, survey_for_reboot, timer};
 
 use super::gather::{GatheredFacts, GatheredUpgrade};
 use super::resolve::RunOptions;
 use crate::context::{Context, today};
 use crate::error::Error;
-use crate::plan_inputs::judge::{blocked_error, judge, ladder_hints, running_version};
-use crate::plan_inputs::ladder::UpgradePath;
-use crate::plan_inputs::own_checks::ensure_checks_say_yes;
+use crate::plan_inputs::judge::{blocked_error, judge, running_version, upgrade_path_hints};
+use crate::plan_inputs::own_checks::ensure_checks_pass;
 use crate::plan_inputs::storage::read_storage;
+use crate::plan_inputs::upgrade_path::UpgradePath;
 use crate::request::{Reboot, Upgrade};
 
 /// An upgrade that nothing blocks so far. Its facts lack only what the release's binary tells.
@@ -51,9 +49,9 @@ pub async fn preflight_upgrade(
         Some(within) => Some(survey_for_drain(context.node(), &cluster.facts, within).await?),
         None => None,
     };
-    let mut obstacles = kured_hindrances(context.node(), &cluster.facts).await?;
-    obstacles.extend(drain.iter().flat_map(|drain| drain.hindrances(&nodes_behind(&cluster.participants(), to))));
-    set_hindrances(&mut cluster.facts, obstacles);
+    let mut obstacles = kured_blockers(context.node(), &cluster.facts).await?;
+    obstacles.extend(drain.iter().flat_map(|drain| drain.blockers(&nodes_behind(&cluster.participants(), to))));
+    set_blockers(&mut cluster.facts, obstacles);
     let is_minor = cluster.facts.oldest_version().is_some_and(|oldest| oldest.minor != to.minor);
     if let Some(facts) = cluster.facts.cluster.as_mut().filter(|_| asked.restart.restarts(is_minor)) {
         add_restart_candidates(context.node(), facts).await?;
@@ -80,9 +78,9 @@ pub async fn preflight_reboot(
         Some(within) => Some(survey_for_drain(context.node(), &cluster.facts, within).await?),
         None => None,
     };
-    let mut obstacles = request.hindrances(&cluster.facts, drain.as_ref());
-    obstacles.extend(kured_hindrances(context.node(), &cluster.facts).await?);
-    set_hindrances(&mut cluster.facts, obstacles);
+    let mut obstacles = request.blockers(&cluster.facts, drain.as_ref());
+    obstacles.extend(kured_blockers(context.node(), &cluster.facts).await?);
+    set_blockers(&mut cluster.facts, obstacles);
 
     let mut findings = check_for(Operation::Reboot, &cluster.participants(), &edge, knowledge, &options.accepted);
     findings.retain(|finding| !is_about_other_boot(finding, &request, &cluster.facts, knowledge));
@@ -99,8 +97,9 @@ pub(super) fn refuse_blocked_upgrade(
     to: &K3sVersion,
     knowledge: &Knowledge,
 ) -> Result<Vec<Finding>, Error> {
-    refuse_blocked(cluster, findings, knowledge)
-        .map_err(|error| error.with_hints(ladder_hints(&cluster.participants(), to, knowledge).unwrap_or_default()))
+    refuse_blocked(cluster, findings, knowledge).map_err(|error| {
+        error.with_hints(upgrade_path_hints(&cluster.participants(), to, knowledge).unwrap_or_default())
+    })
 }
 
 fn refuse_blocked(
@@ -117,7 +116,7 @@ fn refuse_blocked(
 
 /// Runs the user's application checks, and reads which routes and volumes the health checks can cover.
 async fn verify_applications(context: &Context, options: &RunOptions, facts: &mut Facts) -> Result<(), Error> {
-    ensure_checks_say_yes(context, &options.own_checks.0).await?;
+    ensure_checks_pass(context, &options.own_checks.0).await?;
     if let Some(cluster) = &mut facts.cluster {
         add_unwatched(context.node(), cluster).await;
         read_storage(context, context.node(), cluster).await?;
@@ -125,9 +124,9 @@ async fn verify_applications(context: &Context, options: &RunOptions, facts: &mu
     Ok(())
 }
 
-fn set_hindrances(facts: &mut Facts, hindrances: Vec<Hindrance>) {
+fn set_blockers(facts: &mut Facts, blockers: Vec<Blocker>) {
     if let Some(cluster) = &mut facts.cluster {
-        cluster.hindrances = hindrances;
+        cluster.hindrances = blockers;
     }
 }
 

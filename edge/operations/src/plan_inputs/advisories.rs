@@ -36,8 +36,8 @@ pub fn learn_cached_contents(context: &Context, facts: &Facts, to: Option<&K3sVe
 
 /// Learns what the downloaded target tells of itself. Unpacking it takes seconds, so it happens only if the tables
 /// cannot speak for it: they lack the release, or the user vouches for a build that may be their own.
-pub async fn learn_contents(target: &Release, is_vouched_for: bool, knowledge: &mut Knowledge) {
-    let must_unpack = is_vouched_for || !knowledge.releases.contents(&target.tag).is_complete();
+pub async fn learn_contents(target: &Release, is_pinned_or_signed: bool, knowledge: &mut Knowledge) {
+    let must_unpack = is_pinned_or_signed || !knowledge.releases.contents(&target.tag).is_complete();
     let binary = if must_unpack { target.components().await } else { target.kept_components() };
     let images = target.images.as_deref().unwrap_or_default();
     knowledge.learn_contents(&target.tag, &Contents::of_release(binary.as_ref(), images));

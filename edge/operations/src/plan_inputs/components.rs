@@ -20,8 +20,8 @@ pub fn learn_from_cache(context: &Context, facts: &Facts, to: &K3sVersion, knowl
     }
 }
 
-/// If the tables have no ladder to a target beyond them, learns the newest release of each minor on the way.
-pub async fn learn_rungs(from: &Standing, to: &K3sVersion, channels: &str, knowledge: &mut Knowledge) {
+/// If the tables have no upgrade path to a target beyond them, learns the newest release of each minor on the way.
+pub async fn learn_hops(from: &Standing, to: &K3sVersion, channels: &str, knowledge: &mut Knowledge) {
     let releases = &knowledge.releases;
     if !releases.may_be_newer(to) || ReleaseGraph::new(releases, from).route(to).is_ok() {
         return;

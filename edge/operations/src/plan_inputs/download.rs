@@ -16,7 +16,7 @@ pub async fn download_release(
     source: &Source,
 ) -> Result<Release, Error> {
     let release = download_trusted(context, tag, arch, source).await?;
-    if source.mirror.ensure_trustworthy(source.vouchers.release_key.is_some(), source.allow_plain_http).is_err() {
+    if source.mirror.ensure_trustworthy(source.trust_sources.release_key.is_some(), source.allow_plain_http).is_err() {
         log::info!(
             "Belay does not download an image archive over plain HTTP, because --sha256 pins only the binary. To allow \
              it: --allow-plain-http"
@@ -33,7 +33,7 @@ pub async fn download_trusted(
     arch: &str,
     source: &Source,
 ) -> Result<Release, Error> {
-    let trust = read_trust(&source.vouchers, &source.sha256)?;
+    let trust = read_trust(&source.trust_sources, &source.sha256)?;
     source.mirror.ensure_trustworthy(!trust.pins.is_empty() || trust.key.is_some(), source.allow_plain_http)?;
     download_with(context, tag, arch, &source.mirror, &trust).await
 }

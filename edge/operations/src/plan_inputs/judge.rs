@@ -128,25 +128,25 @@ pub fn describe_open_run(findings: &mut [Finding], holding: Option<&Holding>) {
 
 /// What to type if `to` needs more than one upgrade, or if no safe way leads there: the first upgrade, and how to list
 /// all. `None` if one upgrade can reach `to`.
-pub fn ladder_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Option<Vec<String>> {
+pub fn upgrade_path_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Option<Vec<String>> {
     let standing = Standing::from_facts(facts)?;
     let graph = ReleaseGraph::new(&knowledge.releases, &standing);
     let (route, intro) = match graph.route(to) {
-        Ok(route) if route.rungs.len() > 1 => (route, "the safe upgrade path to"),
+        Ok(route) if route.hops.len() > 1 => (route, "the safe upgrade path to"),
         Ok(_) => return None,
         Err(no) => {
-            (no.nearest.filter(|route| !route.rungs.is_empty())?, "the nearest release with a safe upgrade path is")
+            (no.nearest.filter(|route| !route.hops.is_empty())?, "the nearest release with a safe upgrade path is")
         }
     };
-    let rungs: Vec<String> = route.rungs.iter().map(|rung| rung.tag.to_string()).collect();
-    let first = rungs.first()?;
+    let hops: Vec<String> = route.hops.iter().map(|hop| hop.tag.to_string()).collect();
+    let first = hops.first()?;
     let kind = standing.datastore.map(|kind| match kind {
         DatastoreKind::Sqlite => " --datastore sqlite",
         DatastoreKind::Etcd => " --datastore etcd",
         _ => " --datastore external",
     });
     let mut hints =
-        vec![format!("{intro} {}: first belay upgrade --to {first} (all hops: {})", route.to, rungs.join(", "))];
+        vec![format!("{intro} {}: first belay upgrade --to {first} (all hops: {})", route.to, hops.join(", "))];
     if may_exist(&standing.tag, knowledge) {
         let kind = kind.unwrap_or_default();
         hints.push(format!("see why: belay versions --from {} --to {}{kind}", standing.tag, route.to));

@@ -99,7 +99,7 @@ fn find_program(program: &str, folder: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// If one says no until its time is up, or if the API that it needs cannot be reached.
-pub async fn ensure_checks_say_yes(context: &Context, checks: &[OwnCheck]) -> Result<(), Error> {
+pub async fn ensure_checks_pass(context: &Context, checks: &[OwnCheck]) -> Result<(), Error> {
     let needs_api = |check: &OwnCheck| matches!(check.ask, Question::Job(_) | Question::Object { .. });
     let mut checks = checks.to_vec();
     if checks.iter().any(needs_api) && open_link(context.node()).await?.only_plans() {

@@ -12,7 +12,7 @@ use crate::error::Error;
 /// So long after a run, storage may still recover from its last node.
 const RECOVERY: SignedDuration = SignedDuration::from_hours(1);
 
-/// Reads what is healthy now. What the last run has disturbed counts too: in a ladder, and whenever a policy tries again. A
+/// Reads what is healthy now. What the last run has disturbed counts too: in an upgrade path, and whenever a policy tries again. A
 /// user who repeats a failed command has seen why it failed.
 pub async fn read_storage(
     context: &Context,
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_next_rung_and_a_policy_wait_for_what_the_last_run_disturbed() {
+    async fn the_next_hop_and_a_policy_wait_for_what_the_last_run_disturbed() {
         let (minute, day) = (SignedDuration::from_mins(1), SignedDuration::from_hours(24));
         assert_eq!(awaited_after(&committed(), minute, false).await, [["l/a"]]);
         assert!(awaited_after(&committed(), day, true).await.is_empty());

@@ -9,11 +9,11 @@ use belay_releases::{Origin, Trust, Witnessed, ask_witness};
 
 use crate::error::Error;
 use crate::given_file::{ensure_only_owner_writes, read_given};
-use crate::request::Vouchers;
+use crate::request::TrustSources;
 
-pub fn read_trust(vouchers: &Vouchers, pins: &[Digest]) -> Result<Trust, Error> {
-    let key = vouchers.release_key.as_deref().map(read_release_key).transpose()?;
-    Ok(Trust { pins: pins.to_vec(), key, witness: vouchers.witness.0.clone() })
+pub fn read_trust(trust_sources: &TrustSources, pins: &[Digest]) -> Result<Trust, Error> {
+    let key = trust_sources.release_key.as_deref().map(read_release_key).transpose()?;
+    Ok(Trust { pins: pins.to_vec(), key, witness: trust_sources.witness.0.clone() })
 }
 
 fn read_release_key(named: &str) -> Result<String, Error> {

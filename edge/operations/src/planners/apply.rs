@@ -23,13 +23,13 @@ use crate::plan_inputs::trust::{ask_witness_again, read_trust};
 use crate::prepared::Prepared;
 use crate::readers::facts::{add_rehearsals, gather_facts_with};
 use crate::readers::objects::add_remaining_objects;
-use crate::request::{Objects, Vouchers};
+use crate::request::{Objects, TrustSources};
 
 pub async fn prepare(
     context: &Context,
     file: &Path,
     mirror: Option<&Origin>,
-    vouchers: &Vouchers,
+    trust_sources: &TrustSources,
 ) -> Result<Prepared, Error> {
     let plan = read_plan(file)?;
     let node = context.server_of(&plan);
@@ -63,7 +63,7 @@ pub async fn prepare(
         Ok::<_, Error>(findings)
     };
     let mut findings = judge_or_refuse(&facts, false)?;
-    let trust = read_trust(vouchers, &[])?;
+    let trust = read_trust(trust_sources, &[])?;
     if let Some(witness) = trust.witness.as_ref().filter(|_| trust.key.is_none()) {
         for (artifact, answer) in ask_witness_again(&plan, witness).await {
             match answer {

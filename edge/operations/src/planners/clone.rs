@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::phases::download::download_rehearsal;
 use crate::phases::gather::{CloneSource, gather_clone_source};
 use crate::phases::resolve::{ResolvedRehearsal, resolve_rehearsal};
-use crate::plan_inputs::ladder::{route, rungs};
+use crate::plan_inputs::upgrade_path::{find_upgrade_path, route};
 use crate::prepared::Prepared;
 use crate::request::{Copies, Rehearsed};
 
@@ -68,7 +68,7 @@ async fn release_to_rehearse(
             ..error
         });
     }
-    if !asked.climbs {
+    if !asked.allows_hops {
         return Ok(to.clone());
     }
     let mut hops = hops_of(context, source, to, &asked.source.channels).await?;
@@ -98,7 +98,7 @@ async fn hops_of(
     channels: &str,
 ) -> Result<Vec<K3sVersion>, Error> {
     let Some(backup) = &source.backup else {
-        let path = rungs(context, channels, &[], source.facts(), to.clone()).await?;
+        let path = find_upgrade_path(context, channels, &[], source.facts(), to.clone()).await?;
         return Ok([vec![path.first], path.later].concat());
     };
     let standing = Standing { tag: backup.node.version.clone(), datastore: Some(backup.node.datastore), etcd: None };

@@ -10,7 +10,7 @@ use super::volumes::read_volume_effects;
 use crate::context::Context;
 use crate::error::{Detail, Error, LostWrites};
 use crate::logins::link::open_link;
-use crate::request::{GoBack, Mode};
+use crate::request::{Mode, RollbackOptions};
 
 /// Enough to read two complete datastores from a slow disk, and to take a snapshot of etcd first.
 const COMPARE: Span = Span::seconds(300);
@@ -25,7 +25,7 @@ pub async fn ensure_loss_is_confirmed(
     context: &Context,
     back: &GoingBack,
     (copy, since): (&Restorable, Timestamp),
-    asked: &GoBack,
+    asked: &RollbackOptions,
     mode: Mode,
 ) -> Result<(), Error> {
     back.warnings.iter().for_each(|warning| log::warn!("{warning}"));

@@ -17,7 +17,7 @@ use crate::plan_inputs::backup_place::backup_directory;
 use crate::prepared::Prepared;
 use crate::readers::facts::gather_facts;
 use crate::readers::stored_copy::find_copy;
-use crate::request::{Copies, GoBack, Mode};
+use crate::request::{Copies, Mode, RollbackOptions};
 
 /// The run whose backup to restore. A backup in `from` goes to the node first, because only a node can read and prove it.
 pub async fn find_backup(context: &Context, run: Option<&str>, from: Option<&Copies>) -> Result<String, Error> {
@@ -45,7 +45,7 @@ pub async fn prepare(
     context: &Context,
     run: &str,
     backup_to: Option<&Path>,
-    asked: &GoBack,
+    asked: &RollbackOptions,
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let backup_to = backup_to.filter(|to| {
@@ -70,7 +70,7 @@ pub async fn prepare(
 
 pub async fn read_cluster(
     server: Option<&Destination>,
-    asked: &GoBack,
+    asked: &RollbackOptions,
     backup_to: Option<String>,
 ) -> Result<GoingBack, Error> {
     let mut facts = gather_facts(server).await?.facts;

@@ -15,7 +15,7 @@ use crate::logins::link::open_link;
 use crate::logins::options::NodeOptions;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::stored_copy::add_binaries;
-use crate::request::{GoBack, Mode};
+use crate::request::{Mode, RollbackOptions};
 use crate::runs::closing::owed_tasks;
 use crate::runs::run::find_run;
 use crate::runs::since::commit_time;
@@ -44,7 +44,12 @@ pub fn last_to_roll_back(context: &Context) -> Option<String> {
     Some(run)
 }
 
-pub async fn prepare(context: &Context, run: Option<&str>, asked: &GoBack, mode: Mode) -> Result<Prepared, Error> {
+pub async fn prepare(
+    context: &Context,
+    run: Option<&str>,
+    asked: &RollbackOptions,
+    mode: Mode,
+) -> Result<Prepared, Error> {
     let (dir, _, node) = find_run(context, run)?;
     let id = dir.id();
     if let Some(at) = commit_time(&dir)? {
@@ -97,7 +102,7 @@ async fn prepare_committed(
     context: &Context,
     dir: &RunDir,
     committed_at: jiff::Timestamp,
-    asked: &GoBack,
+    asked: &RollbackOptions,
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let (run, states) = (dir.plan()?, dir.states()?);

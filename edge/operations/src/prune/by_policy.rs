@@ -39,7 +39,7 @@ pub async fn clean_up(context: &Context, keep: Retention) -> Result<usize, Error
 
     // A node that the last run did not see in the cluster has left it.
     let is_member = |run: &&NodeRun| {
-        runs.last().is_some_and(|last| last.plan.material.nodes.iter().any(|it| it == run.plan.node()))
+        runs.last().is_some_and(|last| last.plan.preconditions.nodes.iter().any(|it| it == run.plan.node()))
     };
     let others: BTreeMap<&str, &Destination> =
         runs.iter().filter(is_member).filter_map(|run| Some((run.plan.node(), run.plan.ssh.as_ref()?))).collect();

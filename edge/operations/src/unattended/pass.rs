@@ -12,12 +12,12 @@ use belay_runner::{AutoDir, Clock, StateDir};
 
 use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
 use super::backups::{back_up_if_due, clean_up_if_due, tell_of_backups};
+use super::hop::{download_next_hop, prepare_next_hop, prepare_rehearsed_hop, status_of_refusal};
 use super::look::{Observation, look, status_of_error};
 use super::newer_plan::with_newer_plan;
 use super::open_run::finish_open_run;
 use super::publish::publish;
 use super::reboot::{ensure_reboot_went_well, prepare_reboot, status_of_failed_reboot};
-use super::rung::{download_next_rung, prepare_next_rung, prepare_rehearsed_rung, status_of_refusal};
 use super::stall::report_stuck_pass;
 use crate::admission::approval::ensure_approved;
 use crate::context::Context;
@@ -93,7 +93,7 @@ pub async fn foresee_pass(context: &Context, with_plan: bool) -> (PolicyStatus, 
     let seen = Box::pin(look(context, &mut memory)).await;
     let situation = seen.situation.clone();
     let status = match &seen.decision {
-        Decision::Work(work) if with_plan => match prepare_next_rung(context, work).await {
+        Decision::Work(work) if with_plan => match prepare_next_hop(context, work).await {
             ControlFlow::Break(status) => status,
             ControlFlow::Continue(prepared) => {
                 context.screen.show_plan(&prepared);
@@ -203,7 +203,7 @@ impl Pass<'_> {
             return false;
         }
         self.memory.rehearsed = this;
-        if let ControlFlow::Break(status) = prepare_rehearsed_rung(self.context, work, &mut self.memory).await {
+        if let ControlFlow::Break(status) = prepare_rehearsed_hop(self.context, work, &mut self.memory).await {
             self.memory.refusal =
                 Some(Refusal { at: Clock::of_this_machine().wall(), options: work.options.clone(), status });
         }
@@ -224,13 +224,13 @@ impl Pass<'_> {
     /// On a slow line, the download would use up the window. Returns whether it has tried, which may take hours.
     async fn download_early(&mut self, work: &Work) -> bool {
         let now = || Clock::of_this_machine().wall();
-        let is_pruned = |rung: &K3sVersion| !self.context.state.releases().join(rung.tag()).exists();
+        let is_pruned = |hop: &K3sVersion| !self.context.state.releases().join(hop.tag()).exists();
         let last = self.memory.download.as_ref().filter(|last| !last.got.as_ref().is_some_and(is_pruned));
         if last.is_some_and(|last| last.settles(&work.situation.release, &work.situation.running, now())) {
             return false;
         }
         // This is no state of the policy. If it still fails in the window, the policy is blocked, and says why.
-        let got = download_next_rung(self.context, work).await.inspect_err(|error| {
+        let got = download_next_hop(self.context, work).await.inspect_err(|error| {
             log::warn!("the download ahead of the maintenance window failed: {}", error.message);
         });
         let (release, running) = (work.situation.release.clone(), work.situation.running.clone());
@@ -240,7 +240,7 @@ impl Pass<'_> {
 
     /// Breaks with the reason if it can do neither.
     async fn upgrade_or_propose(&mut self, work: &Work) -> Result<ControlFlow<PolicyStatus>, Error> {
-        let prepared = match prepare_rehearsed_rung(self.context, work, &mut self.memory).await {
+        let prepared = match prepare_rehearsed_hop(self.context, work, &mut self.memory).await {
             ControlFlow::Continue(prepared) => prepared,
             ControlFlow::Break(status) => return Ok(ControlFlow::Break(status)),
         };

@@ -11,7 +11,7 @@ use belay_releases::{CHANNELS, GITHUB};
 use crate::context::today;
 use crate::error::Error;
 use crate::plan_inputs::backup_place::ensure_mounted;
-use crate::request::{Checks, FOLLOW_UPS, Nodes, SOAK, Source, Upgrade, Vouchers};
+use crate::request::{Checks, FOLLOW_UPS, Nodes, SOAK, Source, TrustSources, Upgrade};
 
 pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgrade, Error> {
     policy.backup_to.iter().filter(|_| policy.backups.is_some()).try_for_each(|to| ensure_mounted(to.as_ref()))?;
@@ -41,7 +41,7 @@ pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<Str
         text("BELAY_FOLLOW_UP", FOLLOW_UPS).split(',').map(|it| read("BELAY_FOLLOW_UP", it)).collect();
     Ok(Upgrade {
         to: to.tag(),
-        climbs: false,
+        allows_hops: false,
         plan_file: None,
         soak: read("the soak", SOAK)?,
         way_back: WayClass::Keep,
@@ -60,7 +60,7 @@ pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<Str
             sha256: Vec::new(),
             allow_plain_http: is_on("BELAY_ALLOW_PLAIN_HTTP")?,
             channels: text("BELAY_CHANNELS", CHANNELS),
-            vouchers: Vouchers {
+            trust_sources: TrustSources {
                 release_key: setting("BELAY_RELEASE_KEY"),
                 witness: read("BELAY_WITNESS", &text("BELAY_WITNESS", GITHUB))?,
             },

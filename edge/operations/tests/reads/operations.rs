@@ -7,7 +7,7 @@ use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use belay_facts::{K3sVersion, Span};
-use belay_operations::request::{Checks, GoBack, Nodes, Reboot, Upgrade};
+use belay_operations::request::{Checks, Nodes, Reboot, RollbackOptions, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
 use belay_plan::{Plan, RestartChoice};
 use belay_report_model::Report;
@@ -252,8 +252,8 @@ pub fn policy() -> Operation {
     Operation::Policy(format!("{{version: {NEW}, soak: 1s, backups: {{every: 1d}}}}"))
 }
 
-fn go_back(nodes: Nodes) -> GoBack {
-    GoBack { discard_writes_since: None, soak: SOAK, nodes, encrypt_to: Vec::new() }
+fn go_back(nodes: Nodes) -> RollbackOptions {
+    RollbackOptions { discard_writes_since: None, soak: SOAK, nodes, encrypt_to: Vec::new() }
 }
 
 pub fn rollback(world: &World) -> Operation {

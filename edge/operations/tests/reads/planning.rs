@@ -74,7 +74,7 @@ fn without_volatile(value: &mut Value) {
     const VOLATILE: [&str; 6] = ["id", "digest", "parent", "date", "facts", "ca"];
     match value {
         Value::Object(members) => {
-            members.retain(|name, member| !(VOLATILE.contains(&name.as_str()) && !member.is_object()));
+            members.retain(|name, member| !VOLATILE.contains(&name.as_str()) || member.is_object());
             members.values_mut().for_each(without_volatile);
         }
         Value::Array(items) => items.iter_mut().for_each(without_volatile),

@@ -9,7 +9,8 @@ use crate::sandbox::in_sandbox;
 fn rehearse(from: &str, to: &str) -> String {
     let Operation::Request(Request::Upgrade(usual), _) = upgrade() else { panic!("no upgrade") };
     let (to, soak, source, checks) = (to.to_owned(), usual.soak, usual.source, Checks::default());
-    let release = Some(Box::new(Rehearsed { to, climbs: true, soak, stays: false, checks, source, approval: None }));
+    let release =
+        Some(Box::new(Rehearsed { to, allows_hops: true, soak, stays: false, checks, source, approval: None }));
     let world = World::new(Cluster::of_servers(1)).with(|cluster| from.clone_into(&mut cluster.node("n1").version));
     world.run(&Operation::Request(Request::Rehearse { release, from: None }, Mode::DryRun)).output
 }

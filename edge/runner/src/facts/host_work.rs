@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_cluster::{Api, ClusterError};
-use belay_facts::{ClusterFacts, Destination, Facts, Hindrance, HindranceKind, NodePod, Span};
+use belay_facts::{Blocker, BlockerKind, ClusterFacts, Destination, Facts, NodePod, Span};
 use belay_node::Link;
 use belay_plan::{DrainRequest, RebootSurvey, StorageKind, kured_of, may_leave};
 
@@ -71,17 +71,17 @@ pub(crate) async fn read_reboot_survey(
 }
 
 /// The nodes that hold kured's lock, for which a run would wait.
-pub async fn kured_hindrances(server: Option<&Destination>, facts: &Facts) -> Result<Vec<Hindrance>, RunError> {
+pub async fn kured_blockers(server: Option<&Destination>, facts: &Facts) -> Result<Vec<Blocker>, RunError> {
     let Some(kured) = kured_of(facts) else { return Ok(Vec::new()) };
     let Some((_link, api)) = api_unless_planner(server).await? else { return Ok(Vec::new()) };
     let mut holders = api.kured_holders(&kured, facts.taken_at).await?;
     holders.retain(|(name, _)| facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|node| node.name == *name));
-    let hindrance = |(node, since)| Hindrance {
-        kind: HindranceKind::KuredLock,
+    let blocker = |(node, since)| Blocker {
+        kind: BlockerKind::KuredLock,
         says: format!("{node} has held the lock since {since}"),
         node,
     };
-    Ok(holders.into_iter().map(hindrance).collect())
+    Ok(holders.into_iter().map(blocker).collect())
 }
 
 /// The names of the nodes that a label selector matches. `None` for a planner, who may not ask the API.

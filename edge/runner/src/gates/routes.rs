@@ -179,7 +179,7 @@ impl Candidate {
         } else {
             format!(":{port}")
         };
-        Site { url: format!("{scheme}://{host}{port}{}", self.place.path), door: self.endpoint.clone() }
+        Site { url: format!("{scheme}://{host}{port}{}", self.place.path), endpoint: self.endpoint.clone() }
     }
 }
 

@@ -80,7 +80,7 @@ impl NodeRunner {
         let outages = measured.outages.iter().map(|outage| dated_outage(measured.began, outage)).collect();
         let seen = self.session.cluster.probed_revision();
         let load = self.session.helper.load.load().cloned();
-        Event::Measured { outages, shots: measured.probes, seen, on_node, load, dns: self.session.helper.dns.total() }
+        Event::Measured { outages, probes: measured.probes, seen, on_node, load, dns: self.session.helper.dns.total() }
     }
 
     /// Leaves the run as it is because this machine shuts down, which is no request to go back. This must not wait for

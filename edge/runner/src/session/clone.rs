@@ -49,7 +49,7 @@ pub struct Rehearsing {
 
 impl Rehearsing {
     pub(super) fn of(plan: &NodePlan) -> Self {
-        let original = plan.material.touched.first().filter(|_| plan.goal.is_on_clone());
+        let original = plan.preconditions.touched.first().filter(|_| plan.goal.is_on_clone());
         let request = original.map(|original| MakeClone {
             unit: original.unit.clone(),
             copy: None,

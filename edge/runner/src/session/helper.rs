@@ -81,7 +81,7 @@ impl NodeHelper {
 /// What each request tells the helper about the node, and the binary that `stage` puts there.
 pub(super) fn node_target(plan: &NodePlan, before: &Facts) -> Result<(NodeTarget, Option<Artifact>), RunError> {
     let plan_error = |why: &str| RunError::Plan { run: plan.id.clone(), why: why.to_owned() };
-    let node = plan.material.touched.first().ok_or_else(|| plan_error("it touches no node"))?;
+    let node = plan.preconditions.touched.first().ok_or_else(|| plan_error("it touches no node"))?;
     let node_facts = before.nodes.iter().find(|facts| facts.name == node.name);
     let arch = node_facts.map(|facts| facts.arch.as_str());
     let artifact = arch.and_then(|arch| plan.artifact(arch));

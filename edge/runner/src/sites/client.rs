@@ -55,7 +55,7 @@ impl Resolve for Always {
 }
 
 impl SiteClient {
-    /// `endpoints` has the addresses of load balancers, as in [`Site::door`], and how to reach each.
+    /// `endpoints` has the addresses of load balancers, as in [`Site::endpoint`], and how to reach each.
     ///
     /// # Errors
     /// If the TLS library cannot be set up.
@@ -83,8 +83,8 @@ impl SiteClient {
 
     /// Requests a site once. `None` if the request never left this machine.
     pub async fn ask(&self, site: &Site) -> Option<SiteAnswer> {
-        let Some(endpoint) = self.endpoints.get(&site.door) else {
-            return Some(SiteAnswer { why: format!("{} does not resolve", site.door), ..SiteAnswer::default() });
+        let Some(endpoint) = self.endpoints.get(&site.endpoint) else {
+            return Some(SiteAnswer { why: format!("{} does not resolve", site.endpoint), ..SiteAnswer::default() });
         };
         let (url, host) = request_of(site)?;
         let began = Instant::now();
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn the_header_names_the_host_and_port_that_users_type() {
         let request = |url: &str| {
-            let (url, host) = request_of(&Site { url: url.into(), door: String::new() }).unwrap();
+            let (url, host) = request_of(&Site { url: url.into(), endpoint: String::new() }).unwrap();
             (url.to_string(), host)
         };
         let pair = |url: &str, host: &str| (url.to_owned(), host.to_owned());
@@ -220,7 +220,7 @@ mod tests {
         let endpoint = "192.0.2.10:80".to_owned();
         let endpoints = BTreeMap::from([(endpoint.clone(), Reached { at, forwarded: false })]);
         let client = SiteClient::new(&endpoints).unwrap();
-        let site = Site { url: "http://shop.example/api".into(), door: endpoint };
+        let site = Site { url: "http://shop.example/api".into(), endpoint };
         let mut answers = Vec::new();
         for _ in 0..3 {
             answers.push(client.ask(&site).await.unwrap());
@@ -255,7 +255,7 @@ mod tests {
         });
         let client = SiteClient::new(&endpoints).unwrap();
         for (url, fits) in [("https://shop.example/", true), ("https://farm.example/", false)] {
-            let answer = client.ask(&Site { url: url.into(), door: "d".into() }).await.unwrap();
+            let answer = client.ask(&Site { url: url.into(), endpoint: "d".into() }).await.unwrap();
             assert_eq!((answer.status, answer.certificate_fits), (Some(200), Some(fits)), "{url}");
         }
     }
@@ -265,7 +265,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         drop(listener);
-        let site = Site { url: "https://shop.example/".into(), door: "d".into() };
+        let site = Site { url: "https://shop.example/".into(), endpoint: "d".into() };
         let ask = async |forwarded| {
             let endpoints = BTreeMap::from([("d".to_owned(), Reached { at, forwarded })]);
             SiteClient::new(&endpoints).unwrap().ask(&site).await

@@ -9,7 +9,7 @@ use super::client::{Reached, SiteClient};
 
 /// The ports of load balancers at which these sites are.
 pub fn endpoints_of(known: &[KnownSite]) -> BTreeSet<String> {
-    known.iter().map(|known| known.site.door.clone()).collect()
+    known.iter().map(|known| known.site.endpoint.clone()).collect()
 }
 
 /// A client for sites at these ports of load balancers. If the node is another machine, the requests go through it.

@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn an_outage_lasts_from_the_last_good_answer_to_the_next() {
-        let site = Site { url: "http://shop.example/".into(), door: "192.0.2.1:80".into() };
+        let site = Site { url: "http://shop.example/".into(), endpoint: "192.0.2.1:80".into() };
         let known = KnownSite { site, answer: answer(200, 9) };
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);

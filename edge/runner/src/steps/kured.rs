@@ -25,7 +25,7 @@ impl Take for Kured {
         let lasts = plan.steps().skip_while(|other| other.id != step.id).skip(1).map(|step| step.deadline).sum();
         loop {
             session.renew_lease().await?;
-            let nodes = plan.material.nodes.iter().cloned().collect();
+            let nodes = plan.preconditions.nodes.iter().cloned().collect();
             let claim = KuredClaim { run: plan.id.clone(), now: session.clock.wall(), lasts, nodes };
             let waits = match async { session.cluster.api().await?.take_kured_lock(kured, &claim).await }.await {
                 Ok(KuredLock::Taken) => return Ok(Summary { says: "Belay holds the lock".to_owned() }),

@@ -194,7 +194,7 @@ impl Coordinator {
             }
             Act::Measure => Answer::Measured(Event::Measured {
                 outages: Vec::new(),
-                shots: 0,
+                probes: 0,
                 seen: 0,
                 on_node: None,
                 load: None,

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use belay_facts::Span;
-use belay_operations::request::GoBack;
+use belay_operations::request::RollbackOptions;
 use belay_operations::{Mode, Request};
 
 use super::shared::{BackupTo, ConsentArgs, EncryptArgs, IdentityArgs, NodesArgs};
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct GoBackArgs {
+pub struct RollbackOptionArgs {
     /// Confirm that later writes are discarded, by specifying the time of the commit (rollback) or of the backup
     /// (restore). Without this option, Belay lists the writes that would be discarded, shows the time to specify, and
     /// changes nothing. --yes does not replace it
@@ -26,11 +26,16 @@ pub struct GoBackArgs {
     pub nodes: NodesArgs,
 }
 
-impl GoBackArgs {
-    fn request(self, request: impl FnOnce(GoBack) -> Request) -> (Request, Mode) {
+impl RollbackOptionArgs {
+    fn request(self, request: impl FnOnce(RollbackOptions) -> Request) -> (Request, Mode) {
         let Self { discard_writes_since, consent, soak, encrypt, nodes } = self;
         (
-            request(GoBack { discard_writes_since, soak, nodes: nodes.into(), encrypt_to: encrypt.encrypt_to }),
+            request(RollbackOptions {
+                discard_writes_since,
+                soak,
+                nodes: nodes.into(),
+                encrypt_to: encrypt.encrypt_to,
+            }),
             consent.mode(),
         )
     }
@@ -50,7 +55,7 @@ pub struct RollbackArgs {
     /// The run, such as 2026-11-23-3fa9 [default: the last one that can be rolled back]
     run: Option<String>,
     #[command(flatten)]
-    pub back: GoBackArgs,
+    pub back: RollbackOptionArgs,
 }
 
 impl RollbackArgs {
@@ -72,7 +77,7 @@ pub struct RestoreArgs {
     #[command(flatten)]
     to: BackupTo,
     #[command(flatten)]
-    pub back: GoBackArgs,
+    pub back: RollbackOptionArgs,
 }
 
 impl RestoreArgs {

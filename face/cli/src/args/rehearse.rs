@@ -31,7 +31,7 @@ impl RehearseArgs {
         let Self { target, soak, stay, approval, clone, own_checks, source } = self;
         let release = Rehearsed {
             to: target.required()?,
-            climbs: true,
+            allows_hops: true,
             soak,
             stays: stay,
             checks: own_checks.into(),

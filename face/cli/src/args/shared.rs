@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use belay_facts::{Destination, Digest, Span};
-use belay_operations::request::{self, Checks, Copies, Nodes, Source, Vouchers, Witness};
+use belay_operations::request::{self, Checks, Copies, Nodes, Source, TrustSources, Witness};
 use belay_operations::{Error, Mode};
 use belay_releases::{CHANNELS, GITHUB, Origin};
 use clap::ValueEnum;
@@ -66,11 +66,11 @@ pub struct SourceArgs {
     #[arg(long, value_name = "URL", default_value = CHANNELS, env = "BELAY_CHANNELS")]
     pub channels: String,
     #[command(flatten)]
-    pub vouchers: VoucherArgs,
+    pub trust_sources: TrustSourceArgs,
 }
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct VoucherArgs {
+pub struct TrustSourceArgs {
     /// Accept only releases whose checksums are signed with this minisign public key, in
     /// <tag>/sha256sum-<arch>.txt.minisig
     #[arg(long, value_name = "KEY|FILE", env = "BELAY_RELEASE_KEY")]
@@ -79,8 +79,8 @@ pub struct VoucherArgs {
     witness: WitnessArgs,
 }
 
-impl From<VoucherArgs> for Vouchers {
-    fn from(VoucherArgs { release_key, witness }: VoucherArgs) -> Self {
+impl From<TrustSourceArgs> for TrustSources {
+    fn from(TrustSourceArgs { release_key, witness }: TrustSourceArgs) -> Self {
         Self { release_key, witness: witness.witness }
     }
 }
@@ -130,8 +130,8 @@ pub struct AcceptArgs {
 }
 
 impl From<SourceArgs> for Source {
-    fn from(SourceArgs { mirror, sha256, allow_plain_http, channels, vouchers }: SourceArgs) -> Self {
-        Self { mirror, sha256, allow_plain_http, channels, vouchers: vouchers.into() }
+    fn from(SourceArgs { mirror, sha256, allow_plain_http, channels, trust_sources }: SourceArgs) -> Self {
+        Self { mirror, sha256, allow_plain_http, channels, trust_sources: trust_sources.into() }
     }
 }
 

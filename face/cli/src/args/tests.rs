@@ -128,7 +128,7 @@ fn the_help_has_only_the_current_rollback_modes_and_what_they_do_with_writes() {
 #[test]
 fn a_policy_has_the_defaults_and_settings_of_the_command() {
     let to = "v1.36.5+k3s1".parse().unwrap();
-    let typed = |options| Upgrade { climbs: false, ..upgrade(&format!("v1.36.5+k3s1 {options}")) };
+    let typed = |options| Upgrade { allows_hops: false, ..upgrade(&format!("v1.36.5+k3s1 {options}")) };
     assert_eq!(upgrade_by_settings(&to, &|_| None).unwrap(), typed(""));
     let settings = [
         ("MIRROR", "/usb"),

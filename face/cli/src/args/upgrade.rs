@@ -11,7 +11,7 @@ use clap::{Subcommand, ValueEnum};
 
 use super::shared::{
     AcceptArgs, ApprovalArgs, BackupTo, ConsentArgs, EncryptArgs, NodesArgs, Objects, OwnCheckArgs, SourceArgs,
-    TargetArgs, VoucherArgs, read_drain_time,
+    TargetArgs, TrustSourceArgs, read_drain_time,
 };
 
 #[derive(Clone, Debug, clap::Args)]
@@ -34,7 +34,7 @@ impl UpgradeArgs {
             self.plan.target.release = Some("stable".to_owned());
         }
         let upgrade = Upgrade {
-            climbs: true,
+            allows_hops: true,
             approval: self.approval.approval,
             follow_ups: self.follow_ups.times(),
             ..self.plan.request()?
@@ -119,7 +119,7 @@ impl PlanArgs {
     pub fn request(self) -> Result<Upgrade, Error> {
         Ok(Upgrade {
             to: self.target.required()?,
-            climbs: false,
+            allows_hops: false,
             plan_file: self.out,
             soak: self.soak,
             way_back: self.rollback_mode.into(),
@@ -168,7 +168,7 @@ pub struct ApplyArgs {
     #[arg(long, value_name = "URL|DIR", env = "BELAY_MIRROR")]
     mirror: Option<Origin>,
     #[command(flatten)]
-    vouchers: VoucherArgs,
+    trust_sources: TrustSourceArgs,
     /// Refuse the plan unless it encrypts backup copies to exactly these age public keys
     #[arg(long, value_name = "KEY|FILE", value_delimiter = ',', env = "BELAY_ENCRYPT_TO")]
     encrypt_to: Vec<String>,
@@ -184,7 +184,7 @@ impl ApplyArgs {
             Request::Apply {
                 file: self.plan,
                 mirror: self.mirror,
-                vouchers: self.vouchers.into(),
+                trust_sources: self.trust_sources.into(),
                 encrypt_to: self.encrypt_to,
                 approval: self.approval.approval,
                 follow_ups: self.follow_ups.times(),

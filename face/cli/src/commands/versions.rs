@@ -4,7 +4,7 @@
 
 use belay_checks::{Knowledge, ReleaseGraph, Standing, Survey};
 use belay_facts::K3sVersion;
-use belay_operations::{Context, Error, Exit, learn_rungs, may_exist, target_release, today, unknown_release};
+use belay_operations::{Context, Error, Exit, learn_hops, may_exist, target_release, today, unknown_release};
 use serde::Serialize;
 
 use crate::args::{OutputFormat, VersionsArgs};
@@ -16,7 +16,7 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Er
         return print_hazards(&target_release(tag, &args.channels, knowledge).await?, knowledge);
     }
     if let Some(from) = &args.from {
-        return print_ladder(&target_release(from, &args.channels, knowledge).await?, args, knowledge).await;
+        return print_upgrade_path(&target_release(from, &args.channels, knowledge).await?, args, knowledge).await;
     }
     let mut notes = Vec::new();
     let channels = match belay_releases::channels(&args.channels).await {
@@ -89,7 +89,7 @@ fn print_hazards(tag: &K3sVersion, knowledge: &Knowledge) -> Result<Exit, Error>
 }
 
 /// Prints the upgrades that lead safely from one release to another. Exit code 1 if there is no safe way.
-async fn print_ladder(from: &K3sVersion, args: &VersionsArgs, knowledge: &Knowledge) -> Result<Exit, Error> {
+async fn print_upgrade_path(from: &K3sVersion, args: &VersionsArgs, knowledge: &Knowledge) -> Result<Exit, Error> {
     if !may_exist(from, knowledge) {
         return Err(unknown_release(from, knowledge));
     }
@@ -99,7 +99,7 @@ async fn print_ladder(from: &K3sVersion, args: &VersionsArgs, knowledge: &Knowle
         None => ReleaseGraph::new(&knowledge.releases, &standing).newest().unwrap_or(from).clone(),
     };
     let mut knowledge = knowledge.clone();
-    learn_rungs(&standing, &to, &args.channels, &mut knowledge).await;
+    learn_hops(&standing, &to, &args.channels, &mut knowledge).await;
     let found = ReleaseGraph::new(&knowledge.releases, &standing).route(&to);
     if args.to.is_none() && to == *from && !knowledge.releases.exists(from) {
         output::print_note(&format!(

@@ -206,15 +206,15 @@ impl RecordLines {
             }
             Event::Gate { step, answer } => (verdict(answer.verdict).0, format!("{step} {}", gate_text(answer))),
             Event::Turn { reached, cause } => (Mark::Back, self.going_back(*reached, &cause.why)),
-            Event::Measured { shots: 0, .. } => (Mark::Plain, "API downtime not measured".to_owned()),
-            Event::Measured { outages, shots, .. } => {
+            Event::Measured { probes: 0, .. } => (Mark::Plain, "API downtime not measured".to_owned()),
+            Event::Measured { outages, probes, .. } => {
                 let gaps: Vec<String> = outages.iter().map(|outage| duration(outage.gap)).collect();
                 let gaps = if gaps.is_empty() { "none".to_owned() } else { gaps.join(" + ") };
                 (
                     Mark::Plain,
                     format!(
                         "API downtime {gaps}, in {}",
-                        count(usize::try_from(*shots).unwrap_or(usize::MAX), "probe", "probes")
+                        count(usize::try_from(*probes).unwrap_or(usize::MAX), "probe", "probes")
                     ),
                 )
             }

@@ -39,7 +39,7 @@ fn probe(report: &NodeReport) -> Markup {
     let api = &report.api;
     html! {
         @if !api.complete {
-            p.quiet { "Incomplete: " @if api.shots == 0 { "nothing was measured." } @else if api.unmeasured.is_empty() { "the connection to the node was lost, or the API was still down when the probe ended, so a part was not measured." } @else { "the run was interrupted and resumed, so a part was not measured." } }
+            p.quiet { "Incomplete: " @if api.probes == 0 { "nothing was measured." } @else if api.unmeasured.is_empty() { "the connection to the node was lost, or the API was still down when the probe ended, so a part was not measured." } @else { "the run was interrupted and resumed, so a part was not measured." } }
             @for part in &api.unmeasured {
                 p.quiet {
                     "Nothing is known from " (date_and_time(part.from)) " to " (date_and_time(part.until))
@@ -49,7 +49,7 @@ fn probe(report: &NodeReport) -> Markup {
             }
         }
         @if api.outages.is_empty() {
-            @if api.shots > 0 { p { "No outage in " (api.shots) " probes." } }
+            @if api.probes > 0 { p { "No outage in " (api.probes) " probes." } }
         } @else {
             div.scroll { table {
                 thead { tr { th { "outage" } th { "from last success" } th { "to next success" } th { "API downtime" } th { "failed probes" } } }
@@ -63,7 +63,7 @@ fn probe(report: &NodeReport) -> Markup {
                     }
                 } }
             } }
-            p.quiet { (api.shots) " probes in total; the highest revision was " (api.seen) "." }
+            p.quiet { (api.probes) " probes in total; the highest revision was " (api.seen) "." }
         }
         @if let Some(port) = &api.on_node {
             p { (port.sentence()) " The probes above came from the machine that runs Belay, over SSH. On the node, the helper checked "

@@ -1,4 +1,4 @@
-//! Tests the texts and the Graphviz drawing of a ladder.
+//! Tests the texts and the Graphviz drawing of an upgrade path.
 
 use belay_checks::{Knowledge, NoRoute, ReleaseGraph, Route, Standing};
 use belay_report::{Style, no_route_text, route_dot, route_text};
@@ -10,12 +10,12 @@ fn find(from: &str, to: &str) -> Result<Route, Box<NoRoute>> {
 }
 
 #[test]
-fn the_text_names_every_rung_its_reason_and_the_first_command() {
+fn the_text_names_every_hop_its_reason_and_the_first_command() {
     let route = find("v1.33.6+k3s1", "v1.37.1+k3s1").unwrap();
     let text = route_text(&route, Style::default());
     let mut at = 0;
-    for rung in &route.rungs {
-        at += text[at..].find(&rung.tag.to_string()).unwrap_or_else(|| panic!("{} is missing: {text}", rung.tag));
+    for hop in &route.hops {
+        at += text[at..].find(&hop.tag.to_string()).unwrap_or_else(|| panic!("{} is missing: {text}", hop.tag));
     }
     for part in [
         "v1.33.6+k3s1 → v1.37.1+k3s1: 5 upgrades",
@@ -31,7 +31,7 @@ fn the_text_names_every_rung_its_reason_and_the_first_command() {
 }
 
 #[test]
-fn without_a_ladder_the_one_to_the_nearest_target_is_shown() {
+fn without_an_upgrade_path_the_one_to_the_nearest_target_is_shown() {
     let no = find("v1.31.14+k3s1", "v1.32.2+k3s1").unwrap_err();
     let text = no_route_text(&no, Style::default());
     assert!(text.contains("CVE-2025-46599"), "{text}");
@@ -39,13 +39,13 @@ fn without_a_ladder_the_one_to_the_nearest_target_is_shown() {
 }
 
 #[test]
-fn the_drawing_has_an_edge_for_every_rung_and_a_dashed_one_for_every_avoided_release() {
+fn the_drawing_has_an_edge_for_every_hop_and_a_dashed_one_for_every_avoided_release() {
     let route = find("v1.36.0+k3s1", "v1.37.1+k3s1").unwrap();
     let dot = route_dot(&route);
     assert!(dot.starts_with("digraph ") && dot.trim_end().ends_with('}'));
     assert!(dot.contains("\"v1.36.0+k3s1\" -> \"v1.36.5+k3s1\" [penwidth=2"), "{dot}");
     assert!(dot.contains("\"v1.36.5+k3s1\" -> \"v1.37.1+k3s1\" [penwidth=2"), "{dot}");
-    let avoided: usize = route.rungs.iter().map(|rung| rung.avoided.len()).sum();
+    let avoided: usize = route.hops.iter().map(|hop| hop.avoided.len()).sum();
     assert_eq!(dot.matches("-> ").count() - dot.matches("penwidth").count(), avoided, "{dot}");
     assert_eq!(dot.matches('"').count() % 2, 0, "{dot}");
 }

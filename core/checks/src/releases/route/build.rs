@@ -4,7 +4,7 @@ use super::Standing;
 use crate::findings::finding::Severity;
 use crate::releases::release::{Hazard, Releases};
 
-/// One release as the search for a ladder sees it, for one kind of datastore.
+/// One release as the search for an upgrade path sees it, for one kind of datastore.
 #[derive(Debug)]
 pub(super) struct Build {
     pub(super) tag: K3sVersion,
@@ -35,7 +35,7 @@ impl Etcd {
 }
 
 impl Build {
-    /// Looks up a release that a ladder could contain.
+    /// Looks up a release that an upgrade path could contain.
     pub(super) fn look_up(releases: &Releases, tag: &K3sVersion, datastore: Option<DatastoreKind>) -> Self {
         let (release, is_newer) = (releases.at_least(tag), releases.is_newer_release(tag));
         let affects_datastore = |hazard: &Hazard| {
@@ -61,7 +61,7 @@ impl Build {
         Self { tag: tag.clone(), etcd, is_etcd_inherited, is_newer, bad, problems }
     }
 
-    /// The running release. A ladder may begin there, whatever is wrong with it.
+    /// The running release. An upgrade path may begin there, whatever is wrong with it.
     pub(super) fn start(releases: &Releases, from: &Standing) -> Self {
         let etcd = from.etcd(releases).as_deref().and_then(Etcd::parse);
         Self { tag: from.tag.clone(), etcd, is_etcd_inherited: false, is_newer: false, bad: None, problems: Vec::new() }

@@ -1,4 +1,4 @@
-//! Searches the safe ladder from the running version to a target.
+//! Searches the safe upgrade path from the running version to a target.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use belay_facts::K3sVersion;
 
 use super::build::Build;
 use super::obstacle::{Obstacle, obstacle};
-use super::{Avoided, NoRoute, Route, Rung, Standing};
+use super::{Avoided, Hop, NoRoute, Route, Standing};
 use crate::releases::release::Releases;
 
 /// The running release and all newer ones. An edge between two releases is a safe upgrade.
@@ -26,13 +26,13 @@ impl<'a> ReleaseGraph<'a> {
         Self { releases, from, start: Build::start(releases, from), newer }
     }
 
-    /// Finds the ladder with the fewest rungs. If there are several, it takes the newest release for every rung, because most
-    /// fixes are in no table. No rung skips a Kubernetes minor, breaks etcd's rules about upgrades, has an older component
-    /// than the rung before, or is a bad release. A release that is newer than the tables can be a rung if it is the
+    /// Finds the upgrade path with the fewest hops. If there are several, it takes the newest release for every hop, because most
+    /// fixes are in no table. No hop skips a Kubernetes minor, breaks etcd's rules about upgrades, has an older component
+    /// than the hop before, or is a bad release. A release that is newer than the tables can be a hop if it is the
     /// target, or if Belay has learned that it exists.
     ///
     /// # Errors
-    /// If there is no ladder. The error has the reason, and the ladder to the nearest safe release if there is one.
+    /// If there is no upgrade path. The error has the reason, and the upgrade path to the nearest safe release if there is one.
     pub fn route(&self, to: &K3sVersion) -> Result<Route, Box<NoRoute>> {
         self.find_route(to).map_err(|why| {
             let nearest = self.nearest(to).and_then(|tag| self.find_route(&tag).ok());
@@ -84,7 +84,7 @@ impl<'a> ReleaseGraph<'a> {
             from: self.from.clone(),
             to: to.clone(),
             not_at_once: None,
-            rungs: Vec::new(),
+            hops: Vec::new(),
         };
         if *to == self.start.tag {
             return Ok(route);
@@ -102,15 +102,15 @@ impl<'a> ReleaseGraph<'a> {
         let path = self.path(&target, &distances)?;
         let below = std::iter::once(&self.start).chain(path.iter().copied());
         for (index, (at, build)) in below.zip(path.iter().copied()).enumerate() {
-            // If etcd is the reason that the next rung could not follow the one before, say so: it explains this rung.
+            // If etcd is the reason that the next hop could not follow the one before, say so: it explains this hop.
             let next = path.get(index.saturating_add(1));
             let next_etcd = next.and_then(|next| match self.obstacle(at, next) {
                 Some(Obstacle::EtcdStep { to, .. }) => Some(to.to_string()),
                 _ => None,
             });
-            let mut rung = Rung::new(at, build, build.tag == *to, next_etcd);
-            rung.avoided = self.avoided(at, build, &target, &distances);
-            route.rungs.push(rung);
+            let mut hop = Hop::new(at, build, build.tag == *to, next_etcd);
+            hop.avoided = self.avoided(at, build, &target, &distances);
+            route.hops.push(hop);
         }
         Ok(route)
     }
@@ -135,18 +135,18 @@ impl<'a> ReleaseGraph<'a> {
         Ok(path)
     }
 
-    /// Explains why the ladder avoids other releases of the rung's minor: all newer ones and all bad ones.
+    /// Explains why the upgrade path avoids other releases of the hop's minor: all newer ones and all bad ones.
     fn avoided(
         &self,
         at: &Build,
-        rung: &Build,
+        hop: &Build,
         target: &Build,
         distances: &BTreeMap<&K3sVersion, usize>,
     ) -> Vec<Avoided> {
         let left = distances.get(&at.tag).copied().unwrap_or_default();
         let same_minor =
-            |build: &&Build| build.tag.minor == rung.tag.minor && at.tag < build.tag && build.tag <= target.tag;
-        let needs_reason = |build: &&Build| build.tag != rung.tag && (build.tag > rung.tag || build.bad.is_some());
+            |build: &&Build| build.tag.minor == hop.tag.minor && at.tag < build.tag && build.tag <= target.tag;
+        let needs_reason = |build: &&Build| build.tag != hop.tag && (build.tag > hop.tag || build.bad.is_some());
         let why = |build: &Build| match (self.obstacle(at, build), distances.get(&build.tag)) {
             (Some(obstacle), _) => obstacle.to_string(),
             (None, Some(far)) if far.saturating_add(1) > left => {
@@ -162,7 +162,7 @@ impl<'a> ReleaseGraph<'a> {
         builds.map(|build| Avoided { tag: build.tag.clone(), why: why(build) }).collect()
     }
 
-    /// Explains why no ladder leads to a target that has no problem itself.
+    /// Explains why no upgrade path leads to a target that has no problem itself.
     fn why_unreachable(&self, target: &Build, direct: Option<&Obstacle<'_>>) -> String {
         let reachable = self.reachable();
         let last = reachable.into_iter().rfind(|build| build.tag < target.tag);

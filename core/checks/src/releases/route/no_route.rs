@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::{Route, Standing};
 
-/// The error that no safe ladder leads to the target.
+/// The error that no safe upgrade path leads to the target.
 #[derive(Clone, Debug, PartialEq, Serialize, thiserror::Error)]
 #[error("no safe upgrade path from {} to {to}: {why}", .from.tag)]
 #[serde(rename_all = "kebab-case")]
@@ -14,6 +14,6 @@ pub struct NoRoute {
     pub from: Standing,
     pub to: K3sVersion,
     pub why: String,
-    /// The ladder to the nearest safe release: one of the target's minor, otherwise an older one.
+    /// The upgrade path to the nearest safe release: one of the target's minor, otherwise an older one.
     pub nearest: Option<Route>,
 }

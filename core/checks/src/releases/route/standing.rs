@@ -3,7 +3,7 @@ use serde::Serialize;
 
 use crate::releases::release::Releases;
 
-/// The running version, from which a ladder begins.
+/// The running version, from which an upgrade path begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Standing {
@@ -34,7 +34,7 @@ impl Standing {
         })
     }
 
-    /// Whether the ladder must obey etcd's rules about upgrades.
+    /// Whether the upgrade path must obey etcd's rules about upgrades.
     #[must_use]
     pub fn has_etcd(&self) -> bool {
         self.datastore.is_none_or(|kind| kind == DatastoreKind::Etcd)

@@ -133,7 +133,7 @@ impl Law {
                 Act::CleanUp => Answer::Notes(Vec::new()),
                 Act::Measure => Answer::Measured(Event::Measured {
                     outages: Vec::new(),
-                    shots: 1,
+                    probes: 1,
                     seen: 0,
                     on_node: None,
                     load: None,

@@ -1,7 +1,7 @@
 //! Gathers the facts of a rehearsal or a drill: those of the live server, or of a backup on this machine.
 
 use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, Facts, NodeRole, why_no_room};
-use belay_plan::{NodeMaterial, Refusal, earlier_node, with_earlier_cluster};
+use belay_plan::{NodePreconditions, Refusal, earlier_node, with_earlier_cluster};
 use belay_runner::StoredCopy;
 
 use crate::context::Context;
@@ -23,7 +23,7 @@ pub struct CloneSource {
 pub struct ClonedBackup {
     pub copy: StoredCopy,
     /// The K3s installation that it was taken from.
-    pub node: NodeMaterial,
+    pub node: NodePreconditions,
 }
 
 impl CloneSource {
@@ -99,7 +99,7 @@ async fn read_copy(context: &Context, copy: StoredCopy) -> Result<CloneSource, E
     let removed = link.remove_clone().await;
     let (found, earlier) = read.map_err(|error| Error::from(error).with_file(&copy.path))?;
     removed?;
-    let material = earlier_node(&found)
+    let preconditions = earlier_node(&found)
         .ok_or_else(|| Error::refused("the backup does not record which K3s installation it was taken from"))?;
     // A K3s on this machine has nothing to do with the clone.
     facts.cluster = None;
@@ -109,6 +109,6 @@ async fn read_copy(context: &Context, copy: StoredCopy) -> Result<CloneSource, E
     }
     Ok(CloneSource {
         facts: with_earlier_cluster(facts, &earlier, None),
-        backup: Some(ClonedBackup { copy, node: material }),
+        backup: Some(ClonedBackup { copy, node: preconditions }),
     })
 }

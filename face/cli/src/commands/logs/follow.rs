@@ -33,7 +33,7 @@ pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<Exit, E
     let plan = run.plan()?;
     let hosts = hosts(context, &plan);
     let log_of = |node: &belay_plan::NodePlan| {
-        let touched = node.material.touched.first()?;
+        let touched = node.preconditions.touched.first()?;
         Some(NodeLog {
             name: node.node().to_owned(),
             destination: hosts.get(node.node()).and_then(|host| host.destination.clone()),

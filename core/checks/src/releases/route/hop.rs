@@ -4,22 +4,22 @@ use serde::Serialize;
 use super::build::Build;
 use crate::releases::release::Hazard;
 
-/// One upgrade of a ladder.
+/// One upgrade of an upgrade path.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Rung {
+pub struct Hop {
     pub tag: K3sVersion,
     /// The version of its etcd, if known.
     pub etcd: Option<String>,
-    /// Why this release is part of the ladder.
+    /// Why this release is part of the upgrade path.
     pub why: String,
     /// Its known problems. None of them blocks an upgrade.
     pub problems: Vec<Hazard>,
-    /// Other releases of its minor that the ladder avoids.
+    /// Other releases of its minor that the upgrade path avoids.
     pub avoided: Vec<Avoided>,
 }
 
-/// A release that the ladder avoids, and why.
+/// A release that the upgrade path avoids, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Avoided {
@@ -27,8 +27,8 @@ pub struct Avoided {
     pub why: String,
 }
 
-impl Rung {
-    /// `next_etcd` is the etcd of the next rung, if that one could not directly follow `below`.
+impl Hop {
+    /// `next_etcd` is the etcd of the next hop, if that one could not directly follow `below`.
     pub(super) fn new(below: &Build, build: &Build, target: bool, next_etcd: Option<String>) -> Self {
         let minor = build.tag.minor_name();
         let mut why = match (target, build.tag.minor == below.tag.minor) {

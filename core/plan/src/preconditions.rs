@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 /// The facts on which a plan is based. The plan is valid for as long as they are unchanged, however old it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Material {
+pub struct Preconditions {
     pub cluster: String,
     pub ca: Digest,
     /// Names of all nodes of the cluster, sorted.
     pub nodes: Vec<String>,
     /// The nodes that the plan changes.
-    pub touched: Vec<NodeMaterial>,
+    pub touched: Vec<NodePreconditions>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct NodeMaterial {
+pub struct NodePreconditions {
     pub name: String,
     pub version: K3sVersion,
     /// Path of the binary, after links are followed.
@@ -42,12 +42,12 @@ pub struct Changed {
     pub is: String,
 }
 
-impl Material {
+impl Preconditions {
     /// `None` if the facts lack something that every plan needs.
     pub fn of(facts: &Facts) -> Option<Self> {
         // If these two could not be read, nothing identifies the cluster.
         let cluster = facts.cluster.as_ref().filter(|cluster| !cluster.id.is_empty() && !cluster.nodes.is_empty())?;
-        let touched = facts.nodes.iter().map(NodeMaterial::of).collect::<Option<Vec<_>>>()?;
+        let touched = facts.nodes.iter().map(NodePreconditions::of).collect::<Option<Vec<_>>>()?;
         let mut nodes: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
         nodes.sort();
         Some(Self { cluster: cluster.id.clone(), ca: cluster.ca, nodes, touched })
@@ -92,7 +92,7 @@ impl Material {
     }
 }
 
-impl NodeMaterial {
+impl NodePreconditions {
     pub(crate) fn of(node: &NodeFacts) -> Option<Self> {
         let (unit, binary) = (node.unit.as_ref()?, node.binary.as_ref()?);
         // An agent has no datastore. On any other node, a missing one could not be read.

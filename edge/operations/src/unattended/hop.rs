@@ -13,7 +13,7 @@ use crate::logins::facts::add_other_nodes;
 use crate::logins::options::NodeOptions;
 use crate::operation::{carry_out, prepare};
 use crate::plan_inputs::download::download_release;
-use crate::plan_inputs::ladder::rungs;
+use crate::plan_inputs::upgrade_path::find_upgrade_path;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::facts::gather_facts;
 use crate::request::{Mode, Rehearsed, Request, Upgrade};
@@ -21,10 +21,10 @@ use crate::request::{Mode, Rehearsed, Request, Upgrade};
 const REHEARSAL_SOAK: Span = Span::seconds(20);
 
 /// Breaks with the reason if there is no plan.
-pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<PolicyStatus, Prepared> {
+pub async fn prepare_next_hop(context: &Context, work: &Work) -> ControlFlow<PolicyStatus, Prepared> {
     let prepared = async {
-        let (rung, request, _) = next_rung(context, work).await?;
-        if let Some(status) = work.refuse_rung(&rung, &context.known()?.knowledge.releases) {
+        let (hop, request, _) = next_hop(context, work).await?;
+        if let Some(status) = work.refuse_hop(&hop, &context.known()?.knowledge.releases) {
             return Ok(ControlFlow::Break(status));
         }
         let prepared = prepare(context, &Request::Upgrade(Box::new(request)), Mode::Yes).await?;
@@ -43,12 +43,12 @@ pub async fn prepare_next_rung(context: &Context, work: &Work) -> ControlFlow<Po
 
 /// The same, after a rehearsal if the policy wants one and none counts for the plan's binary. One that has failed blocks the
 /// second plan, as it would block a user's.
-pub async fn prepare_rehearsed_rung(
+pub async fn prepare_rehearsed_hop(
     context: &Context,
     work: &Work,
     memory: &mut Memory,
 ) -> ControlFlow<PolicyStatus, Prepared> {
-    let prepared = prepare_next_rung(context, work).await?;
+    let prepared = prepare_next_hop(context, work).await?;
     if !work.situation.policy.rehearse || !lacks_rehearsal(&prepared) {
         return ControlFlow::Continue(prepared);
     }
@@ -59,7 +59,7 @@ pub async fn prepare_rehearsed_rung(
             error.with_hint(format!("fix that, then run: belay rehearse {}", prepared.plan.to)),
         ));
     }
-    match prepare_next_rung(context, work).await? {
+    match prepare_next_hop(context, work).await? {
         prepared if lacks_rehearsal(&prepared) => {
             ControlFlow::Break(work.blocked("its binary has changed since the rehearsal", Vec::new()))
         }
@@ -89,7 +89,8 @@ async fn rehearse_once(context: &Context, work: &Work, to: &K3sVersion, memory: 
 
 async fn rehearse(context: &Context, work: &Work, to: &K3sVersion) -> Result<(), Error> {
     let Upgrade { to, checks, source, .. } = upgrade_of_policy(&work.situation.policy, to)?;
-    let release = Rehearsed { to, climbs: false, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
+    let release =
+        Rehearsed { to, allows_hops: false, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
     let prepared =
         prepare(context, &Request::Rehearse { release: Some(Box::new(release)), from: None }, Mode::Yes).await?;
     match carry_out(context, prepared).await?.report.and_then(|report| report.rehearsal) {
@@ -114,21 +115,21 @@ pub fn status_of_refusal(work: &Work, error: Error) -> PolicyStatus {
     work.blocked(&error.message, error.hints_with_evidence())
 }
 
-/// Brings the next rung into the cache, for the processors of all nodes. Returns its release.
-pub async fn download_next_rung(context: &Context, work: &Work) -> Result<K3sVersion, Error> {
-    let (rung, request, mut facts) = next_rung(context, work).await?;
+/// Brings the next hop into the cache, for the processors of all nodes. Returns its release.
+pub async fn download_next_hop(context: &Context, work: &Work) -> Result<K3sVersion, Error> {
+    let (hop, request, mut facts) = next_hop(context, work).await?;
     // A node that is off now must not hold up the download for the server.
     let reached = add_other_nodes(&NodeOptions::with_enrolment(context, &request.nodes)?, &mut facts, None).await;
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
-        download_release(context, &rung, arch, &request.source).await?;
+        download_release(context, &hop, arch, &request.source).await?;
     }
-    reached.map(|_| rung)
+    reached.map(|_| hop)
 }
 
-async fn next_rung(context: &Context, work: &Work) -> Result<(K3sVersion, Upgrade, Facts), Error> {
+async fn next_hop(context: &Context, work: &Work) -> Result<(K3sVersion, Upgrade, Facts), Error> {
     let request = upgrade_of_policy(&work.situation.policy, &work.situation.release)?;
     let facts = gather_facts(None).await?.ensure_up()?.facts;
     let target = work.situation.release.clone();
-    let rung = rungs(context, &request.source.channels, &request.accept, &facts, target).await?.first;
-    Ok((rung.clone(), Upgrade { to: rung.tag(), ..request }, facts))
+    let hop = find_upgrade_path(context, &request.source.channels, &request.accept, &facts, target).await?.first;
+    Ok((hop.clone(), Upgrade { to: hop.tag(), ..request }, facts))
 }

@@ -7,7 +7,7 @@ use belay_plan::ensure_room_for_backups;
 use crate::context::Context;
 use crate::error::Error;
 use crate::plan_inputs::accepted::accepted_risks;
-use crate::plan_inputs::components::{learn_from_cache, learn_rungs};
+use crate::plan_inputs::components::{learn_from_cache, learn_hops};
 use crate::plan_inputs::judge::judge;
 use crate::request::Upgrade;
 
@@ -24,7 +24,7 @@ impl UpgradePath {
     }
 }
 
-pub async fn rungs(
+pub async fn find_upgrade_path(
     context: &Context,
     channels: &str,
     accept: &[String],
@@ -34,8 +34,8 @@ pub async fn rungs(
     let Some(standing) = Standing::from_facts(facts) else { return Ok(UpgradePath::direct(to)) };
     let knowledge = &mut context.known()?.knowledge.clone();
     learn_from_cache(context, facts, &to, knowledge);
-    let rungs = route(&standing, &to, channels, knowledge).await;
-    let [first, later @ ..] = rungs.as_slice() else { return Ok(UpgradePath::direct(to)) };
+    let hops = route(&standing, &to, channels, knowledge).await;
+    let [first, later @ ..] = hops.as_slice() else { return Ok(UpgradePath::direct(to)) };
     // The user may have accepted the risk of a direct upgrade.
     let policy = accepted_risks(accept, knowledge)?;
     let is_direct = later.is_empty() || !belay_checks::blocks(&judge(facts, Some(to.clone()), &policy, knowledge)?);
@@ -44,13 +44,13 @@ pub async fn rungs(
 
 /// The releases of all upgrades from `standing` to `to`. Empty if there is no safe route.
 pub async fn route(standing: &Standing, to: &K3sVersion, channels: &str, knowledge: &mut Knowledge) -> Vec<K3sVersion> {
-    learn_rungs(standing, to, channels, knowledge).await;
-    let route = ReleaseGraph::new(&knowledge.releases, standing).route(to).map(|route| route.rungs);
-    route.into_iter().flatten().map(|rung| rung.tag).collect()
+    learn_hops(standing, to, channels, knowledge).await;
+    let route = ReleaseGraph::new(&knowledge.releases, standing).route(to).map(|route| route.hops);
+    route.into_iter().flatten().map(|hop| hop.tag).collect()
 }
 
 /// Refuses what does not go with several upgrades in a row.
-pub fn ensure_can_climb(request: &Upgrade, facts: &Facts, path: &UpgradePath) -> Result<(), Error> {
+pub fn ensure_can_take_hops(request: &Upgrade, facts: &Facts, path: &UpgradePath) -> Result<(), Error> {
     let UpgradePath { first, later } = path;
     let (Some(to), Some(node), count) = (later.last(), facts.asked_node(), later.len() + 1) else { return Ok(()) };
     if request.plan_file.is_some() {
