@@ -1,4 +1,4 @@
-//! Checks that Belay and K3s make the same flags of many generated configurations. `lab/dist/face/configurations`
+//! Checks that Belay and K3s make the same flags of many generated configurations. `lab/k3s-imitation/face/configurations`
 //! writes them to a file that `BELAY_CONFIGURATIONS` names; `./dev test` does both.
 
 use belay_config::{ConfigFile, Merged};

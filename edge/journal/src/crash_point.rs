@@ -1,6 +1,6 @@
 //! Points at which a test build can be killed (feature `crash-points`).
 //!
-//! The harness in `lab/bench/crash` first records which points a run passes undisturbed, and then kills one run at each
+//! The harness in `lab/e2e/crash` first records which points a run passes undisturbed, and then kills one run at each
 //! of them. Without the feature, a point compiles to nothing.
 
 #[cfg(not(feature = "crash-points"))]

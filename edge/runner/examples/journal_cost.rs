@@ -26,7 +26,7 @@ const USAGE: &str = "usage: ./dev bench journal [--run DIR] [--node-journal FILE
   --node-journal FILE  the node's journal of the same run
   --runs N             how often all records are written [default: 100]
   --state DIR          a directory on the disk to measure [default: /var/lib/belay]
-  --publish            write bench/journal.json and the table in docs/performance.md";
+  --publish            write benchmark-results/journal.json and the table in docs/performance.md";
 
 struct Options {
     run: PathBuf,
@@ -217,8 +217,8 @@ fn quantile(sorted: &[f64], share: f64) -> f64 {
 }
 
 fn publish(model: &Value) -> Result<(), Box<dyn Error>> {
-    durable::create_dir(Path::new("bench"), 0o755)?;
-    durable::replace(Path::new("bench/journal.json"), format!("{model:#}\n").as_bytes(), 0o644)?;
+    durable::create_dir(Path::new("benchmark-results"), 0o755)?;
+    durable::replace(Path::new("benchmark-results/journal.json"), format!("{model:#}\n").as_bytes(), 0o644)?;
     let page = Path::new("docs/performance.md");
     let text = std::fs::read_to_string(page)?;
     let (begin, end) = ("<!-- journal: written by ./dev bench journal --publish -->", "<!-- /journal -->");

@@ -54,7 +54,8 @@ fn the_api_server_refuses_exactly_the_feature_gates_of_the_table() {
         let (dir, known) = (tempfile::tempdir().unwrap(), Knowledge::embedded().unwrap().removed.in_minor(minor));
         let wrapper = format!("{}/releases/{tag}/k3s", std::env::var("BELAY_CACHE").unwrap());
         output(Command::new(wrapper).args(["kubectl", "version", "--client"]).env("K3S_DATA_DIR", dir.path()));
-        let module = format!("list -C ../lab/dist -modfile=v1.{minor}/deps.mod -m -f {{{{.Dir}}}} k8s.io/kubernetes");
+        let module =
+            format!("list -C ../lab/k3s-imitation -modfile=v1.{minor}/deps.mod -m -f {{{{.Dir}}}} k8s.io/kubernetes");
         let source = output(Command::new("go").args(module.split(' ')));
         let read = |file| fs::read_to_string(Path::new(source.trim()).join(file)).unwrap();
         let list = read("test/compatibility_lifecycle/reference/versioned_feature_list.yaml");

@@ -42,7 +42,7 @@ impl Inputs {
 
 /// A stage that names its inputs has the lab's tests in [`Stage::source`], function by function.
 fn covers(begin: &str, path: &str) -> bool {
-    let is_lab_test = path.starts_with("lab/bench/tests/") && path.ends_with("_test.go");
+    let is_lab_test = path.starts_with("lab/e2e/tests/") && path.ends_with("_test.go");
     begin.is_empty() || (path.starts_with(begin) && !is_lab_test)
 }
 
@@ -80,12 +80,12 @@ mod tests {
         for (path, stale) in [
             ("core/plan/src/lib.rs", "rust all-kills TestMatrix TestTutorial"),
             ("Cargo.lock", "rust all-kills TestMatrix TestTutorial"),
-            ("lab/dist/server/run.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
+            ("lab/k3s-imitation/server/run.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
             ("docs/manual/tutorial.md", "rust TestTutorial"),
-            ("lab/bench/tests/drain_test.go", "rust"),
-            ("lab/bench/labtest/sample_test.go", "rust"),
+            ("lab/e2e/tests/drain_test.go", "rust"),
+            ("lab/e2e/labtest/sample_test.go", "rust"),
             ("edge/sim/tests/clusters/main.rs", "rust"),
-            ("lab/bench/node/boot.go", &stages.join(" ")),
+            ("lab/e2e/node/boot.go", &stages.join(" ")),
             ("docs/reliability.md", "rust"),
             ("dev", &stages.join(" ")),
         ] {
@@ -112,7 +112,7 @@ mod tests {
     fn a_stage_that_builds_its_own_tests_reads_them() {
         let table = crate::table::stages(&[]);
         for (name, path) in
-            [("virtual-machine", "lab/bench/vm/tests/a_test.go"), ("cluster-simulation", "edge/sim/tests/a.rs")]
+            [("virtual-machine", "lab/e2e/vm/tests/a_test.go"), ("cluster-simulation", "edge/sim/tests/a.rs")]
         {
             let stage = table.iter().find(|it| it.name == name).unwrap();
             let with = |content| {

@@ -1,4 +1,4 @@
-//! The stages that run tests on lab nodes (`lab/bench/tests`).
+//! The stages that run tests on lab nodes (`lab/e2e/tests`).
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -122,14 +122,14 @@ fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
 fn command(test: &str) -> String {
     let pattern: Vec<String> = test.split('/').map(|part| format!(r"^\Q{}\E$", part.replace('\'', r"'\''"))).collect();
     format!(
-        r#"cd lab/bench/tests; exec "$BIN/lab-tests" -test.v -test.parallel 1 -test.timeout 3h -test.run '{}'"#,
+        r#"cd lab/e2e/tests; exec "$BIN/lab-tests" -test.v -test.parallel 1 -test.timeout 3h -test.run '{}'"#,
         pattern.join("/")
     )
 }
 
 /// Reads all tests from their source, so that a new one is a stage at once.
 pub fn tests(root: &Path) -> Result<Vec<Test>, String> {
-    let folder = root.join("lab/bench/tests");
+    let folder = root.join("lab/e2e/tests");
     let unread = |error: std::io::Error| format!("could not read {}: {error}", folder.display());
     let entries = std::fs::read_dir(&folder).map_err(unread)?.map(|entry| entry.map(|it| it.file_name()));
     let (mut package, mut found) = (Package::default(), Vec::new());
@@ -174,14 +174,14 @@ mod tests {
     #[test]
     fn the_tests_of_the_lab_itself_run_no_belay() {
         for file in WITHOUT_BELAY {
-            let text = std::fs::read_to_string(crate::root().join(format!("lab/bench/tests/{file}_test.go"))).unwrap();
-            assert!(!["bench/belay\"", "Box", "newUnattended"].iter().any(|word| text.contains(word)), "{file}");
+            let text = std::fs::read_to_string(crate::root().join(format!("lab/e2e/tests/{file}_test.go"))).unwrap();
+            assert!(!["e2e/belay\"", "Box", "newUnattended"].iter().any(|word| text.contains(word)), "{file}");
         }
     }
 
     #[test]
     fn every_test_function_is_found() {
-        let files = std::fs::read_dir(crate::root().join("lab/bench/tests")).unwrap();
+        let files = std::fs::read_dir(crate::root().join("lab/e2e/tests")).unwrap();
         let texts = files.filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok());
         let with_main: usize = texts.map(|text| text.matches("\nfunc Test").count()).sum();
         assert_eq!(tests(&crate::root()).unwrap().len(), with_main - 1);

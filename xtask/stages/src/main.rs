@@ -79,5 +79,5 @@ fn variable(name: &str) -> Result<String, String> {
 /// The root of the repository. Clones may share one build of this program, so it is not fixed at compile time.
 fn root() -> PathBuf {
     let here = std::env::current_dir().unwrap_or_default();
-    here.ancestors().find(|folder| folder.join("lab/bench").is_dir()).map_or(here.clone(), Path::to_owned)
+    here.ancestors().find(|folder| folder.join("lab/e2e").is_dir()).map_or(here.clone(), Path::to_owned)
 }

@@ -10,7 +10,7 @@ pub struct Stage {
     pub needs: Vec<&'static str>,
     /// How the paths of its own inputs begin. Unless it names some, every file counts.
     pub reads: Vec<&'static str>,
-    /// A hash of what a lab test can reach in the files of `lab/bench/tests`, which `reads` does not cover.
+    /// A hash of what a lab test can reach in the files of `lab/e2e/tests`, which `reads` does not cover.
     pub source: u64,
     /// How many places of its lane it takes.
     pub weight: usize,

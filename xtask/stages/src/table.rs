@@ -31,7 +31,7 @@ const RUST: &[&str] = &[
     "xtask/Cargo.toml",
     "xtask/scripts/",
 ];
-const BENCH: &[&str] = &["lab/bench/"];
+const BENCH: &[&str] = &["lab/e2e/"];
 
 /// Returns all stages.
 pub fn stages(lab_tests: &[lab::Test]) -> Vec<Stage> {
@@ -48,8 +48,8 @@ fn builds() -> Vec<Stage> {
     let of_rust = |name, command: &str| Stage::build(name, Cargo, command).reading(RUST);
     let of_bench = |name, lane, command| Stage::build(name, lane, command).reading(BENCH);
     let releases = |name, tags| {
-        let command = format!(r#"[ -n "${{BELAY_LAB_RELEASES:-}}" ] || lab/dist/build {tags}"#);
-        Stage::build(name, Go, &command).reading(&["lab/dist/"])
+        let command = format!(r#"[ -n "${{BELAY_LAB_RELEASES:-}}" ] || lab/k3s-imitation/build {tags}"#);
+        Stage::build(name, Go, &command).reading(&["lab/k3s-imitation/"])
     };
     // One test is named, so that the dependencies get the features that they have in all tests.
     let install = |to, features, programs: [&str; 2]| {
@@ -69,18 +69,18 @@ fn builds() -> Vec<Stage> {
     vec![
         of_rust("programs", &under_test),
         of_rust("tools", &install("under-test", "", ["belay-sim", "xtask"])),
-        of_bench("root", Fetch, "go run -C lab/bench ./cmd/root"),
-        of_bench("root-of-debian-13", Fetch, "go run -C lab/bench ./cmd/root -debian-13").after(&["root"]),
-        of_bench("root-with-databases", Fetch, "go run -C lab/bench ./cmd/root -databases").after(&["root"]),
+        of_bench("root", Fetch, "go run -C lab/e2e ./cmd/root"),
+        of_bench("root-of-debian-13", Fetch, "go run -C lab/e2e ./cmd/root -debian-13").after(&["root"]),
+        of_bench("root-with-databases", Fetch, "go run -C lab/e2e ./cmd/root -databases").after(&["root"]),
         releases("releases", ONE_MINOR),
-        of_bench("lab", Go, r#"go build -C lab/bench -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
+        of_bench("lab", Go, r#"go build -C lab/e2e -ldflags "-s -w" -o "$BIN/" ./cmd/lab ./cmd/demo"#),
         of_bench("real-releases", Fetch, r#""$BIN/demo" --real --fetch"#).after(&["lab"]),
-        of_bench("lab-tests", Go, r#"go test -C lab/bench -c -vet=off -o "$BIN/lab-tests" ./tests"#),
+        of_bench("lab-tests", Go, r#"go test -C lab/e2e -c -vet=off -o "$BIN/lab-tests" ./tests"#),
         // `answer` is the only file in its container image, so it is static.
         of_bench(
             "lab-tools",
             Go,
-            r#"cd lab/bench; go build -o "$BIN/" ./cmd/{busy,check,cluster,gap,oracle,rehearse}
+            r#"cd lab/e2e; go build -o "$BIN/" ./cmd/{busy,check,cluster,gap,oracle,rehearse}
             CGO_ENABLED=0 go build -ldflags "-s -w" -o "$BIN/" ./cmd/answer"#,
         ),
         of_bench("stub", Go, "xtask/scripts/build-stub"),
@@ -118,7 +118,7 @@ fn builds() -> Vec<Stage> {
             rm -rf "$BELAY_CACHE/installed" "$CARGO_TARGET_DIR"/debug/.fingerprint/belay*; clone=$PWD; cd /
             cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),
-        of_bench("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/bench ./cmd/root -kernels")
+        of_bench("qemu-and-kernels", Fetch, "./dev install qemu; go run -C lab/e2e ./cmd/root -kernels")
             .after(&["root-of-debian-13"]),
         of_bench("actionlint", Go, "./dev install actionlint"),
         of_bench("ansible", Fetch, "./dev install ansible"),
@@ -145,7 +145,7 @@ fn failed_reads(cases: &str) -> String {
 }
 
 fn quick() -> Vec<Stage> {
-    let in_dist = |command: &str, rest: &str| format!("go {command} -C lab/dist {IN_DIST} {rest}");
+    let in_dist = |command: &str, rest: &str| format!("go {command} -C lab/k3s-imitation {IN_DIST} {rest}");
     // Without the features of tests, so that the code is compiled as it ships. Debian's Rust has no clippy.
     let clippy = "if cargo clippy --version; then cargo clippy --locked --workspace --all-targets -- -D warnings
         else echo '--- SKIP: no clippy'; fi";
@@ -155,7 +155,7 @@ fn quick() -> Vec<Stage> {
         cargo_test("--test as_k3s_reads -- --ignored")
     );
     let go_units = format!(
-        "{}; cd lab/bench; go list ./... | grep -v '/tests$' | xargs go test -v -vet=off -count=1",
+        "{}; cd lab/e2e; go list ./... | grep -v '/tests$' | xargs go test -v -vet=off -count=1",
         in_dist("test", "-v -vet=off -count=1 ./face/...")
     );
     // `cargo fmt` does not find the modules that a macro declares.
@@ -181,7 +181,7 @@ fn quick() -> Vec<Stage> {
         Stage::new(Always, "network-share", Cargo, Tests, &cargo_test("--lib -- --ignored copy_backup::tests")),
         Stage::new(Quick, "failed-reads", Cargo, Tests, &failed_reads("2")),
         Stage::new(Always, "go", Go, Tests, &go_units),
-        Stage::new(Always, "vet", Go, Check, "go vet -C lab/bench ./..."),
+        Stage::new(Always, "vet", Go, Check, "go vet -C lab/e2e ./..."),
         Stage::new(Quick, "kills", Go, Schedules, &kills("-single -limit 15")).after(&["programs", "stub"]),
     ]
 }
@@ -248,8 +248,8 @@ fn on_the_stand_in() -> Vec<Stage> {
     };
     let layout = |name, layout| killed(name, &format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 8}}"));
     let begun = |name, folder| killed(name, &format!("-released {} -released-in {folder}", size("some", "each")));
-    let in_qemu = "go test -C lab/bench -v -vet=off -count=1 -timeout 3h ./vm/tests";
-    let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/", "lab/bench/vm/"]);
+    let in_qemu = "go test -C lab/e2e -v -vet=off -count=1 -timeout 3h ./vm/tests";
+    let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/", "lab/e2e/vm/"]);
     vec![
         layout("all-kills", "plain"),
         layout("kills-linked", "linked"),

@@ -35,8 +35,8 @@ const USAGE: &str = "usage: ./dev bench check [--objects N] [--runs N] [--dir DI
   --runs N     how often each file is read; the median counts [default: 5]
   --dir DIR    where the files are made, 2 GB; removed at the end [default: /tmp]
   --rules FILE what all rules take over five nodes, from the example five_nodes (./dev gives it)
-  --lab FILE   what a node of the lab shows: the program `check` of lab/bench (./dev gives it)
-  --publish    write bench/check.json and the table in docs/performance.md";
+  --lab FILE   what a node of the lab shows: the program `check` of lab/e2e (./dev gives it)
+  --publish    write benchmark-results/check.json and the table in docs/performance.md";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

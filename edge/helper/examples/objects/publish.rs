@@ -6,8 +6,8 @@ use serde_json::Value;
 
 /// Writes the model and the table.
 pub fn publish(model: &Value) -> Result<(), Box<dyn Error>> {
-    durable::create_dir(Path::new("bench"), 0o755)?;
-    durable::replace(Path::new("bench/check.json"), format!("{model:#}\n").as_bytes(), 0o644)?;
+    durable::create_dir(Path::new("benchmark-results"), 0o755)?;
+    durable::replace(Path::new("benchmark-results/check.json"), format!("{model:#}\n").as_bytes(), 0o644)?;
     let page = Path::new("docs/performance.md");
     let text = std::fs::read_to_string(page)?;
     let (begin, end) = ("<!-- check: written by ./dev bench check --publish -->", "<!-- /check -->");

@@ -47,7 +47,7 @@ fn open(password: &str, sealed: &[u8]) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// Made by the bench's own sealing (lab/dist/face/bootstrap), which has K3s' parameters.
+    /// Made by the bench's own sealing (lab/k3s-imitation/face/bootstrap), which has K3s' parameters.
     const SEALED: &[u8] =
         b"f81f9d7c83f39586:giVIsw/uj1A3QwdXqMKKGD3fG2n4Et/ZDVcKOyzo/Gsw5k7j52CQ13WxWwcbZJ+Fkc9M2icmf2k=";
 

@@ -1,5 +1,5 @@
 //! Wrong input and unsuitable machines, as far as they can be tested without a node. Belay has to say why it refuses
-//! and what to type next, end with the right exit code, and change nothing. lab/bench/tests has the cases with a node.
+//! and what to type next, end with the right exit code, and change nothing. lab/e2e/tests has the cases with a node.
 
 use crate::story;
 

@@ -1,0 +1,275 @@
+// Package rollout gives a whole cluster a new version in several ways, and
+// measures how long that takes and what the cluster notices.
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"belay.dev/lab/e2e/belay"
+	"belay.dev/lab/e2e/k3s"
+	"belay.dev/lab/e2e/lab"
+	"belay.dev/lab/e2e/node"
+	"belay.dev/lab/e2e/oracle"
+	"belay.dev/lab/e2e/release"
+)
+
+// Way is how the nodes get their new version.
+type Way string
+
+const (
+	// Script copies the binary to all nodes. Then it restarts K3s on one after the other, and waits until that is Ready.
+	Script Way = "script"
+	// Controller does what the system-upgrade-controller does with the plans in
+	// K3s' manual: servers first, one node at a time, each cordoned; its job copies
+	// the binary and ends the process, and systemd starts it again.
+	Controller Way = "controller"
+	Belay      Way = "belay"
+	// Restart gives no new version: what every way costs at least.
+	Restart Way = "restart"
+)
+
+// Shape is how many nodes the cluster has.
+type Shape struct{ Servers, Agents int }
+
+// Ways are those that are compared on this cluster, in the order of the table.
+func (s Shape) Ways() []Way {
+	if s.Servers > 1 {
+		return []Way{Restart, Controller, Belay}
+	}
+	return []Way{Script, Belay}
+}
+
+// Run is what one rollout cost.
+type Run struct {
+	Way Way
+	// Seconds until every node was Ready with the new version.
+	Seconds float64
+	// Preparation is the part of them before the first stop.
+	Preparation float64
+	// Pods there were, and how many of them were not Ready for a time or got
+	// another container.
+	Pods, Disturbed int
+	// AtOnce is how many nodes were away at the same time.
+	AtOnce int
+	// Served is what a client was told that knows all servers, where there are several.
+	Served oracle.Served
+	// Gap is the longest time in which one of several servers did not answer.
+	Gap time.Duration
+}
+
+// Bench is a cluster that changes its version again and again.
+type Bench struct {
+	Servers  []*node.Node
+	Agents   []*node.Node
+	Belay    *belay.Belay
+	Releases release.Dir
+	From, To string
+	Progress func(string)
+}
+
+const (
+	// before is the saved disk that every run begins from.
+	before = "before"
+	// soak is as short as a plan may have it.
+	soak  = "1s"
+	limit = 10 * time.Minute
+)
+
+// pods are four on each node, as far as the scheduler spreads them.
+const pods = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: till, namespace: default}
+spec:
+  replicas: %d
+  selector: {matchLabels: {app: till}}
+  template:
+    metadata: {labels: {app: till}}
+    spec:
+      containers: [{name: till, image: "docker.io/rancher/mirrored-pause:3.6", imagePullPolicy: Never}]
+`
+
+// Prepare makes the cluster with the old version and some pods, and saves all disks.
+func Prepare(ctx context.Context, l *lab.Lab, dir, from, to string, shape Shape) (*Bench, error) {
+	b := &Bench{Releases: release.Default(), From: from, To: to, Progress: l.Progress}
+	opt := lab.Options{Servers: shape.Servers, Agents: shape.Agents}
+	if shape.Servers > 1 {
+		opt.Datastore = k3s.Etcd
+	}
+	first, err := l.Up(ctx, "n1", opt)
+	if err != nil {
+		return nil, err
+	}
+	if b.Servers, b.Agents, err = l.StartCluster(ctx, first, b.Releases, from, opt); err != nil {
+		return nil, err
+	}
+	if b.Belay, err = belay.OverSSH(ctx, first, dir); err != nil {
+		return nil, err
+	}
+	if err := b.Belay.Meet(ctx, b.nodes()[1:]...); err != nil {
+		return nil, err
+	}
+	if err := b.Belay.Offer(ctx, b.Releases); err != nil {
+		return nil, err
+	}
+	count := 4 * len(b.nodes())
+	if err := b.Servers[0].PutString(ctx, "/root/till.yaml", 0o600, fmt.Sprintf(pods, count)); err != nil {
+		return nil, err
+	}
+	for _, args := range [][]string{{"apply", "-f", "/root/till.yaml"}, {"rollout", "status", "deployment/till", "--timeout=120s"}} {
+		if _, err := k3s.Kubectl(ctx, b.Servers[0], args...); err != nil {
+			return nil, err
+		}
+	}
+	for _, n := range b.nodes() {
+		if _, err := n.Must(ctx, "systemctl", "stop", k3s.Service(n)); err != nil {
+			return nil, err
+		}
+		if err := n.Save(ctx, before); err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+func (b *Bench) nodes() []*node.Node { return slices.Concat(b.Servers, b.Agents) }
+
+// Measure makes one run from the saved disks.
+func (b *Bench) Measure(ctx context.Context, way Way) (Run, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	run := Run{Way: way}
+	if err := b.reset(ctx); err != nil {
+		return run, err
+	}
+	was, err := b.podLives(ctx)
+	if err != nil {
+		return run, err
+	}
+	hear, err := b.witnesses(ctx)
+	if err != nil {
+		return run, err
+	}
+	stop := k3s.WatchAbsence(b.nodes())
+	begin := time.Now()
+	firstStop, err := b.change(ctx, way)
+	run.Preparation = firstStop.Sub(begin).Seconds()
+	if err == nil {
+		err = b.untilAllRun(ctx, way)
+	}
+	run.Seconds = time.Since(begin).Seconds()
+	run.AtOnce = stop().Most
+	if err = errors.Join(err, hear(&run)); err != nil {
+		return run, fmt.Errorf("%s: %w", way, err)
+	}
+	is, err := b.podLives(ctx)
+	run.Pods = len(was)
+	for pod := range was {
+		if !is[pod] {
+			run.Disturbed++
+		}
+	}
+	return run, err
+}
+
+// reset gives all nodes their first disks, and waits until their K3s and all pods are well.
+func (b *Bench) reset(ctx context.Context) error {
+	if err := os.RemoveAll(b.Belay.Coordinator.State()); err != nil {
+		return err
+	}
+	for _, n := range b.nodes() {
+		if err := n.Reset(ctx, before); err != nil {
+			return err
+		}
+		if err := n.Boot(ctx); err != nil {
+			return err
+		}
+	}
+	for _, n := range b.nodes() {
+		if err := k3s.Wait(ctx, n); err != nil {
+			return fmt.Errorf("K3s on %s after the boot: %w\n%s", n.Name, err, k3s.Log(ctx, n, 20))
+		}
+	}
+	_, err := k3s.Kubectl(ctx, b.Servers[0], "wait", "pods", "--all", "--for=condition=Ready", "--timeout=120s")
+	return err
+}
+
+// witnesses starts a client that knows all servers, and one for each of them.
+// A single server gets none: nothing else can answer while it is away, and
+// their retries would take a processor from the K3s that starts.
+func (b *Bench) witnesses(ctx context.Context) (hear func(*Run) error, err error) {
+	if len(b.Servers) == 1 {
+		return func(*Run) error { return nil }, nil
+	}
+	var all []*oracle.Cluster
+	for _, n := range b.Servers {
+		kubeconfig, err := k3s.AdminConfig(ctx, n)
+		if err != nil {
+			return nil, err
+		}
+		c, err := oracle.Connect(kubeconfig)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	gaps, err := oracle.WatchGaps(ctx, all)
+	if err != nil {
+		return nil, err
+	}
+	client, err := oracle.StartFailover(ctx, all)
+	return func(run *Run) (err error) {
+		run.Gap = gaps()
+		run.Served, err = client.Stop()
+		return err
+	}, err
+}
+
+// kubectlWhenUp asks until the API answers, as a controller does.
+func (b *Bench) kubectlWhenUp(ctx context.Context, args ...string) error {
+	return poll(ctx, "kubectl "+strings.Join(args, " "), func() bool {
+		_, err := k3s.Kubectl(ctx, b.Servers[0], args...)
+		return err == nil
+	})
+}
+
+func (b *Bench) untilAllRun(ctx context.Context, way Way) error {
+	version := b.To
+	if way == Restart {
+		version = b.From
+	}
+	const told = `jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}`
+	return poll(ctx, "all nodes to be Ready with "+version, func() bool {
+		out, err := k3s.Kubectl(ctx, b.Servers[0], "get", "nodes", "-o", told)
+		return err == nil && strings.Count(out, version+" True") == len(b.nodes())
+	})
+}
+
+// podLives names each pod with its container and the moment since which it is
+// Ready, so that a pod that was disturbed has another name.
+func (b *Bench) podLives(ctx context.Context) (map[string]bool, error) {
+	const life = `jsonpath={range .items[*]}{.metadata.name} {.status.containerStatuses[0].containerID} ` +
+		`{.status.conditions[?(@.type=="Ready")].lastTransitionTime}{"\n"}{end}`
+	out, err := k3s.Kubectl(ctx, b.Servers[0], "get", "pods", "-o", life)
+	lives := map[string]bool{}
+	for line := range strings.Lines(out) {
+		lives[strings.TrimSpace(line)] = true
+	}
+	return lives, err
+}
+
+func poll(ctx context.Context, what string, ok func() bool) error {
+	for !ok() {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("waited for %s: %w", what, ctx.Err())
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+	return nil
+}

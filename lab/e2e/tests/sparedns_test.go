@@ -1,0 +1,138 @@
+package tests
+
+import (
+	"testing"
+	"time"
+
+	"belay.dev/lab/e2e/belay"
+	"belay.dev/lab/e2e/dns"
+	"belay.dev/lab/e2e/k3s"
+	"belay.dev/lab/e2e/lab"
+	"belay.dev/lab/e2e/labtest"
+)
+
+// TestSpareDNSIsNotLeftBehind: a power cut, then a kill, each while the second DNS pod runs.
+func TestSpareDNSIsNotLeftBehind(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To, labtest.Next)
+
+	// After the start both the datastore and its stopped copy have the pod.
+	p := x.runsWithSpareDNS(labtest.To, "outcome", "n1.start")
+	if err := x.n.PowerCut(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = p.Wait() // it died with the node
+	x.boot()
+	x.offer(x.mirror)
+	now := x.resumesWithoutSpareDNS(labtest.From, labtest.To)
+
+	next := map[string]string{labtest.From: labtest.To, labtest.To: labtest.Next}[now]
+	p = x.runsWithSpareDNS(next, "intent", "n1.soak")
+	if err := p.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
+	x.resumesWithoutSpareDNS(now, next)
+}
+
+// TestKillInTheExchangeOfDNS: Belay dies while CoreDNS' former pod is outside its ReplicaSet.
+func TestKillInTheExchangeOfDNS(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+	stop := dns.Visitor(t.Context(), x.n)
+	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	if err != nil {
+		t.Fatal(err)
+	}
+	labtest.Until(t, 3*time.Minute, "the exchange to begin", func() bool {
+		pods, _ := x.names("/api/v1/namespaces/kube-system/pods?labelSelector=upgrade.belay/former-hash")
+		return pods != ""
+	})
+	if err := p.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
+	x.resumesWithoutSpareDNS(labtest.From, labtest.To)
+	if visit := stop(); visit.Failed > 0 {
+		t.Errorf("the visitor was not served: %s", visit)
+	}
+}
+
+// TestTendRemovesSparePods: nobody resumes, so the guard goes back. It has no API, and leaves the pods.
+func TestTendRemovesSparePods(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+	p := x.runsWithSpareDNS(labtest.To, "outcome", "n1.start")
+	if err := p.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
+	labtest.Until(t, 8*time.Minute, "the guard to be done", func() bool { return isGuardDone(x.n) })
+	x.soonHasAddOns(labtest.From)
+	if pods, err := x.spareDNS(); pods == "" {
+		t.Fatalf("the stopped copy should have brought the pod back: %v", err)
+	}
+	x.run(0, "tend")
+	x.noSpareDNS()
+}
+
+// runsWithSpareDNS begins an upgrade, and returns when it has this record and the second DNS pod runs.
+func (x *addOnBox) runsWithSpareDNS(tag, event, step string) *belay.Process {
+	x.t.Helper()
+	before, _ := x.b.LastRun(x.t.Context()) // fails as long as there is none
+	p, err := x.b.Start(x.t.Context(), "upgrade", "--to", tag, "--soak", "8s", "--yes")
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	x.waitFor(before, event, step, 4*time.Minute)
+	if pods, err := x.spareDNS("--field-selector=status.phase=Running", "-l", "k8s-app=kube-dns"); pods == "" {
+		x.t.Fatalf("no second DNS pod runs at the %s of %s: %v", event, step, err)
+	}
+	return p
+}
+
+func (x *box) waited(p *belay.Process) belay.Result {
+	x.t.Helper()
+	r, err := p.Wait()
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return r
+}
+
+// resumesWithoutSpareDNS takes either end of the run, and returns the version that it leaves.
+func (x *addOnBox) resumesWithoutSpareDNS(from, to string) string {
+	x.t.Helper()
+	r, err := x.b.Run(x.t.Context(), "resume")
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	now, code := from, 3
+	if r.Report.State() == "committed" {
+		now, code = to, 0
+	}
+	x.check(r, code, "resume")
+	x.noSpareDNS()
+	x.soonHasAddOns(now)
+	x.runsVersion(now)
+	x.tidy()
+	return now
+}
+
+// TestSpareDNSWithACordonedAgent: the agent counts in CoreDNS' spread constraint, and takes no pod. So a second pod
+// with CoreDNS' label on the server keeps the new one from being scheduled.
+func TestSpareDNSWithACordonedAgent(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{Agents: 1}, local, labtest.From, labtest.To)
+	agent := x.agents[0].Name
+	x.kubectl("cordon", agent)
+	x.kubectl("delete", "pods", "-n", "kube-system", "-l", "k8s-app=kube-dns", "--field-selector=spec.nodeName="+agent)
+	x.soonHasAddOns(labtest.From)
+
+	x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	if err := x.addOnsOf(labtest.To); err != nil {
+		t.Errorf("the run has committed, but: %v", err)
+	}
+	x.noSpareDNS()
+	x.allHave(labtest.To)
+}
