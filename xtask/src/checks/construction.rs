@@ -181,6 +181,8 @@ mod tests {
             "curl",
             "etcdctl",
             "getent",
+            // The credential plugin of a kubeconfig.
+            "plugin",
             "program",
             "slot",
             "step.binary(",

@@ -63,7 +63,8 @@ impl Reader<'_> {
         let info = json!({ "apiVersion": exec.api_version, "kind": "ExecCredential", "spec": spec });
 
         // A bare name is looked up in PATH.
-        let mut command = Command::new(if name.contains('/') { self.relative_path(name) } else { name.into() });
+        let plugin = if name.contains('/') { self.relative_path(name) } else { name.into() };
+        let mut command = Command::new(plugin);
         let environment = exec.env.iter().flatten().filter_map(|one| Some((one.get("name")?, one.get("value")?)));
         command.args(exec.args.iter().flatten()).envs(environment).env("KUBERNETES_EXEC_INFO", info.to_string());
         command.stdin(if interactive { Stdio::inherit() } else { Stdio::null() }).stdout(Stdio::piped());
