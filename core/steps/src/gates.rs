@@ -66,6 +66,7 @@ pub enum Asked {
     Baseline,
     /// Right after the start.
     Gate,
+    /// During the soak. A check without `Gate` is not awaited before the soak begins.
     Soak,
     WayBack,
     /// It needs the proof of `baseline`.

@@ -1,4 +1,4 @@
-//! The refusals that every operation meets. A refusal here reaches all commands, each hop of an upgrade path, and the policy.
+//! The refusals that every new plan meets. A refusal here reaches all commands, each hop of an upgrade path, and the policy.
 
 use belay_facts::Facts;
 use belay_node::LinkError;

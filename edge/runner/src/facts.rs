@@ -3,8 +3,8 @@
 pub(crate) mod admin_api;
 pub(crate) mod coming_up;
 pub(crate) mod gather;
-pub(crate) mod host_work;
 pub(crate) mod objects;
+pub(crate) mod plan_reads;
 pub(crate) mod retry;
 pub mod traces;
 pub(crate) mod work;

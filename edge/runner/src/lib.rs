@@ -24,10 +24,10 @@ pub use belay_cluster::{
 pub use facts::admin_api::open_api;
 pub use facts::coming_up::gather_when_up;
 pub use facts::gather::{Gathered, gather, gather_passwords, gather_userland};
-pub use facts::host_work::{
+pub use facts::objects::{gather_helm_releases, gather_inventory};
+pub use facts::plan_reads::{
     add_healthy_storage, add_restart_candidates, kured_blockers, nodes_with_labels, survey_for_drain, survey_for_reboot,
 };
-pub use facts::objects::{gather_helm_releases, gather_inventory};
 pub use facts::traces::{has_k3s_service, trace_of_k3s};
 pub use left_run::LeftRun;
 pub use leftover_pods::{clean_up_abandoned, lift_leftover_cordons, remove_leftover_pods};

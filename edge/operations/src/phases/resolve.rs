@@ -1,4 +1,5 @@
-//! Phase 1: validates the options of a request, and reads the files that they name. It contacts no node.
+//! Phase 1: validates the options of a request, and reads the files that they name. It contacts no node, but
+//! `admission.rs` has already asked the server for an open run.
 
 use std::path::Path;
 

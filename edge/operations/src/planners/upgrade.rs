@@ -18,7 +18,7 @@ use crate::plan_inputs::preview::make_preview;
 use crate::prepared::Prepared;
 use crate::request::Upgrade;
 
-/// Refuses wrong options before it reads a node, and blockers before it downloads anything.
+/// Refuses wrong options before it gathers facts, and blockers before it downloads anything.
 pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Error> {
     let resolved = resolve_upgrade(context, asked).await?;
     let gathered = gather_upgrade(context, asked, resolved).await?;
@@ -48,14 +48,14 @@ async fn plan_upgrade(context: &Context, asked: &Upgrade, mut upgrade: Downloade
 
 fn make_plan(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> Result<Plan, Error> {
     let facts = upgrade.cluster.facts();
-    let plan = plan_cluster(facts, &upgrade.findings, &plan_request(asked, upgrade))?
+    let plan = plan_cluster(facts, &upgrade.findings, &cluster_request(asked, upgrade))?
         .with_host_work(facts, upgrade.drain.as_ref(), today())?
         .with_canary_volume(facts, today())
         .with_restarts(facts, &asked.restart, today())?;
     Ok(plan)
 }
 
-fn plan_request(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterRequest {
+fn cluster_request(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterRequest {
     let DownloadedUpgrade { options, path, cluster, releases, knowledge, .. } = upgrade;
     let accepted = options.accepted.accepted.clone();
     let each = PlanRequest {

@@ -7,7 +7,7 @@ use belay_engine::{Expectation, Fault};
 use belay_facts::Span;
 use belay_plan::{BUDGET_RULE, LAST_REPLICA_RULE, may_leave};
 
-use crate::facts::host_work::read_reboot_survey;
+use crate::facts::plan_reads::read_reboot_survey;
 use crate::records::recorder::Recorder;
 use crate::session::Session;
 use crate::session::short_deadlines::shortened_in_tests;

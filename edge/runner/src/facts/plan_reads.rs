@@ -1,4 +1,7 @@
 //! Reads what the plan of an upgrade needs from the API: storage, operators, the pods of a drain, and canaries.
+//!
+//! An SSH key that may only plan (a "planner") cannot query the API. The node reads the same facts for it, in
+//! `write_facts_for_planner` (`edge/operations/src/readers/facts.rs`), so a new read needs a line there too.
 
 use std::collections::BTreeMap;
 
