@@ -41,7 +41,7 @@ pub fn manifest_folders(dirs: &[PathBuf]) -> Result<Vec<ManifestFolder>, Error> 
     }
 }
 
-/// The error for a folder without manifests. If Belay said that all is well, it would hide a wrong path.
+/// The error for a folder without manifests. A passed check would hide a wrong path.
 fn empty_folder(folder: &ManifestFolder) -> Error {
     let ManifestFolder { dir, files, .. } = folder;
     let why = match files {

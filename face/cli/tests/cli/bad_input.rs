@@ -116,30 +116,6 @@ fn refuses_missing_and_invalid_kubeconfigs_without_showing_secrets() {
 }
 
 #[test]
-fn uses_the_default_kubeconfig_unless_only_manifests_are_named() {
-    let workspace = Workspace::new();
-    // Nothing can listen on port 0.
-    let config = "current-context: home\nclusters: [{name: c, cluster: {server: 'https://127.0.0.1:0'}}]\n\
-        users: [{name: u, user: {token: t}}]\ncontexts: [{name: home, context: {cluster: c, user: u}}]\n";
-    let files = format!("{}:{}", workspace.path("none").display(), workspace.write("config", config));
-    let manifest = workspace.write("a.yaml", "{apiVersion: v1, kind: ConfigMap}");
-    let belay = |args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_belay"));
-        let output =
-            command.args(["check", "v1.36.3+k3s1"]).args(args).env_clear().env("KUBECONFIG", &files).output().unwrap();
-        (
-            output.status.code(),
-            String::from_utf8(output.stderr).unwrap().contains("context `home` at 127.0.0.1:0 is unreachable"),
-        )
-    };
-    assert_eq!(belay(&[]), (Some(1), true));
-    assert_eq!(belay(&["--manifests", &manifest]), (Some(0), false));
-    assert_eq!(belay(&["--manifests", &manifest, "--context", "home"]), (Some(1), true));
-    workspace.refuses(1, "there is no kubeconfig", "--kubeconfig FILE", &["check", "--context", "home"]);
-    workspace.refuses(1, "there is no kubeconfig", "--kubeconfig FILE", &["check"]);
-}
-
-#[test]
 fn refuses_nodes_without_a_k3s_service_of_systemd() {
     let workspace = Workspace::new();
     let without = |facts: &mut Value| {

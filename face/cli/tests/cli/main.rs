@@ -4,8 +4,8 @@
 
 mod bad_input;
 mod bundles;
-mod example;
 mod knowing;
+mod laptop;
 mod later;
 mod logs;
 mod manifests;

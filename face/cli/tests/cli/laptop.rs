@@ -1,4 +1,4 @@
-//! The first step of the README works without a cluster or root.
+//! `belay check` on a machine without K3s, which is the first step of the README.
 
 use std::path::Path;
 use std::process::Command;
@@ -43,4 +43,29 @@ fn the_example_cluster_has_two_blockers_and_names_what_to_install_first() {
         junit.contains("belay-node-not-ready") && !junit.contains("belay-disk-space"),
         "only what was checked has passed"
     );
+}
+
+#[test]
+fn the_default_kubeconfig_is_used_unless_only_manifests_are_named() {
+    let dir = tempfile::tempdir().unwrap();
+    // Nothing can listen on port 0.
+    let config = "current-context: home\nclusters: [{name: c, cluster: {server: 'https://127.0.0.1:0'}}]\n\
+        users: [{name: u, user: {token: t}}]\ncontexts: [{name: home, context: {cluster: c, user: u}}]\n";
+    std::fs::write(dir.path().join("config"), config).unwrap();
+    std::fs::write(dir.path().join("a.yaml"), "{apiVersion: v1, kind: ConfigMap}").unwrap();
+    let unreachable = "context `home` at 127.0.0.1:0 is unreachable";
+    for (files, args, code, error) in [
+        ("none:config", &[][..], 1, Some(unreachable)),
+        ("none:config", &["--manifests", "a.yaml"], 0, None),
+        ("none:config", &["--manifests", "a.yaml", "--context", "home"], 1, Some(unreachable)),
+        ("none", &[], 1, Some("there is no kubeconfig")),
+        ("none", &["--context", "home"], 1, Some("there is no kubeconfig")),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_belay"));
+        command.args(["check", "v1.36.3+k3s1"]).args(args).env_clear().env("KUBECONFIG", files).current_dir(dir.path());
+        let output = command.output().unwrap();
+        let printed = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
+        assert!(error.map_or_else(|| !printed.contains("error: "), |it| printed.contains(it)), "{args:?}: {printed}");
+    }
 }
