@@ -29,10 +29,22 @@ impl Api {
     where
         K: Clone + DeserializeOwned + Debug,
     {
-        if self.pages_all_lists {
-            return self.list(read, objects).await;
-        }
-        self.pages(read, objects, &ListParams::default().match_any()).await
+        self.summaries(read, objects, |object| object).await
+    }
+
+    /// Like `list_cached`, but keeps only a summary of each object.
+    pub(crate) async fn summaries<K, T>(
+        &self,
+        read: Read,
+        objects: &kube::Api<K>,
+        summary: fn(K) -> T,
+    ) -> Result<Vec<T>, ClusterError>
+    where
+        K: Clone + DeserializeOwned + Debug,
+    {
+        let first =
+            if self.pages_all_lists { ListParams::default().limit(PAGE) } else { ListParams::default().match_any() };
+        self.map_pages(read, objects, &first, summary).await
     }
 
     /// Reads all objects that `first` selects, page by page.
@@ -45,13 +57,26 @@ impl Api {
     where
         K: Clone + DeserializeOwned + Debug,
     {
+        self.map_pages(read, objects, first, |object| object).await
+    }
+
+    async fn map_pages<K, T>(
+        &self,
+        read: Read,
+        objects: &kube::Api<K>,
+        first: &ListParams,
+        map: fn(K) -> T,
+    ) -> Result<Vec<T>, ClusterError>
+    where
+        K: Clone + DeserializeOwned + Debug,
+    {
         let mut restarts = 0;
         let mut found = Vec::new();
         let mut page = first.clone();
         loop {
             match self.ask(read.asking(), objects.list(&page)).await {
                 Ok(list) => {
-                    found.extend(list.items);
+                    found.extend(list.items.into_iter().map(map));
                     match list.metadata.continue_.filter(|token| !token.is_empty()) {
                         // The token contains the revision. The API refuses a request that also has a `resourceVersion`.
                         Some(token) => page = ListParams::default().limit(PAGE).continue_token(&token),

@@ -27,13 +27,21 @@ impl WorkloadImages {
             let (name, tag) = name_and_tag(image);
             // The label is the version of the application, and not that of a sidecar.
             let key = (name.to_owned(), tag.to_owned(), label.take());
-            let (first, count) = self.0.entry(key).or_insert_with(|| (title.clone(), 0));
-            // The API's cache lists in any order.
-            if title < *first {
-                first.clone_from(&title);
-            }
-            *count = count.saturating_add(1);
+            self.count(key, title.clone(), 1);
         }
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        other.0.into_iter().for_each(|(key, (workload, containers))| self.count(key, workload, containers));
+    }
+
+    fn count(&mut self, key: Key, workload: String, containers: u32) {
+        let (first, count) = self.0.entry(key).or_insert_with(|| (workload.clone(), 0));
+        // The API's cache lists in any order.
+        if workload < *first {
+            *first = workload;
+        }
+        *count = count.saturating_add(containers);
     }
 
     /// Sorted by name and tag.

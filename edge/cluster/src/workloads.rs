@@ -17,46 +17,55 @@ impl Api {
 
     /// The same, and the images that they run.
     pub(crate) async fn workloads_and_images(&self) -> Result<(Vec<Workload>, Vec<WorkloadImage>), ClusterError> {
-        let (mut found, mut images) = (Vec::new(), WorkloadImages::default());
         let deployments = kube::Api::<Deployment>::all(self.client.clone());
         let stateful_sets = kube::Api::<StatefulSet>::all(self.client.clone());
         let daemon_sets = kube::Api::<DaemonSet>::all(self.client.clone());
         let (deployments, stateful_sets, daemon_sets) = tokio::try_join!(
-            self.list_cached(Read::Deployments, &deployments),
-            self.list_cached(Read::StatefulSets, &stateful_sets),
-            self.list_cached(Read::DaemonSets, &daemon_sets),
+            self.summaries(Read::Deployments, &deployments, |it| of_deployment(&it)),
+            self.summaries(Read::StatefulSets, &stateful_sets, |it| of_stateful_set(&it)),
+            self.summaries(Read::DaemonSets, &daemon_sets, |it| of_daemon_set(&it)),
         )?;
-        for deployment in deployments {
-            let desired = deployment.spec.as_ref().and_then(|spec| spec.replicas);
-            let ready = deployment.status.as_ref().and_then(|status| status.ready_replicas);
-            let pods = deployment.spec.as_ref().map(|spec| &spec.template);
-            found.push(workload("Deployment", &deployment, desired.unwrap_or(1), ready, pods, &mut images));
-        }
-        for set in stateful_sets {
-            let desired = set.spec.as_ref().and_then(|spec| spec.replicas);
-            let ready = set.status.as_ref().and_then(|status| status.ready_replicas);
-            let pods = set.spec.as_ref().map(|spec| &spec.template);
-            found.push(workload("StatefulSet", &set, desired.unwrap_or(1), ready, pods, &mut images));
-        }
-        for set in daemon_sets {
-            let desired = set.status.as_ref().map_or(0, |status| status.desired_number_scheduled);
-            let ready = set.status.as_ref().map(|status| status.number_ready);
-            let pods = set.spec.as_ref().map(|spec| &spec.template);
-            found.push(workload("DaemonSet", &set, desired, ready, pods, &mut images));
+        let (mut found, mut images) = (Vec::new(), WorkloadImages::default());
+        for summary in deployments.into_iter().chain(stateful_sets).chain(daemon_sets) {
+            found.push(summary.workload);
+            images.merge(summary.images);
         }
         found.sort();
         Ok((found, images.finish()))
     }
 }
 
-fn workload(
+/// What Belay keeps of an object, which is many times larger.
+struct Summary {
+    workload: Workload,
+    images: WorkloadImages,
+}
+
+fn of_deployment(deployment: &Deployment) -> Summary {
+    let desired = deployment.spec.as_ref().and_then(|spec| spec.replicas);
+    let ready = deployment.status.as_ref().and_then(|status| status.ready_replicas);
+    summary("Deployment", deployment, desired.unwrap_or(1), ready, deployment.spec.as_ref().map(|spec| &spec.template))
+}
+
+fn of_stateful_set(set: &StatefulSet) -> Summary {
+    let desired = set.spec.as_ref().and_then(|spec| spec.replicas);
+    let ready = set.status.as_ref().and_then(|status| status.ready_replicas);
+    summary("StatefulSet", set, desired.unwrap_or(1), ready, set.spec.as_ref().map(|spec| &spec.template))
+}
+
+fn of_daemon_set(set: &DaemonSet) -> Summary {
+    let desired = set.status.as_ref().map_or(0, |status| status.desired_number_scheduled);
+    let ready = set.status.as_ref().map(|status| status.number_ready);
+    summary("DaemonSet", set, desired, ready, set.spec.as_ref().map(|spec| &spec.template))
+}
+
+fn summary(
     kind: &str,
     object: &impl kube::ResourceExt,
     desired: i32,
     ready: Option<i32>,
     template: Option<&PodTemplateSpec>,
-    all_images: &mut WorkloadImages,
-) -> Workload {
+) -> Summary {
     let namespace = object.namespace().unwrap_or_default();
     let pods = template.filter(|_| namespace == ADD_ONS).and_then(|pods| pods.spec.as_ref());
     let containers = pods.into_iter().flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
@@ -71,8 +80,9 @@ fn workload(
         ready: ready.and_then(|ready| u32::try_from(ready).ok()).unwrap_or(0),
         images,
     };
+    let mut all_images = WorkloadImages::default();
     if let Some(template) = template {
         all_images.add(&workload, object.labels(), template);
     }
-    workload
+    Summary { workload, images: all_images }
 }
