@@ -31,7 +31,9 @@ impl Api {
     /// other fact that could not be read is left out, with a note.
     pub async fn facts(&self, node: &str, server_ca: &str, cluster_domain: &str) -> Result<Gathered, ClusterError> {
         let mut missing = Missing::default();
-        let (facts, _, served) = self.cluster_facts(Some(node), server_ca, cluster_domain, &mut missing).await?;
+        // This future has all requests in it. Without the box, each caller up to `main` would hold copies of it on the stack.
+        let reading = Box::pin(self.cluster_facts(Some(node), server_ca, cluster_domain, &mut missing));
+        let (facts, _, served) = reading.await?;
         Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served })
     }
 
