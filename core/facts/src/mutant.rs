@@ -83,6 +83,7 @@ mutants! {
     ForgetRevision, "forget-revision", "the revision of the stopped copy is not raised";
     LeaveStaleWal, "leave-stale-wal", "the stopped copy lacks the datastore's write-ahead log";
     LogBesideLink, "log-beside-link", "the log of a linked database is looked for beside the link, so the stopped copy lacks it";
+    SkipChangedBlock, "skip-changed-block", "a block of the pre-copy counts as unchanged if its first bytes are";
     TrustStaleKeep, "trust-stale-keep", "a stopped copy is used although K3s ran after it was made";
     DropKeepEarly, "drop-keep-early", "the stopped copy is removed as soon as the new version has started";
     DeleteLastBackup, "delete-last-backup", "`prune` removes the last good backup";

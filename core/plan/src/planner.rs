@@ -216,23 +216,31 @@ pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
 }
 
 /// Sizes and times of one node, from which deadlines and estimates follow.
-pub(crate) struct Measures(Sizes);
+pub(crate) struct Measures(Sizes, AvailableMemory);
+
+/// In bytes, if it is known.
+struct AvailableMemory(Option<u64>);
 
 /// A usual disk of a small server. For estimates; deadlines assume a slow disk (`Sizes::slow_write_time`).
 const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
+/// If the page cache holds both the datastore and its copy.
+const COMPARED_BYTES_PER_SECOND: u64 = 1_000_000_000;
 /// How long the gates usually take. The kubelet renews its lease every 10 s, and a gate waits for the first renewal
 /// after the start.
 pub(crate) const USUAL_GATES_TIME: Span = Span::seconds(12);
 
 impl Measures {
     pub(crate) fn of(node: &NodeFacts, binary: u64, soak: Span) -> Self {
-        Self(Sizes {
-            binary,
-            datastore: node.datastore.as_ref().map_or(0, belay_facts::DatastoreFacts::size_of_copy),
-            timeout_stop: node.unit.as_ref().map_or(Span::seconds(90), |unit| unit.timeout_stop),
-            last_start: last_start(node).unwrap_or(Span::seconds(30)),
-            soak,
-        })
+        Self(
+            Sizes {
+                binary,
+                datastore: node.datastore.as_ref().map_or(0, belay_facts::DatastoreFacts::size_of_copy),
+                timeout_stop: node.unit.as_ref().map_or(Span::seconds(90), |unit| unit.timeout_stop),
+                last_start: last_start(node).unwrap_or(Span::seconds(30)),
+                soak,
+            },
+            AvailableMemory(node.memory.as_ref().map(|memory| memory.available)),
+        )
     }
 
     pub(crate) const fn last_start(&self) -> Span {
@@ -278,14 +286,25 @@ impl Measures {
         steps
     }
 
-    /// How long the API will not answer: K3s stops (measured: about 3 s), `keep` copies the datastore, K3s starts.
+    /// How long the API will not answer: K3s stops (measured: about 3 s), `keep` compares the datastore with its
+    /// pre-copy, K3s starts.
     pub(crate) fn api_gap(&self) -> Span {
+        let both = self.0.datastore.saturating_mul(2);
+        let comparison = match self.1 {
+            AvailableMemory(Some(available)) if available < both => Self::usual_write_time(both),
+            _ => Span::millis(self.0.datastore.saturating_mul(1000) / COMPARED_BYTES_PER_SECOND),
+        };
+        Span::seconds(3) + self.0.last_start + comparison
+    }
+
+    /// The same for a rollback, which reads both datastores to list the lost objects, and for a clone, which has no pre-copy.
+    pub(crate) fn api_gap_without_pre_copy(&self) -> Span {
         Span::seconds(3) + self.0.last_start + Self::usual_write_time(self.0.datastore)
     }
 
     pub(crate) fn expect(&self) -> Expect {
         let preparation = Self::usual_write_time(self.0.binary.saturating_mul(6))
-            + Self::usual_write_time(self.0.datastore.saturating_mul(3))
+            + Self::usual_write_time(self.0.datastore.saturating_mul(4))
             + Span::seconds(8);
         Expect {
             api_gap: whole_seconds(self.api_gap()),
@@ -351,7 +370,7 @@ impl Measures {
         };
         Ok(WayBack {
             class: WayClass::Keep,
-            estimate: whole_seconds(self.api_gap() + USUAL_GATES_TIME),
+            estimate: whole_seconds(self.api_gap_without_pre_copy() + USUAL_GATES_TIME),
             point_of_no_return: None,
             why,
             loses: "all changes to objects since the restart, including yours; the report lists them".to_owned(),

@@ -61,7 +61,7 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodeP
         ..Step::new(CLONE, "", kind, measures.deadline(kind))
     };
     let steps = goal.steps(WayClass::Keep, if stays { &[StepKind::Stay] } else { &[] }).into_iter().map(step).collect();
-    let (upgrade, restart) = (measures.expect(), whole_seconds(measures.api_gap()));
+    let (upgrade, restart) = (measures.expect(), whole_seconds(measures.api_gap_without_pre_copy()));
     let draft = Draft {
         add_ons: None,
         goal,

@@ -197,7 +197,7 @@ fn way_back(measures: &Measures, unread: Option<&Unread>, together: Option<&Toge
     match unread {
         None => WayBack {
             class: WayClass::Keep,
-            estimate: whole_seconds(measures.api_gap() + USUAL_GATES_TIME),
+            estimate: whole_seconds(measures.api_gap_without_pre_copy() + USUAL_GATES_TIME),
             point_of_no_return: None,
             why: "single server: the rollback copy is taken while K3s is stopped, so a rollback restores the current \
                 state exactly"

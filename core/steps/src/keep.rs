@@ -11,8 +11,8 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     done: "Saved a rollback copy",
     applies: Applies::always(&[Run::Upgrade, Run::Restore, Run::Rehearsal, Run::Drill]),
     precondition: "K3s is stopped, and neither K3s nor the node has started since `stop`",
-    effect: "copies `server/` without audit logs and etcd snapshots, and a datastore that is stored elsewhere, each to a place beside the original",
-    proof: "inodes of both directories; size, time and digest of the datastore, read back from the copy; it contains the revision that the API had confirmed",
+    effect: "compares the result of `pre-copy` with the stopped files byte by byte, and writes the pages that differ; without that step, copies everything",
+    proof: "inodes of both directories; size, time and digest of the datastore, whose bytes were all found in the copy; it contains the revision that the API had confirmed",
     undo: "`swap-back` removes the copy; in mode `binary-only`, `release` removes it",
     idempotence: Idempotence::ProbeThenDo,
     deadline: "30 s + slow disk",
@@ -20,6 +20,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     request: |given| Some(Op::Keep(Keep { seen: given.seen })),
     shows: &[
         Shown::bytes("bytes", "{}"),
+        Shown::bytes("written", "{} written after the stop").as_detail(),
         Shown::number("revision", "revision {}").as_detail(),
         Shown::text("path", "in {}").as_detail(),
     ],
@@ -39,9 +40,12 @@ pub struct Keep {
 pub struct DatastoreMark {
     /// Relative path, size, mtime in nanoseconds, digest; sorted by path.
     pub files: Vec<(String, u64, i128, Digest)>,
-    /// Whether the digests leave out the zeros at the end of each file. Those in older journals include them.
+    /// Whether the digests are the SHA-256 of each file without the zeros at its end. Only older journals have these.
     #[serde(default)]
     pub trimmed: bool,
+    /// Whether the digests are made of a fast hash of each block (ADR 0050). Without either flag, each is a file's SHA-256.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_blocks: bool,
 }
 
 /// What the kernel knows about one of the datastore's files. Every write changes it, so comparing stamps shows whether
@@ -87,6 +91,9 @@ pub struct KeepProof {
     pub stamps: Vec<FileStamp>,
     pub revision: u64,
     pub bytes: u64,
+    /// How many bytes had to be written while K3s was down. Older journals lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<u64>,
     pub links: Vec<DataLink>,
     pub took: Span,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -58,6 +58,7 @@ steps! {
     Storage "storage" storage: Summary [coordinator],
     Baseline "baseline" baseline: BaselineProof [coordinator],
     RestartOperators "restart-operators" restart_operators: RestartsProof [coordinator],
+    PreCopy "pre-copy" pre_copy: PreCopyProof => PreCopied(PreCopyProof) "pre-copied",
     SparePods "spare-pods" spare_pods: MoveProof [coordinator],
     Hooks "hooks" hooks: Summary [coordinator],
     Update "update" update: Summary [coordinator],

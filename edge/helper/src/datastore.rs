@@ -33,7 +33,7 @@ use crate::facts::credentials::address;
 use crate::facts::discovery::Installation;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
-use crate::files::tree::copy_file;
+use crate::files::tree_copy::copy_file;
 
 /// What was attempted on a datastore, and why it failed.
 #[derive(Debug, thiserror::Error)]

@@ -13,4 +13,5 @@ pub(crate) mod reverted;
 pub(crate) mod rows;
 pub(crate) mod sides;
 pub(crate) mod stopped_copy;
+pub(crate) mod unfinished_copy;
 pub(crate) mod whole;

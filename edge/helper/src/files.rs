@@ -1,5 +1,7 @@
 //! The lowest layer of the helper: files, child processes and faults.
 
+pub(crate) mod attributes;
+pub(crate) mod blocks;
 pub(crate) mod clock;
 pub(crate) mod command;
 pub(crate) mod content;
@@ -10,4 +12,5 @@ pub(crate) mod optional;
 pub(crate) mod places;
 pub(crate) mod stamp;
 pub(crate) mod tree;
+pub(crate) mod tree_copy;
 pub(crate) mod yaml;

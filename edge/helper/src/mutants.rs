@@ -25,7 +25,7 @@ mod present {
     use crate::facts::unit::queue;
     use crate::files::fault::Attempt as _;
     use crate::files::places::Places;
-    use crate::files::tree;
+    use crate::files::tree_copy::copy_file;
     use crate::node::step::Step;
 
     /// Copies the new binary over the old one, as installers do, instead of exchanging the two.
@@ -57,7 +57,7 @@ mod present {
         for name in ["db/state.db", "db/state.db-wal", "db/state.db-shm"] {
             durable::remove(&copy.join(name)).attempt(what)?;
         }
-        tree::copy_file(&stored, &copy.join("db/state.db")).attempt(what)?;
+        copy_file(&stored, &copy.join("db/state.db")).attempt(what)?;
         mark(home, kind).map(Some)
     }
 

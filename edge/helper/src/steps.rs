@@ -11,6 +11,7 @@ mod images;
 mod keep;
 mod load_rows;
 mod make_clone;
+mod pre_copy;
 mod prove_backup;
 mod put_back;
 mod reboot;
@@ -39,6 +40,7 @@ pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: Way) -> Result<Rep
         Op::ProveBackup(asked) => run_or_probe_effect(asked, step, way),
         Op::BootBackup(asked) => run_or_probe_effect(asked, step, way),
         Op::Rebuild(asked) => run_or_probe_effect(asked, step, way),
+        Op::PreCopy(asked) => run_or_probe_effect(asked, step, way),
         Op::ArmGuard(asked) => run_or_probe_effect(asked, step, way),
         Op::Stop(asked) => run_or_probe_effect(asked, step, way),
         Op::LoadRows(asked) => run_or_probe_effect(asked, step, way),

@@ -15,6 +15,7 @@ pub enum Op {
     Backup,
     ProveBackup,
     Rebuild,
+    PreCopy,
     ArmGuard { lease: u64 },
     Stop,
     Keep,
@@ -93,6 +94,7 @@ pub enum Proof {
     BackedUp,
     Proven,
     Rebuilt { inode: usize, objects: Vec<u32>, revision: u64 },
+    PreCopied,
     Armed { lease: u64 },
     Stopped { invocation: u64, boot: u64 },
     Kept(Kept),
@@ -127,6 +129,8 @@ pub struct NodeRun {
     pub backed_up: bool,
     pub proven: bool,
     pub rebuilt: Option<(usize, Vec<u32>, u64)>,
+    pub pre_copied: bool,
+    pub keep_attempts: u32,
     pub armed: Option<u64>,
     pub arm_proof: Option<u64>,
     pub stop_intended: bool,
@@ -184,7 +188,7 @@ impl NodeRun {
         match (op, before) {
             (Op::ArmGuard { lease }, _) => self.armed = Some(lease),
             (Op::Stop, _) => self.stop_intended = true,
-            (Op::Keep, _) => self.kept = None,
+            (Op::Keep, _) => (self.kept, self.keep_attempts) = (None, self.keep_attempts + 1),
             (Op::Swap, before) => {
                 (self.swap_intended, self.exposed, self.swapped_back) = (true, true, false);
                 if let (None, Before::Link(link)) = (&self.link_before, before) {
@@ -217,6 +221,7 @@ impl NodeRun {
         match proof {
             Proof::Fenced { generation } => self.fenced = Some(*generation),
             Proof::Armed { lease } => self.arm_proof = Some(*lease),
+            Proof::PreCopied => self.pre_copied = true,
             Proof::Staged => self.staged = true,
             Proof::BackedUp => self.backed_up = true,
             Proof::Proven => self.proven = true,

@@ -36,6 +36,7 @@ impl SmallNode {
             Asked::Stage(_) => Op::Stage,
             Asked::Backup(_) => Op::Backup,
             Asked::ProveBackup(_) => Op::ProveBackup,
+            Asked::PreCopy(_) => Op::PreCopy,
             Asked::ArmGuard(step) => Op::ArmGuard { lease: step.lease.as_millis() },
             Asked::Stop(_) => Op::Stop,
             Asked::Keep(_) => Op::Keep,

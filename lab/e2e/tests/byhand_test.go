@@ -169,8 +169,8 @@ func (x *box) fillsUpInTheKeep() {
 	if s, err := k3s.Show(t.Context(), x.n); err != nil || s.ActiveState != "inactive" {
 		t.Fatalf("K3s should be down: %+v, %v", s, err)
 	}
-	// Room for some records is left, none for a copy.
-	labtest.Must(t, x.n, "sh", "-ec", `rm `+k3s.DataDir+`/.belay-reserve-*
+	// Room for some records is left, none for a copy. The pre-copy holds most of the room that was reserved.
+	labtest.Must(t, x.n, "sh", "-ec", `rm -r `+k3s.DataDir+`/.belay-reserve-* `+k3s.DataDir+`/server.belay-*.partial
 		room=$(($(stat -f -c '%a*%S' /var/lib) - 512*1024)); fallocate -l $room /var/lib/fill
 		test $(du -s --block-size=1 `+k3s.DataDir+`/server/db | cut -f1) -gt $((2*512*1024))`)
 	r := x.run(3, "resume")

@@ -20,7 +20,8 @@ const waitForADeath = 10 * time.Second
 // inside of it is drawn. What takes milliseconds has its own way, see inside.
 var usually = map[string]time.Duration{
 	"stage": 2 * time.Second, "backup": 500 * time.Millisecond, "prove-backup": 200 * time.Millisecond,
-	"rebuild": 300 * time.Millisecond, "baseline": 2 * time.Second, "stop": 2 * time.Second, "keep": 100 * time.Millisecond,
+	"rebuild": 300 * time.Millisecond, "baseline": 2 * time.Second, "pre-copy": 100 * time.Millisecond,
+	"stop": 2 * time.Second, "keep": 100 * time.Millisecond,
 	"swap": 100 * time.Millisecond, "start": 4 * time.Second, "gate": 2 * time.Second, "soak": 2 * time.Second,
 	"commit": 50 * time.Millisecond, "fence": 50 * time.Millisecond,
 	// After the marker: the exchange.
@@ -74,7 +75,7 @@ func (c *crashLane) crash(x *box, row crashRow) {
 		x.t.Errorf("a way back that was asked for ended %q", state)
 	}
 	if row.kind == anUpgrade && row.fault == diskTaken {
-		x.turnedForRoom(report, state)
+		x.turnedForRoom(report, state, row.step)
 	}
 	x.changesOnce(j)
 	serves := labtest.From
@@ -115,11 +116,11 @@ func (c *crashLane) crash(x *box, row crashRow) {
 
 // turnedForRoom: without room for the copy K3s must not stay down; it goes back,
 // says why, and leaves no half of a copy.
-func (x *box) turnedForRoom(report *belay.Report, state string) {
+func (x *box) turnedForRoom(report *belay.Report, state, step string) {
 	x.t.Helper()
-	turn := report.Turn
-	if state != "restored" || turn == nil || turn.Step == nil || *turn.Step != "n1.keep" || !strings.Contains(turn.Why, "space") {
-		x.t.Errorf("without room for the copy it should turn at keep and say so: %s, %+v", state, turn)
+	turn, end := report.Turn, map[string]string{"pre-copy": "unchanged", "keep": "restored"}[step]
+	if state != end || turn == nil || turn.Step == nil || *turn.Step != "n1."+step || !strings.Contains(turn.Why, "space") {
+		x.t.Errorf("without room for the copy it should turn at %s and say so: %s, %+v", step, state, turn)
 	}
 	if left := labtest.Must(x.t, x.n, "sh", "-c", "ls -d "+k3s.DataDir+"/server.belay-"+report.Run+"* 2>/dev/null; true"); left != "" {
 		x.t.Errorf("half a copy is left: %s", left)
@@ -257,7 +258,8 @@ func (c *crashLane) fillDisk(x *box, row crashRow, g given) {
 	x.diesAfter(c.script(row.kind).at(x.t, is), is, g.args...)
 	taken := ""
 	if row.fault == diskTaken {
-		taken = "rm " + k3s.DataDir + "/.belay-reserve-*"
+		// The pre-copy holds most of the room that was reserved.
+		taken = "rm " + k3s.DataDir + "/.belay-reserve-*; rm -rf " + k3s.DataDir + "/server.belay-*.partial"
 	}
 	// Room for some records is left, and for a server that runs; none for a copy.
 	labtest.Must(x.t, x.n, "sh", "-ec", taken+`

@@ -63,15 +63,15 @@ func (r crashRow) rng(seed uint64) *rand.Rand {
 // The steps of each kind of run, in their order. The box holds those of an
 // upgrade against a plan of Belay's, so none can be forgotten here.
 var (
-	upgradeSteps = []string{"fence", "stage", "backup", "prove-backup", "baseline", "arm-guard", "stop", "keep", "swap", "start", "gate", "soak", "commit"}
-	restoreSteps = []string{"fence", "stage", "backup", "prove-backup", "rebuild", "arm-guard", "stop", "keep", "restore", "start", "gate", "soak", "commit"}
+	upgradeSteps = []string{"fence", "stage", "backup", "prove-backup", "baseline", "pre-copy", "arm-guard", "stop", "keep", "swap", "start", "gate", "soak", "commit"}
+	restoreSteps = []string{"fence", "stage", "backup", "prove-backup", "rebuild", "pre-copy", "arm-guard", "stop", "keep", "restore", "start", "gate", "soak", "commit"}
 	putBackSteps = []string{"back.stop", "back.put-back", "back.start", "back.gate", "back.release"}
 
 	crashSteps = map[runKind][]string{anUpgrade: upgradeSteps, aPutBack: putBackSteps, aRollback: restoreSteps, aRestore: restoreSteps}
 	// fullAt are the steps that need room.
 	fullAt = map[runKind][]string{
-		anUpgrade: {"stage", "backup", "keep"}, aPutBack: {"back.put-back"},
-		aRollback: {"stage", "backup", "rebuild", "keep", "restore"}, aRestore: {"stage", "backup", "rebuild", "keep", "restore"},
+		anUpgrade: {"stage", "backup", "pre-copy", "keep"}, aPutBack: {"back.put-back"},
+		aRollback: {"stage", "backup", "rebuild", "pre-copy", "keep", "restore"}, aRestore: {"stage", "backup", "rebuild", "pre-copy", "keep", "restore"},
 	}
 	runKinds   = []runKind{anUpgrade, aPutBack, aRollback, aRestore}
 	datastores = []k3s.Datastore{k3s.SQLite, k3s.Etcd}
@@ -90,7 +90,7 @@ func crashTable() []crashRow {
 			}
 			for _, step := range fullAt[kind] {
 				table = append(table, crashRow{d, kind, step, begun, diskFull})
-				if step == "keep" {
+				if step == "pre-copy" || step == "keep" {
 					table = append(table, crashRow{d, kind, step, begun, diskTaken})
 				}
 			}

@@ -7,7 +7,7 @@ pub struct Allowed {
 
 const NEW: &[&str] = &["OpenOptions.create_new", "OpenOptions.write"];
 
-pub const ALLOWED: [Allowed; 31] = [
+pub const ALLOWED: [Allowed; 33] = [
     Allowed {
         file: "edge/helper/src/backups/shared_binary.rs",
         calls: &["hard_link"],
@@ -88,17 +88,23 @@ pub const ALLOWED: [Allowed; 31] = [
         why: "the kernel holds the lock; the name in the file is for people and may be lost",
     },
     Allowed {
-        file: "edge/helper/src/files/tree.rs",
+        file: "edge/helper/src/files/tree_copy.rs",
         calls: &[
             "DirBuilder::new",
             "OpenOptions.create_new",
             "OpenOptions.write",
             "hard_link",
-            "set_len",
-            "set_permissions",
+            "remove_dir_all",
+            "remove_file",
             "symlink",
         ],
         why: "fills an unfinished copy, which nobody uses before it is synced and renamed",
+    },
+    Allowed { file: "edge/helper/src/files/blocks.rs", calls: &["set_len"], why: "fills a file of an unfinished copy" },
+    Allowed {
+        file: "edge/helper/src/files/attributes.rs",
+        calls: &["set_permissions"],
+        why: "sets the mode of a file that its caller syncs",
     },
     Allowed {
         file: "edge/helper/src/exchange/carry.rs",

@@ -58,7 +58,7 @@ fn unknown_parts_are_named_and_the_others_are_read() {
     let defrag = json!({"id": "n1.defrag", "node": "n1", "kind": "defrag", "deadline": "60s", "grace": "30s"});
     let text = plan_of_later_version(|plan| {
         plan["waves"][0]["steps"].as_array_mut().unwrap().insert(1, defrag);
-        plan["waves"][0]["steps"][11]["gates"].as_array_mut().unwrap().push(json!("ingress"));
+        plan["waves"][0]["steps"][12]["gates"].as_array_mut().unwrap().push(json!("ingress"));
         plan["pause-between"] = json!("5s");
     });
     let outline = NodePlan::outline(&text).unwrap();

@@ -387,3 +387,15 @@ fn the_time_to_a_premature_ready_is_not_used_as_the_time_of_a_start() {
     }
     assert_eq!(gap(&with_up_after), stop_and_copy, "a reliable READY is the better measure");
 }
+
+#[test]
+fn a_large_datastore_adds_to_the_expected_downtime_if_the_memory_cannot_hold_it_twice() {
+    let downtime = |size, available| {
+        let mut facts = facts();
+        facts.nodes[0].datastore.as_mut().unwrap().size = size;
+        facts.nodes[0].memory = Some(belay_facts::MemoryFacts { total: 8_000_000_000, available });
+        plan(&facts, &[], &request()).unwrap().expect.api_gap.as_seconds()
+    };
+    let least = downtime(0, 4_000_000_000);
+    assert_eq!([4_000_000_000, 1_500_000_000].map(|available| downtime(1_000_000_000, available) - least), [1, 40]);
+}

@@ -58,7 +58,22 @@ fn a_restore_first_backs_up_the_present_state_and_can_go_back_to_it() {
     let kinds: Vec<StepKind> = plan.steps().map(|step| step.kind).collect();
     assert_eq!(
         kinds,
-        [Fence, Stage, Backup, ProveBackup, Rebuild, ArmGuard, Stop, Keep, Restore, Start, Gate, Soak, Commit]
+        [
+            Fence,
+            Stage,
+            Backup,
+            ProveBackup,
+            Rebuild,
+            StepKind::PreCopy,
+            ArmGuard,
+            Stop,
+            Keep,
+            Restore,
+            Start,
+            Gate,
+            Soak,
+            Commit
+        ]
     );
     let back: Vec<StepKind> = plan.inverse(Reached::Started).iter().map(|step| step.kind).collect();
     assert_eq!(back, [Stop, PutBack, Start, Gate, Release]);

@@ -122,6 +122,7 @@ impl Story {
             (StepKind::Backup, 1_310),
             (StepKind::ProveBackup, 640),
             (StepKind::Baseline, 2_030),
+            (StepKind::PreCopy, 310),
             (StepKind::ArmGuard, 90),
             (StepKind::Stop, 2_100),
             (StepKind::Keep, 140),

@@ -50,6 +50,7 @@ pub fn proof(step: &str) -> Value {
             "size": 4_214_784, "digest": digest("db"), "integrity": "ok", "revision": 4711, "keys": 812, "root": digest("root"),
             "files": [["token", digest("token")], ["tls/server-ca.crt", digest("tls")]], "level": "readable"})
         }
+        "pre-copy" => json!({"bytes": 4_214_784}),
         "arm-guard" => {
             json!({"lease": "210s", "timer": "/etc/systemd/system/belay-guard.timer", "boot-id": "b1"})
         }

@@ -19,7 +19,7 @@ use crate::datastore::home::names_in;
 use crate::files::fault::Attempt as _;
 use crate::files::optional::if_exists;
 use crate::files::tree;
-use crate::files::tree::TreeCopy;
+use crate::files::tree_copy::{TreeCopy, copy_file};
 
 /// Links below a stored directory are followed up to this size. Such a link may lead to a whole disk of pictures, and
 /// K3s reads no configuration that is larger.
@@ -137,10 +137,10 @@ fn fits(path: &Path, left: &mut u64) -> bool {
 
 fn copy(from: &Path, to: &Path) -> Result<(), Fault> {
     if from.is_dir() {
-        return TreeCopy::new(&|_| false, &mut |_, _| {}).copy(from, to);
+        return TreeCopy::new(&|_| false, &mut |_| {}).copy(from, to);
     }
     let what = || format!("{} could not be backed up", from.display());
-    tree::copy_file(from, to).attempt(what)?;
+    copy_file(from, to).attempt(what)?;
     File::open(to).and_then(|file| file.sync_all()).attempt(what)
 }
 

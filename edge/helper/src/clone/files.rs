@@ -17,7 +17,7 @@ use crate::datastore::etcd::{Founders, peer_addresses};
 use crate::datastore::home::{Home, SQLITE, names_in};
 use crate::datastore::{Datastore, make};
 use crate::files::fault::Attempt as _;
-use crate::files::tree::{TreeCopy, copy_file};
+use crate::files::tree_copy::{TreeCopy, copy_file};
 use crate::node::step::Step;
 
 pub(crate) struct CloneFiles {
@@ -119,5 +119,5 @@ fn copy(from: &Path, to: &Path) -> Result<(), Fault> {
     if from.is_file() {
         return copy_file(from, to).attempt(|| format!("{} could not be copied", from.display()));
     }
-    TreeCopy::new(&|_| false, &mut |_, _| {}).copy(from, to)
+    TreeCopy::new(&|_| false, &mut |_| {}).copy(from, to)
 }

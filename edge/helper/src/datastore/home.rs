@@ -6,12 +6,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 
 use belay_facts::{DatastoreKind, Mutant, mutated};
+use belay_journal::durable;
 use belay_wire::{Apart, Fault};
 
+use crate::files::blocks::Mode;
 use crate::files::fault::{Attempt as _, refused};
-use crate::files::optional::{if_exists, text_or_empty};
+use crate::files::optional::text_or_empty;
 use crate::files::places::Places;
-use crate::files::tree::{TreeCopy, copy_file};
+use crate::files::tree_copy::{Copied, TreeCopy};
 
 /// SQLite's files, and etcd's directory, as they are called below `server`.
 pub(crate) const SQLITE: &str = "db/state.db";
@@ -161,36 +163,36 @@ pub(crate) fn is_old_etcd(name: &Path) -> bool {
     ["db/etcd-old-", "db/etcd-backup-"].iter().any(|beginning| name.to_string_lossy().starts_with(beginning))
 }
 
-/// Copies the datastore's own files below `to`, as `db/…`, where there are none, and makes them durable.
+/// Copies the datastore's own files below `to`, as `db/…`, or updates such a copy, and makes it durable.
 pub(crate) fn copy_datastore(
     home: &Home,
     kind: DatastoreKind,
     to: &Path,
-    copying: &mut dyn FnMut(&Path, u64),
-) -> Result<(), Fault> {
+    mode: Mode,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Copied, Fault> {
     let what = || format!("the datastore could not be copied to {}", to.display());
-    belay_journal::durable::create_dir(&to.join("db"), 0o700).attempt(what)?;
-    match kind {
-        DatastoreKind::Sqlite => {
-            for part in ["", "-wal"] {
-                let from = home.at(format!("{SQLITE}{part}"));
-                let Some(meta) = if_exists(fs::metadata(&from)).attempt(what)? else { continue };
-                copying(&from, meta.len());
-                let to = to.join(format!("{SQLITE}{part}"));
-                // Through links: what is copied is the database, not its name.
-                let from = fs::canonicalize(&from).attempt(what)?;
-                copy_file(&from, &to).and_then(|()| fs::File::open(&to)?.sync_all()).attempt(what)?;
-            }
+    durable::create_dir(&to.join("db"), 0o700).attempt(what)?;
+    let mut copy = TreeCopy::new(&|_| false, progress);
+    copy.mode = mode;
+    copy.left_out = &|name| name.to_str().is_some_and(is_not_of_datastore);
+    let names = match kind {
+        DatastoreKind::Sqlite => vec![SQLITE.to_owned(), format!("{SQLITE}-wal")],
+        DatastoreKind::Etcd => vec![ETCD.to_owned()],
+        _ => Vec::new(),
+    };
+    for name in names {
+        // Through links: what is copied is the database, not its name.
+        let (from, to) = (home.at(&name), to.join(&name));
+        let updated = fs::canonicalize(&from).attempt(what).and_then(|from| copy.update(&from, &to));
+        // SQLite has no log after its last connection has closed, which can happen during a pre-copy.
+        let is_gone = || kind == DatastoreKind::Sqlite && from.try_exists().is_ok_and(|exists| !exists);
+        match updated {
+            Err(_) if is_gone() => durable::remove(&to).attempt(what)?,
+            updated => updated?,
         }
-        DatastoreKind::Etcd => {
-            let from = fs::canonicalize(home.at(ETCD)).attempt(what)?;
-            let mut copy = TreeCopy::new(&|_| false, copying);
-            copy.left_out = &|name| name.to_str().is_some_and(is_not_of_datastore);
-            copy.copy(&from, &to.join(ETCD))?;
-        }
-        _ => {}
     }
-    belay_journal::durable::sync_dir(&to.join("db")).attempt(what)
+    Ok(copy.copied)
 }
 
 /// The live files of a datastore that is apart, each with the place of its copy below `copy`.

@@ -9,6 +9,7 @@ use belay_facts::{DatastoreKind, Digest, Mutant, mutated};
 use belay_wire::{DatastoreMark, Fault, FileStamp};
 
 use crate::datastore::home::{ETCD, Home, is_not_of_datastore};
+use crate::files::blocks;
 use crate::files::content::TrimmedHash;
 use crate::files::digests::digest_file;
 use crate::files::fault::Attempt as _;
@@ -19,22 +20,27 @@ const SQLITE: [&str; 2] = ["db/state.db", "db/state.db-wal"];
 
 /// Reads size, time and content of the datastore's files. An empty log counts as none, because a reader may create it.
 pub(crate) fn mark(home: &Home, kind: DatastoreKind) -> Result<DatastoreMark, Fault> {
-    Ok(DatastoreMark { files: marked(home, kind, TrimmedHash::of_file)?, trimmed: true })
+    mark_with(home, kind, &BTreeMap::new())
+}
+
+/// Like [`mark`], but reads no file whose digest and length are known.
+pub(crate) fn mark_with(
+    home: &Home,
+    kind: DatastoreKind,
+    known: &BTreeMap<PathBuf, (Digest, u64)>,
+) -> Result<DatastoreMark, Fault> {
+    let files = marked(home, kind, |path| known.get(path).map_or_else(|| blocks::digest(path), |known| Ok(*known)))?;
+    Ok(DatastoreMark { files, trimmed: false, by_blocks: true })
 }
 
 /// Whether the datastore is what it was when it was marked, also by an earlier Belay.
 pub(crate) fn is_marked(home: &Home, kind: DatastoreKind, mark: &DatastoreMark) -> Result<bool, Fault> {
-    let files = if mark.trimmed { marked(home, kind, TrimmedHash::of_file)? } else { marked(home, kind, digest_file)? };
-    Ok(files == mark.files)
-}
-
-/// The mark from what was read of the files while they were copied; `None` when one of them was not.
-pub(crate) fn mark_of(stamps: &[FileStamp], digests: &BTreeMap<PathBuf, (Digest, u64)>) -> Option<DatastoreMark> {
-    let file = |stamp: &FileStamp| {
-        let (digest, size) = digests.get(Path::new(&stamp.name))?;
-        Some((stamp.name.clone(), *size, stamp.modified, *digest))
+    let hash = match mark {
+        DatastoreMark { by_blocks: true, .. } => blocks::digest,
+        DatastoreMark { trimmed: true, .. } => TrimmedHash::of_file,
+        _ => digest_file,
     };
-    Some(DatastoreMark { files: stamps.iter().map(file).collect::<Option<_>>()?, trimmed: true })
+    Ok(marked(home, kind, hash)? == mark.files)
 }
 
 /// What the kernel says of the datastore's files, without reading them. Empty when the last write was only just made: one
@@ -54,6 +60,11 @@ pub(crate) fn stamps(home: &Home, kind: DatastoreKind) -> Result<Vec<FileStamp>,
     }
     stamps.sort_unstable();
     Ok(stamps)
+}
+
+/// The size of the datastore's files.
+pub(crate) fn size(home: &Home, kind: DatastoreKind) -> Result<u64, Fault> {
+    Ok(names(home, kind)?.iter().filter_map(|name| Stamp::read(&home.at(name)).ok()).map(|stamp| stamp.size).sum())
 }
 
 /// Whether a file, named relative to `server`, is one of the datastore's.

@@ -9,7 +9,7 @@ use belay_wire::{Fault, SwapProof};
 use crate::backups::restorable;
 use crate::files::digests::digest_file;
 use crate::files::fault::Attempt as _;
-use crate::files::tree;
+use crate::files::tree_copy::copy_file;
 use crate::mutants;
 use crate::node::step::Step;
 
@@ -49,7 +49,7 @@ pub(crate) fn refill_slot_from_backup(step: &Step<'_>, old: Digest) -> Result<bo
     let slot = step.slot();
     let what = || format!("the previous binary could not be restored to {}", slot.display());
     durable::remove(&slot).attempt(what)?;
-    tree::copy_file(&stored, &slot).and_then(|()| fs::File::open(&slot)?.sync_all()).attempt(what)?;
+    copy_file(&stored, &slot).and_then(|()| fs::File::open(&slot)?.sync_all()).attempt(what)?;
     durable::sync_parent(&slot).attempt(what)?;
     step.digests.renamed(&slot);
     Ok(step.slot_digest()? == Some(old))

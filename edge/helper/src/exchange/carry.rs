@@ -12,7 +12,7 @@ use crate::facts::config::Config;
 use crate::facts::named_files::named_files;
 use crate::files::digests::digests_below;
 use crate::files::fault::Attempt as _;
-use crate::files::tree;
+use crate::files::tree_copy::copy_file;
 
 /// Lists the files to carry over. The names are relative to `server/` and sorted.
 pub(crate) fn files_to_carry_over(
@@ -58,7 +58,7 @@ pub(crate) fn carry_over(abandoned: &Path, kept: &Path, names: &[String]) -> Res
         if name.starts_with("db/") {
             fs::hard_link(&from, &to).attempt(what)?;
         } else {
-            tree::copy_file(&from, &to).attempt(what)?;
+            copy_file(&from, &to).attempt(what)?;
             fs::File::open(&to).and_then(|file| file.sync_all()).attempt(what)?;
         }
         durable::sync_parent(&to).attempt(what)?;

@@ -11,8 +11,9 @@ use belay_journal::{crash_point, durable};
 use belay_wire::{Apart, Fault};
 
 use crate::facts::history::{History, is_state_of_k3s};
+use crate::files::attributes::copy_attributes;
 use crate::files::fault::Attempt as _;
-use crate::files::tree::{copy_attributes, files_below, inode};
+use crate::files::tree::{files_below, inode};
 use crate::node::step::Step;
 
 /// Gives `copy` exactly the history of the live directory. K3s must be down. It is safe to repeat.

@@ -16,7 +16,7 @@ use crate::backups::manifest::{MANIFEST, Manifest};
 use crate::datastore::external::LEFT_OUT;
 use crate::facts::unit::daemon_reload;
 use crate::files::fault::{Attempt as _, failed, refused};
-use crate::files::tree::copy_file;
+use crate::files::tree_copy::copy_file;
 use crate::node::step::Step;
 
 /// The directory with the node's files in the backup that is being restored. `None` for a stopped copy, which was made

@@ -15,7 +15,7 @@ use crate::backups::restorable::path_in_backup;
 use crate::files::content::pieces;
 use crate::files::digests::digests_below;
 use crate::files::fault::Attempt as _;
-use crate::files::tree::copy_file;
+use crate::files::tree_copy::copy_file;
 use crate::node::step::{Step, has_own_data};
 
 /// What every version has, beside the directory `metrics-server`.

@@ -61,7 +61,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// The offset of the next data or hole; `None` if there is none before the end.
-fn next_offset(file: &File, what: SeekFrom) -> io::Result<Option<u64>> {
+pub(crate) fn next_offset(file: &File, what: SeekFrom) -> io::Result<Option<u64>> {
     match seek(file, what) {
         Ok(at) => Ok(Some(at)),
         Err(rustix::io::Errno::NXIO) => Ok(None),
@@ -72,7 +72,8 @@ fn next_offset(file: &File, what: SeekFrom) -> io::Result<Option<u64>> {
 }
 
 /// Hashes a content up to its last byte that is not zero. So it does not matter whether the zeros at the end were
-/// written or are a hole. Together with the length, this hash identifies the whole content.
+/// written or are a hole. Together with the length, this hash identifies the whole content. Journals of earlier
+/// versions have it.
 #[derive(Default)]
 pub(crate) struct TrimmedHash {
     hasher: Sha256,
@@ -95,7 +96,7 @@ impl TrimmedHash {
     }
 
     /// Adds the bytes at offset `at`. Everything between two pieces is zero.
-    pub(crate) fn add(&mut self, at: u64, bytes: &[u8]) {
+    fn add(&mut self, at: u64, bytes: &[u8]) {
         // Skip zeros in large steps first: a log that was filled with zeros has millions of them.
         let empty = bytes.rchunks(64).take_while(|chunk| chunk.iter().fold(0, |or, byte| or | byte) == 0);
         let empty: usize = empty.map(<[u8]>::len).sum();
@@ -111,7 +112,7 @@ impl TrimmedHash {
         self.hashed += bytes.len() as u64;
     }
 
-    pub(crate) fn finish(self) -> Digest {
+    fn finish(self) -> Digest {
         Digest::from_bytes(self.hasher.finalize().into())
     }
 }

@@ -7,7 +7,9 @@ use std::fs;
 
 use belay_facts::{CopyKind, DataLink, K3sVersion, Span, Undo, WayClass};
 use belay_journal::JournalError;
-use belay_steps::{ArmGuard, CloneProof, CrashProof, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together};
+use belay_steps::{
+    ArmGuard, CloneProof, CrashProof, PreCopyProof, Rebuild, Stage, Start, Stop, Swap, SwapBack, Together,
+};
 use belay_steps::{BackedUp, BootProof, HoldProof, LoadProof, RowsProof};
 use belay_wire::{
     ArmProof, BackupReceipt, FenceProof, GuardReport, KeepProof, LaterVersion, NodeTarget, Op, RebuildProof,
@@ -42,6 +44,9 @@ pub struct NodeRun {
     pub booted: Option<BootProof>,
     pub cloned: Option<CloneProof>,
     pub crashed: Option<CrashProof>,
+    pub pre_copied: Option<PreCopyProof>,
+    /// How many intents of `keep` were written.
+    pub keep_attempts: u32,
     /// How long the coordinator may be silent. Set from the intent of `arm-guard` on.
     pub lease: Option<Span>,
     pub arm_proof: Option<ArmProof>,
@@ -238,7 +243,7 @@ impl NodeRun {
             Op::LoadRows(_) => self.load_intended = true,
             Op::Hold(_) => (self.hold_intended, self.held) = (true, None),
             Op::ExchangeRows(_) => self.exchange_intended = true,
-            Op::Keep(_) => self.kept = None,
+            Op::Keep(_) => (self.kept, self.keep_attempts) = (None, self.keep_attempts + 1),
             Op::Crash(_) => self.stopped = None,
             Op::Swap(Swap) => {
                 self.swap_intended = true;
@@ -288,6 +293,7 @@ impl NodeRun {
             Proof::Booted(proof) => self.booted = Some(proof.clone()),
             Proof::Cloned(proof) => self.cloned = Some(proof.clone()),
             Proof::Crashed(proof) => self.crashed = Some(proof.clone()),
+            Proof::PreCopied(proof) => self.pre_copied = Some(proof.clone()),
             Proof::Armed(proof) => self.arm_proof = Some(proof.clone()),
             Proof::Stopped(proof) => self.stopped = Some(proof.clone()),
             Proof::Kept(proof) => self.kept = Some(proof.clone()),

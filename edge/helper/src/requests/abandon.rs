@@ -124,9 +124,11 @@ fn remaining_files(places: &Places, run: &NodeRun) -> Vec<Leftover> {
         let kept = if run.put_back.is_some() { LeftoverKind::Abandoned } else { LeftoverKind::Kept };
         paths.push((server.with_file_name(format!("server.belay-{}", run.id)), kept));
         paths.push((server.with_file_name(format!("server.belay-{}.restore", run.id)), LeftoverKind::Kept));
+        paths.push((server.with_file_name(format!("server.belay-{}.partial", run.id)), LeftoverKind::Partial));
         let home = Home::live(&server, target.database.as_deref());
         if let Some(dir) = home.apart(places, target.datastore) {
             paths.push((beside(&dir, &run.id, ""), kept));
+            paths.push((beside(&dir, &run.id, ".partial"), LeftoverKind::Partial));
         }
         let slot = Path::new(&target.binary).with_file_name(format!(".k3s.belay-{}", run.id));
         paths.push((slot, LeftoverKind::Slot));

@@ -11,6 +11,7 @@ use belay_wire::{Fault, FenceProof};
 
 use crate::datastore::home::refuse_mounts;
 use crate::datastore::{etcd, refuse_other_sharing};
+use crate::exchange::unfinished_copy::UnfinishedCopy;
 use crate::facts::discovery::Installation;
 use crate::facts::token;
 use crate::files::fault::{Attempt as _, refused};
@@ -90,7 +91,9 @@ impl Effect for Fence {
         if !does_without_units(step) {
             install_interlock(step)?;
         }
-        let reserved = if needs_reserve(step) { reserve_space(&step.reserve(), reserve)? } else { 0 };
+        // A pre-copy has taken its part of the space already.
+        let missing = reserve.saturating_sub(UnfinishedCopy::of(step).size()).max(reserve.min(1));
+        let reserved = if needs_reserve(step) { reserve_space(&step.reserve(), missing)? } else { 0 };
         if step.run().seen_at_turn.is_none() {
             reserve_space(&step.second_reserve(), SECOND_RESERVE)?;
             reserve_space(&start_reserve(step.target(), &step.mutation.run), needed_at_start(step))?;

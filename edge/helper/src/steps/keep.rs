@@ -1,24 +1,25 @@
-//! `keep`: copies the stopped `server/` to a directory beside it. This copy is the way back of a server.
+//! `keep`: makes the rollback copy, a directory beside the stopped `server/` that equals it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use belay_facts::DatastoreKind;
 use belay_journal::durable;
 use belay_steps::Keep;
 use belay_wire::{Apart, Fault, KeepProof};
 
 use crate::backups::confirmed::require_confirmed;
 use crate::datastore::Datastore;
-use crate::datastore::home::{Home, beside, copy_datastore, is_old_etcd, refuse_mounts};
-use crate::datastore::mark::{is_marked, is_of_datastore, mark, mark_of, stamps};
+use crate::datastore::home::{Home, beside, refuse_mounts};
+use crate::datastore::mark::{is_marked, mark_with, stamps};
 use crate::exchange::down::{Down, is_last_invocation};
 use crate::exchange::stopped_copy::check_stopped_copy;
-use crate::facts::history::History;
+use crate::exchange::unfinished_copy::UnfinishedCopy;
 use crate::facts::links;
+use crate::files::blocks::Mode;
 use crate::files::fault::{Attempt as _, failed, refused, stale};
 use crate::files::tree;
-use crate::files::tree::{inode, partial_path};
+use crate::files::tree::inode;
+use crate::files::tree_copy::copy_file;
 use crate::mutants;
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
@@ -28,7 +29,7 @@ use crate::node::step::Step;
 impl Effect for Keep {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<KeepProof>, Fault> {
         let Some(proof) = step.run().kept.clone() else {
-            let begun = step.keep().exists() || partial_path(&step.keep()).exists();
+            let begun = step.keep().exists() || UnfinishedCopy::of(step).exists();
             return Ok(if begun { Found::Partial("the rollback copy is incomplete".into()) } else { Found::NotDone });
         };
         // After the binary was exchanged, this copy is the way back, even if the live data have changed since.
@@ -62,13 +63,11 @@ impl Effect for Keep {
 
     fn act(&self, step: &mut Step<'_>) -> Result<KeepProof, Fault> {
         let begun = Instant::now();
-        let keep = step.keep();
-        let kept = copy_server(step, self.seen, begun);
+        let copy = UnfinishedCopy::of(step);
+        let kept = copy_server(step, &copy, self.seen, begun);
         if kept.is_err() {
-            let apart = step.apart().map(|dir| beside(&dir, &step.mutation.run, ""));
-            for path in [partial_path(&keep), keep].into_iter().chain(apart) {
-                let _ = tree::remove_tree(&path);
-            }
+            let _ = copy.remove();
+            finished_paths(step).for_each(|path| drop(tree::remove_tree(&path)));
         }
         kept
     }
@@ -86,56 +85,39 @@ fn may_be_exchanged(step: &Step<'_>) -> Result<bool, Fault> {
     Ok(run.swap_intended && (run.restore_plan.is_some() || step.binary_digest()? != step.target().old))
 }
 
-fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepProof, Fault> {
+fn copy_server(step: &mut Step<'_>, copy: &UnfinishedCopy, seen: u64, begun: Instant) -> Result<KeepProof, Fault> {
     let (server, keep, kind, home) = (step.server(), step.keep(), step.target().datastore, step.home());
-    let partial = partial_path(&keep);
-    for old in [&partial, &keep] {
-        tree::remove_tree(old)?;
+    // An attempt that did not end may have had a failed sync. The page cache can then hold bytes that the disk lacks, and
+    // a comparison would not find them.
+    if step.run().pre_copied.is_none() || step.run().keep_attempts > 1 {
+        copy.remove()?;
     }
+    finished_paths(step).try_for_each(|old| tree::remove_tree(&old))?;
     // This reserve has kept the space free for the copy.
     durable::remove(&step.reserve()).attempt(|| "the disk space reserved for the rollback copy could not be freed")?;
-    let apart = copy_separate_datastore(step, &home, kind)?;
     let before = stamps(&home, kind)?;
-    let history = History::of_unit(step.places, &step.target().unit, &server);
-    let mounts: &[String] = apart.as_ref().map_or(&[], |apart| &apart.mounts);
-    let left_out = |name: &Path| history.contains(name) || mounts.iter().any(|mount| Path::new(mount) == name);
-    let total = tree::files_below(&server, &left_out).map_or(0, |sizes| sizes.values().sum());
-    let mut done = 0;
-    let channel = &mut *step.channel;
-    let mut copying = |_: &Path, bytes| {
-        channel.progress("saving a rollback copy of the server directory", done, total);
-        done += bytes;
-    };
-    // A datastore outside `server` has been copied above. `server` may still contain an old one that is not in use, so
-    // its files are not hashed.
-    let needs_digest = |name: &Path| apart.is_none() && is_of_datastore(kind, name);
-    let mut copied = tree::TreeCopy::new(&is_old_etcd, &mut copying);
-    (copied.hashed, copied.left_out) = (&needs_digest, &left_out);
-    let datastore = Home::copied(&partial.to_string_lossy(), apart.as_ref());
-    // Computes the mark by reading the copy again, as the kernel has it.
-    let mark = copied.copy_while(&server, &partial, || mark(&datastore, kind))??;
-    let bytes = copied.bytes;
-    let digests = copied.digests;
+    let copied = copy.update(step, Mode::Hashed, "saving the rollback copy")?;
+    let datastore = Home::of(copy.datastore.as_ref().unwrap_or(&copy.server));
+    let mark = mark_with(&datastore, kind, &copied.digests)?;
     let stamps = stamps(&home, kind)?;
-    let unchanged = !before.is_empty() && before == stamps;
-    match mark_of(&stamps, &digests).filter(|_| unchanged) {
-        Some(original) if original != mark => {
-            return Err(failed("the copy of the datastore differs from the datastore"));
-        }
-        Some(_) => {}
-        // The time stamps prove nothing, or they show a write. So compare with the datastore itself.
-        None if !is_marked(&home, kind, &mark)? => {
-            return Err(stale("the datastore was modified while it was being copied"));
-        }
-        None => {}
+    // The copy has the bytes that were read. If the kernel cannot rule out a write since then, they are read again.
+    let marked = mark.files.iter().map(|(name, size, modified, _)| (name, *size, *modified));
+    let is_untouched = before == stamps && marked.eq(stamps.iter().map(|it| (&it.name, it.size, it.modified)));
+    if (stamps.is_empty() || !is_untouched) && !is_marked(&home, kind, &mark)? {
+        return Err(stale("the datastore was modified while it was being copied"));
     }
-    let mark = mutants::keep_the_backup(step, &partial, &datastore)?.unwrap_or(mark);
+    let mark = mutants::keep_the_backup(step, &copy.server, &datastore)?.unwrap_or(mark);
     let database = Datastore::of_home(&datastore, kind);
     let revision = database.and_then(|d| d.revision()).attempt(|| "the copy of the datastore could not be read")?;
     // A coordinator that has resumed while K3s is down has seen nothing. The receipt is always there.
     let backed_up = step.run().proven.as_ref().map_or(0, |receipt| receipt.revision);
     require_confirmed("the rollback copy", revision, seen.max(backed_up))?;
-    durable::rename(&partial, &keep).attempt(|| format!("{} could not be completed", keep.display()))?;
+    let separate = step.apart().map(|dir| beside(&dir, &step.mutation.run, ""));
+    for (from, to) in copy.datastore.iter().zip(&separate).chain([(&copy.server, &keep)]) {
+        durable::rename(from, to).attempt(|| format!("{} could not be completed", to.display()))?;
+    }
+    let apart =
+        separate.map(|path| Apart { path: path.to_string_lossy().into_owned(), mounts: home.mounted(step.places) });
     save_for_diagnosis(step);
     let missing = || failed("the rollback copy has disappeared");
     let invocation = step.run().stopped.clone().map(|proof| proof.invocation).unwrap_or_default();
@@ -148,23 +130,17 @@ fn copy_server(step: &mut Step<'_>, seen: u64, begun: Instant) -> Result<KeepPro
         mark,
         stamps,
         revision,
-        bytes,
+        bytes: copied.bytes,
+        written: Some(copied.written),
         links: links::data_links(&step.program_dir()),
         took: begun.elapsed().into(),
         apart,
     })
 }
 
-/// Copies a datastore that is not in `server` to a directory beside it, because only paths in one file system can be
-/// exchanged.
-fn copy_separate_datastore(step: &mut Step<'_>, home: &Home, kind: DatastoreKind) -> Result<Option<Apart>, Fault> {
-    let Some(dir) = step.apart() else { return Ok(None) };
-    let to = beside(&dir, &step.mutation.run, "");
-    tree::remove_tree(&to)?;
-    let mounts = home.mounted(step.places);
-    let channel = &mut *step.channel;
-    copy_datastore(home, kind, &to, &mut |_, _| channel.progress("saving a rollback copy of the datastore", 0, 0))?;
-    Ok(Some(Apart { path: to.to_string_lossy().into_owned(), mounts }))
+/// Where the complete copies of `server` and of a separate datastore are.
+fn finished_paths(step: &Step<'_>) -> impl Iterator<Item = PathBuf> + use<> {
+    [step.keep()].into_iter().chain(step.apart().map(|dir| beside(&dir, &step.mutation.run, "")))
 }
 
 /// Saves small files that Belay never puts back. A human may need them if the kubelet does not work after a way back.
@@ -185,7 +161,7 @@ fn save_for_diagnosis(step: &Step<'_>) {
         let Some(name) = source.file_name() else { continue };
         let to = aside.join(name);
         if durable::create_dir(&aside, 0o700).is_ok() && durable::remove(&to).is_ok() {
-            let _ = tree::copy_file(&source, &to);
+            let _ = copy_file(&source, &to);
         }
     }
 }

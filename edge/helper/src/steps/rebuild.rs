@@ -20,8 +20,11 @@ use crate::exchange::packaged::Leaving;
 use crate::facts::discovery::Installation;
 use crate::facts::history::History;
 use crate::facts::token;
+use crate::files::attributes::copy_attributes;
+use crate::files::blocks::Mode;
 use crate::files::fault::{Attempt as _, failed, refused, with_hint};
-use crate::files::tree::{TreeCopy, copy_attributes, copy_file, inode, partial_path, remove_tree};
+use crate::files::tree::{inode, partial_path, remove_tree};
+use crate::files::tree_copy::{TreeCopy, copy_file};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
@@ -146,7 +149,7 @@ fn rebuild(step: &mut Step<'_>, asked: &Rebuild, to: &Path, apart: Option<&Apart
             let kept_home = Home::copied(&kept.path, kept.apart.as_ref());
             copy_tree(step, from, to, &is_old_etcd, &|name| is_of_datastore(kind, name) || history.contains(name))?;
             let home = home_for_datastore(step, to, apart)?;
-            copy_datastore(&kept_home, kind, home.server(), &mut |_, _| {})?;
+            copy_datastore(&kept_home, kind, home.server(), Mode::Exact, &mut |_| {})?;
             if !is_marked(&kept_home, kind, &kept.mark)? || !is_marked(&home, kind, &kept.mark)? {
                 return Err(failed(format!("the rollback copy {} was altered", from.display())));
             }
@@ -298,11 +301,12 @@ fn copy_tree(
     left_out: &dyn Fn(&Path) -> bool,
 ) -> Result<(), Fault> {
     let channel = &mut *step.channel;
-    let total = crate::files::tree::size_of(from);
+    let sizes = crate::files::tree::files_below(from, &|name| linked(name) || left_out(name));
+    let total = sizes.map_or(0, |sizes| sizes.values().sum());
     let mut done = 0;
-    let mut copying = |_: &Path, bytes| {
-        channel.progress("preparing the directory to restore", done, total);
+    let mut copying = |bytes| {
         done += bytes;
+        channel.progress("preparing the directory to restore", done, total);
     };
     let mut copy = TreeCopy::new(linked, &mut copying);
     copy.left_out = left_out;

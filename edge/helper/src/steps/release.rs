@@ -11,6 +11,7 @@ use crate::backups::restorable::note_restore;
 use crate::datastore::home::beside;
 use crate::exchange::marker::drop_marker;
 use crate::exchange::rows::{drop_loaded_rows, scratch_of_rows};
+use crate::exchange::unfinished_copy::UnfinishedCopy;
 use crate::exchange::whole::is_marked_by;
 use crate::facts::unit::{Unit, queue};
 use crate::files::fault::{Attempt as _, human, refused};
@@ -102,7 +103,7 @@ impl Effect for Release {
         )) {
             remove_copy(&path, &step.server())?;
         }
-        remove_tree(&partial_path(&step.keep()))?;
+        UnfinishedCopy::of(step).remove()?;
         drop_loaded_rows(step.places, step.run());
         if step.run().exchange_intended {
             durable::remove(&scratch_of_rows(step)).attempt(|| "the copy of the earlier rows could not be removed")?;

@@ -14,6 +14,7 @@ use rustix::fs::{Gid, OFlags, Uid};
 use crate::backups::restorable::restorables;
 use crate::facts::extracted;
 use crate::facts::version::stated_version;
+use crate::files::attributes::copy_xattrs;
 use crate::files::digests::digest_file;
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::tree;
@@ -200,7 +201,7 @@ fn make_executable(step: &Step<'_>, slot: &Path) -> Result<(), Fault> {
     let what = || format!("the staged binary could not be given the mode and owner of {}", binary.display());
     let meta = fs::metadata(&binary).attempt(what)?;
     rustix::fs::chown(slot, Some(Uid::from_raw(meta.uid())), Some(Gid::from_raw(meta.gid()))).attempt(what)?;
-    tree::copy_xattrs(&binary, slot).attempt(what)?;
+    copy_xattrs(&binary, slot).attempt(what)?;
     fs::set_permissions(slot, meta.permissions()).attempt(what)?;
     File::open(slot).and_then(|file| file.sync_all()).attempt(what)
 }

@@ -30,7 +30,7 @@ pub enum Place {
     Endpoint,
 }
 
-const PLACES: [Place; 4] = [Place::Link, Place::LinkedFile, Place::Mount, Place::Endpoint];
+pub const PLACES: [Place; 4] = [Place::Link, Place::LinkedFile, Place::Mount, Place::Endpoint];
 
 pub fn node(place: Place) -> Node {
     let mut node = Node::new();
@@ -73,7 +73,7 @@ pub fn node(place: Place) -> Node {
     node
 }
 
-fn copies(node: &Node) -> Vec<String> {
+pub fn copies(node: &Node) -> Vec<String> {
     let places = [node.path("k3s"), node.path("ssd"), node.path("k3s/server/db")];
     let names = places.iter().flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten());
     let names = names.map(|entry| entry.file_name().to_string_lossy().into_owned());

@@ -35,6 +35,7 @@ pub(crate) mod node;
 mod packaged;
 mod planner;
 mod power;
+mod pre_copy;
 mod protocol;
 mod prune;
 mod races;

@@ -13,7 +13,8 @@ use super::node::{LEASE, NEW, Node, OLD};
 use crate::alone::guard::guard;
 use crate::serve::{Link, serve};
 
-const MUTANTS: [Mutant; 6] = [
+const MUTANTS: [Mutant; 7] = [
+    Mutant::SkipChangedBlock,
     Mutant::LogBesideLink,
     Mutant::GuardWithoutFence,
     Mutant::GuardIgnoresVouch,
@@ -100,6 +101,7 @@ fn check(mutant: Mutant) {
             let said = guard(&node.places);
             assert_eq!((node.version(), said.len()), (NEW, 0), "a coordinator that asked every minute counted as gone");
         }
+        Mutant::SkipChangedBlock => crate::files::tree_copy::tests::check_that_an_update_equals_the_original(),
         Mutant::LogBesideLink => elsewhere::node(Place::LinkedFile).forward(6),
         other => panic!("no check for {other}"),
     }

@@ -9,7 +9,7 @@ use std::process::Command;
 use belay_facts::WayClass;
 use belay_journal::record_writes;
 use belay_sim::{Dice, SmallNode};
-use belay_steps::{ArmGuard, Backup, Keep, Op, ProveBackup, PutBack, Release, Start, Stop, Swap, SwapBack};
+use belay_steps::{ArmGuard, Backup, Keep, Op, PreCopy, ProveBackup, PutBack, Release, Start, Stop, Swap, SwapBack};
 use belay_wire::{Reply, StepProbe, Way};
 use serde_json::Value;
 
@@ -159,6 +159,7 @@ fn schedule(dice: &mut Dice, node: &Node, class: WayClass) -> Vec<Act> {
         node.stage(),
         Op::Backup(Backup::default()),
         Op::ProveBackup(ProveBackup),
+        Op::PreCopy(PreCopy),
         Op::ArmGuard(ArmGuard { lease: LEASE }),
         Op::Stop(Stop),
         Op::Keep(Keep { seen: 0 }),
@@ -169,8 +170,8 @@ fn schedule(dice: &mut Dice, node: &Node, class: WayClass) -> Vec<Act> {
     ];
     let reached = 1 + dice.place(forward.len());
     let mut ops: Vec<Op> = forward.into_iter().take(reached).collect();
-    if reached < 11 {
-        let undo = if reached < 9 || class == WayClass::Binary {
+    if reached < 12 {
+        let undo = if reached < 10 || class == WayClass::Binary {
             Op::SwapBack(SwapBack)
         } else {
             Op::PutBack(PutBack { seen: 7 })

@@ -91,7 +91,13 @@ fn a_proof_by_an_earlier_version_of_belay_still_holds() {
     let old: KeepProof = serde_json::from_value(json).unwrap();
     assert!(old.stamps.is_empty() && !old.mark.trimmed);
     let holds = |mark: &DatastoreMark| is_marked(&Home::of(&kept.path), node.target.datastore, mark).unwrap();
-    assert!(holds(&old.mark) && holds(&kept.mark));
+    // Later ones, up to 83a19aaf, left out the zeros at the end of a file.
+    let mut trimmed = DatastoreMark { trimmed: true, ..old.mark.clone() };
+    for (name, _, _, digest) in &mut trimmed.files {
+        let content = fs::read(node.path("k3s/server").join(name)).unwrap();
+        *digest = belay_facts::Digest::of(&content[..=content.iter().rposition(|byte| *byte != 0).unwrap()]);
+    }
+    assert!(holds(&old.mark) && holds(&trimmed) && holds(&kept.mark));
     alter(&Path::new(&kept.path).join("db/state.db"));
-    assert!(!holds(&old.mark) && !holds(&kept.mark));
+    assert!(!holds(&old.mark) && !holds(&trimmed) && !holds(&kept.mark));
 }

@@ -89,7 +89,7 @@ fn the_same_cluster_gets_the_same_plan() {
     in_sandbox(|| {
         let with_operator = World::new(Cluster::of_servers(1)).with(|it| it.add_operator("issuer", Start::Works));
         let cases = [
-            (with_operator, upgrade_with_restarts(), "ed394bf4a77a150d"),
+            (with_operator, upgrade_with_restarts(), "45e9600656d7578f"),
             (World::new(Cluster::of_servers(3)), upgrade(), "17fcf2bfbb5b89e8"),
             (World::new(Cluster::of_servers(3)), reboot(), "f109505df7c8c269"),
         ];

@@ -254,10 +254,11 @@ fn answer_step(mutation: &Mutation) -> Reply {
             keep_inode: 2,
             boot_id: "b".into(),
             invocation: "1".into(),
-            mark: DatastoreMark { files: Vec::new(), trimmed: true },
+            mark: DatastoreMark { files: Vec::new(), trimmed: false, by_blocks: true },
             stamps: Vec::new(),
             revision: 1,
             bytes: 1,
+            written: Some(1),
             links: Vec::new(),
             took: Span::ZERO,
         }),
@@ -284,6 +285,7 @@ fn answer_step(mutation: &Mutation) -> Reply {
             uncounted: std::collections::BTreeMap::new(),
             took: Span::ZERO,
         }),
+        Op::PreCopy(_) => done::<belay_steps::PreCopy>(&belay_steps::PreCopyProof { bytes: 1 }),
         Op::ArmGuard(ArmGuard { lease }) => {
             done::<ArmGuard>(&ArmProof { lease: *lease, timer: path, boot_id: "b".into() })
         }

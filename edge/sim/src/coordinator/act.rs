@@ -57,6 +57,7 @@ impl Coordinator {
             StepKind::Backup => Op::Backup,
             StepKind::ProveBackup => Op::ProveBackup,
             StepKind::Rebuild => Op::Rebuild,
+            StepKind::PreCopy => Op::PreCopy,
             StepKind::ArmGuard => Op::ArmGuard { lease: step.lease.map_or(0, belay_facts::Span::as_millis) },
             StepKind::Stop => Op::Stop,
             StepKind::Keep => Op::Keep,

@@ -35,6 +35,10 @@ impl Helper<'_> {
                 Ok(Proof::Proven)
             }
             Op::Rebuild => self.rebuild(),
+            Op::PreCopy => self.pre_copy().map_err(|error| {
+                let _ = self.remove_tree(places::PARTIAL);
+                on_disk(&error)
+            }),
             Op::ArmGuard { lease } => {
                 self.arm(lease)?;
                 Ok(Proof::Armed { lease })
@@ -105,18 +109,37 @@ impl Helper<'_> {
     /// Creates a directory with a datastore. It gets its name only when it is complete.
     fn complete(&self, partial: &str, path: &str, files: &[(&str, Vec<u8>)]) -> Result<(), Fault> {
         let made = (|| {
-            self.remove_tree(partial)?;
-            self.remove_tree(path)?;
-            Durable(&self.disk).create_dir(Path::new(partial), 0o700)?;
-            for (name, bytes) in files {
-                let mut file = self.disk.create_new(&Path::new(partial).join(name))?;
-                file.write_all(bytes)?;
-                file.sync_all()?;
+            if partial != places::PARTIAL || !self.run.pre_copied || self.run.keep_attempts > 1 {
+                self.remove_tree(partial)?;
             }
-            self.disk.sync_dir(Path::new(partial))?;
+            self.remove_tree(path)?;
+            self.fill(partial, files)?;
             Durable(&self.disk).rename(Path::new(partial), Path::new(path))
         })();
         made.map_err(|error| on_disk(&error))
+    }
+
+    /// Gives a directory these files, in place of any with their names.
+    fn fill(&self, dir: &str, files: &[(&str, Vec<u8>)]) -> io::Result<()> {
+        if !self.world.exists(dir) {
+            Durable(&self.disk).create_dir(Path::new(dir), 0o700)?;
+        }
+        for (name, bytes) in files {
+            if self.world.exists(&format!("{dir}/{name}")) {
+                self.disk.remove_file(&Path::new(dir).join(name))?;
+            }
+            let mut file = self.disk.create_new(&Path::new(dir).join(name))?;
+            file.write_all(bytes)?;
+            file.sync_all()?;
+        }
+        self.disk.sync_dir(Path::new(dir))
+    }
+
+    fn pre_copy(&self) -> io::Result<Proof> {
+        self.remove_tree(places::PARTIAL)?;
+        let read = |name| Ok((name, self.disk.read(&Path::new(places::SERVER).join(name))?));
+        self.fill(places::PARTIAL, &["db", "wal"].map(read).into_iter().collect::<io::Result<Vec<_>>>()?)?;
+        Ok(Proof::PreCopied)
     }
 
     pub(super) fn remove_tree(&self, path: &str) -> io::Result<()> {

@@ -36,6 +36,8 @@ impl Helper<'_> {
                 }
                 _ => Found::NotDone,
             },
+            Op::PreCopy if self.run.pre_copied => Found::Done(Proof::PreCopied),
+            Op::PreCopy if self.world.exists(places::PARTIAL) => Found::Partial,
             Op::ArmGuard { lease } => match (self.run.armed == Some(lease), self.is_armed()) {
                 (true, true) => Found::Done(Proof::Armed { lease }),
                 (false, false) => Found::NotDone,
@@ -107,6 +109,7 @@ impl Helper<'_> {
             Proof::BackedUp => run.backed_up,
             Proof::Proven => run.proven,
             Proof::Rebuilt { .. } => run.rebuilt.is_some(),
+            Proof::PreCopied => run.pre_copied,
             Proof::Armed { lease } => run.arm_proof == Some(*lease),
             Proof::Stopped { invocation, boot } => run.stopped == Some((*invocation, *boot)),
             Proof::Kept(kept) => run.kept.as_ref() == Some(kept),
@@ -124,7 +127,9 @@ impl Helper<'_> {
         let stale = |why: &str| Err(fault(FaultKind::Stale, why));
         let forward = self.run.turned.is_none();
         match op {
-            Op::ArmGuard { .. } if self.run.fenced.is_none() => refused("this run has not fenced the node"),
+            Op::PreCopy | Op::ArmGuard { .. } if self.run.fenced.is_none() => {
+                refused("this run has not fenced the node")
+            }
             Op::Stage if path_is_not_old(self.world) => refused("the plan was made for another binary"),
             Op::Stop => {
                 if forward && (!self.run.staged || !self.run.proven) {

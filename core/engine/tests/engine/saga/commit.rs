@@ -58,7 +58,7 @@ fn a_failed_commit_is_repeated_and_the_run_never_turns_back() {
 #[test]
 fn ctrl_c_does_not_turn_back_a_run_that_has_begun_to_commit() {
     let plan = made();
-    let mut fates = vec![Fate::Fine; 12];
+    let mut fates = vec![Fate::Fine; 13];
     fates.push(Fate::KilledAfter);
     fates.push(Fate::Asked);
     let (world, end, _) = live(&plan, true, &fates);

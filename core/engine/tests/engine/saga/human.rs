@@ -9,7 +9,7 @@ use super::model::{Fate, fault, live, made};
 #[test]
 fn a_run_that_needed_a_human_can_be_resumed() {
     let plan = made();
-    let mut fates = vec![Fate::Fine; 11];
+    let mut fates = vec![Fate::Fine; 12];
     fates.extend([Fate::Fails; 3]);
     let (_, end, records) = live(&plan, false, &fates);
     assert_eq!(end, EndState::NeedsHuman);

@@ -33,7 +33,7 @@ fn a_good_release_is_committed_and_a_bad_one_is_taken_back() {
 fn k3s_is_up_after_one_fault_at_any_step() {
     let plans = [(made(), true), (made(), false), (restoring(), true), (restoring(), false), (binary(), false)];
     for (plan, good) in plans {
-        for at in 0..22 {
+        for at in 0..23 {
             for fate in Fate::ALL {
                 let mut fates = vec![Fate::Fine; at];
                 fates.push(fate);
@@ -49,7 +49,7 @@ fn k3s_is_up_after_one_fault_at_any_step() {
 #[test]
 fn a_stale_copy_is_made_again() {
     let plan = made();
-    let mut fates = vec![Fate::Fine; 7];
+    let mut fates = vec![Fate::Fine; 8];
     fates.push(Fate::PowerCut); // after `keep`: the boot starts the old version
     let (world, end, records) = live(&plan, true, &fates);
     assert_eq!((world.running, end), (Some(Binary::New), EndState::Committed));

@@ -39,7 +39,7 @@ fn the_kept_copy_is_put_back_if_a_gate_says_no_after_a_swap_back() {
         |r: &&belay_engine::Record| matches!(&r.event, Event::Intent { step, .. } if step.ends_with("release"));
     assert_eq!(records.iter().filter(released).count(), 1, "the stopped copy exists until the way back is complete");
     // The second way back is the last one. If it fails, a human is needed.
-    let mut fates = vec![Fate::Fine; 16];
+    let mut fates = vec![Fate::Fine; 17];
     fates.extend([Fate::Fails; 3]);
     let (_, end, records) = live_on(&plan, (false, false), &fates);
     assert_eq!((end, turns(&records).len()), (EndState::NeedsHuman, 2), "{:?}", records.last());

@@ -16,7 +16,7 @@ use super::DATABASE;
 use super::store::{Store, StoreError};
 use crate::files::command::run_well;
 use crate::files::fault::{Attempt as _, failed};
-use crate::files::tree;
+use crate::files::tree_copy::copy_file;
 
 pub(super) const TRAILER: u64 = 32;
 const FORGET: Duration = Duration::from_secs(20);
@@ -75,7 +75,7 @@ fn save_with(
             dir.display()
         ))
     })?;
-    tree::copy_file(&made, to).attempt(|| format!("the snapshot {} could not be copied", made.display()))?;
+    copy_file(&made, to).attempt(|| format!("the snapshot {} could not be copied", made.display()))?;
     // The stored copy is what counts from here. K3s keeps an object for each snapshot, so it is K3s that deletes them;
     // what is left when it does not is a file too many.
     for path in named(&dir, &name) {
@@ -97,7 +97,7 @@ pub(crate) fn save_stopped(server: &Path, to: &Path) -> Option<Result<(), Fault>
     let what = || format!("{} could not be copied to {}", database.display(), to.display());
     let copy = || {
         Store::open(&database).and_then(|store| store.check()).attempt(what)?;
-        tree::copy_file(&database, to).attempt(what)?;
+        copy_file(&database, to).attempt(what)?;
         let mut hasher = Sha256::new();
         io::copy(&mut File::open(to).attempt(what)?, &mut HashInto(&mut hasher)).attempt(what)?;
         let mut copied = File::options().append(true).open(to).attempt(what)?;

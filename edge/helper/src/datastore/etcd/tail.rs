@@ -55,16 +55,18 @@ impl Tail {
                 if let Some(entry) = wal::Entry::of(&record) {
                     // A later record of the same index replaces it and all behind it.
                     entries.split_off(&entry.index);
-                    entries.insert(entry.index, entry);
+                    // A segment has up to 64 MB, and the database has most of them.
+                    if entry.index >= next {
+                        entries.insert(entry.index, entry);
+                    }
                 }
             }
             complete &= records.whole();
         }
-        let new = entries.split_off(&next);
-        if new.first_key_value().is_some_and(|(first, _)| *first != next) {
+        if entries.first_key_value().is_some_and(|(first, _)| *first != next) {
             return Err(WalError::Gap { path: dir.into(), after });
         }
-        let requests = new.into_values().filter(|entry| entry.is_request()).map(|entry| entry.data).collect();
+        let requests = entries.into_values().filter(|entry| entry.is_request()).map(|entry| entry.data).collect();
         Ok(Self { requests, complete })
     }
 

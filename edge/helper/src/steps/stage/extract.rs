@@ -14,7 +14,7 @@ use super::repair::repair;
 use crate::facts::extracted;
 use crate::files::command::run_well;
 use crate::files::fault::{Attempt as _, failed};
-use crate::files::tree;
+use crate::files::tree_copy::TreeCopy;
 use crate::node::step::Step;
 
 pub(super) struct Extracted {
@@ -43,7 +43,7 @@ pub(super) fn extract(step: &Step<'_>, slot: &Path, scratch: &Path) -> Result<Ex
             // A clone, or a K3s with another data directory, needs the files in its own.
             Ok(_) => {
                 durable::create_dir(&own, 0o755).attempt(|| format!("{} could not be created", own.display()))?;
-                tree::TreeCopy::new(&|_| false, &mut |_, _| {}).copy(&reused, &own.join(&data_hash))?;
+                TreeCopy::new(&|_| false, &mut |_| {}).copy(&reused, &own.join(&data_hash))?;
             }
             Err(damage) => without_directory(&reused, || run_extraction(slot, scratch)).map_err(|fault| Fault {
                 hint: Some(format!("if no container runs from {0}, remove it: rm -r {0}", reused.display())),

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use belay_facts::WayClass;
-use belay_steps::{PutBack, Release, Start, Stop, SwapBack};
+use belay_steps::{PreCopy, PutBack, Release, Start, Stop, SwapBack};
 use belay_wire::{Fault, Op};
 
 use crate::alone::recover::recover;
@@ -24,6 +24,7 @@ pub struct Story {
 #[derive(Clone, Debug)]
 pub enum Act {
     Ask(Op),
+    WriteBeforeStop,
     /// The new version writes.
     Write,
 }
@@ -32,6 +33,10 @@ impl Act {
     pub fn perform(&self, node: &Node) -> Result<(), Fault> {
         match self {
             Self::Ask(op) => node.ask(op.clone()).map(drop),
+            Self::WriteBeforeStop => {
+                node.put("/registry/configmaps/default/late", "after the pre-copy");
+                Ok(())
+            }
             Self::Write => {
                 node.put("/registry/configmaps/default/created", "new");
                 node.put("/registry/configmaps/default/changed", "two");
@@ -94,7 +99,10 @@ fn turn() -> Op {
 }
 
 fn forward<const N: usize>(node: &Node, count: usize, then: [Op; N]) -> Vec<Act> {
-    node.steps().into_iter().take(count).chain(then).map(Act::Ask).collect()
+    let mut acts: Vec<Act> = node.steps().into_iter().take(count).chain(then).map(Act::Ask).collect();
+    // Before the stop. `keep` then has to write into the pre-copy.
+    acts.splice(4..4, [Act::Ask(Op::PreCopy(PreCopy)), Act::WriteBeforeStop]);
+    acts
 }
 
 /// Checks what must hold at every moment, even before the boot unit has run: the binary's path names a complete
