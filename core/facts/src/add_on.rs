@@ -55,6 +55,13 @@ impl AddOn {
     /// Why a new K3s on this server leaves the add-on as it is.
     #[must_use]
     pub fn why_kept(&self, cluster: &ClusterFacts, server: &NodeFacts) -> Option<String> {
+        let pinned = || Some(format!("pinned by {} in its HelmChartConfig", self.pinned_by(cluster)?));
+        self.why_not_applied(server).or_else(pinned)
+    }
+
+    /// Why K3s on this server does not apply the add-on's manifest or chart at all.
+    #[must_use]
+    pub fn why_not_applied(&self, server: &NodeFacts) -> Option<String> {
         let mut disabled = server.config.effective("disable").into_iter().flat_map(|items| items.split(','));
         if disabled.any(|item| item.trim() == self.name) {
             return Some("disabled in K3s, so you manage it".to_owned());
@@ -63,9 +70,7 @@ impl AddOn {
             return Some("the Helm controller is disabled".to_owned());
         }
         let mut skipped = server.around.iter().flat_map(|around| &around.skipped_manifests);
-        let skipped =
-            skipped.find(|file| Some(file.as_str()) == self.manifest).map(|file| format!("skipped by {file}.skip"));
-        skipped.or_else(|| Some(format!("pinned by {} in its HelmChartConfig", self.pinned_by(cluster)?)))
+        skipped.find(|file| Some(file.as_str()) == self.manifest).map(|file| format!("skipped by {file}.skip"))
     }
 
     /// The value of its chart with which the user has chosen its image.

@@ -8,6 +8,7 @@ use crate::Plan;
 
 /// K3s' Deployment of CoreDNS.
 pub const DNS_DEPLOYMENT: &str = "Deployment kube-system/coredns";
+const TRAEFIK_DEPLOYMENT: &str = "Deployment kube-system/traefik";
 /// The name that stands for all jobs of the Helm controller.
 pub const CHART_JOBS: &str = "the jobs that install charts";
 
@@ -44,6 +45,9 @@ pub struct AddOns {
     /// Whether the pods of K3s' load balancers may be replaced, so that spare ones must keep their addresses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spare_balancers: bool,
+    /// The image of the Traefik pods that the release replaces, or may replace by its chart because the image is pinned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outgoing_traefik: Option<String>,
 }
 
 /// An add-on that gets another image.
@@ -142,6 +146,10 @@ impl AddOns {
             old.short() == BALANCER && !listed.iter().any(|new| old.is_version_of(new) && old.tag() == new.tag())
         };
         let spare_balancers = is_server && running.iter().any(|(_, old)| changes(old));
+        let is_traefik = |workload: &String| workload == TRAEFIK_DEPLOYMENT && is_server;
+        let is_applied = AddOn::TRAEFIK.why_not_applied(node).is_none();
+        let pinned = kept.iter().find(|it| is_applied && is_traefik(&it.workload)).map(|it| it.image.clone());
+        let outgoing_traefik = replaced.iter().find(|it| is_traefik(&it.workload)).map(|it| it.from.clone()).or(pinned);
         Some(Self {
             listed: list.is_some(),
             images,
@@ -152,6 +160,7 @@ impl AddOns {
             deleted_at: node.images_deleted_at(),
             spare_dns,
             spare_balancers,
+            outgoing_traefik,
         })
     }
 
@@ -178,7 +187,7 @@ impl AddOns {
     /// Whether the run starts spare pods.
     #[must_use]
     pub const fn has_spares(&self) -> bool {
-        self.spare_dns.is_some() || self.spare_balancers
+        self.spare_dns.is_some() || self.spare_balancers || self.outgoing_traefik.is_some()
     }
 
     /// The optional steps that a plan with these add-ons has.

@@ -171,7 +171,12 @@ impl Api {
         Ok(true)
     }
 
-    async fn wait_until_gone(&self, pods: &kube::Api<Pod>, name: &str, within: Duration) -> Result<(), ClusterError> {
+    pub(crate) async fn wait_until_gone(
+        &self,
+        pods: &kube::Api<Pod>,
+        name: &str,
+        within: Duration,
+    ) -> Result<(), ClusterError> {
         let asking = format!("waiting until the Pod kube-system/{name} is gone");
         let deadline = Instant::now() + within;
         loop {

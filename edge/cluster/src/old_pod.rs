@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, PostParams};
 use kube::core::Selector;
 
-use crate::lingering_dns::HASH;
+use crate::lingering_pod::HASH;
 use crate::operators::obstacle;
 use crate::placement::node_of;
 use crate::pods::{has_ended, on_node};

@@ -13,7 +13,7 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use crate::lingering_dns::{DELETION_COST, HASH};
+use crate::lingering_pod::{DELETION_COST, HASH};
 use crate::old_pod::{OldPod, set_of};
 use crate::operators::selector_of;
 use crate::pod_activity::{containers, stuck};

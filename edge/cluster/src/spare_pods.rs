@@ -6,9 +6,9 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, PostParams};
 use tokio::task::JoinSet;
 
-use crate::lingering_dns::is_former;
+use crate::lingering_pod::is_former;
 use crate::moved_dns::STAND_IN;
-use crate::{Api, ClusterError, canary_pod};
+use crate::{Api, ClusterError, ExchangedAddOn, canary_pod};
 
 const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "spare");
 const RUN: &str = "upgrade.belay/run";
@@ -79,10 +79,15 @@ impl Api {
         };
         let mut unwanted: Vec<Pod> = found.into_iter().flatten().filter(is_unwanted).collect();
         if unwanted.iter().any(is_former) {
-            // CoreDNS' former pod may be the only one that works. If it goes back to its ReplicaSet, it is no spare any more.
-            self.undo_dns_exchange().await?;
+            // A former pod may be the only one that works. If it goes back to its ReplicaSet, it is no spare any more.
+            for add_on in ExchangedAddOn::ALL {
+                self.undo_exchange(add_on).await?;
+            }
             let left = self.ask("listing the spare pods", self.pods_of_kube_system().list(&of_belay)).await?;
             unwanted = left.into_iter().filter(is_unwanted).collect();
+            if unwanted.iter().any(is_former) {
+                self.retire_former(ExchangedAddOn::Traefik).await?;
+            }
         }
         let stands_in = |pod: &Pod| pod.name_any().starts_with(STAND_IN) && canary_pod::progress(pod).ready;
         // It is all the DNS that the cluster has, until CoreDNS' own pod is ready again.

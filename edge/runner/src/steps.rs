@@ -21,6 +21,7 @@ mod copy_backup;
 mod disturbed;
 mod drain;
 mod encrypt_backup;
+mod exchange_pods;
 mod gate;
 mod helm;
 mod hooks;

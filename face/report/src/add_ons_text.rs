@@ -24,7 +24,10 @@ pub(crate) fn add_ons_rows(add_ons: &AddOns) -> Vec<(&'static str, String)> {
             "down while a new CoreDNS pod starts: only one node is schedulable, and CoreDNS allows no second pod there"
         }
     });
-    let sites = add_ons.spare_balancers.then(|| "spare pods keep the load balancer addresses available".to_owned());
+    let traefik = "where possible, Belay first replaces Traefik's pods with ones that shut down gracefully; long connections reconnect";
+    let balancers = add_ons.spare_balancers.then_some("spare pods keep the load balancer addresses available");
+    let sites = add_ons.outgoing_traefik.iter().map(|_| traefik).chain(balancers).collect::<Vec<_>>().join(" · ");
+    let sites = Some(sites).filter(|sites| !sites.is_empty());
     let kept =
         add_ons.kept.iter().map(|it| format!("{} on {} ({})", last(&it.workload, '/'), last(&it.image, ':'), it.why));
     let kept = kept.reduce(|all, next| format!("{all} · {next}"));

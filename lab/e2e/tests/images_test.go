@@ -22,9 +22,12 @@ func TestSlowLine(t *testing.T) {
 	x.lives()
 	x.commitsUnnoticed(labtest.Unknown)
 	x.lostNoWrite()
-	// The lab's DNS follows the API without a delay, so it loses no question even without the exchange.
-	if made := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Created", "-o", "name"); strings.Count(made, "/coredns-") < 3 {
-		t.Errorf("CoreDNS should have had three pods: the old one, its twin, and the new one:\n%s", made)
+	// The lab has no kube-proxy that lags, so it loses no request even without the exchange.
+	made := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Created", "-o", "name")
+	for _, addOn := range []string{"coredns", "traefik"} {
+		if strings.Count(made, "/"+addOn+"-") < 3 {
+			t.Errorf("%s should have had three pods: the old one, its twin, and the new one:\n%s", addOn, made)
+		}
 	}
 	if images := labtest.Must(t, x.n, k3s.Binary, "crictl", "images", "-o", "json"); strings.Contains(images, release.Unused) {
 		t.Errorf("the node has an image of an add-on that it does not use: %s", images)

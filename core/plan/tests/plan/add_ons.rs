@@ -156,3 +156,22 @@ fn nothing_waits_for_an_add_on_that_is_pinned_skipped_disabled_or_the_users_own(
         ]
     );
 }
+
+#[test]
+fn a_server_exchanges_the_traefik_pods_that_the_release_may_replace() {
+    let outgoing = |tag: &str, key: &str| {
+        let mut facts = given::facts(1);
+        run(&mut facts, "traefik", &format!("rancher/mirrored-library-traefik:{tag}"));
+        let values = ChartValues { chart: "traefik".into(), keys: vec![key.into()], ..ChartValues::default() };
+        facts.cluster.as_mut().unwrap().chart_values = Some(vec![values]);
+        assert_eq!(add_ons(&facts, 0).outgoing_traefik, None, "it is disabled");
+        facts.nodes.iter_mut().for_each(|node| node.config.keys.retain(|it| !it.key.starts_with("disable")));
+        assert_eq!(add_ons(&facts, 1).outgoing_traefik, None, "an agent replaces no add-on");
+        add_ons(&facts, 0).outgoing_traefik
+    };
+    let old = Some("docker.io/rancher/mirrored-library-traefik:3.0.0".to_owned());
+    assert_eq!(
+        [outgoing("3.0.0", "logs"), outgoing("3.0.0", "image.tag"), outgoing("3.7.4", "logs")],
+        [old.clone(), old, None]
+    );
+}

@@ -6,6 +6,8 @@ mod api_view;
 #[cfg(test)]
 mod authority;
 #[cfg(test)]
+mod exchange;
+#[cfg(test)]
 mod fake_cluster;
 #[cfg(test)]
 mod kubeconfig;

@@ -66,7 +66,7 @@ pub async fn soak(
         let passed = Span::from(began.elapsed());
         if passed >= length && working.is_none() {
             // The spare pod may have answered for a new CoreDNS that does not, so one more round follows without it.
-            match session.retire_spare_dns().await {
+            match session.retire_spare_pods().await {
                 Ok(false) => {
                     let mut impact = Impact { left_open: pending.left_open, ..Impact::default() };
                     if expected.is_earlier {
@@ -81,7 +81,7 @@ pub async fn soak(
                 Ok(true) => {}
                 Err(_) if refusals < MAX_REFUSALS => refusals += 1,
                 Err(error) => {
-                    let message = format!("the new CoreDNS could not be tested without the spare DNS pod: {error}");
+                    let message = format!("the new add-ons could not be tested without the spare pods: {error}");
                     return Err(Fault::new(FaultKind::Inconclusive, message).into());
                 }
             }

@@ -1,6 +1,6 @@
 //! The cluster's DNS during a run: how it answers on the node, and the end of the spare pod.
 
-use belay_cluster::{ClusterError, spare_dns_name};
+use belay_cluster::{ClusterError, ExchangedAddOn, spare_dns_name};
 use belay_engine::DnsProbe;
 use belay_facts::Span;
 use belay_wire::{Reply, Request};
@@ -54,13 +54,18 @@ impl Session {
         }
     }
 
-    /// Takes the spare pod out of the Service. Returns whether it was in it.
-    pub async fn retire_spare_dns(&mut self) -> Result<bool, ClusterError> {
-        if self.info.add_ons.as_ref().is_none_or(|add_ons| add_ons.spare_dns.is_none()) {
-            return Ok(false);
+    /// Takes the pods out of their Services that could answer in place of a new CoreDNS or Traefik. Returns whether there were any.
+    pub async fn retire_spare_pods(&mut self) -> Result<bool, ClusterError> {
+        let Some(add_ons) = &self.info.add_ons else { return Ok(false) };
+        let (has_dns, has_traefik) = (add_ons.spare_dns.is_some(), add_ons.outgoing_traefik.is_some());
+        let mut retired = false;
+        if has_dns {
+            let (name, api) = (spare_dns_name(&self.info.name_in_cluster()), self.cluster.api().await?);
+            retired = api.retire_spare_dns(&name).await? | api.retire_former(ExchangedAddOn::CoreDns).await?;
         }
-        let name = spare_dns_name(&self.info.name_in_cluster());
-        let api = self.cluster.api().await?;
-        Ok(api.retire_spare_dns(&name).await? | api.retire_former_dns().await?)
+        if has_traefik {
+            retired |= self.cluster.api().await?.retire_former(ExchangedAddOn::Traefik).await?;
+        }
+        Ok(retired)
     }
 }

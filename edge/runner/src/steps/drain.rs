@@ -17,6 +17,7 @@ use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
 use crate::steps::absence::{is_accepted, obstacle};
+use crate::steps::exchange_pods::exchange_pods;
 use crate::steps::gate::expectation;
 use crate::steps::move_dns::may_have_moved_dns;
 use crate::steps::reboot::{NEEDLESS, is_reboot_needless};
@@ -45,7 +46,13 @@ impl Take for Drain {
         loop {
             session.renew_lease().await?;
             let waits = match go_on(session, recorder, &cordon, &at_baseline, &mut drain).await {
-                Ok(Turn::Over(says)) => return prove(session, gate_states, step, recorder, says).await,
+                Ok(Turn::Over(says)) => {
+                    if session.info.add_ons.as_ref().is_some_and(|add_ons| add_ons.outgoing_traefik.is_some()) {
+                        // The drain may have evicted Traefik's twin, whose successor has no hook.
+                        exchange_pods(session, false, recorder).await?;
+                    }
+                    return prove(session, gate_states, step, recorder, says).await;
+                }
                 Ok(Turn::Waits(waits)) => a_few(&waits),
                 Err(error) => error.to_string(),
             };

@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use belay_cluster::{ClusterError, SpareOwner, SpareState};
 use belay_engine::{EndState, Record};
-use belay_facts::Span;
 use belay_plan::{AddOns, Goal, Step};
 use belay_steps::{MoveProof, SparePods};
-use tokio::time::Instant;
 
 use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
@@ -16,15 +14,12 @@ use crate::session::Session;
 use crate::steps::Take;
 use crate::steps::absence::wait_until_node_can_go;
 use crate::steps::drain::ensure_still_drained;
+use crate::steps::exchange_pods::{exchange_pods, spare_owner};
 use crate::steps::move_dns::{move_dns, wait_for_own_dns};
 use crate::steps::reboot::{NEEDLESS, is_reboot_needless};
 use crate::steps::wait::Wait;
 
 const POLL: Duration = Duration::from_millis(200);
-/// How much longer than the soak the pods live if nobody removes them. Gates may wait this long for slow pulls.
-const LIFE: Span = Span::seconds(2 * 60 * 60);
-
-const EXCHANGE: Duration = Duration::from_secs(30);
 
 const WITHOUT_DNS: (&str, &str) = ("CoreDNS", "the cluster has no DNS until the new pod is ready");
 const WITHOUT_BALANCER: (&str, &str) =
@@ -65,8 +60,7 @@ impl Take for SparePods {
 
 /// Starts the spare pods and waits until they are ready. The run goes on without those that do not get ready.
 async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
-    let life = LIFE + recorder.plan().steps().filter_map(|step| step.length).sum();
-    let owner = SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life };
+    let owner = spare_owner(session, recorder);
     let wait = Wait::begin(step.deadline, POLL);
     let (dns, balancers) = loop {
         let (dns, balancers) =
@@ -90,42 +84,10 @@ async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Rec
             recorder.note(format!("no spare pod is running for {add_on}: {why}. If K3s replaces it, {cost}"))?;
         }
     }
-    if let Err(why) = exchange_dns(session, &owner, dns == [SpareState::Ready], recorder).await {
-        let says = format!("a DNS query may be dropped when K3s terminates the CoreDNS pod: {why}");
-        recorder.note(says)?;
-    }
+    exchange_pods(session, dns == [SpareState::Ready], recorder).await?;
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
     let says = format!("{dns} for DNS, {balancers} for load balancers");
     Ok(MoveProof { says, dns: Some(dns), balancers: Some(balancers), ..MoveProof::default() })
-}
-
-/// Gives CoreDNS a pod that loses no question when it ends. It takes seconds, and a halt waits for it. Without `may_begin`
-/// it only ends an exchange that a kill has left open.
-async fn exchange_dns(
-    session: &mut Session,
-    owner: &SpareOwner,
-    may_begin: bool,
-    recorder: &mut Recorder,
-) -> Result<(), String> {
-    let Some(image) = session.info.add_ons.as_ref().and_then(AddOns::outgoing_dns).map(str::to_owned) else {
-        return Ok(());
-    };
-    let api = session.cluster.api().await.map_err(|error| error.to_string())?;
-    recorder.set_activity("replacing the CoreDNS pod");
-    let begun = if may_begin { api.begin_dns_exchange(&image, owner).await } else { Ok(None) };
-    let began = Instant::now();
-    // A failed beginning may have come half way, and the ReplicaSet then makes the successor.
-    while began.elapsed() < 2 * EXCHANGE {
-        let is_late = began.elapsed() >= EXCHANGE;
-        if is_late && api.undo_dns_exchange().await.is_err() || !api.finish_dns_exchange().await.unwrap_or(false) {
-            tokio::time::sleep(POLL).await;
-        } else if is_late {
-            break;
-        } else {
-            return begun.map_err(|error| error.to_string())?.map_or(Ok(()), |obstacle| Err(obstacle.to_owned()));
-        }
-    }
-    Err(format!("its replacement pod was not ready after {} s", EXCHANGE.as_secs()))
 }
 
 fn states(started: Result<Vec<SpareState>, ClusterError>) -> Vec<SpareState> {

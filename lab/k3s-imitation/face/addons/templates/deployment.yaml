@@ -7,9 +7,9 @@ metadata:
   annotations: {meta.helm.sh/release-name: traefik, meta.helm.sh/release-namespace: kube-system}
 spec:
   strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
-  selector: {matchLabels: {app.kubernetes.io/name: traefik}}
+  selector: {matchLabels: {app.kubernetes.io/name: traefik, app.kubernetes.io/instance: traefik-kube-system}}
   template:
-    metadata: {labels: {app.kubernetes.io/name: traefik}}
+    metadata: {labels: {app.kubernetes.io/name: traefik, app.kubernetes.io/instance: traefik-kube-system}}
     spec:
       containers:
       - name: traefik

@@ -7,7 +7,7 @@ metadata:
   annotations: {meta.helm.sh/release-name: traefik, meta.helm.sh/release-namespace: kube-system}
 spec:
   type: LoadBalancer
-  selector: {app.kubernetes.io/name: traefik}
+  selector: {app.kubernetes.io/name: traefik, app.kubernetes.io/instance: traefik-kube-system}
   ports: [{name: web, port: 80, protocol: TCP}]
   {{- with .Values.%{SERVICE}%.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}

@@ -1,0 +1,257 @@
+//! Exchanges a pod of CoreDNS or Traefik for one that still serves for a moment after K3s has ended it (ADR 0035).
+//!
+//! Both close their ports at once, and kube-proxy sends them requests for up to a second more. A running pod cannot get a
+//! `preStop` hook, and a changed template would end the pod in just that way. So its ReplicaSet is given another pod.
+
+use std::time::Duration;
+
+use belay_facts::ImageName;
+use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
+use k8s_openapi::api::core::v1::{Node, Pod, SleepAction};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::ResourceExt as _;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use serde_json::{Value, json};
+
+use crate::canary_pod::MANAGED_BY;
+use crate::pods::has_ended;
+use crate::spare_dns::{DRAIN, SERVES};
+use crate::{Api, ClusterError, Read, SpareOwner, canary_pod, node_room};
+
+const LINGERS_SECONDS: i64 = 5;
+/// The label by which a ReplicaSet knows its pods. The Service does not ask for it.
+pub(crate) const HASH: &str = "pod-template-hash";
+/// Holds that label's value while the former pod is outside its ReplicaSet.
+const FORMER_HASH: &str = "upgrade.belay/former-hash";
+/// Holds the value of the former pod's label `managed-by`, which says `belay` meanwhile.
+const FORMER_MANAGER: &str = "upgrade.belay/former-manager";
+/// How many pods the ReplicaSet had. The former pod may go when as many are ready again. Without the label, one.
+const FORMER_REPLICAS: &str = "upgrade.belay/former-replicas";
+/// A ReplicaSet ends the pod that costs less, if two pods have come equally far.
+pub(crate) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+/// Traefik finishes open requests for 10 s by default.
+const SHUTDOWN: Duration = Duration::from_secs(15);
+
+/// An add-on whose pods are exchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+pub enum ExchangedAddOn {
+    #[display("CoreDNS")]
+    CoreDns,
+    Traefik,
+}
+
+/// The result of [`Api::begin_exchange`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Exchange {
+    Begun,
+    /// Every pod is new or lingers already, or an exchange is still open.
+    Needless,
+    /// With the reason.
+    Impossible(String),
+}
+
+impl ExchangedAddOn {
+    pub const ALL: [Self; 2] = [Self::CoreDns, Self::Traefik];
+
+    /// Selects the pods behind its Service.
+    const fn selector(self) -> &'static str {
+        match self {
+            Self::CoreDns => "k8s-app=kube-dns",
+            Self::Traefik => "app.kubernetes.io/name=traefik,app.kubernetes.io/instance",
+        }
+    }
+
+    /// The label without which a pod leaves the Service. Traefik's name stays, because network policies admit it by that.
+    const fn serving_label(self) -> &'static str {
+        match self {
+            Self::CoreDns => SERVES,
+            Self::Traefik => "app.kubernetes.io/instance",
+        }
+    }
+
+    /// Whether the pod belongs to the add-on itself. Users may run another Traefik beside K3s'.
+    fn owns(self, pod: &Pod) -> bool {
+        let set = pod.labels().get(HASH).map(|hash| format!("traefik-{hash}"));
+        let is_packaged =
+            self == Self::CoreDns || pod.owner_references().iter().any(|it| Some(&it.name) == set.as_ref());
+        is_packaged && !canary_pod::is_of_belay(pod)
+    }
+
+    fn has_successor(self, former: &Pod, serving: &[Pod]) -> bool {
+        let wanted = former.labels().get(FORMER_REPLICAS).and_then(|count| count.parse().ok()).unwrap_or(1);
+        serving.iter().filter(|pod| self.owns(pod) && canary_pod::progress(pod).ready).count() >= wanted
+    }
+}
+
+impl Api {
+    /// Begins the exchange of one pod with this image. The former pod goes on serving, as a spare pod. If Belay dies before it
+    /// has made the twin, the ReplicaSet makes a pod by itself.
+    pub async fn begin_exchange(
+        &self,
+        add_on: ExchangedAddOn,
+        image: &str,
+        owner: &SpareOwner,
+    ) -> Result<Exchange, ClusterError> {
+        let (pods, asking) = (self.pods_of_kube_system(), format!("replacing a {add_on} pod"));
+        let serving = self.serving_pods(add_on).await?;
+        let own: Vec<&Pod> = serving.iter().filter(|pod| add_on.owns(pod)).collect();
+        let present = own.iter().find(|pod| runs(pod, image) && canary_pod::progress(pod).ready && !lingers(pod));
+        // CoreDNS' spread constraints may leave no place for a further pod.
+        let is_possible = !serving.iter().any(is_former) && (add_on != ExchangedAddOn::CoreDns || own.len() == 1);
+        let set = present.and_then(|pod| pod.owner_references().iter().find(|it| it.kind == "ReplicaSet"));
+        let (Some(present), Some(set), true) = (present, set, is_possible) else { return Ok(Exchange::Needless) };
+        let sets = kube::Api::<ReplicaSet>::namespaced(self.client.clone(), "kube-system");
+        let Some(twin) = twin(present, self.ask(&asking, sets.get(&set.name)).await?, image) else {
+            return Ok(Exchange::Needless);
+        };
+        if add_on == ExchangedAddOn::Traefik {
+            let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
+            if let Some(why) = why_no_second_pod(&self.ask(&asking, deployments.get("traefik")).await?, &own) {
+                return Ok(Exchange::Impossible(why.to_owned()));
+            }
+        }
+        // An admission policy may refuse the pod, and Kubernetes before 1.30 drops the hook.
+        let trial = PostParams { dry_run: true, ..PostParams::default() };
+        if !lingers(&self.ask(&asking, pods.create(&trial, &twin)).await?) {
+            return Ok(Exchange::Impossible("this Kubernetes version cannot delay a pod's termination".to_owned()));
+        }
+        if !self.has_room_beside(present).await? {
+            return Ok(Exchange::Impossible(format!("a node has no room for two more {add_on} pods")));
+        }
+        let mut labels: Value = owner.labels().into_iter().collect();
+        let (hash, manager) = (json!(present.labels().get(HASH)), json!(present.labels().get(MANAGED_BY)));
+        let replicas = json!(own.len().to_string());
+        merge(
+            &mut labels,
+            [(HASH, Value::Null), (FORMER_HASH, hash), (FORMER_MANAGER, manager), (FORMER_REPLICAS, replicas)],
+        );
+        self.set_labels(present, labels).await?;
+        self.ask(&asking, pods.create(&PostParams::default(), &twin)).await.map(|_| Exchange::Begun)
+    }
+
+    /// Removes the former pod once its successor is ready. Returns whether no exchange is open any more.
+    pub async fn finish_exchange(&self, add_on: ExchangedAddOn) -> Result<bool, ClusterError> {
+        let serving = self.serving_pods(add_on).await?;
+        let Some(former) = serving.iter().find(|pod| is_former(pod)) else { return Ok(true) };
+        if !add_on.has_successor(former, &serving) {
+            return Ok(false);
+        }
+        self.retire(add_on, former).await?;
+        // With its own grace period, so that it can finish its requests.
+        let (pods, name) = (self.pods_of_kube_system(), former.name_any());
+        self.ask_for(&format!("deleting the Pod kube-system/{name}"), pods.delete(&name, &DeleteParams::background()))
+            .await?;
+        // The end of the run removes it if the kubelet has not.
+        let _ = self.wait_until_gone(&pods, &name, SHUTDOWN).await;
+        Ok(true)
+    }
+
+    /// Gives the former pod back to its ReplicaSet, unless a successor is ready. The ReplicaSet then ends the successor.
+    pub async fn undo_exchange(&self, add_on: ExchangedAddOn) -> Result<(), ClusterError> {
+        let serving = self.serving_pods(add_on).await?;
+        for former in serving.iter().filter(|pod| is_former(pod) && !add_on.has_successor(pod, &serving)) {
+            let added = SpareOwner::LABELS.into_iter().chain([FORMER_HASH, FORMER_MANAGER, FORMER_REPLICAS]);
+            let mut labels: Value = added.map(|label| (label, Value::Null)).collect();
+            let [hash, manager] = [FORMER_HASH, FORMER_MANAGER].map(|label| json!(former.labels().get(label)));
+            merge(&mut labels, [(HASH, hash), (MANAGED_BY, manager)]);
+            self.set_labels(former, labels).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes a former pod out of the Service, if an exchange has left one. Returns whether there was one.
+    pub async fn retire_former(&self, add_on: ExchangedAddOn) -> Result<bool, ClusterError> {
+        match self.serving_pods(add_on).await?.iter().find(|pod| is_former(pod)) {
+            Some(former) => self.retire(add_on, former).await.map(|()| true),
+            None => Ok(false),
+        }
+    }
+
+    /// Takes the pod out of the Service, and waits until no node sends it requests.
+    async fn retire(&self, add_on: ExchangedAddOn, pod: &Pod) -> Result<(), ClusterError> {
+        self.set_labels(pod, json!({ add_on.serving_label(): null })).await?;
+        tokio::time::sleep(DRAIN).await;
+        Ok(())
+    }
+
+    /// Reads past the cache, which may not yet have what the last call has changed.
+    async fn serving_pods(&self, add_on: ExchangedAddOn) -> Result<Vec<Pod>, ClusterError> {
+        let serving = ListParams::default().labels(add_on.selector());
+        let listed = self.ask(&format!("listing the {add_on} pods"), self.pods_of_kube_system().list(&serving)).await?;
+        Ok(listed.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && !has_ended(pod)).collect())
+    }
+
+    async fn set_labels(&self, pod: &Pod, labels: Value) -> Result<(), ClusterError> {
+        let (name, patch) = (pod.name_any(), Patch::Merge(json!({ "metadata": { "labels": labels } })));
+        let (pods, asking) = (self.pods_of_kube_system(), format!("labelling the Pod kube-system/{name}"));
+        self.ask(&asking, pods.patch(&name, &PatchParams::default(), &patch)).await.map(drop)
+    }
+
+    /// For a moment the ReplicaSet may have a pod of its own beside the twin, on any node. Both have a high priority, so
+    /// on a full node they would drive a user's pod out.
+    async fn has_room_beside(&self, pod: &Pod) -> Result<bool, ClusterError> {
+        let all = ListParams::default().match_any();
+        let nodes = self.pages(Read::Nodes, &kube::Api::<Node>::all(self.client.clone()), &all).await?;
+        let pods = self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &all).await?;
+        Ok(node_room::all_can_take(&nodes, &pods, &[pod, pod]))
+    }
+}
+
+fn merge<const N: usize>(labels: &mut Value, more: [(&str, Value); N]) {
+    if let Some(labels) = labels.as_object_mut() {
+        labels.extend(more.map(|(label, value)| (label.to_owned(), value)));
+    }
+}
+
+pub(crate) fn is_former(pod: &Pod) -> bool {
+    pod.labels().contains_key(FORMER_HASH)
+}
+
+/// Traefik's `requestAcceptGraceTimeout` has the same effect as the hook.
+fn lingers(pod: &Pod) -> bool {
+    pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| {
+        let waits = |argument: &String| argument.to_lowercase().contains("requestacceptgracetimeout");
+        container.lifecycle.as_ref().is_some_and(|hooks| hooks.pre_stop.is_some())
+            || container.args.iter().flatten().any(waits)
+    })
+}
+
+fn is_image(named: Option<&String>, image: &str) -> bool {
+    named.and_then(|it| ImageName::parse(it)).is_some_and(|it| it.to_string() == image)
+}
+
+fn runs(pod: &Pod, image: &str) -> bool {
+    pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| is_image(container.image.as_ref(), image))
+}
+
+/// Why a twin must not run beside a pod of this Deployment, or could not be told from its other pods.
+fn why_no_second_pod(deployment: &Deployment, pods: &[&Pod]) -> Option<&'static str> {
+    let spec = deployment.spec.as_ref()?;
+    let pod = spec.template.spec.as_ref()?;
+    let mut ports = pod.containers.iter().flat_map(|container| container.ports.iter().flatten());
+    let strategy = spec.strategy.clone().unwrap_or_default();
+    let surge = strategy.rolling_update.and_then(|it| it.max_surge);
+    let has_no_surge = [IntOrString::Int(0), IntOrString::String("0%".to_owned())].map(Some).contains(&surge);
+    if pod.host_network == Some(true) || ports.any(|port| port.host_port.is_some()) {
+        Some("it uses ports of its node")
+    } else if has_no_surge || strategy.type_.as_deref() == Some("Recreate") {
+        Some("its update strategy allows no second pod")
+    } else {
+        (!pods.iter().all(|pod| canary_pod::progress(pod).ready)).then_some("one of its pods is not ready")
+    }
+}
+
+/// The pod that the ReplicaSet would make, with the hook, on the node that is sure to have its image.
+fn twin(present: &Pod, set: ReplicaSet, image: &str) -> Option<Pod> {
+    let name = set.name_any();
+    let template = set.spec?.template?;
+    let (mut metadata, mut spec) = (template.metadata?, template.spec?);
+    let server = spec.containers.iter_mut().find(|container| is_image(container.image.as_ref(), image))?;
+    server.lifecycle.get_or_insert_default().pre_stop.get_or_insert_default().sleep =
+        Some(SleepAction { seconds: LINGERS_SECONDS });
+    spec.node_name = present.spec.as_ref()?.node_name.clone();
+    metadata.generate_name = Some(format!("{name}-"));
+    metadata.owner_references = present.metadata.owner_references.clone();
+    metadata.annotations.get_or_insert_default().insert(DELETION_COST.to_owned(), "1".to_owned());
+    Some(Pod { metadata, spec: Some(spec), status: None })
+}
