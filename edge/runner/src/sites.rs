@@ -5,5 +5,7 @@
 
 pub mod client;
 pub mod endpoints;
+mod history;
 pub mod own_cluster;
+mod pace;
 pub mod watch;

@@ -1,21 +1,15 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use belay_engine::{Site, SiteAnswer, WatchedSite};
-use belay_facts::Span;
+use belay_engine::WatchedSite;
 use belay_steps::KnownSite;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::client::SiteClient;
-
-/// How often each site is requested.
-const INTERVAL: Duration = Duration::from_secs(2);
-/// The mean time between two requests to any site, which makes the rounds of many sites longer.
-const PER_SITE: Duration = Duration::from_millis(100);
-/// How many answers count for the median time of a site.
-const MAX_TIMES: usize = 1000;
+use super::history::RouteHistory;
+use super::pace::Pace;
 
 /// Requests sites again and again until it is dropped.
 pub struct SiteWatch {
@@ -26,60 +20,10 @@ pub struct SiteWatch {
     _task: JoinSet<()>,
 }
 
-/// What was seen of one site.
-#[derive(Clone, Debug)]
-pub struct RouteHistory {
-    /// The end of the last good answer.
-    last_good: Instant,
-    /// When the first bad answer came since then.
-    bad_since: Option<Instant>,
-    /// When the last answer came, and the answer.
-    pub last: Option<(Instant, SiteAnswer)>,
-    away: Duration,
-    times: Vec<Span>,
-}
-
-impl RouteHistory {
-    const fn new(now: Instant) -> Self {
-        Self { last_good: now, bad_since: None, last: None, away: Duration::ZERO, times: Vec::new() }
-    }
-
-    fn add(&mut self, now: Instant, answer: SiteAnswer, known: &KnownSite) {
-        if !answer.is_worse_than(&known.answer) {
-            if self.bad_since.take().is_some() {
-                self.away += now.duration_since(self.last_good);
-                // What came before the outage says nothing about the version that serves now.
-                self.times.clear();
-            }
-            self.last_good = now;
-            if self.times.len() < MAX_TIMES {
-                self.times.push(answer.took);
-            }
-        } else {
-            self.bad_since.get_or_insert(now);
-        }
-        self.last = Some((now, answer));
-    }
-
-    fn report(&self, known: &KnownSite, now: Instant) -> WatchedSite {
-        let mut times = self.times.clone();
-        times.sort();
-        let median = times.get(times.len() / 2).copied();
-        let last = self.last.as_ref().map(|(_, answer)| answer.clone());
-        let last = last.map(|answer| match median {
-            Some(took) if self.bad_since.is_none() => SiteAnswer { took, ..answer },
-            _ => answer,
-        });
-        let away = self.away + self.bad_since.map_or(Duration::ZERO, |_| now.duration_since(self.last_good));
-        known.with_answer(last, away.into())
-    }
-}
-
 impl SiteWatch {
     /// Begins at once. Must be called inside a tokio runtime.
     pub fn begin(known: Vec<KnownSite>, client: SiteClient) -> Self {
-        let now = Instant::now();
-        let histories = Arc::new(Mutex::new(vec![RouteHistory::new(now); known.len()]));
+        let histories = Arc::new(Mutex::new(vec![RouteHistory::default(); known.len()]));
         let (client, clients) = watch::channel(Arc::new(client));
         let mut task = JoinSet::new();
         task.spawn(repeat(known.clone(), Arc::clone(&histories), clients));
@@ -106,22 +50,32 @@ impl SiteWatch {
     }
 }
 
+/// No probe waits for another one, so a request that hangs hides neither its own route nor the others.
 async fn repeat(
     known: Vec<KnownSite>,
     histories: Arc<Mutex<Vec<RouteHistory>>>,
     clients: watch::Receiver<Arc<SiteClient>>,
 ) {
-    let sites: Vec<Site> = known.iter().map(|known| known.site.clone()).collect();
-    let round = INTERVAL.max(PER_SITE * u32::try_from(sites.len()).unwrap_or(u32::MAX));
-    loop {
-        let began = Instant::now();
-        let client = Arc::clone(&clients.borrow());
-        let answers = client.ask_all(&sites).await;
-        let now = Instant::now();
-        for ((history, answer), known) in lock(&histories).iter_mut().zip(answers).zip(&known) {
-            answer.into_iter().for_each(|answer| history.add(now, answer, known));
-        }
-        tokio::time::sleep(round.saturating_sub(began.elapsed())).await;
+    let (mut pace, mut probes) = (Pace::new(&known, Instant::now()), JoinSet::new());
+    while let Some(due) = pace.next() {
+        tokio::time::sleep_until(due).await;
+        while probes.try_join_next().is_some() {}
+        let sent = Instant::now();
+        let interval = |index: usize| {
+            lock(&histories).get(index).zip(known.get(index)).map_or(Duration::ZERO, |(it, known)| it.interval(known))
+        };
+        let Some((index, known)) = pace.take(sent, interval).and_then(|index| Some((index, known.get(index)?.clone())))
+        else {
+            continue;
+        };
+        let (client, histories) = (Arc::clone(&clients.borrow()), Arc::clone(&histories));
+        lock(&histories).get_mut(index).into_iter().for_each(|history| history.sent(sent));
+        probes.spawn(async move {
+            let answer = client.ask(&known.site).await;
+            if let Some(history) = lock(&histories).get_mut(index) {
+                history.answered(sent, answer, &known);
+            }
+        });
     }
 }
 
@@ -131,29 +85,110 @@ fn lock(histories: &Mutex<Vec<RouteHistory>>) -> MutexGuard<'_, Vec<RouteHistory
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
+    use belay_engine::{Site, SiteAnswer};
+    use belay_facts::Span;
+
     use super::*;
 
     fn answer(status: u16, millis: u64) -> SiteAnswer {
         SiteAnswer { status: Some(status), took: Span::millis(millis), ..SiteAnswer::default() }
     }
 
-    #[test]
-    fn an_outage_lasts_from_the_last_good_answer_to_the_next() {
-        let site = Site { url: "http://shop.example/".into(), endpoint: "192.0.2.1:80".into() };
-        let known = KnownSite { site, answer: answer(200, 9) };
+    fn route(index: usize) -> KnownSite {
+        let site = Site { url: format!("http://{index}.example/"), endpoint: "192.0.2.1:80".into() };
+        KnownSite { site, answer: answer(200, 9) }
+    }
+
+    /// Probes for a minute. `serve` answers a request that is sent at this millisecond. Returns each route's downtime in
+    /// milliseconds, and the number of its probes.
+    fn probe_with(known: &[KnownSite], mut serve: impl FnMut(u64) -> SiteAnswer) -> Vec<(u64, usize)> {
         let begin = Instant::now();
-        let at = |seconds| begin + Duration::from_secs(seconds);
-        let mut history = RouteHistory::new(begin);
-        for (second, status, took) in
-            [(2, 200, 500), (4, 502, 1), (6, 404, 1), (8, 200, 30), (10, 200, 10), (12, 302, 20)]
-        {
-            history.add(at(second), answer(status, took), &known);
+        let (mut pace, mut open, mut probes) = (Pace::new(known, begin), Vec::new(), vec![0; known.len()]);
+        let mut histories = vec![RouteHistory::default(); known.len()];
+        while let Some(now) = pace.next().filter(|due| *due < begin + Duration::from_secs(60)) {
+            let has_ended =
+                |(sent, _, answer): &mut (Instant, usize, SiteAnswer)| *sent + answer.took.duration() <= now;
+            for (sent, index, answer) in open.extract_if(.., has_ended) {
+                histories[index].answered(sent, Some(answer), &known[index]);
+            }
+            let index = pace.take(now, |index| histories[index].interval(&known[index])).unwrap();
+            histories[index].sent(now);
+            probes[index] += 1;
+            open.push((now, index, serve(u64::try_from((now - begin).as_millis()).unwrap())));
         }
-        let report = history.report(&known, at(13));
-        assert_eq!((report.away, report.now), (Span::seconds(6), Some(answer(302, 20))), "the median of 30, 10 and 20");
-        history.add(at(14), answer(403, 1), &known);
+        let end = begin + Duration::from_secs(60);
+        histories
+            .iter()
+            .zip(known)
+            .map(|(history, known)| history.report(known, end).away.as_millis())
+            .zip(probes)
+            .collect()
+    }
+
+    /// A request that is sent during the outage fails only after five seconds.
+    fn probe(known: &[KnownSite], outage: &Range<u64>) -> Vec<(u64, usize)> {
+        probe_with(known, |at| if outage.contains(&at) { answer(504, 5000) } else { answer(200, 9) })
+    }
+
+    /// It has two routes, for HTTP and HTTPS.
+    #[test]
+    fn an_application_with_one_worker_is_not_overloaded() {
+        for (at_baseline, now) in [(450, 450), (9, 450), (9, 900), (1500, 1500)] {
+            let known = [0, 1].map(|index| KnownSite { answer: answer(200, at_baseline), ..route(index) });
+            let mut free_at = 0;
+            let probed = probe_with(&known, |at| {
+                free_at = at.max(free_at) + now;
+                if free_at - at < 5000 { answer(200, free_at - at) } else { answer(504, 5000) }
+            });
+            assert_eq!([probed[0].0, probed[1].0], [0, 0], "{at_baseline} ms, then {now} ms");
+        }
+    }
+
+    /// Regression: outages of 2.2 and 2.4 s were reported as 7.0 s and as none.
+    #[test]
+    fn the_downtime_is_within_a_second_of_the_outage() {
+        let outages =
+            [10_000, 10_130, 20_499].into_iter().flat_map(|at| [300, 2200, 2400, 17_350].map(|it| at..at + it));
+        for (outage, count) in outages.flat_map(|it| [1, 7, 18, 200].map(|count| (it.clone(), count))) {
+            let probed = probe(&(0..count).map(route).collect::<Vec<_>>(), &outage);
+            let (length, downtimes) = (outage.end - outage.start, probed.iter().map(|(downtime, _)| *downtime));
+            let (least, most) = (downtimes.clone().min().unwrap(), downtimes.max().unwrap());
+            assert!(most.abs_diff(length) <= 1000, "{count} routes, {outage:?}: the report would say {most}");
+            assert!(count > 18 || least.abs_diff(length) <= 1000, "{count} routes, {outage:?}: one has {least}");
+        }
+    }
+
+    #[test]
+    fn the_load_is_bounded_and_every_route_is_probed() {
+        for count in [1, 10, 200] {
+            let probes: Vec<usize> =
+                probe(&(0..count).map(route).collect::<Vec<_>>(), &(0..0)).iter().map(|it| it.1).collect();
+            assert!(
+                probes.iter().sum::<usize>() <= 20 * 60 && probes.iter().all(|it| (5..=2 * 60).contains(it)),
+                "{probes:?}"
+            );
+        }
+        let slow = KnownSite { answer: answer(200, 3000), ..route(0) };
+        assert_eq!(probe(&[slow], &(0..0)), [(0, 5)]);
+    }
+
+    #[test]
+    fn a_report_has_the_median_time_since_the_last_outage_and_counts_one_that_lasts() {
+        let (known, begin, mut history) = (route(0), Instant::now(), RouteHistory::default());
+        let at = |seconds| begin + Duration::from_secs(seconds);
+        for (second, status, took) in
+            [(2, 200, 500), (3, 502, 1), (4, 404, 1), (5, 200, 30), (6, 200, 10), (7, 302, 20)]
+        {
+            history.answered(at(second), Some(answer(status, took)), &known);
+        }
+        let report = history.report(&known, at(7));
+        assert_eq!((report.away, report.now), (Span::seconds(2), Some(answer(302, 20))), "the median of 30, 10 and 20");
+        history.sent(at(8));
+        history.answered(at(9), Some(answer(403, 1)), &known);
+        history.answered(at(8), None, &known);
         let report = history.report(&known, at(20));
-        assert_eq!((report.away, report.now), (Span::seconds(14), Some(answer(403, 1))), "it is still away");
-        assert_eq!(history.bad_since, Some(at(14)));
+        assert_eq!((report.away, report.now), (Span::millis(13_500), Some(answer(403, 1))), "it is still down");
     }
 }

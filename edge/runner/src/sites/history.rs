@@ -1,0 +1,86 @@
+//! The downtime of one Ingress route, calculated from its probes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use belay_engine::{SiteAnswer, WatchedSite};
+use belay_facts::Span;
+use belay_steps::KnownSite;
+use tokio::time::Instant;
+
+/// An outage starts and ends halfway between two probes, but at most this far from a failed one. So a route that is probed
+/// rarely is not blamed for a time that nobody has seen.
+const MAX_UNSEEN: Duration = Duration::from_millis(500);
+/// How often a fast route is probed. Its downtime is then known to half a second.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// How many answers count for the median time of a site.
+const MAX_TIMES: usize = 1000;
+
+/// What was seen of one site. A probe counts for the time at which it was sent: a timeout ends long after the outage.
+#[derive(Clone, Debug, Default)]
+pub struct RouteHistory {
+    /// When the last probe that counts was sent, and its answer.
+    pub last: Option<(Instant, SiteAnswer)>,
+    /// Later probes, which wait until the ones before them have an answer.
+    pending: BTreeMap<Instant, Option<SiteAnswer>>,
+    down_since: Option<Instant>,
+    downtime: Duration,
+    times: Vec<Span>,
+}
+
+impl RouteHistory {
+    /// How long after a probe the next one follows. An application that is slow, or has become slow, must keep most of its time
+    /// for its users: probes that queue up would time out, and roll back a healthy release.
+    pub(super) fn interval(&self, known: &KnownSite) -> Duration {
+        let least = if self.pending.is_empty() { INTERVAL } else { 2 * INTERVAL };
+        let last = self.last.as_ref().map(|(_, answer)| answer).filter(|answer| answer.is_good());
+        least.max(4 * known.answer.took.duration()).max(last.map_or(Duration::ZERO, |it| 2 * it.took.duration()))
+    }
+
+    pub(super) fn sent(&mut self, at: Instant) {
+        self.pending.insert(at, None);
+    }
+
+    /// `answer` is `None` if the request never left this machine.
+    pub(super) fn answered(&mut self, sent: Instant, answer: Option<SiteAnswer>, known: &KnownSite) {
+        match answer {
+            Some(answer) => self.pending.insert(sent, Some(answer)),
+            None => self.pending.remove(&sent),
+        };
+        while let Some(first) = self.pending.first_entry().filter(|first| first.get().is_some()) {
+            let (sent, answer) = first.remove_entry();
+            answer.into_iter().for_each(|answer| self.add(sent, answer, known));
+        }
+    }
+
+    fn add(&mut self, sent: Instant, answer: SiteAnswer, known: &KnownSite) {
+        let before = self.last.as_ref().map_or(sent, |(at, _)| *at);
+        let unseen = MAX_UNSEEN.min(sent.duration_since(before) / 2);
+        if answer.is_worse_than(&known.answer) {
+            self.down_since.get_or_insert(sent - unseen);
+        } else {
+            if let Some(since) = self.down_since.take() {
+                self.downtime += (before + unseen).duration_since(since);
+                // What came before the outage says nothing about the version that serves now.
+                self.times.clear();
+            }
+            if self.times.len() < MAX_TIMES {
+                self.times.push(answer.took);
+            }
+        }
+        self.last = Some((sent, answer));
+    }
+
+    pub(super) fn report(&self, known: &KnownSite, now: Instant) -> WatchedSite {
+        let mut times = self.times.clone();
+        times.sort();
+        let median = times.get(times.len() / 2).copied();
+        let last = self.last.as_ref().map(|(_, answer)| answer.clone());
+        let last = last.map(|answer| match median {
+            Some(took) if self.down_since.is_none() => SiteAnswer { took, ..answer },
+            _ => answer,
+        });
+        let downtime = self.downtime + self.down_since.map_or(Duration::ZERO, |since| now.duration_since(since));
+        known.with_answer(last, downtime.into())
+    }
+}
