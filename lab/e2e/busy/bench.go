@@ -103,7 +103,7 @@ func (b *Bench) makeBusy(ctx context.Context) (*load, error) {
 	}
 	fmt.Printf("%s of %d MB; servers: %d, agents: %d; %s → %s; %d writes a second asked for; %s\n",
 		kind, mb, len(apis), len(b.Nodes)-len(apis), from, b.To, b.Rate, gap.Machine())
-	return startLoad(ctx, apis, b.Rate)
+	return startLoad(ctx, apis, b.Rate, 50)
 }
 
 // versions names those of the kubelets, each once.
@@ -139,7 +139,7 @@ func (b *Bench) checks(ctx context.Context) error {
 	var kb peaks
 	blocked, unsure := 0, 0
 	for i := range b.Checks {
-		stop := kb.watch(b.Nodes)
+		stop := kb.watch(b.Nodes, 10*time.Millisecond)
 		r, found, err := b.check(ctx)
 		stop()
 		if err != nil {

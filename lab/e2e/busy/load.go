@@ -9,12 +9,8 @@ import (
 	"time"
 )
 
-const (
-	// writers is how many writes can be under way. If all are, the rate falls.
-	writers = 12
-	// createEach says which writes make an object. The others change one, as leases and controllers do.
-	createEach = 50
-)
+// writers is how many writes can be under way. If all are, the rate falls.
+const writers = 12
 
 // load writes to all servers in turn.
 type load struct {
@@ -22,9 +18,11 @@ type load struct {
 	confirmed, failed atomic.Int64
 	created           sync.Map
 	stop              func()
+	// createEach says which writes make an object. The others change one, as leases and controllers do.
+	createEach int
 }
 
-func startLoad(ctx context.Context, servers []api, rate int) (*load, error) {
+func startLoad(ctx context.Context, servers []api, rate, createEach int) (*load, error) {
 	own := func(writer int) string { return fmt.Sprint("status-", writer) }
 	for writer := range writers {
 		if err := servers[0].ensure(ctx, configMaps, own(writer)); err != nil {
@@ -33,7 +31,7 @@ func startLoad(ctx context.Context, servers []api, rate int) (*load, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	l := &load{servers: servers, stop: func() { cancel(); running.Wait() }}
+	l := &load{servers: servers, createEach: createEach, stop: func() { cancel(); running.Wait() }}
 	due := make(chan int, rate)
 	running.Go(func() { pace(ctx, rate, due) })
 	for writer := range writers {
@@ -61,7 +59,7 @@ func pace(ctx context.Context, rate int, due chan<- int) {
 
 func (l *load) write(ctx context.Context, number int, own string) {
 	method, path, name := http.MethodPut, configMaps+"/"+own, own
-	if number%createEach == 0 {
+	if number%l.createEach == 0 {
 		method, path, name = http.MethodPost, configMaps, fmt.Sprintf("order-%d-%d", time.Now().Unix(), number)
 	}
 	for try := range l.servers {

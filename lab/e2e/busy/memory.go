@@ -13,8 +13,8 @@ import (
 type peaks struct{ belay, helper, node int }
 
 // watch raises the peaks by the processes that begin on these nodes until stop. The kernel remembers the peak of a process
-// only while it lives, so what one takes in its last 10 ms can be missed.
-func (p *peaks) watch(nodes []*node.Node) (stop func()) {
+// only while it lives, so what one takes after the last look can be missed.
+func (p *peaks) watch(nodes []*node.Node, every time.Duration) (stop func()) {
 	spaces := map[string]bool{}
 	for _, n := range nodes {
 		if leader, err := n.Leader(); err == nil {
@@ -31,7 +31,7 @@ func (p *peaks) watch(nodes []*node.Node) (stop func()) {
 			select {
 			case <-end:
 				return
-			case <-time.After(10 * time.Millisecond):
+			case <-time.After(every):
 				p.look(spaces, older)
 			}
 		}

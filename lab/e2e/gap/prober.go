@@ -1,6 +1,5 @@
-// Package gap measures how long the API is away while a server changes its
-// version: the same prober, from outside of the node, for a bare restart, for
-// the naive swap and for Belay.
+// Package gap has the instruments of the benchmarks: a client that measures
+// downtime, statistics, and the files and tables of results.
 package gap
 
 import (
@@ -10,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/client-go/rest"
@@ -30,34 +30,70 @@ type Shot struct {
 	OK         bool
 }
 
-// Prober asks until it is stopped. Each shot is a connection of its own, and
-// reads an object, so that an answer means: API, authorisation and datastore.
+// Prober sends requests until it is stopped.
 type Prober struct {
-	url    string
-	client *http.Client
+	ask    func(context.Context) bool
 	mu     sync.Mutex
 	shots  []Shot
 	cancel context.CancelFunc
 	flying sync.WaitGroup
 }
 
-// StartProber begins to ask the server of an administrator's kubeconfig.
-func StartProber(ctx context.Context, kubeconfig []byte) (*Prober, error) {
-	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
-	if err != nil {
-		return nil, fmt.Errorf("kubeconfig: %w", err)
+// StartProber probes the server of an administrator's kubeconfig. With several, a request goes on to the next server if one
+// does not answer. Each request has a connection of its own, and reads an object: an answer needs API, authorisation and datastore.
+func StartProber(ctx context.Context, kubeconfigs ...[]byte) (*Prober, error) {
+	var servers []func(context.Context) bool
+	for _, kubeconfig := range kubeconfigs {
+		config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
+		if err != nil {
+			return nil, fmt.Errorf("kubeconfig: %w", err)
+		}
+		tlsConfig, err := rest.TLSConfigFor(config)
+		if err != nil {
+			return nil, err
+		}
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true}, Timeout: patience}
+		servers = append(servers, get(client, config.Host+"/api/v1/namespaces/kube-system"))
 	}
-	tlsConfig, err := rest.TLSConfigFor(config)
-	if err != nil {
-		return nil, err
-	}
-	transport := &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true}
-	return start(ctx, config.Host+"/api/v1/namespaces/kube-system", &http.Client{Transport: transport, Timeout: patience}), nil
+	var last atomic.Int64
+	return start(ctx, func(ctx context.Context) bool {
+		first := int(last.Load())
+		for try := range servers {
+			if at := (first + try) % len(servers); servers[at](ctx) {
+				last.Store(int64(at))
+				return true
+			}
+		}
+		return false
+	}), nil
 }
 
-func start(ctx context.Context, url string, client *http.Client) *Prober {
+// StartClient requests the URLs in turn, and never repeats a request that fails.
+func StartClient(ctx context.Context, urls ...string) *Prober {
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	var sent atomic.Int64
+	return start(ctx, func(ctx context.Context) bool { return get(client, urls[int(sent.Add(1))%len(urls)])(ctx) })
+}
+
+func get(client *http.Client, url string) func(context.Context) bool {
+	return func(ctx context.Context) bool {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return false
+		}
+		response, err := client.Do(request)
+		if err != nil {
+			return false
+		}
+		defer response.Body.Close()
+		_, err = io.Copy(io.Discard, response.Body)
+		return err == nil && response.StatusCode == http.StatusOK
+	}
+}
+
+func start(ctx context.Context, ask func(context.Context) bool) *Prober {
 	ctx, cancel := context.WithCancel(ctx)
-	p := &Prober{url: url, client: client, cancel: cancel}
+	p := &Prober{ask: ask, cancel: cancel}
 	p.flying.Add(1)
 	go func() {
 		defer p.flying.Done()
@@ -77,15 +113,7 @@ func start(ctx context.Context, url string, client *http.Client) *Prober {
 
 func (p *Prober) shoot(ctx context.Context) {
 	s := Shot{Start: time.Now()}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url, nil)
-	if err != nil {
-		return
-	}
-	if res, err := p.client.Do(req); err == nil {
-		_, err = io.Copy(io.Discard, res.Body)
-		res.Body.Close()
-		s.OK = err == nil && res.StatusCode == http.StatusOK
-	}
+	s.OK = p.ask(ctx)
 	if ctx.Err() != nil && !s.OK {
 		return // we hung up, not the server
 	}
@@ -99,6 +127,18 @@ func (p *Prober) shoot(ctx context.Context) {
 func (p *Prober) Calm(n int) bool {
 	shots := p.Shots()
 	return len(shots) >= n && !slices.ContainsFunc(shots[len(shots)-n:], func(s Shot) bool { return !s.OK })
+}
+
+// WaitUntilCalm returns when the requests of one second have all succeeded.
+func (p *Prober) WaitUntilCalm(ctx context.Context) error {
+	for !p.Calm(int(time.Second / Every)) {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("waited for a second without a failed request: %w", ctx.Err())
+		case <-time.After(Every):
+		}
+	}
+	return nil
 }
 
 // Shots are those that ended, in the order in which they were begun.
@@ -142,4 +182,18 @@ func Outages(shots []Shot) ([]time.Duration, error) {
 		return nil, fmt.Errorf("the API was still away at the end")
 	}
 	return outages, nil
+}
+
+// Failures counts the failed requests, and the time from each of them to the next request. Unlike Outages, it takes a
+// downtime that has not ended.
+func Failures(shots []Shot) (failed int, downtime time.Duration) {
+	for i, s := range shots {
+		if !s.OK {
+			failed++
+			if i+1 < len(shots) {
+				downtime += shots[i+1].Start.Sub(s.Start)
+			}
+		}
+	}
+	return failed, downtime
 }

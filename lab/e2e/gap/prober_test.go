@@ -48,7 +48,7 @@ func TestProberSeesAServerGoAndComeBack(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	p := start(t.Context(), server.URL, server.Client())
+	p := StartClient(t.Context(), server.URL)
 	until(t, "answers", func() bool { return p.Calm(3) })
 	down.Store(true)
 	until(t, "a failure", func() bool { return !p.Calm(1) })
@@ -65,5 +65,15 @@ func until(t *testing.T, what string, ok func() bool) {
 		if time.Now().After(end) {
 			t.Fatalf("waited for %s", what)
 		}
+	}
+}
+
+func TestFailuresCountADowntimeThatHasNotEnded(t *testing.T) {
+	var shots []Shot
+	for i, ok := range []bool{true, false, true, false, false, false} {
+		shots = append(shots, Shot{Start: time.Unix(int64(i), 0), OK: ok})
+	}
+	if failed, downtime := Failures(shots); failed != 4 || downtime != 3*time.Second {
+		t.Errorf("%d failed in %s", failed, downtime)
 	}
 }

@@ -1,170 +1,120 @@
 package gap
 
 import (
-	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
+	"path/filepath"
 
-	"belay.dev/lab/e2e/dns"
+	"belay.dev/lab/e2e/belay"
+	"belay.dev/lab/e2e/release"
 )
 
-// Kind is what was done to the server.
-type Kind string
-
-const (
-	// Restart is `systemctl restart` of the target, extracted long ago: the
-	// least that any change of version can cost.
-	Restart Kind = "restart"
-	// Naive is stop, copy the new binary over, start.
-	Naive Kind = "naive"
-	// Belay is `belay upgrade`.
-	Belay Kind = "belay"
-)
-
-// Kinds in the order of the table.
-var Kinds = []Kind{Restart, Naive, Belay}
-
-// Setting is what all runs of one file have in common; runs of another
-// setting are not comparable.
-type Setting struct {
-	From string `json:"from"`
-	To   string `json:"to"`
-	Real bool   `json:"real-releases"`
-	// Datastore is sqlite or etcd.
-	Datastore string `json:"datastore"`
-	// Digests of what ran, by name.
+// Versions says what was measured, and where. Runs with other versions are not comparable.
+type Versions struct {
+	From    string `json:"from"`
+	To      string `json:"to"`
+	Real    bool   `json:"real-releases"`
+	Machine string `json:"machine"`
+	// Digests of the binaries, by name.
 	Digests map[string]string `json:"digests"`
-	Objects int               `json:"objects"`
-	Machine string            `json:"machine"`
-	// DNS: the cluster has CoreDNS.
-	DNS bool `json:"dns,omitempty"`
 }
 
-// Run is one measurement. Times are in seconds.
-type Run struct {
-	Cold  bool `json:"cold"`
-	Kind  Kind `json:"kind"`
-	Round int  `json:"round"`
-	// Gap is all the time without an answer; Outages says in how many pieces.
-	Gap     float64 `json:"gap"`
-	Outages int     `json:"outages"`
-	// Returned is until the command ended, for Belay less its soak; Ready until
-	// the node was reported Ready by a kubelet that started afterwards.
-	Returned float64 `json:"returned"`
-	Ready    float64 `json:"ready"`
-	// Steps of Belay's, by kind, and "plan" for what comes before the first.
-	Steps map[string]float64 `json:"steps,omitempty"`
-	// Workload is what became of the questions to a pod; nil where pods have
-	// no containers.
-	Workload *Lost `json:"workload,omitempty"`
-	// DNS is what became of the questions to it, until the new CoreDNS was ready; nil where there is none.
-	DNS *dns.Visit `json:"dns,omitempty"`
-	// Quiet: nothing else kept the machine busy when it began.
-	Quiet bool   `json:"quiet"`
-	At    string `json:"at"`
+// ReadVersions hashes Belay and both releases.
+func ReadVersions(from, to string) (Versions, error) {
+	v := Versions{From: from, To: to, Real: release.Real(), Machine: Machine(), Digests: map[string]string{}}
+	program, helper, err := belay.Built()
+	if err != nil {
+		return v, err
+	}
+	files := map[string]string{"belay": program, "belay-helper": helper}
+	for _, tag := range []string{from, to} {
+		if files[tag], err = release.Default().Binary(tag); err != nil {
+			return v, err
+		}
+	}
+	for name, file := range files {
+		if v.Digests[name], err = release.SHA256(file); err != nil {
+			return v, err
+		}
+	}
+	return v, nil
 }
 
-// Lost is how many questions to a workload were asked, from before the change
-// until the API was well again, and how many nobody answered.
-type Lost struct {
-	Asked int `json:"asked"`
-	Lost  int `json:"lost"`
+func (v Versions) String() string {
+	releases := map[bool]string{false: "the lab's own releases", true: "real K3s"}[v.Real]
+	return fmt.Sprintf("%s to %s, %s; %s", v.From, v.To, releases, v.Machine)
 }
 
 // Record is the file of a series: its setting, then a line for each run, so
-// that a series that was interrupted goes on where it was.
-type Record struct {
+// that an interrupted series can continue.
+type Record[Setting, Run any] struct {
 	Setting Setting
 	Runs    []Run
-	path    string
+	Path    string
 }
 
-// OpenRecord reads a file, or begins one. A file of another setting is an
-// error: its runs must not be mixed with new ones.
-func OpenRecord(path string, setting Setting) (*Record, error) {
-	r, err := ReadRecord(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		r = &Record{Setting: setting, path: path}
-		return r, r.append(setting)
+// OpenRecord reads a file, or begins one. A file with another setting is an error, unless the series is to start again.
+func OpenRecord[Setting, Run any](path string, setting Setting, fresh bool) (*Record[Setting, Run], error) {
+	r, err := ReadRecord[Setting, Run](path)
+	if fresh || errors.Is(err, fs.ErrNotExist) {
+		r = &Record[Setting, Run]{Setting: setting, Path: path}
+		return r, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), r.write(os.O_TRUNC, setting))
 	}
 	if err != nil {
 		return nil, err
 	}
 	now, _ := json.Marshal(setting)
-	if was, _ := json.Marshal(r.Setting); string(was) != string(now) {
+	if was, _ := json.Marshal(r.Setting); !bytes.Equal(was, now) {
 		return nil, fmt.Errorf("%s contains runs with different settings; start again with --fresh\n  was %s\n  is  %s", path, was, now)
 	}
 	return r, nil
 }
 
-// ReadRecord reads a file. A last line that was cut by a kill is left out.
-func ReadRecord(path string) (*Record, error) {
-	f, err := os.Open(path)
+// ReadRecord reads a file. A line that was cut by a kill is left out.
+func ReadRecord[Setting, Run any](path string) (*Record[Setting, Run], error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	r := &Record{path: path}
-	lines := bufio.NewScanner(f)
-	begun := false
-	for lines.Scan() {
-		if len(lines.Bytes()) == 0 {
-			continue
-		}
-		if !begun {
-			begun = true
-			if err := json.Unmarshal(lines.Bytes(), &r.Setting); err != nil {
-				return nil, fmt.Errorf("%s: its first line is no setting: %w", path, err)
-			}
-			continue
-		}
+	r := &Record[Setting, Run]{Path: path}
+	first, rest, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	if err := json.Unmarshal(first, &r.Setting); err != nil {
+		return nil, fmt.Errorf("%s: its first line is no setting: %w", path, err)
+	}
+	for line := range bytes.Lines(rest) {
 		var run Run
-		if json.Unmarshal(lines.Bytes(), &run) == nil {
+		if json.Unmarshal(line, &run) == nil {
 			r.Runs = append(r.Runs, run)
 		}
 	}
-	return r, lines.Err()
+	return r, nil
 }
 
 // Add writes a run down before it counts.
-func (r *Record) Add(run Run) error {
-	if err := r.append(run); err != nil {
+func (r *Record[Setting, Run]) Add(run Run) error {
+	if err := r.write(os.O_APPEND, run); err != nil {
 		return err
 	}
 	r.Runs = append(r.Runs, run)
 	return nil
 }
 
-func (r *Record) append(line any) error {
+func (r *Record[Setting, Run]) write(flag int, line any) error {
 	text, err := json.Marshal(line)
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(r.path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	f, err := os.OpenFile(r.Path, os.O_CREATE|os.O_WRONLY|flag, 0o644)
 	if err != nil {
 		return err
 	}
-	// The newline before ends a line that a kill cut.
-	_, err = f.Write(append(append([]byte("\n"), text...), '\n'))
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// Has tells whether a run was made.
-func (r *Record) Has(cold bool, kind Kind, round int) bool {
-	return slices.ContainsFunc(r.Runs, func(x Run) bool { return x.Cold == cold && x.Kind == kind && x.Round == round })
-}
-
-// Of gives one number of each run of a series.
-func (r *Record) Of(cold bool, kind Kind, number func(Run) float64) []float64 {
-	var all []float64
-	for _, x := range r.Runs {
-		if x.Cold == cold && x.Kind == kind {
-			all = append(all, number(x))
-		}
+	if flag == os.O_APPEND { // The newline comes first, to end a line that a kill has cut.
+		text = append([]byte("\n"), text...)
 	}
-	return all
+	_, err = f.Write(text)
+	return errors.Join(err, f.Sync(), f.Close())
 }

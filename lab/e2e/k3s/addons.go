@@ -18,6 +18,8 @@ type AddOns struct {
 	DNS bool
 	// Chart is Traefik, by the Helm controller.
 	Chart bool
+	// Stock leaves a real K3s as its script installs it: with all add-ons, flannel and network policies.
+	Stock bool `json:"-"`
 	// Faults has a fault of the chart for each tag that is to have one.
 	Faults map[string]Fault
 }

@@ -41,7 +41,7 @@ func config(n *node.Node, addOns AddOns, extra []string) string {
 		"node-ip: " + n.Address,
 		`kubelet-arg: ["fail-cgroupv1=false","eviction-hard=nodefs.available<1%,imagefs.available<1%"]`,
 	}
-	if n.Server == "" { // the same on all servers, or K3s refuses to join them
+	if n.Server == "" && !addOns.Stock { // the same on all servers, or K3s refuses to join them
 		lines = append(lines, addOns.config()...)
 		lines = append(lines,
 			"disable-network-policy: true",
@@ -144,7 +144,7 @@ func Install(ctx context.Context, n *node.Node, releases release.Dir, tag string
 			return err
 		}
 	}
-	if release.Real() {
+	if release.Real() && !opt.AddOns.Stock {
 		if err := plainPodNetwork(ctx, n); err != nil {
 			return err
 		}

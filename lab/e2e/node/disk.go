@@ -32,6 +32,9 @@ func (n *Node) upper() string  { return filepath.Join(n.disk(), "upper") }
 func (n *Node) image() string  { return filepath.Join(n.disk(), "data.img") }
 func (n *Node) second() string { return filepath.Join(n.disk(), "second.img") }
 
+// Image is the file that holds /var/lib and /usr/local of a node with a limited disk.
+func (n *Node) Image() string { return n.image() }
+
 // HostPath is where the host sees a path of a running node: for a test that
 // has no time to start a process in it.
 func (n *Node) HostPath(path string) (string, error) {

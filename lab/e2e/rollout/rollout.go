@@ -4,7 +4,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"belay.dev/lab/e2e/k3s"
 	"belay.dev/lab/e2e/lab"
 	"belay.dev/lab/e2e/node"
-	"belay.dev/lab/e2e/oracle"
 	"belay.dev/lab/e2e/release"
 )
 
@@ -25,25 +23,11 @@ type Way string
 const (
 	// Script copies the binary to all nodes. Then it restarts K3s on one after the other, and waits until that is Ready.
 	Script Way = "script"
-	// Controller does what the system-upgrade-controller does with the plans in
-	// K3s' manual: servers first, one node at a time, each cordoned; its job copies
-	// the binary and ends the process, and systemd starts it again.
-	Controller Way = "controller"
-	Belay      Way = "belay"
-	// Restart gives no new version: what every way costs at least.
-	Restart Way = "restart"
+	Belay  Way = "belay"
 )
 
-// Shape is how many nodes the cluster has.
-type Shape struct{ Servers, Agents int }
-
-// Ways are those that are compared on this cluster, in the order of the table.
-func (s Shape) Ways() []Way {
-	if s.Servers > 1 {
-		return []Way{Restart, Controller, Belay}
-	}
-	return []Way{Script, Belay}
-}
+// Ways are those that are compared, in the order of the table.
+var Ways = []Way{Script, Belay}
 
 // Run is what one rollout cost.
 type Run struct {
@@ -57,10 +41,6 @@ type Run struct {
 	Pods, Disturbed int
 	// AtOnce is how many nodes were away at the same time.
 	AtOnce int
-	// Served is what a client was told that knows all servers, where there are several.
-	Served oracle.Served
-	// Gap is the longest time in which one of several servers did not answer.
-	Gap time.Duration
 }
 
 // Bench is a cluster that changes its version again and again.
@@ -95,12 +75,9 @@ spec:
 `
 
 // Prepare makes the cluster with the old version and some pods, and saves all disks.
-func Prepare(ctx context.Context, l *lab.Lab, dir, from, to string, shape Shape) (*Bench, error) {
+func Prepare(ctx context.Context, l *lab.Lab, dir, from, to string, agents int) (*Bench, error) {
 	b := &Bench{Releases: release.Default(), From: from, To: to, Progress: l.Progress}
-	opt := lab.Options{Servers: shape.Servers, Agents: shape.Agents}
-	if shape.Servers > 1 {
-		opt.Datastore = k3s.Etcd
-	}
+	opt := lab.Options{Servers: 1, Agents: agents}
 	first, err := l.Up(ctx, "n1", opt)
 	if err != nil {
 		return nil, err
@@ -151,20 +128,16 @@ func (b *Bench) Measure(ctx context.Context, way Way) (Run, error) {
 	if err != nil {
 		return run, err
 	}
-	hear, err := b.witnesses(ctx)
-	if err != nil {
-		return run, err
-	}
 	stop := k3s.WatchAbsence(b.nodes())
 	begin := time.Now()
 	firstStop, err := b.change(ctx, way)
 	run.Preparation = firstStop.Sub(begin).Seconds()
 	if err == nil {
-		err = b.untilAllRun(ctx, way)
+		err = b.untilAllRun(ctx)
 	}
 	run.Seconds = time.Since(begin).Seconds()
 	run.AtOnce = stop().Most
-	if err = errors.Join(err, hear(&run)); err != nil {
+	if err != nil {
 		return run, fmt.Errorf("%s: %w", way, err)
 	}
 	is, err := b.podLives(ctx)
@@ -199,50 +172,8 @@ func (b *Bench) reset(ctx context.Context) error {
 	return err
 }
 
-// witnesses starts a client that knows all servers, and one for each of them.
-// A single server gets none: nothing else can answer while it is away, and
-// their retries would take a processor from the K3s that starts.
-func (b *Bench) witnesses(ctx context.Context) (hear func(*Run) error, err error) {
-	if len(b.Servers) == 1 {
-		return func(*Run) error { return nil }, nil
-	}
-	var all []*oracle.Cluster
-	for _, n := range b.Servers {
-		kubeconfig, err := k3s.AdminConfig(ctx, n)
-		if err != nil {
-			return nil, err
-		}
-		c, err := oracle.Connect(kubeconfig)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, c)
-	}
-	gaps, err := oracle.WatchGaps(ctx, all)
-	if err != nil {
-		return nil, err
-	}
-	client, err := oracle.StartFailover(ctx, all)
-	return func(run *Run) (err error) {
-		run.Gap = gaps()
-		run.Served, err = client.Stop()
-		return err
-	}, err
-}
-
-// kubectlWhenUp asks until the API answers, as a controller does.
-func (b *Bench) kubectlWhenUp(ctx context.Context, args ...string) error {
-	return poll(ctx, "kubectl "+strings.Join(args, " "), func() bool {
-		_, err := k3s.Kubectl(ctx, b.Servers[0], args...)
-		return err == nil
-	})
-}
-
-func (b *Bench) untilAllRun(ctx context.Context, way Way) error {
+func (b *Bench) untilAllRun(ctx context.Context) error {
 	version := b.To
-	if way == Restart {
-		version = b.From
-	}
 	const told = `jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}`
 	return poll(ctx, "all nodes to be Ready with "+version, func() bool {
 		out, err := k3s.Kubectl(ctx, b.Servers[0], "get", "nodes", "-o", told)

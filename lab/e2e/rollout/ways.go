@@ -20,14 +20,11 @@ func (b *Bench) change(ctx context.Context, way Way) (firstStop time.Time, err e
 	if way == Belay {
 		return b.upgradeByBelay(ctx)
 	}
-	if way == Script {
-		if err := b.onEach(ctx, b.copyBinary); err != nil {
-			return firstStop, err
-		}
+	if err := b.onEach(ctx, b.copyBinary); err != nil {
+		return firstStop, err
 	}
 	firstStop = time.Now()
-	turns := map[Way]turn{Restart: restart, Script: replaceAndWait, Controller: b.replaceLikeTheController}
-	return firstStop, b.onEach(ctx, turns[way])
+	return firstStop, b.onEach(ctx, replaceAndWait)
 }
 
 type turn func(context.Context, *node.Node) error
@@ -49,27 +46,11 @@ func (b *Bench) copyBinary(ctx context.Context, n *node.Node) error {
 	return n.PutFile(ctx, binary, newBinary, 0o755)
 }
 
-func restart(ctx context.Context, n *node.Node) error {
-	_, err := n.Must(ctx, "systemctl", "restart", k3s.Service(n))
-	return err
-}
-
 func replaceAndWait(ctx context.Context, n *node.Node) error {
 	if _, err := n.Must(ctx, "sh", "-ec", `mv "$0" /usr/local/bin/k3s; systemctl restart "$1"`, newBinary, k3s.Service(n)); err != nil {
 		return err
 	}
 	return k3s.Wait(ctx, n)
-}
-
-func (b *Bench) replaceLikeTheController(ctx context.Context, n *node.Node) error {
-	if err := errors.Join(b.kubectlWhenUp(ctx, "cordon", n.Name), b.copyBinary(ctx, n)); err != nil {
-		return err
-	}
-	const job = `mv "$0" /usr/local/bin/k3s; kill "$(systemctl show -p MainPID --value "$1")"`
-	if _, err := n.Must(ctx, "sh", "-ec", job, newBinary, k3s.Service(n)); err != nil {
-		return err
-	}
-	return b.kubectlWhenUp(ctx, "uncordon", n.Name)
 }
 
 func (b *Bench) upgradeByBelay(ctx context.Context) (firstStop time.Time, err error) {

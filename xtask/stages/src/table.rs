@@ -80,7 +80,7 @@ fn builds() -> Vec<Stage> {
         of_bench(
             "lab-tools",
             Go,
-            r#"cd lab/e2e; go build -o "$BIN/" ./cmd/{busy,check,cluster,gap,oracle,rehearse}
+            r#"cd lab/e2e; go build -o "$BIN/" ./cmd/{busy,check,cluster,compare,gap,oracle,rehearse}
             CGO_ENABLED=0 go build -ldflags "-s -w" -o "$BIN/" ./cmd/answer"#,
         ),
         of_bench("stub", Go, "xtask/scripts/build-stub"),

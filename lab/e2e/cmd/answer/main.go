@@ -1,4 +1,4 @@
-// Command answer is the workload of `./dev bench gap` on real releases: it is
+// Command answer is the application of `./dev bench compare`: it is
 // all that its image holds, and says yes to whoever asks.
 package main
 
@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// Port is where it listens; lab/e2e/gap asks there.
+// Port is where it listens; lab/e2e/compare asks there.
 const port = ":8099"
 
 func main() {

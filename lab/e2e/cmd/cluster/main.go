@@ -1,4 +1,4 @@
-// Command cluster measures what a new version costs a whole cluster: `./dev bench cluster`, `ha` and `waves`. `database`
+// Command cluster measures what a new version costs a whole cluster: `./dev bench cluster` and `waves`. `database`
 // measures the backup of an external one.
 package main
 
@@ -21,14 +21,11 @@ import (
 )
 
 const usage = `usage: ./dev bench cluster [--runs N] [--publish]
-       ./dev bench ha [--runs N] [--publish]
        ./dev bench waves [--released] [--agents N]
        ./dev bench database
 
 cluster: one server with three agents gets a new version by a script that waits for
-each node, and by Belay. ha: three servers and two agents are only restarted, and then
-get a new version in the order of the system-upgrade-controller and by Belay,
-while a client that knows all servers reads and writes.
+each node, and by Belay.
 waves: Belay upgrades one server and many agents with its usual soak.
 database: Belay backs up 500,000 rows from PostgreSQL, and from MariaDB.
 
@@ -40,7 +37,7 @@ database: Belay backs up 500,000 rows from PostgreSQL, and from MariaDB.
 
 const labName = "rollout"
 
-var shapes = map[string]rollout.Shape{"cluster": {Servers: 1, Agents: 3}, "ha": {Servers: 3, Agents: 2}, "waves": {Servers: 1, Agents: 20}, "database": {}}
+var usualAgents = map[string]int{"cluster": 3, "waves": 20, "database": 0}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -49,7 +46,7 @@ func main() {
 	if len(os.Args) > 1 {
 		name = os.Args[1]
 	}
-	shape, known := shapes[name]
+	agents, known := usualAgents[name]
 	if !known {
 		fmt.Fprint(os.Stderr, usage)
 		os.Exit(2)
@@ -58,7 +55,7 @@ func main() {
 	f.Usage = func() { fmt.Fprint(os.Stderr, usage) }
 	runs, publish := f.Int("runs", 3, ""), f.Bool("publish", false, "")
 	if name == "waves" {
-		f.IntVar(&shape.Agents, "agents", shape.Agents, "")
+		f.IntVar(&agents, "agents", agents, "")
 	}
 	err := f.Parse(os.Args[2:])
 	if errors.Is(err, flag.ErrHelp) {
@@ -73,7 +70,7 @@ func main() {
 	if name == "database" {
 		err = measureBackups(ctx)
 	} else if name == "waves" {
-		err = onCluster(ctx, shape, func(b *rollout.Bench) error {
+		err = onCluster(ctx, agents, func(b *rollout.Bench) error {
 			row, err := b.MeasureWaves(ctx)
 			if err == nil {
 				fmt.Print(gap.Machine(), "\n\n", rollout.WavesHead, row)
@@ -81,7 +78,7 @@ func main() {
 			return err
 		})
 	} else {
-		err = measure(ctx, shape, *runs, *publish)
+		err = measure(ctx, agents, *runs, *publish)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cluster:", err)
@@ -89,10 +86,10 @@ func main() {
 	}
 }
 
-func measure(ctx context.Context, shape rollout.Shape, runs int, publish bool) error {
+func measure(ctx context.Context, agents, runs int, publish bool) error {
 	var made []rollout.Run
-	err := onCluster(ctx, shape, func(b *rollout.Bench) (err error) {
-		made, err = makeRuns(ctx, b, shape, runs)
+	err := onCluster(ctx, agents, func(b *rollout.Bench) (err error) {
+		made, err = makeRuns(ctx, b, runs)
 		return err
 	})
 	if err != nil {
@@ -106,22 +103,21 @@ func measure(ctx context.Context, shape rollout.Shape, runs int, publish bool) e
 	if runs < 3 {
 		spread = "Too few runs for a median"
 	}
-	table := fmt.Sprintf("%s to %s, %s; servers: %d, agents: %d, runs of each method: %d; %s. %s.\n\n%s",
-		labtest.From, labtest.To, releases, shape.Servers, shape.Agents, runs, gap.Machine(), spread, shape.Table(made))
+	table := fmt.Sprintf("%s to %s, %s; agents: %d, runs of each method: %d; %s. %s.\n\n%s",
+		labtest.From, labtest.To, releases, agents, runs, gap.Machine(), spread, rollout.Table(made))
 	fmt.Println(table)
 	if !publish {
 		return nil
 	}
 	page := filepath.Join("docs", "performance.md")
 	say("written: " + page)
-	begin, end := shape.Marks()
-	return gap.PutTable(page, begin, end, table)
+	return gap.PutTable(page, rollout.TableBegin, rollout.TableEnd, table)
 }
 
 func measureBackups(ctx context.Context) error {
 	fmt.Print(gap.Machine(), "\n\n", rollout.DatabaseHead)
 	for _, datastore := range []k3s.Datastore{k3s.Postgres, k3s.MariaDB} {
-		err := inLab(ctx, func(l *lab.Lab) error {
+		err := lab.With(ctx, labName, say, func(l *lab.Lab) error {
 			row, err := rollout.MeasureBackup(ctx, l, labtest.From, datastore, 500_000)
 			fmt.Print(row)
 			return err
@@ -133,29 +129,15 @@ func measureBackups(ctx context.Context) error {
 	return nil
 }
 
-// inLab makes a lab for as long as `use` needs it.
-func inLab(ctx context.Context, use func(*lab.Lab) error) (err error) {
-	if err := lab.Remove(ctx, labName); err != nil { // of a run that was killed
-		return err
-	}
-	l, err := lab.Open(ctx, labName)
-	if err != nil {
-		return err
-	}
-	l.Progress = say
-	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-	return use(l)
-}
-
 // onCluster makes a cluster for as long as `use` needs it.
-func onCluster(ctx context.Context, shape rollout.Shape, use func(*rollout.Bench) error) error {
+func onCluster(ctx context.Context, agents int, use func(*rollout.Bench) error) error {
 	dir, err := os.MkdirTemp("", "belay-cluster-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	return inLab(ctx, func(l *lab.Lab) error {
-		b, err := rollout.Prepare(ctx, l, dir, labtest.From, labtest.To, shape)
+	return lab.With(ctx, labName, say, func(l *lab.Lab) error {
+		b, err := rollout.Prepare(ctx, l, dir, labtest.From, labtest.To, agents)
 		if err != nil {
 			return err
 		}
@@ -163,20 +145,16 @@ func onCluster(ctx context.Context, shape rollout.Shape, use func(*rollout.Bench
 	})
 }
 
-func makeRuns(ctx context.Context, b *rollout.Bench, shape rollout.Shape, runs int) (made []rollout.Run, err error) {
+func makeRuns(ctx context.Context, b *rollout.Bench, runs int) (made []rollout.Run, err error) {
 	for i := range runs {
-		for _, way := range shape.Ways() {
+		for _, way := range rollout.Ways {
 			run, err := b.Measure(ctx, way)
 			if err != nil {
 				return nil, err
 			}
 			made = append(made, run)
-			line := fmt.Sprintf("run %d of %d, %-10s %5.1f s, %d of %d pods disturbed, %d nodes down at once",
-				i+1, runs, run.Way, run.Seconds, run.Disturbed, run.Pods, run.AtOnce)
-			if shape.Servers > 1 {
-				line += "; " + run.Served.String()
-			}
-			say(line)
+			say(fmt.Sprintf("run %d of %d, %-10s %5.1f s, %d of %d pods disturbed, %d nodes down at once",
+				i+1, runs, run.Way, run.Seconds, run.Disturbed, run.Pods, run.AtOnce))
 		}
 	}
 	return made, nil
