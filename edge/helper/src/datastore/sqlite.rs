@@ -185,12 +185,18 @@ impl Database {
     /// When it cannot be read to its end.
     pub(crate) fn each_live(&self, mut each: impl FnMut(&[u8], &[u8])) -> Result<(), DatabaseError> {
         let failed = |source| DatabaseError::Query { path: self.path.clone(), doing: "read", source };
-        let sql = format!("SELECT CAST(k.name AS BLOB), COALESCE(k.value, x'') {LIVE} ORDER BY k.name");
-        let mut statement = self.connection.prepare(&sql).map_err(failed)?;
-        let mut rows = statement.query(()).map_err(failed)?;
-        while let Some(row) = rows.next().map_err(failed)? {
-            let bytes = |column| row.get_ref(column).map(|value| value.as_bytes_or_null().ok().flatten());
-            each(bytes(0).map_err(failed)?.unwrap_or_default(), bytes(1).map_err(failed)?.unwrap_or_default());
+        // Sorting the values too would write them all to a temporary file, and hold hundreds of them in memory.
+        let sql = format!("SELECT k.id {LIVE} ORDER BY k.name");
+        let mut ids = self.connection.prepare(&sql).map_err(failed)?;
+        let sql = "SELECT CAST(name AS BLOB), COALESCE(value, x'') FROM kine WHERE id = ?1";
+        let mut by_id = self.connection.prepare(sql).map_err(failed)?;
+        for id in ids.query_map((), |row| row.get::<_, i64>(0)).map_err(failed)? {
+            let give = |row: &rusqlite::Row<'_>| {
+                let bytes = |column| row.get_ref(column).map(|value| value.as_bytes_or_null().ok().flatten());
+                each(bytes(0)?.unwrap_or_default(), bytes(1)?.unwrap_or_default());
+                Ok(())
+            };
+            by_id.query_row((id.map_err(failed)?,), give).map_err(failed)?;
         }
         Ok(())
     }

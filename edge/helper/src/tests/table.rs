@@ -136,3 +136,20 @@ fn a_tree_with_a_cycle_gives_an_error() {
     let error = read(&path).map(|rows| rows.len()).unwrap_err();
     assert!(matches!(&error, DatabaseError::Query { .. }), "{error}");
 }
+
+/// Regression: to verify a backup of 1 GB, SQLite sorted all values in a temporary file, and took 379 MB of memory for that.
+#[test]
+fn the_digest_of_all_keys_needs_no_temporary_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("state.db");
+    made(&path, 4096);
+    let large = "INSERT INTO kine(name, deleted, prev_revision, value) SELECT name || '-large', 0, id, randomblob(200000) FROM kine LIMIT 50";
+    Connection::open(&path).unwrap().execute(large, ()).unwrap();
+    let written = || {
+        let counts = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+        counts.lines().find_map(|line| line.strip_prefix("wchar: ")).unwrap().to_owned()
+    };
+    let before = written();
+    Database::read_only(&path).unwrap().root().unwrap();
+    assert_eq!(written(), before);
+}
