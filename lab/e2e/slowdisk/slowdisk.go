@@ -16,7 +16,7 @@ import (
 )
 
 // burst is the most that FUSE transfers at once.
-const burst = 1 << 20
+const burst = 128 << 10
 
 // Disk is an image whose reads and writes share one limit.
 type Disk struct {
