@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,11 +49,45 @@ type Report struct {
 		Rule, Severity string
 		Evidence       []string
 	} `json:"findings"`
-	LeftOpen []LeftOpen                `json:"left-open"`
-	Notes    []json.RawMessage         `json:"notes"`
-	PerNode  []struct{ Report Report } `json:"per-node"`
+	LeftOpen  []LeftOpen        `json:"left-open"`
+	Notes     []json.RawMessage `json:"notes"`
+	PerNode   []NodeReport      `json:"per-node"`
+	Nodes     []string
+	FollowUps []struct{ Worse []string } `json:"follow-ups"`
 	// JSON is the whole report, for its judge.
 	JSON []byte `json:"-"`
+}
+
+// NodeReport is one node's part of a run of several.
+type NodeReport struct {
+	Node   string
+	Report Report
+}
+
+// Of is the report of one node, or nil if the run did not include it.
+func (r *Report) Of(node string) *Report {
+	if len(r.PerNode) == 0 && slices.Contains(r.Nodes, node) {
+		return r
+	}
+	for i, own := range r.PerNode {
+		if own.Node == node {
+			return &r.PerNode[i].Report
+		}
+	}
+	return nil
+}
+
+// Step finds a step of any node by its id. It is empty if the plan has no such step.
+func (r *Report) Step(id string) StepReport {
+	node, _, _ := strings.Cut(id, ".")
+	if own := r.Of(node); own != nil {
+		for _, step := range own.Steps {
+			if step.ID == id {
+				return step
+			}
+		}
+	}
+	return StepReport{}
 }
 
 // LeftOpen is something that a run has left to the user.
@@ -113,21 +148,39 @@ type SiteAnswer struct {
 
 // StepReport is one step.
 type StepReport struct {
-	ID    string `json:"id"`
-	Kind  string `json:"kind"`
-	Back  bool   `json:"back"`
-	State string `json:"state"`
-	Says  string `json:"says"`
+	ID       string `json:"id"`
+	Kind     string `json:"kind"`
+	Back     bool   `json:"back"`
+	State    string `json:"state"`
+	Says     string `json:"says"`
+	Attempts []struct{ Proof Proof }
+}
+
+// Proof has those fields of the steps' proofs that tests read.
+type Proof struct {
+	BootID   string `json:"boot-id"`
+	Needless bool
+	// Left is raw, because steps use this name for values of different types.
+	Left json.RawMessage
+}
+
+// Proof is that of the last attempt.
+func (s StepReport) Proof() Proof {
+	if len(s.Attempts) == 0 {
+		return Proof{}
+	}
+	return s.Attempts[len(s.Attempts)-1].Proof
 }
 
 // GateReport is one answer of a gate.
 type GateReport struct {
-	Step    string    `json:"step"`
-	Name    string    `json:"name"`
-	Back    bool      `json:"back"`
-	Verdict string    `json:"verdict"`
-	Says    string    `json:"says"`
-	At      time.Time `json:"at"`
+	Step     string    `json:"step"`
+	Name     string    `json:"name"`
+	Back     bool      `json:"back"`
+	Verdict  string    `json:"verdict"`
+	Says     string    `json:"says"`
+	At       time.Time `json:"at"`
+	Evidence json.RawMessage
 }
 
 // TurnReport is why it went back.

@@ -67,7 +67,7 @@ func TestPinnedAddOn(t *testing.T) {
 
 	// A wait for the image could only end with a no, or with an add-on that is left open.
 	r := x.upgradesTruly(0, labtest.To).Report
-	expectWords(t, r.Verdict, "passed all health checks")
+	expectResult(t, r, "committed", "n1")
 	if len(r.LeftOpen) > 0 {
 		t.Errorf("left open: %+v", r.LeftOpen)
 	}

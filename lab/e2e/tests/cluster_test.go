@@ -177,9 +177,7 @@ func goesBackOnTheFirstAgent(t *testing.T, kind bad.Kind) {
 	x.offer(spoilt)
 	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "10s", "--yes")
 	t.Logf("verdict: %s", r.Report.Verdict)
-	if !strings.Contains(r.Report.Verdict, "failed and was rolled back. a1 runs "+labtest.From) {
-		t.Errorf("the verdict does not say what became of a1: %s", r.Report.Verdict)
-	}
+	expectResult(t, r.Report, "restored", "a1")
 	x.servesFrom(spoilt, labtest.To)
 	for _, agent := range x.agents {
 		if got := kubeletOf(x, agent.Name); got != labtest.From {

@@ -69,9 +69,7 @@ func (x *box) refusesOn(server string, kind bad.Kind, more ...string) {
 	x.offerBad(bad.Spec{Kind: kind, Tag: labtest.To, Host: server})
 	client := x.steadyClient()
 	r := x.run(3, append([]string{"upgrade", "--to", labtest.To, "--soak", "2s", "--yes"}, more...)...)
-	if !strings.Contains(r.Report.Verdict, "failed and was rolled back. "+server+" runs "+labtest.From) {
-		x.t.Errorf("the verdict is: %s", r.Report.Verdict)
-	}
+	expectResult(x.t, r.Report, "restored", server)
 	x.expectServed(client)
 	x.offer(release.Default())
 }

@@ -92,8 +92,8 @@ func TestDrain(t *testing.T) {
 	life, pods := x.life(), x.kubectl("get", "pods", "-l", "app=web", "-o", "name")
 
 	r := x.run(3, append(shortUpgrade, "--drain=5s")...)
-	expectWords(t, r.Stdout, "n1 was not stopped", "waiting for the pod default/web-",
-		"PodDisruptionBudget web allows no eviction (maxUnavailable 0")
+	expectNotReached(t, r.Report, "n1.stop")
+	expectWords(t, r.Report.Step("n1.drain").Says, "default/web-", "PodDisruptionBudget web", "maxUnavailable 0")
 	x.expectCordoned("")
 	if now := x.life(); now != life {
 		t.Fatalf("K3s was touched: %s, and now %s", life, now)

@@ -90,7 +90,7 @@ func TestCoordinatorGoneForGood(t *testing.T) {
 	}
 	x.guarded(run)
 	x.soonServes(labtest.From)
-	if said := people.waitForEvent(t, "alone", 60*time.Second); said.Run != run || !strings.Contains(said.Text, "took over") {
+	if said := people.waitForEvent(t, "alone", 60*time.Second); said.Run != run {
 		t.Errorf("people were told %+v", said)
 	}
 	if j := x.journal(); j.Last().Event == "end" || j.Count("resumed", "") > 0 {

@@ -1,7 +1,6 @@
 package tests
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -95,7 +94,7 @@ func (x *addOnBox) commitsWithoutPulling(accepted ...string) {
 	x.t.Helper()
 	r := x.upgradesTruly(0, labtest.To, accepted...)
 	x.hasAddOns(labtest.To)
-	expectWords(x.t, fmt.Sprint(r.Report.Steps), "not pre-pulled")
+	expectWords(x.t, string(r.Report.Step("n1.images").Proof().Left), release.Image(release.CoreDNS, labtest.To))
 	pulled := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Pulling", "-o", "jsonpath={.items[*].message}")
 	expectWords(x.t, pulled, strings.TrimPrefix(release.Image(release.CoreDNS, labtest.To), "docker.io/"))
 }

@@ -56,13 +56,8 @@ func (x *box) losesTheCordonAtTheStop() {
 	x.kubectl("uncordon", "a1")
 	r := x.run(3, "resume")
 	expectWords(t, r.Stdout, "a1 was uncordoned after it was drained")
-	wentBack := false
-	for _, own := range r.Report.PerNode {
-		if turn := own.Report.Turn; turn != nil && turn.Step != nil && *turn.Step == "a1.stop" {
-			wentBack = own.Report.State() == "restored"
-		}
-	}
-	if !wentBack {
+	expectResult(t, r.Report, "restored", "a1")
+	if turn := r.Report.Of("a1").Turn; turn == nil || turn.Step == nil || *turn.Step != "a1.stop" {
 		t.Errorf("a1 should have gone back at a1.stop: %s", r.Report.Verdict)
 	}
 	if x.startOfTheAgent() != before {
@@ -97,7 +92,9 @@ func (x *box) rebootsNoNodeAfterAnEnd() {
 	}
 
 	wentDown := bootsAgain(t, x.agents...)
-	expectWords(t, x.run(3, "resume").Stdout, "a1 was not rebooted", "the run ended before the node received the reboot request", "Belay did not stop K3s")
+	r := x.run(3, "resume").Report
+	expectSystemChange(t, r, "a1", "unchanged", systemChange{})
+	expectWords(t, r.Of("a1").End.Why, "the run ended before the node received the reboot request")
 	if down := wentDown(); down != "" {
 		t.Errorf("down went: %s", down)
 	}

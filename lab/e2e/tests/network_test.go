@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -42,11 +43,6 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 
 	x.hasShortDeadlines()
 	x.soaking()
-	for _, r := range x.journal() {
-		if r.Name == "network" && r.Step == "n1.baseline" && !strings.Contains(r.Says, "can reach 1 of") {
-			t.Fatalf("before the stop: %s", r.Says)
-		}
-	}
 	labtest.Must(t, x.n, "sh", "-ec", `nft add table ip cut
 		nft add chain ip cut out '{ type filter hook output priority 0; }'
 		nft add rule ip cut out ip daddr `+address+` drop`)
@@ -76,5 +72,16 @@ func TestNodeThatLosesItsPods(t *testing.T) {
 	x.check(r, 3, "upgrade", "(a node loses its pods)")
 	if why := r.Report.Turn; why == nil || !strings.Contains(why.Why, "network") || !strings.Contains(why.Why, address) {
 		t.Errorf("it went back because of %+v", why)
+	}
+	var before struct{ Reached []string }
+	for _, g := range r.Report.Gates {
+		if g.Name == "network" && g.Step == "n1.baseline" {
+			if err := json.Unmarshal(g.Evidence, &before); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if len(before.Reached) != 1 {
+		t.Errorf("before the stop it reached %v", before.Reached)
 	}
 }

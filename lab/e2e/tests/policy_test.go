@@ -26,11 +26,14 @@ func TestPolicyFile(t *testing.T) {
 	keys := []string{"channel: stable", atNight, "approval: true", fmt.Sprintf("freeze: [{from: %s, to: %s, why: harvest}]", day(9), day(10))}
 	u.follows(keys...)
 	u.setClock(u.at(1, 2))
-	u.passes(0, "waiting", "first seen 0 days ago")
+	oldEnough := u.passes(0, "waiting").NextStart
+	if oldEnough.Before(u.at(7, 2)) || oldEnough.After(u.at(8, 3)) {
+		t.Fatalf("the release is seven days old at %s", oldEnough)
+	}
 	u.setClock(u.at(4, 3))
-	u.passes(0, "waiting", "first seen 3 days ago, the policy requires 7")
+	u.waitsUntil(oldEnough)
 	u.setClock(u.at(8, 3))
-	first := u.passes(0, "needs-approval", "waiting: the plan is not approved.").Run
+	first := u.passes(0, "needs-approval").Run
 	u.passes(0, "needs-approval")
 	u.run(0, "plan", "show", first)
 	u.run(0, "approve", first)
@@ -40,13 +43,13 @@ func TestPolicyFile(t *testing.T) {
 	u.run(0, "approve", belay.State+"/auto/"+second+".yaml")
 
 	u.setClock(u.at(10, 3))
-	u.passes(0, "waiting", "waiting: frozen until "+day(10)+" (harvest).")
+	u.startsAt(u.passes(0, "waiting", "harvest"), u.at(11, 2))
 	u.run(0, "auto", "pause", "36h")
 	u.setClock(u.at(11, 3))
-	u.passes(0, "waiting", "waiting: paused until")
+	u.waitsUntil(u.at(12, 2))
 	u.setClock(u.at(11, 20))
-	next := u.passes(0, "waiting", "waiting: outside the maintenance window.").NextStart
-	u.setClock(next)
+	u.waitsUntil(u.at(12, 2))
+	u.setClock(u.at(12, 2))
 	u.policyStatusOf(u.run(0, "tend", "--dry-run"), "due")
 	u.stable.Store("nothing")
 	u.passes(0, "no-answer")
@@ -58,22 +61,19 @@ func TestPolicyFile(t *testing.T) {
 	u.losesPower()
 	life = u.life()
 	u.setClock(u.at(12, 9))
-	next = u.passes(3, "waiting", "outside the maintenance window").NextStart
+	u.startsAt(u.passes(3, "waiting"), u.at(13, 2))
 	u.keeps(life)
 	u.tidy()
 
-	u.setClock(next)
+	u.setClock(u.at(13, 2))
 	u.types("touch /var/lib/not-a-folder")
 	u.follows("channel: stable", atNight, "backupTo: /var/lib/not-a-folder/belay")
-	next = u.passes(3, "blocked", "copy-backup", "The retry is waiting: a run already took place").NextStart
+	u.startsAt(u.passes(3, "blocked", "copy-backup"), u.at(14, 2))
 	u.keeps(life)
 	u.follows(keys...)
 	u.run(0, "approve", u.passes(0, "needs-approval").Run)
 
-	if !next.Equal(u.at(14, 2)) {
-		t.Fatalf("the next start is %s", next)
-	}
-	u.setClock(next)
+	u.setClock(u.at(14, 2))
 	before := u.sight()
 	u.passes(0, "up-to-date")
 	u.runsVersion(labtest.To)
@@ -83,8 +83,8 @@ func TestPolicyFile(t *testing.T) {
 	u.types("mount --bind -o ro " + belay.State + " " + belay.State)
 	u.passes(4, "needs-human", "Read-only")
 	u.passes(4, "needs-human")
-	u.hasTold("waiting", "needs approval", "needs approval", "waiting", "run stopped, K3s unchanged", "waiting",
-		"run stopped, K3s unchanged", "blocked", "needs approval", "run succeeded", "needs manual intervention")
+	u.hasTold("policy waiting", "policy needs-approval", "policy needs-approval", "policy waiting", "ended unchanged", "policy waiting",
+		"ended unchanged", "policy blocked", "policy needs-approval", "ended committed", "policy needs-human")
 	u.types("umount "+belay.State, "belay auto disable", "test ! -e /etc/systemd/system/belay.timer")
 	u.lostNoWrite()
 }
@@ -163,14 +163,15 @@ func TestPolicyWithAnAgent(t *testing.T) {
 	u.setClock(u.at(2, 4))
 	p := u.passesUntil("outcome", "n1.stop")
 	u.setClock(u.at(2, 5))
-	next := u.policyStatusOf(u.ends(p, 3), "waiting", "outside the maintenance window").NextStart
+	next := u.at(3, 2)
+	u.startsAt(u.policyStatusOf(u.ends(p, 3), "waiting"), next)
 	u.allRun(labtest.To, labtest.From)
 	life := u.life()
 	u.setClock(next)
 	u.passes(0, "up-to-date")
 	u.allRun(labtest.To, labtest.To)
 	u.keeps(life)
-	u.hasTold("blocked", "waiting", "run halted, mixed versions", "waiting", "run succeeded")
+	u.hasTold("policy blocked", "policy waiting", "ended halted", "policy waiting", "ended committed")
 }
 
 // TestPolicyClimbs: over two minor versions, each window has one rung. A release that a user takes back stays away.
@@ -179,8 +180,9 @@ func TestPolicyClimbs(t *testing.T) {
 	u := newUnattended(t, "v1.34.12+k3s1", lab.Options{})
 	u.follows("version: v1.36.5+k3s1", atNight)
 	u.setClock(u.at(1, 2))
-	u.passes(0, "waiting", "already took place in this maintenance window")
-	next := u.passes(0, "waiting", "already took place in this maintenance window").NextStart
+	next := u.at(2, 2)
+	u.waitsUntil(next)
+	u.waitsUntil(next)
 	u.runsVersion("v1.35.9+k3s1")
 	u.setClock(next)
 	u.passes(0, "up-to-date")

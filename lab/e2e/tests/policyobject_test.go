@@ -68,7 +68,7 @@ func TestPolicyObject(t *testing.T) {
 	u.policyStatusOf(u.ends(p, 0), "up-to-date")
 	u.isJudged("UpToDate", status.CurrentStatus, "Healthy")
 	u.runsVersion(labtest.Next)
-	u.hasTold("waiting", "invalid policy", "needs manual intervention", "rolled back", "upgrade rolled back", "run succeeded")
+	u.hasTold("policy waiting", "policy invalid", "ended needs-human", "ended restored", "policy went-back", "ended committed")
 }
 
 // needsAHuman: the way back cannot remove a file of the run, until a human has repaired that.

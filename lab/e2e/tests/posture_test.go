@@ -90,8 +90,8 @@ func (x *box) rehearsesAHole() {
 	t := x.t
 	x.offerBad(bad.Spec{Kind: bad.Anonymous, Tag: labtest.To})
 	r := x.run(1, "rehearse", "--to", labtest.To, "--soak", "1s").Report
-	if !strings.Contains(r.Verdict, "would be rolled back") || !strings.Contains(r.Verdict, "anonymous") {
-		t.Errorf("the verdict: %s", r.Verdict)
+	if len(r.Posture) != 1 || !slices.ContainsFunc(r.Posture[0].Worse, func(c belay.PostureChange) bool { return c.Control == "api-anonymous" }) {
+		t.Errorf("the posture: %+v", r.Posture)
 	}
 	if next := strings.Join(r.Next, "\n"); !strings.Contains(next, "belay-posture-api-anonymous") {
 		t.Errorf("the report does not say how to accept it: %s", next)

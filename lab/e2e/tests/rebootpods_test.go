@@ -28,7 +28,9 @@ func TestRebootMindsPods(t *testing.T) {
 	reboot := []string{"reboot", "--all", "--without", "n1", "--soak", "2s", "--yes"}
 
 	x.hasShortDeadlines()
-	expectWords(t, x.run(3, reboot...).Stdout, "a1 was not rebooted", "PodDisruptionBudget web allows no eviction")
+	held := x.run(3, reboot...).Report
+	expectSystemChange(t, held, "a1", "unchanged", systemChange{})
+	expectWords(t, held.End.Why, "PodDisruptionBudget web")
 	x.expectCordoned("")
 
 	x.b.Env = nil

@@ -31,7 +31,7 @@ func TestRegularBackups(t *testing.T) {
 	expectWords(t, status.Trouble, share+" is not mounted")
 	expectWords(t, u.types("cat "+metrics+"/*"), "belay_backup_failed 1")
 	u.hasBackups(map[string]string{status.Backup.Run: "regular"})
-	u.hasTold("backups are failing", "up to date")
+	u.hasTold("backup failing", "policy up-to-date")
 	if written := u.types("ls -A " + share); written != "" {
 		t.Errorf("the mount point has %s", written)
 	}
@@ -53,7 +53,7 @@ func TestRegularBackups(t *testing.T) {
 	u.losesItsData()
 	passesAt("blocked", 3, 9)
 	u.passes(0, "blocked", "different cluster", good)
-	u.hasTold("backups are failing", "up to date", "backups recovered", "blocked")
+	u.hasTold("backup failing", "policy up-to-date", "backup working", "policy blocked")
 	expectWords(t, u.asksFirst("belay restore --identity key --backup "+share), "belay restore "+good)
 
 	confirmed := u.run(0, "backup", "--new-cluster").Report.Run

@@ -60,7 +60,7 @@ func TestRings(t *testing.T) {
 	for _, shop := range []*unattended{byFile, byWeb} {
 		shop.setClock(shop.at(1, 2))
 		shop.passes(2, "invalid", "the channel file cannot be used")
-		shop.hasTold("invalid policy")
+		shop.hasTold("policy invalid")
 	}
 	byFile.put(broughtTo, "<html>Sign in</html>")
 	byFile.passes(2, "invalid", "it is not JSON")
@@ -76,7 +76,10 @@ func TestRings(t *testing.T) {
 	office.setClock(office.at(9, 2))
 	office.passes(0, "up-to-date", labtest.To)
 	office.setClock(office.at(12, 1))
-	expectWords(t, office.run(0, "tend").Stdout, "No regressions")
+	office.run(0, "tend")
+	if done := office.run(0, "report").Report.FollowUps; len(done) == 0 || len(done[len(done)-1].Worse) > 0 {
+		t.Fatalf("the follow-ups: %+v", done)
+	}
 	shopsStay()
 	office.setClock(office.at(12, 3))
 	office.passes(0, "up-to-date")
@@ -109,10 +112,13 @@ func TestWorseFollowUpHolds(t *testing.T) {
 	})
 	u.follows("version: v1.36.40+k3s1", atNight, "publishAfter: 1d")
 	u.setClock(u.at(3, 9))
-	run := u.passes(0, "blocked", "found a regression").Run
+	run := u.passes(0, "blocked").Run
+	if done := u.run(0, "report", run).Report.FollowUps; len(done) == 0 || len(done[len(done)-1].Worse) == 0 {
+		t.Fatalf("the follow-ups: %+v", done)
+	}
 	u.types("! grep k3s1 office.json")
 	u.run(0, "auto", "approve", run)
-	u.passes(0, "waiting", "outside the maintenance window")
+	u.waitsUntil(u.at(4, 2))
 	expectWords(t, u.types("cat office.json"), labtest.To)
 	u.resumesTheWithdrawal()
 }

@@ -113,14 +113,18 @@ func TestRebootOfOneServer(t *testing.T) {
 
 	x.hasHook("lock", "#!/bin/sh\nk3s kubectl -n kube-system get ds kured -o jsonpath={.metadata.annotations} > /root/lock-$1\n")
 	x.shell("mv /srv/repo /srv/away; echo UPDATE_RETRY_SECONDS=0 > " + hooksDir + "update-apt.conf")
-	expectWords(t, x.run(3, update...).Stdout, "apt could not update its package lists", "Belay did not stop K3s")
+	failed := x.run(3, update...).Report
+	expectSystemChange(t, failed, "n1", "unchanged", systemChange{})
+	expectWords(t, failed.Step("n1.update").Says, "apt could not update its package lists")
 	x.shell("mv /srv/away /srv/repo; rm /root/told")
 	if now := bootOf(t, x.n); now != boot {
 		t.Fatal("it has rebooted after a failed update")
 	}
 
 	wentDown := bootsAgain(t, x.n)
-	expectWords(t, x.rebootsItself(update...).Stdout, "n1 was updated and rebooted", "Packages updated: 1 (kernel)")
+	r := x.rebootsItself(update...).Report
+	expectSystemChange(t, r, "n1", "committed", systemChange{updated: true, rebooted: true})
+	expectWords(t, string(r.JSON), "Packages updated: 1 (kernel)") // from the hook
 	if down := wentDown(); down != "n1" {
 		t.Errorf("down went: %s", down)
 	}
@@ -139,7 +143,7 @@ func TestRebootOfOneServer(t *testing.T) {
 func (x *box) rebootsAllServers() {
 	t := x.t
 	client, wentDown := x.steadyClient(), bootsAgain(t, x.servers...)
-	expectWords(t, x.rebootsItself("reboot", "--all", "--soak", "5s", "--yes").Stdout, "has finished 3 of 3 nodes")
+	expectResult(t, x.rebootsItself("reboot", "--all", "--soak", "5s", "--yes").Report, "committed", "n1", "n2", "n3")
 	x.expectServed(client)
 	if down := wentDown(); down != "n2 n3 n1" && down != "n3 n2 n1" {
 		t.Errorf("down went: %s", down)
@@ -158,7 +162,8 @@ func TestNodeStaysDown(t *testing.T) {
 		labtest.Must(t, n, "touch", "/run/reboot-required")
 	}
 	r := x.run(4, "reboot", "--drain", "--soak", "2s", "--yes")
-	expectWords(t, r.Stdout, "a1 did not finish rebooting within", "Not started: a2")
+	expectSystemChange(t, r.Report, "a1", "needs-human", systemChange{})
+	expectNotReached(t, r.Report, "a2.drain")
 	expectWords(t, x.shell("cat /root/told"), "a1 needs manual intervention. It did not come up")
 	if x.agents[0].Running() || !x.agents[1].Running() {
 		t.Fatal("only a1 should be down")
@@ -167,7 +172,9 @@ func TestNodeStaysDown(t *testing.T) {
 	if err := x.agents[0].Boot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	expectWords(t, x.run(3, "resume").Stdout, "has finished 1 of 2 nodes")
+	r = x.run(3, "resume")
+	expectResult(t, r.Report, "committed", "a1")
+	expectResult(t, r.Report, "unchanged", "a2")
 	x.expectCordoned("")
 
 	x.b.Env = nil
@@ -175,7 +182,11 @@ func TestNodeStaysDown(t *testing.T) {
 	hasUpdate(t, x.agents[1], "editor")
 	wentDown := bootsAgain(t, x.agents...)
 	r = x.run(0, "reboot", "--update", "--drain", "--without", "n1", "--soak", "2s", "--yes")
-	expectWords(t, r.Stdout, "a1 was updated without a reboot", "a2 was updated and rebooted", "skipped, because the node requires no reboot")
+	expectSystemChange(t, r.Report, "a1", "committed", systemChange{updated: true})
+	expectSystemChange(t, r.Report, "a2", "committed", systemChange{updated: true, rebooted: true})
+	if drain := r.Report.Step("a1.drain"); !drain.Proof().Needless {
+		t.Errorf("a1 was drained: %+v", drain)
+	}
 	if down := wentDown(); down != "a2" {
 		t.Errorf("down went: %s", down)
 	}
@@ -200,7 +211,11 @@ func TestPolicyReboots(t *testing.T) {
 	hasUpdate(t, agent, "editor")
 	u.setClock(u.at(2, 2))
 	u.passes(0, "up-to-date")
-	expectWords(t, u.run(0, "report").Stdout, "a1 was updated and rebooted", "left the node")
+	r := u.run(0, "report").Report
+	expectSystemChange(t, r, "a1", "committed", systemChange{updated: true, rebooted: true})
+	if drain := r.Step("a1.drain"); drain.State != "done" || drain.Proof().Needless {
+		t.Errorf("a1 was not drained: %+v", drain)
+	}
 	u.setClock(u.at(2, 4))
 	u.passes(0, "up-to-date")
 	if down := wentDown(); down != "a1" || len(u.runs()) != 1 {

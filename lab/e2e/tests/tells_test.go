@@ -41,12 +41,7 @@ func (x *box) tells() *inbox {
 			<-r.Context().Done()
 			return
 		}
-		body, _ := io.ReadAll(r.Body)
-		one := told{path: r.URL.Path, Text: string(body)}
-		_ = json.Unmarshal(body, &one)
-		in.mu.Lock()
-		in.received = append(in.received, one)
-		in.mu.Unlock()
+		in.receive(r)
 	})}
 	go func() { _ = server.Serve(l) }()
 	x.t.Cleanup(func() { _ = server.Close() })
@@ -59,6 +54,15 @@ func (x *box) tells() *inbox {
 		x.t.Fatal(err)
 	}
 	return in
+}
+
+func (in *inbox) receive(r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	one := told{path: r.URL.Path, Text: string(body)}
+	_ = json.Unmarshal(body, &one)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.received = append(in.received, one)
 }
 
 // of gives what a path has received.

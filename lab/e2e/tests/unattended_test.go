@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,11 +23,12 @@ const (
 	byTheTest = "/etc/systemd/system/belay.service.d/test.conf"
 )
 
-// unattended is a server with a channel server, a clock for Belay, and a file that gets its messages.
+// unattended is a server with a channel server, a clock for Belay, and a file and a webhook that get its messages.
 type unattended struct {
 	*box
 	stable atomic.Value
 	today  time.Time
+	hook   inbox
 }
 
 // policyStatus is what a pass says.
@@ -54,7 +56,7 @@ func (x *box) withoutPeople() *unattended {
 	u.b.Env = []string{"LD_PRELOAD=/root/clock.so", "LAB_CLOCK=/root/clock"}
 	u.put(byTheTest, "[Unit]\nConditionPathExists=/never\n")
 	u.put("/etc/default/belay", "BELAY_CHANNELS=http://127.0.0.1:8098\nBELAY_NO_FOLLOW_UP=true\nBELAY_WITNESS=none\nBELAY_MIRROR="+u.b.Mirror+"\n")
-	u.put("/etc/belay/notify.yaml", `notify: [{command: "tee -a /root/told"}]`)
+	u.put("/etc/belay/notify.yaml", `notify: [{command: "tee -a /root/told"}, {webhook: "http://127.0.0.1:8098/hook"}]`)
 	u.put("/root/policy.yaml", blockOf(t, "docs/manual/automate.md", "Write a"))
 	u.stable.Store(labtest.To)
 	u.serveChannel()
@@ -76,6 +78,10 @@ func (u *unattended) serveChannel() {
 		u.t.Fatal(err)
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/hook" {
+			u.hook.receive(r)
+			return
+		}
 		http.Redirect(w, r, fmt.Sprint("/releases/tag/", u.stable.Load()), http.StatusFound)
 	})}
 	go func() { _ = server.Serve(l) }()
@@ -147,11 +153,28 @@ func (u *unattended) losesPower() {
 	u.serveChannel()
 }
 
-// hasTold compares the titles of all messages so far.
-func (u *unattended) hasTold(titles ...string) {
+// hasTold compares the event and state of all messages so far.
+func (u *unattended) hasTold(messages ...string) {
 	u.t.Helper()
-	if got := u.types("sed -n 's/^Belay: //p' told"); got != strings.Join(titles, "\n") {
-		u.t.Errorf("people were told:\n%s\nand not: %v", u.types("cat told"), titles)
+	var got []string
+	for _, one := range u.hook.of("/hook") {
+		got = append(got, one.Event+" "+one.State)
+	}
+	if !slices.Equal(got, messages) {
+		u.t.Errorf("people were told %q, wanted %q:\n%s", got, messages, u.types("cat told"))
+	}
+}
+
+// waitsUntil makes a pass that must wait, and name this time as the next start.
+func (u *unattended) waitsUntil(next time.Time) {
+	u.t.Helper()
+	u.startsAt(u.passes(0, "waiting"), next)
+}
+
+func (u *unattended) startsAt(status policyStatus, next time.Time) {
+	u.t.Helper()
+	if !status.NextStart.Equal(next) {
+		u.t.Fatalf("the next start is %s, wanted %s: %s", status.NextStart, next, status.Says)
 	}
 }
 

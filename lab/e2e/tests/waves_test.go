@@ -50,7 +50,7 @@ func TestServerWithWaves(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.check(r, 3, "upgrade")
-	expectWords(t, r.Report.Verdict, "was rolled back. a1 runs "+labtest.From)
+	expectResult(t, r.Report, "restored", "a1")
 	t.Log(r.Report.Verdict)
 
 	var stopped []string
