@@ -23,6 +23,7 @@ use crate::session::{ClusterAccess, NodeHelper, Session};
 
 mod cause;
 mod earlier_version;
+mod restarted;
 mod restored_workloads;
 mod servers;
 mod soak;
@@ -30,6 +31,7 @@ mod states;
 mod waiting;
 
 pub use earlier_version::wait_for_applications;
+pub use restarted::accept_stable_restart;
 pub use soak::soak;
 pub use states::{GateStates, SinceStart};
 

@@ -7,6 +7,7 @@ use belay_facts::Digest;
 use belay_steps::{LocalVolumes, Restorable};
 use serde_json::Value;
 
+use crate::crashes::Crashes;
 use crate::faults::Reads;
 use crate::replica_sets::Restarts;
 
@@ -39,6 +40,7 @@ pub struct Node {
     pub joined_later: bool,
     pub starts: u32,
     pub boots: u32,
+    pub crashes: Crashes,
     pub open_run: Option<String>,
     /// The proofs of the steps that it has taken, by run and step.
     pub proofs: BTreeMap<(String, String), Value>,

@@ -96,6 +96,7 @@ fn typed<T: serde::de::DeserializeOwned>(value: Value) -> T {
 }
 
 fn answer(cluster: &mut Cluster, name: &str, request: &Request) -> Reply {
+    cluster.node(name).advance_crashes();
     let node = cluster.node(name).clone();
     let held = |run| typed(json!({ "run": run, "generation": 1, "by": null, "life": "unknown", "last": "fenced" }));
     match request {
@@ -205,9 +206,14 @@ fn etcd(cluster: &Cluster, node: &Node) -> Value {
 }
 
 fn observation(cluster: &Cluster, node: &Node) -> Value {
+    let (active_state, sub_state) = match (node.is_running, node.crashes.is_restarting) {
+        (true, true) => ("activating", "auto-restart"),
+        (true, false) => ("active", "running"),
+        (false, _) => ("inactive", "running"),
+    };
     json!({
-        "active-state": if node.is_running { "active" } else { "inactive" }, "sub-state": "running", "result": "success",
-        "invocation": node.starts.to_string(), "restarts": 0, "main-pid": 812, "exe": null,
+        "active-state": active_state, "sub-state": sub_state, "result": "success",
+        "invocation": node.starts.to_string(), "restarts": node.crashes.restarts, "main-pid": 812, "exe": null,
         "data-hash": digest(&node.version).hex(), "exe-digest": digest(&node.version), "containerd": true,
         "etcd": etcd(cluster, node), "boot-id": boot_id(node), "uptime": Span::seconds(1000),
         "wall": Clock::of_this_machine().wall().as_millisecond(),

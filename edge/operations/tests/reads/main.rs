@@ -14,6 +14,7 @@
 
 mod api;
 mod cluster;
+mod crashes;
 mod dead_share;
 mod faults;
 mod helper;

@@ -26,12 +26,13 @@ impl Take for Gate {
             watch_dns(session, recorder).await;
         }
         session.must_lift_cordon = may_be_cordoned(recorder);
-        let expected = match recorder.proofs_for_gates() {
+        let mut expected = match recorder.proofs_for_gates() {
             Err(unreadable) if recorder.state().turn().is_some() => {
                 return ask_without_proofs(session, gate_states, step, recorder, &unreadable).await;
             }
             proofs => expectation(session, step, recorder, proofs?),
         };
+        gates::accept_stable_restart(session, step, &mut expected, recorder).await?;
         let answers = gates::ask_all(session, gate_states, step, &expected, recorder).await;
         let mut impact = Impact::default();
         match &answers {
