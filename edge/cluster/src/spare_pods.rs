@@ -79,7 +79,7 @@ impl Api {
         };
         let mut unwanted: Vec<Pod> = found.into_iter().flatten().filter(is_unwanted).collect();
         if unwanted.iter().any(is_former) {
-            // A former pod may be the only one that works. If it goes back to its ReplicaSet, it is no spare any more.
+            // A former pod may be the only one that works. If it returns to its ReplicaSet, it is no spare any more.
             for add_on in ExchangedAddOn::ALL {
                 self.undo_exchange(add_on).await?;
             }

@@ -49,7 +49,7 @@ impl Range {
 }
 
 /// A measured time without the API, from `docs/performance.md`.
-const ELSEWHERE: &str = "7.58 s (median of 5, K3s 1.35.4 to 1.35.12, SQLite, 2 CPUs; docs/performance.md)";
+const ELSEWHERE: &str = "9.3 s (median of 10, K3s 1.36.2 to 1.36.3, SQLite, 2 CPUs; docs/performance.md)";
 
 impl Expected {
     pub(super) fn of(node: &NodeFacts, plan: Option<&NodePlan>, measured: &[MeasuredRun]) -> Self {
