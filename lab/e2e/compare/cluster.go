@@ -84,6 +84,10 @@ func Prepare(ctx context.Context, l *lab.Lab, dir string, s Setting, c Controlle
 	if err := errors.Join(b.apply(ctx, app), b.waitForAddOns(ctx, s.From)); err != nil {
 		return nil, err
 	}
+	// After a boot, reset waits until every pod has restarted. One that had never started would hold it up for ever.
+	if _, err := k3s.Kubectl(ctx, first, "rollout", "status", "daemonset/answer", "--timeout=120s"); err != nil {
+		return nil, err
+	}
 	for _, n := range b.servers {
 		// Its images are imported. A K3s that has a registry imports nothing when it starts.
 		if _, err := n.Must(ctx, "sh", "-ec", "systemctl stop k3s; rm -f "+k3s.DataDir+"/agent/images/*; sync"); err != nil {
