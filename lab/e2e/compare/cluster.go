@@ -50,6 +50,7 @@ type Bench struct {
 	offered release.Dir
 	// isFresh is true while the cluster is healthy on the old version, without a trace of an upgrade.
 	isFresh bool
+	log     strings.Builder
 }
 
 // Prepare makes the cluster with the old version and an application, and saves all disks. Its files on the host go into dir.

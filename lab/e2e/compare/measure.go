@@ -21,6 +21,7 @@ const (
 	aftermath = 40 * time.Second
 	// addOnsLimit is how long K3s gets to replace its add-ons after the method has finished.
 	addOnsLimit = 2 * time.Minute
+	logLines    = 5000
 )
 
 // Measure makes one run.
@@ -28,6 +29,7 @@ func (b *Bench) Measure(ctx context.Context, method Method) (run Run, err error)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	run.Method = method
+	b.log.Reset()
 	if err := b.reset(ctx); err != nil {
 		return run, err
 	}
@@ -65,11 +67,28 @@ func (b *Bench) Measure(ctx context.Context, method Method) (run Run, err error)
 	failed, ingressDown := gap.Failures(requests)
 	_, apiDown := gap.Failures(reads)
 	run.Requests, run.Failed, run.IngressDowntime, run.APIDowntime = len(requests), failed, ingressDown.Seconds(), apiDown.Seconds()
+	for _, request := range requests {
+		if errors.Is(request.Err, gap.ErrLate) {
+			run.Late++
+		}
+		if !request.OK {
+			fmt.Fprintf(&b.log, "%s failed after %s: %v\n", request.Start.Format(time.StampMilli), request.End.Sub(request.Start), request.Err)
+		}
+	}
 	run.Watched, b.isFresh = time.Since(begin).Seconds(), method == Restart
 	return run, poll(ctx, "the API to list what was written", func() bool {
 		run.LostWrites, run.Writes, err = writer.Lost(ctx)
 		return err == nil
 	})
+}
+
+// Log is what explains the last run: Belay's report, the failed requests, and the logs of K3s.
+func (b *Bench) Log(ctx context.Context) string {
+	text := b.log.String()
+	for _, n := range b.servers {
+		text += fmt.Sprintf("\nK3s on %s:\n%s", n.Name, k3s.Log(ctx, n, logLines))
+	}
+	return text
 }
 
 // startClients returns once the machine is quiet, and both clients are served.
@@ -122,6 +141,7 @@ func (b *Bench) change(ctx context.Context, run *Run) (err error) {
 
 func (b *Bench) upgradeByBelay(ctx context.Context, run *Run) error {
 	r, err := b.belay.Run(ctx, "upgrade", "--to", b.setting.To, "--yes")
+	b.log.WriteString(r.Stdout)
 	if expected := map[bool]int{false: 0, true: 3}[b.setting.Crashes]; err != nil || r.Code != expected {
 		return errors.Join(err, errors.New(r.String()))
 	}

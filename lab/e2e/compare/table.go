@@ -49,8 +49,10 @@ type Run struct {
 	Seconds float64 `json:"seconds"`
 	Watched float64 `json:"watched"`
 	// Requests went to the application, through Traefik.
-	Requests        int     `json:"requests"`
-	Failed          int     `json:"failed"`
+	Requests int `json:"requests"`
+	Failed   int `json:"failed"`
+	// Late are those of the failed ones that got a good response after the timeout.
+	Late            int     `json:"late"`
 	IngressDowntime float64 `json:"ingress-downtime"`
 	// ReportedDowntime is the longest one of an Ingress route in Belay's report.
 	ReportedDowntime float64 `json:"reported-downtime,omitempty"`
@@ -94,6 +96,7 @@ func row(method Method, runs []Run) string {
 	states := map[string]int{}
 	for _, r := range runs {
 		sum.Requests, sum.Failed, sum.Writes, sum.LostWrites = sum.Requests+r.Requests, sum.Failed+r.Failed, sum.Writes+r.Writes, sum.LostWrites+r.LostWrites
+		sum.Late += r.Late
 		states[r.State]++
 	}
 	ends := slices.Sorted(maps.Keys(states))
@@ -110,6 +113,10 @@ func row(method Method, runs []Run) string {
 	if len(times) < len(runs) {
 		total = append(total, fmt.Sprintf("%d did not finish", len(runs)-len(times)))
 	}
-	return fmt.Sprintf("| %s | %d | %d of %d | %s | %s | %d of %d | %s |\n", method, len(runs), sum.Failed, sum.Requests,
+	failed := fmt.Sprintf("%d of %d", sum.Failed, sum.Requests)
+	if sum.Late > 0 {
+		failed += fmt.Sprintf(" (%d late)", sum.Late)
+	}
+	return fmt.Sprintf("| %s | %d | %s | %s | %s | %d of %d | %s |\n", method, len(runs), failed,
 		gap.Spread(gap.Each(runs, func(r Run) float64 { return r.APIDowntime }), 1), strings.Join(total, "; "), sum.LostWrites, sum.Writes, strings.Join(ends, "; "))
 }

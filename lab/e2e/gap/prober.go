@@ -4,6 +4,7 @@ package gap
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -22,27 +23,37 @@ const (
 	// patience is for one answer. Shots overlap, so a server that accepts and
 	// says nothing costs no resolution.
 	patience = 2 * time.Second
+	// limit is how long StartClient's requests wait, to tell a late response from a lost one.
+	limit = 30 * time.Second
 )
+
+// ErrLate is the cause of a failed request that got a good response after the client's timeout: a node was busy, or TCP
+// had to send a packet again.
+var ErrLate = errors.New("the response came late")
 
 // Shot is one question to the API and whether it was answered.
 type Shot struct {
 	Start, End time.Time
 	OK         bool
+	// Err says why it failed.
+	Err error
 }
 
 // Prober sends requests until it is stopped.
 type Prober struct {
-	ask    func(context.Context) bool
-	mu     sync.Mutex
-	shots  []Shot
-	cancel context.CancelFunc
-	flying sync.WaitGroup
+	ask func(context.Context) error
+	// timeout is the time after which a request has failed.
+	timeout time.Duration
+	mu      sync.Mutex
+	shots   []Shot
+	cancel  context.CancelFunc
+	flying  sync.WaitGroup
 }
 
 // StartProber probes the server of an administrator's kubeconfig. With several, a request goes on to the next server if one
 // does not answer. Each request has a connection of its own, and reads an object: an answer needs API, authorisation and datastore.
 func StartProber(ctx context.Context, kubeconfigs ...[]byte) (*Prober, error) {
-	var servers []func(context.Context) bool
+	var servers []func(context.Context) error
 	for _, kubeconfig := range kubeconfigs {
 		config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 		if err != nil {
@@ -56,44 +67,55 @@ func StartProber(ctx context.Context, kubeconfigs ...[]byte) (*Prober, error) {
 		servers = append(servers, get(client, config.Host+"/api/v1/namespaces/kube-system"))
 	}
 	var last atomic.Int64
-	return start(ctx, func(ctx context.Context) bool {
+	return start(ctx, patience*time.Duration(len(servers)), func(ctx context.Context) (err error) {
 		first := int(last.Load())
 		for try := range servers {
-			if at := (first + try) % len(servers); servers[at](ctx) {
+			at := (first + try) % len(servers)
+			if err = servers[at](ctx); err == nil {
 				last.Store(int64(at))
-				return true
+				break
 			}
 		}
-		return false
+		return err
 	}), nil
 }
 
 // StartClient requests the URLs in turn, and never repeats a request that fails.
 func StartClient(ctx context.Context, urls ...string) *Prober {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: limit}
 	var sent atomic.Int64
-	return start(ctx, func(ctx context.Context) bool { return get(client, urls[int(sent.Add(1))%len(urls)])(ctx) })
+	return start(ctx, patience, func(ctx context.Context) error {
+		begin := time.Now()
+		err := get(client, urls[int(sent.Add(1))%len(urls)])(ctx)
+		if err == nil && time.Since(begin) > patience {
+			return ErrLate
+		}
+		return err
+	})
 }
 
-func get(client *http.Client, url string) func(context.Context) bool {
-	return func(ctx context.Context) bool {
+func get(client *http.Client, url string) func(context.Context) error {
+	return func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
-			return false
+			return err
 		}
 		response, err := client.Do(request)
 		if err != nil {
-			return false
+			return err
 		}
 		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return fmt.Errorf("%s: %s", url, response.Status)
+		}
 		_, err = io.Copy(io.Discard, response.Body)
-		return err == nil && response.StatusCode == http.StatusOK
+		return err
 	}
 }
 
-func start(ctx context.Context, ask func(context.Context) bool) *Prober {
+func start(ctx context.Context, timeout time.Duration, ask func(context.Context) error) *Prober {
 	ctx, cancel := context.WithCancel(ctx)
-	p := &Prober{ask: ask, cancel: cancel}
+	p := &Prober{ask: ask, timeout: timeout, cancel: cancel}
 	p.flying.Add(1)
 	go func() {
 		defer p.flying.Done()
@@ -113,11 +135,11 @@ func start(ctx context.Context, ask func(context.Context) bool) *Prober {
 
 func (p *Prober) shoot(ctx context.Context) {
 	s := Shot{Start: time.Now()}
-	s.OK = p.ask(ctx)
-	if ctx.Err() != nil && !s.OK {
+	s.Err = p.ask(ctx)
+	s.OK, s.End = s.Err == nil, time.Now()
+	if ctx.Err() != nil && !s.OK && s.End.Sub(s.Start) < p.timeout {
 		return // we hung up, not the server
 	}
-	s.End = time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.shots = append(p.shots, s)

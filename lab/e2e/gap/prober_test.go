@@ -77,3 +77,25 @@ func TestFailuresCountADowntimeThatHasNotEnded(t *testing.T) {
 		t.Errorf("%d failed in %s", failed, downtime)
 	}
 }
+
+func TestALateResponseFailsWithItsOwnCause(t *testing.T) {
+	var received atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		switch received.Add(1) {
+		case 1:
+			time.Sleep(patience + Every) // The server is slow.
+		case 2:
+			w.WriteHeader(http.StatusBadGateway)
+		}
+	}))
+	defer server.Close()
+	p := StartClient(t.Context(), server.URL)
+	has := func(cause string) bool {
+		return slices.ContainsFunc(p.Shots(), func(s Shot) bool { return !s.OK && s.Err.Error() == cause })
+	}
+	until(t, "the late response", func() bool { return has(ErrLate.Error()) })
+	p.Stop()
+	if !has(server.URL + ": 502 Bad Gateway") {
+		t.Error(p.Shots())
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"belay.dev/lab/e2e/cache"
@@ -26,6 +27,7 @@ On a real K3s with all its add-ons, in turn: a plain restart, an upgrade by the
 system-upgrade-controller, and an upgrade by Belay. Clients use the API and an
 application behind Traefik. Both releases need k3s-images.txt and their air-gap archive.
 Each run is saved immediately; run the command again to add the missing ones.
+The logs of each run and its failed requests are in gap/ in the cache directory.
 
   --controller DIR  has crd.yaml and system-upgrade-controller.yaml of the controller's release,
                     and images.tar from "docker save" with the two images that they name
@@ -100,6 +102,8 @@ func addRuns(ctx context.Context, l *lab.Lab, controller compare.Controller, rec
 			if err == nil {
 				err = record.Add(run)
 			}
+			log := fmt.Sprintf("%s-%d-%s.log", strings.TrimSuffix(record.Path, ".jsonl"), round+1, strings.ReplaceAll(string(method), " ", "-"))
+			err = errors.Join(err, os.WriteFile(log, []byte(b.Log(ctx)), 0o600))
 			if err != nil {
 				return fmt.Errorf("%s: %w", method, err)
 			}
