@@ -42,8 +42,23 @@ fn work(pods: &[Pod], revisions: &[Revision], now: Timestamp) -> Option<String> 
         .map(|pod| format!("Helm is running in pod {}/{}", pod.namespace().unwrap_or_default(), pod.name_any()));
     let pending = revisions
         .iter()
-        .find(|it| it.status.starts_with("pending-") && is_within(&it.secret.creation_timestamp, WORKS_FOR));
+        .filter(|it| it.status.starts_with("pending-") && is_within(&it.secret.creation_timestamp, WORKS_FOR))
+        .find(|it| !pods.iter().any(|pod| succeeded_after(pod, it)));
     in_pod.or(pending.map(|it| format!("Helm release {}/{} has the status {}", it.namespace, it.release, it.status)))
+}
+
+/// Whether this pod of a job is for the revision's release, and succeeded after the revision began. K3s replaces a running job
+/// when it upgrades, and the next one can skip the release. The record then stays pending, although no Helm is running.
+/// A container that has failed is about to run again.
+fn succeeded_after(pod: &Pod, revision: &Revision) -> bool {
+    let env = || pod.spec.iter().flat_map(|it| &it.containers).flat_map(|it| it.env.iter().flatten());
+    let has = |name: &str, value: &str| env().any(|it| it.name == name && it.value.as_deref() == Some(value));
+    let containers = pod.status.iter().flat_map(|it| it.container_statuses.iter().flatten());
+    let mut ends = containers.filter_map(|it| it.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref());
+    pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Succeeded")
+        && has("NAME", &revision.release)
+        && has("TARGET_NAMESPACE", &revision.namespace)
+        && revision.secret.creation_timestamp.as_ref().is_some_and(|began| ends.any(|end| end > began))
 }
 
 #[cfg(test)]
@@ -69,5 +84,31 @@ mod tests {
         assert!(work(&[], &pending, began).unwrap().ends_with("has the status pending-upgrade"));
         assert_eq!(work(&pod(json!({ "waiting": { "reason": "CrashLoopBackOff" } })), &[], began), None);
         assert_eq!(work(&running, &pending, began + WORKS_FOR), None);
+    }
+
+    #[test]
+    fn a_pending_record_is_abandoned_once_the_job_of_its_release_has_succeeded() {
+        let began: Timestamp = "2026-12-28T02:00:00Z".parse().unwrap();
+        let second = SignedDuration::from_secs(1);
+        let mut pending = [Revision {
+            namespace: "shop".into(),
+            release: "web".into(),
+            status: "pending-upgrade".into(),
+            ..Revision::default()
+        }];
+        pending[0].secret.creation_timestamp = Some(Time(began));
+        let works_after_job = |namespace: &str, release: &str, phase: &str, finished: Timestamp| {
+            let env = json!([{ "name": "NAME", "value": release }, { "name": "TARGET_NAMESPACE", "value": namespace }]);
+            let state =
+                json!({ "terminated": { "exitCode": i32::from(phase != "Succeeded"), "finishedAt": finished } });
+            let helm = json!({ "name": "helm", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state });
+            let pod = json!({ "spec": { "containers": [{ "name": "helm", "env": env }] }, "status": { "phase": phase, "containerStatuses": [helm] } });
+            work(&[serde_json::from_value(pod).unwrap()], &pending, began + second).is_some()
+        };
+        assert!(!works_after_job("shop", "web", "Succeeded", began + second));
+        assert!(works_after_job("shop", "web", "Succeeded", began - second), "somebody ran Helm after the job");
+        assert!(works_after_job("shop", "web", "Running", began + second), "the job tries again");
+        assert!(works_after_job("shop", "db", "Succeeded", began + second));
+        assert!(works_after_job("staging", "web", "Succeeded", began + second));
     }
 }
