@@ -94,25 +94,29 @@ fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: 
     // A server with the other version applies its own manifests at each of its starts, so only the last one can be blamed.
     if let Some(it) = due().filter(runs).find(stays).filter(|_| is_last) {
         let evidence = Evidence { add_on: Some(it.add_on.name().to_owned()), ..Evidence::default() };
-        let says = format!("K3s did not update an add-on: {}", it.left_open().says);
+        let says = format!("K3s did not update an add-on: {}", it.left_open(is_last).says);
         return GateResult::NotYet { says, evidence: json!(evidence) };
     }
     if let Some(it) = due().next().filter(|_| !is_late) {
         return GateResult::Working { says: format!("waiting for K3s to update {}", it.add_on.workload), late: false };
     }
-    let open: Vec<LeftOpen> = missing.iter().filter(runs).map(Missing::left_open).collect();
+    let open: Vec<LeftOpen> = missing.iter().filter(runs).map(|it| it.left_open(is_last)).collect();
     GateResult::yes_except("all add-on rollouts have finished", &open)
 }
 
 impl Missing {
-    fn left_open(&self) -> LeftOpen {
+    fn left_open(&self, is_last_server: bool) -> LeftOpen {
         let Replaced { workload, to, .. } = &self.add_on;
         let object = workload.to_lowercase().replace(" kube-system", "");
         LeftOpen {
             what: OpenKind::AddOn,
             name: workload.clone(),
             says: format!("{} runs version {} instead of {}", self.add_on.name(), self.runs.tag(), tag_of(to)),
-            next: format!("find out what pins its image: k3s kubectl -n kube-system describe {object}"),
+            next: if is_last_server {
+                format!("find out what pins its image: k3s kubectl -n kube-system describe {object}")
+            } else {
+                "bring all servers to the same version; K3s may change this add-on only then".to_owned()
+            },
         }
     }
 }
@@ -188,6 +192,21 @@ mod tests {
         let GateResult::Yes { evidence, .. } = judge_missing(&old, |_| false, false, true) else { panic!("no yes") };
         assert_eq!(Evidence::shown_in(&evidence).left_open.unwrap()[0].says, "coredns runs version 1 instead of 2");
         assert!(matches!(judge_missing(&old, |_| false, true, true), GateResult::NotYet { .. }));
+    }
+
+    #[test]
+    fn a_pin_is_suspected_only_after_the_last_server() {
+        let next = |is_last| {
+            let add_on =
+                Replaced { workload: "Deployment kube-system/traefik".into(), from: "t:1".into(), to: "t:2".into() };
+            let old = [Missing { add_on, runs: ImageName::parse("t:1").unwrap() }];
+            let GateResult::Yes { evidence, .. } = judge_missing(&old, |_| true, is_last, true) else {
+                panic!("the health check does not pass")
+            };
+            Evidence::shown_in(&evidence).left_open.unwrap().remove(0).next
+        };
+        assert_eq!(next(false), "bring all servers to the same version; K3s may change this add-on only then");
+        assert_eq!(next(true), "find out what pins its image: k3s kubectl -n kube-system describe deployment/traefik");
     }
 
     #[test]
