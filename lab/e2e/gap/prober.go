@@ -181,11 +181,12 @@ func (p *Prober) Stop() []Shot {
 
 // Outages are the times without an answer, each from the begin of the last
 // shot that was answered before a failed one to the end of the next that was:
-// never shorter than what a client saw. One that the shots do not enclose is
-// an error, because its length is not known.
+// never shorter than what a client saw. Those that overlap are one. One that
+// the shots do not enclose is an error, because its length is not known.
 func Outages(shots []Shot) ([]time.Duration, error) {
 	var outages []time.Duration
 	var before *Shot
+	var lastEnd time.Time
 	failed := false
 	for i := range shots {
 		switch s := &shots[i]; {
@@ -194,7 +195,14 @@ func Outages(shots []Shot) ([]time.Duration, error) {
 		case !s.OK:
 			failed = true
 		case failed:
-			outages = append(outages, s.End.Sub(before.Start))
+			if before.Start.Before(lastEnd) {
+				outages[len(outages)-1] += max(0, s.End.Sub(lastEnd))
+			} else {
+				outages = append(outages, s.End.Sub(before.Start))
+			}
+			if s.End.After(lastEnd) {
+				lastEnd = s.End
+			}
 			failed, before = false, s
 		default:
 			before = s

@@ -25,7 +25,8 @@ func TestOutagesReachFromTheLastAnswerToTheNext(t *testing.T) {
 		"":           nil,
 		"+++":        nil,
 		"++---++":    {410 * ms},
-		"+-+--+":     {210 * ms, 310 * ms},
+		"+-++--+":    {210 * ms, 310 * ms},
+		"+-+--+":     {510 * ms},
 		"+--++++-++": {310 * ms, 210 * ms},
 	} {
 		got, err := Outages(shots(pattern))
@@ -37,6 +38,17 @@ func TestOutagesReachFromTheLastAnswerToTheNext(t *testing.T) {
 		if got, err := Outages(shots(open)); err == nil {
 			t.Errorf("%q has no length, and got %v", open, got)
 		}
+	}
+}
+
+func TestOutagesThatOverlapCountOnce(t *testing.T) {
+	// A starting server answers its queue at one moment, and some of the oldest requests have just timed out.
+	queued := shots("+-+-+-+")
+	for i := range queued[1:] {
+		queued[i+1].End = queued[0].Start.Add(2500 * time.Millisecond)
+	}
+	if got, err := Outages(queued); err != nil || !slices.Equal(got, []time.Duration{2500 * time.Millisecond}) {
+		t.Error(got, err)
 	}
 }
 
