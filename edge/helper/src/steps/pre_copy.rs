@@ -68,13 +68,38 @@ fn make_room(step: &Step<'_>, copy: &UnfinishedCopy) -> Result<(), Fault> {
 fn catch_up(step: &mut Step<'_>, copy: &UnfinishedCopy) -> Result<(), Fault> {
     let mut begun = Instant::now();
     let mut written = copy.update(step, Mode::Live, "copying the datastore while K3s runs")?.written;
+    let mut before = None;
     for _ in 0..MAX_REPEATS {
-        let has_time = step.begun.elapsed() + 2 * begun.elapsed() < step.mutation.deadline.duration();
-        if begun.elapsed() < SHORT_PASS || written < SMALL_PASS || !has_time || step.channel.orphaned() {
+        let took = begun.elapsed();
+        let has_time = step.begun.elapsed() + 2 * took < step.mutation.deadline.duration();
+        if !is_worth_repeating(before, took, written) || !has_time || step.channel.orphaned() {
             break;
         }
-        begun = Instant::now();
+        (before, begun) = (Some(took), Instant::now());
         written = without_crash_points(|| copy.update(step, Mode::Live, "copying what has changed meanwhile"))?.written;
     }
     Ok(())
+}
+
+/// Another pass leaves `keep` less to write only if it is quicker than this one. Passes stop getting quicker when each
+/// reads everything from the disk, and more of them would only slow K3s down.
+fn is_worth_repeating(before: Option<Duration>, took: Duration, written: u64) -> bool {
+    took >= SHORT_PASS && written >= SMALL_PASS && before.is_none_or(|before| 2 * took <= before)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_repeat_only_while_they_get_much_quicker() {
+        let repeats = |before: Option<u64>, took, written| {
+            is_worth_repeating(before.map(Duration::from_secs), Duration::from_secs(took), written)
+        };
+        assert!(repeats(None, 200, 2000 * SMALL_PASS));
+        assert!(repeats(Some(100), 3, 40 * SMALL_PASS));
+        assert!(!repeats(Some(210), 200, 80 * SMALL_PASS), "the page cache does not hold the files");
+        assert!(!repeats(Some(100), 0, 40 * SMALL_PASS));
+        assert!(!repeats(Some(100), 3, SMALL_PASS - 1));
+    }
 }
