@@ -74,6 +74,7 @@ mod spare_pods;
 mod stored_object;
 mod take_over;
 mod tls;
+mod twin_pod;
 mod upgrade_tools;
 mod volume_servers;
 mod webhooks;

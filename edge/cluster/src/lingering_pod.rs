@@ -5,9 +5,8 @@
 
 use std::time::Duration;
 
-use belay_facts::ImageName;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
-use k8s_openapi::api::core::v1::{Node, Pod, SleepAction};
+use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -16,9 +15,9 @@ use serde_json::{Value, json};
 use crate::canary_pod::MANAGED_BY;
 use crate::pods::has_ended;
 use crate::spare_dns::{DRAIN, SERVES};
+use crate::twin_pod::{self, is_image};
 use crate::{Api, ClusterError, Read, SpareOwner, canary_pod, node_room};
 
-const LINGERS_SECONDS: i64 = 5;
 /// The label by which a ReplicaSet knows its pods. The Service does not ask for it.
 pub(crate) const HASH: &str = "pod-template-hash";
 /// Holds that label's value while the former pod is outside its ReplicaSet.
@@ -29,6 +28,10 @@ const FORMER_MANAGER: &str = "upgrade.belay/former-manager";
 const FORMER_REPLICAS: &str = "upgrade.belay/former-replicas";
 /// A ReplicaSet ends the pod that costs less, if two pods have come equally far.
 pub(crate) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+/// As much as a Helm Job of K3s requests.
+const CPU_REQUEST: &str = "100m";
+/// For Traefik's twin, the spare and the new CoreDNS, the new metrics-server, and two Helm Jobs.
+const CPU_OF_AN_UPGRADE: &str = "600m";
 /// Traefik finishes open requests for 10 s by default.
 const SHUTDOWN: Duration = Duration::from_secs(15);
 
@@ -101,9 +104,8 @@ impl Api {
         let set = present.and_then(|pod| pod.owner_references().iter().find(|it| it.kind == "ReplicaSet"));
         let (Some(present), Some(set), true) = (present, set, is_possible) else { return Ok(Exchange::Needless) };
         let sets = kube::Api::<ReplicaSet>::namespaced(self.client.clone(), "kube-system");
-        let Some(twin) = twin(present, self.ask(&asking, sets.get(&set.name)).await?, image) else {
-            return Ok(Exchange::Needless);
-        };
+        let set = self.ask(&asking, sets.get(&set.name)).await?;
+        let Some(mut twin) = twin_pod::of(add_on, present, set, image) else { return Ok(Exchange::Needless) };
         if add_on == ExchangedAddOn::Traefik {
             let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
             if let Some(why) = why_no_second_pod(&self.ask(&asking, deployments.get("traefik")).await?, &own) {
@@ -115,8 +117,21 @@ impl Api {
         if !lingers(&self.ask(&asking, pods.create(&trial, &twin)).await?) {
             return Ok(Exchange::Impossible("this Kubernetes version cannot delay a pod's termination".to_owned()));
         }
-        if !self.has_room_beside(present).await? {
+        let all = ListParams::default().match_any();
+        let nodes = self.pages(Read::Nodes, &kube::Api::<Node>::all(self.client.clone()), &all).await?;
+        let placed = self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &all).await?;
+        // For a moment the ReplicaSet may have a pod of its own beside the twin, on any node. Both have a high priority, so
+        // on a full node they would drive a user's pod out.
+        if !node_room::all_can_take(&nodes, &placed, &[present, present]) {
             return Ok(Exchange::Impossible(format!("a node has no room for two more {add_on} pods")));
+        }
+        // K3s' Traefik requests no CPU, so on a small node it hardly runs while the Helm Jobs do.
+        if add_on == ExchangedAddOn::Traefik
+            && !twin_pod::has_cpu_setting(present)
+            && let Some(requesting) = with_spare_cpu(&twin, image, &nodes, &placed)
+            && self.ask(&asking, pods.create(&trial, &requesting)).await.is_ok()
+        {
+            twin = requesting;
         }
         let mut labels: Value = owner.labels().into_iter().collect();
         let (hash, manager) = (json!(present.labels().get(HASH)), json!(present.labels().get(MANAGED_BY)));
@@ -186,15 +201,15 @@ impl Api {
         let (pods, asking) = (self.pods_of_kube_system(), format!("labelling the Pod kube-system/{name}"));
         self.ask(&asking, pods.patch(&name, &PatchParams::default(), &patch)).await.map(drop)
     }
+}
 
-    /// For a moment the ReplicaSet may have a pod of its own beside the twin, on any node. Both have a high priority, so
-    /// on a full node they would drive a user's pod out.
-    async fn has_room_beside(&self, pod: &Pod) -> Result<bool, ClusterError> {
-        let all = ListParams::default().match_any();
-        let nodes = self.pages(Read::Nodes, &kube::Api::<Node>::all(self.client.clone()), &all).await?;
-        let pods = self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &all).await?;
-        Ok(node_room::all_can_take(&nodes, &pods, &[pod, pod]))
-    }
+/// The twin with a CPU request, if its node then still has room for the other pods of an upgrade.
+fn with_spare_cpu(twin: &Pod, image: &str, nodes: &[Node], pods: &[Pod]) -> Option<Pod> {
+    let name = &twin.spec.as_ref()?.node_name;
+    let node = nodes.iter().find(|node| node.metadata.name == *name)?;
+    let needed = twin_pod::with_cpu_request(twin, image, CPU_OF_AN_UPGRADE)?;
+    let has_room = node_room::all_can_take(std::slice::from_ref(node), pods, &[&needed]);
+    twin_pod::with_cpu_request(twin, image, CPU_REQUEST).filter(|_| has_room)
 }
 
 fn merge<const N: usize>(labels: &mut Value, more: [(&str, Value); N]) {
@@ -216,10 +231,6 @@ fn lingers(pod: &Pod) -> bool {
     })
 }
 
-fn is_image(named: Option<&String>, image: &str) -> bool {
-    named.and_then(|it| ImageName::parse(it)).is_some_and(|it| it.to_string() == image)
-}
-
 fn runs(pod: &Pod, image: &str) -> bool {
     pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| is_image(container.image.as_ref(), image))
 }
@@ -239,19 +250,4 @@ fn why_no_second_pod(deployment: &Deployment, pods: &[&Pod]) -> Option<&'static 
     } else {
         (!pods.iter().all(|pod| canary_pod::progress(pod).ready)).then_some("one of its pods is not ready")
     }
-}
-
-/// The pod that the ReplicaSet would make, with the hook, on the node that is sure to have its image.
-fn twin(present: &Pod, set: ReplicaSet, image: &str) -> Option<Pod> {
-    let name = set.name_any();
-    let template = set.spec?.template?;
-    let (mut metadata, mut spec) = (template.metadata?, template.spec?);
-    let server = spec.containers.iter_mut().find(|container| is_image(container.image.as_ref(), image))?;
-    server.lifecycle.get_or_insert_default().pre_stop.get_or_insert_default().sleep =
-        Some(SleepAction { seconds: LINGERS_SECONDS });
-    spec.node_name = present.spec.as_ref()?.node_name.clone();
-    metadata.generate_name = Some(format!("{name}-"));
-    metadata.owner_references = present.metadata.owner_references.clone();
-    metadata.annotations.get_or_insert_default().insert(DELETION_COST.to_owned(), "1".to_owned());
-    Some(Pod { metadata, spec: Some(spec), status: None })
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use belay_cluster::ExchangedAddOn::{CoreDns, Traefik};
-use belay_cluster::{Api, Exchange, SpareOwner};
+use belay_cluster::{Api, Exchange, ExchangedAddOn, SpareOwner};
 use belay_facts::Span;
 use serde_json::{Value, json};
 
@@ -12,9 +12,12 @@ use crate::fake_cluster::failure;
 use crate::server::{Received, Server};
 
 const IMAGE: &str = "docker.io/rancher/proxy:1";
+/// The API refuses any request of a pod with this memory limit, as a quota may.
+const UNDER_QUOTA: &str = "77Mi";
 const INSTANCE: &str = "app.kubernetes.io/instance";
 
 struct Cluster {
+    nodes: Vec<Value>,
     pods: Vec<Value>,
     /// The Deployment's spec, whose template is also that of its ReplicaSet.
     spec: Value,
@@ -37,7 +40,7 @@ impl Cluster {
                 "spec": { "nodeName": format!("a{nth}"), "containers": containers }, "status": ready() })
         };
         let spec = json!({ "selector": {}, "template": { "metadata": { "labels": labels }, "spec": { "containers": containers } } });
-        Self { pods: (0..replicas).map(pod).collect(), spec, deleted: Vec::new() }
+        Self { nodes: Vec::new(), pods: (0..replicas).map(pod).collect(), spec, deleted: Vec::new() }
     }
 
     fn answer(&mut self, request: &Received) -> (u16, String) {
@@ -48,7 +51,7 @@ impl Cluster {
         let at = self.pods.iter().position(|pod| pod["metadata"]["name"] == last);
         let list = |items: Vec<&Value>| json!({ "metadata": {}, "items": items });
         let answer = match (request.method.as_str(), last, at) {
-            ("GET", "nodes", _) => list(vec![]),
+            ("GET", "nodes", _) => list(self.nodes.iter().collect()),
             ("GET", "pods", _) => {
                 let selector = query("labelSelector").unwrap_or_default();
                 let has = |pod: &Value, term: &str| match term.split_once('=') {
@@ -61,6 +64,10 @@ impl Cluster {
                 json!({ "metadata": { "name": last }, "spec": self.spec })
             }
             ("POST", "pods", _) => {
+                let resources = &body["spec"]["containers"][0]["resources"];
+                if resources["limits"]["memory"] == UNDER_QUOTA && !resources["requests"].is_null() {
+                    return failure(403, "Forbidden");
+                }
                 body["metadata"]["name"] = json!(format!("twin-{}", self.deleted.len()));
                 self.pods.extend(query("dryRun").is_none().then(|| body.clone()));
                 body
@@ -127,6 +134,50 @@ async fn a_pod_ends_only_after_its_twin_is_ready_and_it_has_left_the_service() {
         assert_eq!(twin["spec"]["nodeName"], "a0");
     };
     tokio::join!(exchange(CoreDns, "coredns", "k8s-app"), exchange(Traefik, "traefik", INSTANCE));
+}
+
+/// The container of the twin, if the present pod's has these fields and the node has this many CPUs.
+async fn container_of_twin(add_on: ExchangedAddOn, fields: Value, cpus: &str) -> Value {
+    let mut cluster = Cluster::of(&add_on.to_string().to_lowercase(), 1);
+    let container = cluster.spec["template"]["spec"]["containers"][0].as_object_mut().unwrap();
+    container.extend(fields.as_object().unwrap().clone());
+    cluster.pods[0]["spec"]["containers"][0] = container.clone().into();
+    let allocatable = json!({ "cpu": cpus, "memory": "1Gi", "pods": "110" });
+    cluster.nodes.push(json!({ "metadata": { "name": "a0" }, "status": { "allocatable": allocatable } }));
+    let (cluster, _server, api) = cluster.serve().await;
+    assert_eq!(api.begin_exchange(add_on, IMAGE, &owner()).await.unwrap(), Exchange::Begun);
+    cluster.lock().unwrap().pods[1]["spec"]["containers"][0].clone()
+}
+
+#[tokio::test]
+async fn the_twin_of_traefik_gets_time_to_load_its_routes() {
+    let probe = |delay| json!({ "httpGet": { "path": "/ping", "port": 8080 }, "initialDelaySeconds": delay });
+    for (add_on, given, expected) in [
+        (Traefik, probe(2), probe(5)),
+        (Traefik, probe(30), probe(30)),
+        (Traefik, Value::Null, Value::Null),
+        (CoreDns, probe(0), probe(0)),
+    ] {
+        let container = container_of_twin(add_on, json!({ "readinessProbe": given }), "2").await;
+        assert_eq!(container["readinessProbe"], expected, "{given}");
+    }
+}
+
+#[tokio::test]
+async fn the_twin_of_traefik_requests_cpu_if_it_has_no_setting_and_the_node_keeps_room() {
+    let (request, limit) = (|cpu| json!({ "requests": { "cpu": cpu } }), json!({ "limits": { "cpu": "50m" } }));
+    let refused = json!({ "limits": { "memory": UNDER_QUOTA } });
+    for (add_on, given, cpus, expected) in [
+        (Traefik, json!({}), "2", request("100m")),
+        (Traefik, json!({}), "400m", json!({})),
+        (Traefik, request("20m"), "2", request("20m")),
+        (Traefik, limit.clone(), "2", limit.clone()),
+        (Traefik, refused.clone(), "2", refused.clone()),
+        (CoreDns, json!({}), "2", json!({})),
+    ] {
+        let container = container_of_twin(add_on, json!({ "resources": given }), cpus).await;
+        assert_eq!(container["resources"], expected, "{add_on}, {given}, {cpus}");
+    }
 }
 
 #[tokio::test]

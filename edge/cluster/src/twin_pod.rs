@@ -1,0 +1,54 @@
+//! Builds the pod that replaces one of CoreDNS or Traefik before an upgrade (ADR 0035).
+
+use belay_facts::ImageName;
+use k8s_openapi::api::apps::v1::ReplicaSet;
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, SleepAction};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::ResourceExt as _;
+
+use crate::ExchangedAddOn;
+use crate::lingering_pod::DELETION_COST;
+
+const LINGERS_SECONDS: i64 = 5;
+/// Traefik answers its ping before it has loaded the Ingresses, and responds to their requests with 404 until then.
+const WARM_UP_SECONDS: i32 = 5;
+
+/// The pod that the ReplicaSet would make, with a `preStop` hook, on the node that is sure to have its image.
+pub(crate) fn of(add_on: ExchangedAddOn, present: &Pod, set: ReplicaSet, image: &str) -> Option<Pod> {
+    let name = set.name_any();
+    let template = set.spec?.template?;
+    let (mut metadata, mut spec) = (template.metadata?, template.spec?);
+    let server = server(&mut spec, image)?;
+    server.lifecycle.get_or_insert_default().pre_stop.get_or_insert_default().sleep =
+        Some(SleepAction { seconds: LINGERS_SECONDS });
+    if let (ExchangedAddOn::Traefik, Some(probe)) = (add_on, &mut server.readiness_probe) {
+        probe.initial_delay_seconds = probe.initial_delay_seconds.max(Some(WARM_UP_SECONDS));
+    }
+    spec.node_name = present.spec.as_ref()?.node_name.clone();
+    metadata.generate_name = Some(format!("{name}-"));
+    metadata.owner_references = present.metadata.owner_references.clone();
+    metadata.annotations.get_or_insert_default().insert(DELETION_COST.to_owned(), "1".to_owned());
+    Some(Pod { metadata, spec: Some(spec), status: None })
+}
+
+/// Whether a pod has a CPU request or limit, from its chart values or from a `LimitRange`.
+pub(crate) fn has_cpu_setting(pod: &Pod) -> bool {
+    let of_pod =
+        pod.spec.iter().flat_map(|spec| spec.containers.iter().map(|it| &it.resources).chain([&spec.resources]));
+    of_pod.flatten().flat_map(|it| [&it.requests, &it.limits]).flatten().any(|it| it.contains_key("cpu"))
+}
+
+pub(crate) fn with_cpu_request(twin: &Pod, image: &str, cpu: &str) -> Option<Pod> {
+    let mut twin = twin.clone();
+    let resources = server(twin.spec.as_mut()?, image)?.resources.get_or_insert_default();
+    resources.requests.get_or_insert_default().insert("cpu".to_owned(), Quantity(cpu.to_owned()));
+    Some(twin)
+}
+
+fn server<'a>(spec: &'a mut PodSpec, image: &str) -> Option<&'a mut Container> {
+    spec.containers.iter_mut().find(|container| is_image(container.image.as_ref(), image))
+}
+
+pub(crate) fn is_image(named: Option<&String>, image: &str) -> bool {
+    named.and_then(|it| ImageName::parse(it)).is_some_and(|it| it.to_string() == image)
+}
