@@ -265,7 +265,10 @@ impl Database {
     /// When it stays busy for `within`, or the copy cannot be written.
     pub fn copy_to(&self, path: &Path, within: Duration) -> Result<(), DatabaseError> {
         let failed = |source| DatabaseError::Query { path: path.into(), doing: "written", source };
-        let mut copy = Connection::open(path).map_err(failed)?;
+        let mut copy = create_unsynced(path).map_err(failed)?;
+        let not_synced = |source| DatabaseError::Sync { path: path.into(), source };
+        // Only a descriptor that was open during the writes is sure to learn of their failure.
+        let file = File::open(path).map_err(not_synced)?;
         let begun = Instant::now();
         {
             let backup = Backup::new(&self.connection, &mut copy).map_err(failed)?;
@@ -282,7 +285,7 @@ impl Database {
         // One file that needs no companions: a stored copy is opened for reading only.
         copy.query_row("PRAGMA journal_mode = DELETE", (), |_| Ok(())).map_err(failed)?;
         copy.close().map_err(|(_, source)| failed(source))?;
-        sync(path)
+        file.sync_all().and_then(|()| belay_journal::durable::sync_parent(path)).map_err(not_synced)
     }
 
     /// Makes the next revision follow `revision`, by the row with which kine itself fills a gap, and folds the log into
@@ -307,6 +310,14 @@ impl Database {
     }
 }
 
+/// SQLite would keep its read transaction on the original open while it syncs a backup. After each compaction, kine waits up to
+/// 30 s for such a reader, and blocks all writes meanwhile. So the caller syncs the copy afterwards.
+fn create_unsynced(path: &Path) -> rusqlite::Result<Connection> {
+    let copy = Connection::open(path)?;
+    copy.pragma_update(None, "synchronous", "OFF")?;
+    Ok(copy)
+}
+
 /// SQLite's integers are signed; revisions and counts never are.
 fn unsigned(number: i64) -> u64 {
     u64::try_from(number).unwrap_or(0)
@@ -318,4 +329,16 @@ fn sync(path: &Path) -> Result<(), DatabaseError> {
         belay_journal::durable::sync_parent(path)
     };
     sync().map_err(|source| DatabaseError::Sync { path: path.into(), source })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sqlite_does_not_sync_a_backup_while_it_reads_the_original() {
+        let dir = tempfile::tempdir().unwrap();
+        let copy = create_unsynced(&dir.path().join("state.db")).unwrap();
+        assert_eq!(copy.pragma_query_value(None, "synchronous", |row| row.get::<_, i64>(0)), Ok(0));
+    }
 }
