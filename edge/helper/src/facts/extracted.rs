@@ -1,6 +1,7 @@
 //! The directory `data/<hash>`, to which a K3s binary extracts its programs, and from which it runs.
 
 use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use belay_facts::Digest;
@@ -9,6 +10,10 @@ use belay_wire::Fault;
 use crate::facts::process::is_hash;
 use crate::files::digests::{DigestCache, digest_file};
 use crate::files::fault::{Attempt as _, failed};
+
+/// The number of hex digits in a hash.
+const LENGTH: usize = 64;
+const CHUNK: u64 = 64 * 1024;
 
 /// Checks every file against `.sha256sums` and every link against `.links`. K3s itself does this only when it extracts
 /// (`extract` in `cmd/k3s/main.go` of K3s). Returns the digest of `bin/k3s`, the program that will run.
@@ -103,16 +108,29 @@ pub(crate) fn hashes(data: &Path) -> Vec<String> {
 /// Finds the extracted version in `data` that belongs to a binary. The binary contains the hash, because its assets are
 /// named after it. This is needed for a binary that extracts nothing, because its version is already there.
 pub(crate) fn hash_named_in(binary: &Path, data: &Path) -> Result<Option<String>, Fault> {
-    let known = hashes(data);
-    let bytes = fs::read(binary).attempt(|| format!("{} could not be read", binary.display()))?;
-    let named = hashes_in(&bytes);
-    let mut found = known.into_iter().filter(|name| named.contains(&name.as_bytes()));
+    let named = File::open(binary).and_then(|file| named_in(file, hashes(data)));
+    let mut found = named.attempt(|| format!("{} could not be read", binary.display()))?.into_iter();
     Ok(found.next().filter(|_| found.next().is_none()))
+}
+
+/// Those of the `known` hashes that a binary contains. It is read in chunks, because a small node has no 100 MB to spare.
+fn named_in(mut binary: impl Read, mut known: Vec<String>) -> io::Result<Vec<String>> {
+    let (mut bytes, mut found) = (Vec::new(), Vec::new());
+    loop {
+        let is_last = binary.by_ref().take(CHUNK).read_to_end(&mut bytes)? == 0;
+        // Digits at the end may continue in the next chunk.
+        let digits = bytes.iter().rev().take_while(|byte| !is_last && byte.is_ascii_hexdigit()).count();
+        let named = hashes_in(bytes.get(..bytes.len() - digits).unwrap_or_default());
+        found.extend(known.extract_if(.., |hash| named.contains(&hash.as_bytes())));
+        if is_last {
+            return Ok(found);
+        }
+        bytes.drain(..bytes.len() - digits.min(LENGTH + 1));
+    }
 }
 
 /// Every run of exactly 64 hex digits. Each covers a multiple of 64, so the search skips most of a program's 100 MB.
 fn hashes_in(bytes: &[u8]) -> Vec<&[u8]> {
-    const LENGTH: usize = 64;
     let run_at = |place| {
         let (before, after) =
             bytes.split_at_checked(place).filter(|it| it.1.first().is_some_and(u8::is_ascii_hexdigit))?;
@@ -131,7 +149,37 @@ pub(crate) fn sync_file_system(path: &Path) -> Result<(), Fault> {
 
 #[cfg(test)]
 mod tests {
-    use super::hashes_in;
+    use super::*;
+
+    /// Regression: the helper needed as much memory as the K3s binary is large.
+    #[test]
+    fn a_binary_is_not_read_into_memory_at_once() {
+        struct Binary(u8);
+        impl Read for Binary {
+            fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+                assert!(buffer.len() <= 128 * 1024, "a buffer of {} bytes", buffer.len());
+                io::repeat(self.0).read(buffer)
+            }
+        }
+        let hash = "a".repeat(64);
+        let name = format!("/{hash}.tar.zst");
+        for filler in *b"/a" {
+            let binary = Binary(filler).take(2_000_000).chain(name.as_bytes());
+            assert_eq!(named_in(binary, vec![hash.clone(), "b".repeat(64)]).unwrap(), [hash.as_str()]);
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_chunk_neither_hides_a_hash_nor_makes_one() {
+        for (before, length) in (0..=201).flat_map(|before| [63, 64, 65, 129, 200].map(|length| (before, length))) {
+            for end in ["", ".tar"] {
+                let text = "a".repeat(length) + end;
+                let binary = io::repeat(b'/').take(CHUNK - before).chain(text.as_bytes());
+                let found = named_in(binary, vec!["a".repeat(64)]).unwrap();
+                assert_eq!(found.len(), usize::from(length == 64), "{length} digits, {before} before the end");
+            }
+        }
+    }
 
     #[test]
     fn a_hash_is_found_at_every_place_and_no_other_run_is() {
