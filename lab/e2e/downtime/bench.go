@@ -93,9 +93,15 @@ func (b *Bench) Close() error {
 
 // Round measures an upgrade, and then the restart that brings the old version back.
 func (b *Bench) Round(ctx context.Context) (round Round, err error) {
-	if round.Belay, err = b.measure(ctx, b.setting.To, func(ctx context.Context) error { return b.upgrade(ctx, &round) }); err != nil {
+	var journal belay.Journal
+	round.Belay, err = b.measure(ctx, b.setting.To, func(ctx context.Context) (err error) {
+		journal, err = b.upgrade(ctx, &round)
+		return err
+	})
+	if err != nil {
 		return round, fmt.Errorf("the upgrade: %w", err)
 	}
+	round.DowntimeByStep = downtimeByStep(journal, round.Belay.outages)
 	// The old version is extracted already, and its files are read into the page cache, as those of the running one are.
 	script := fmt.Sprintf(`cp -a %[1]s %[1]s.new; mv %[1]s.new %[2]s; cp -P --remove-destination /root/current %[3]s/data/current
 		rm -rf %[3]s/data/previous %[3]s/server.belay-* /usr/local/bin/.k3s.belay-* %[4]s/runs %[4]s/node
@@ -153,9 +159,9 @@ func (b *Bench) measure(ctx context.Context, tag string, change func(context.Con
 		return run, errors.Join(err, errors.New("no downtime was measured"))
 	}
 	for _, outage := range outages {
-		run.Downtime += outage.Seconds()
+		run.Downtime += outage.Length.Seconds()
 	}
-	run.Outages = len(outages)
+	run.Outages, run.outages = len(outages), outages
 	if gone, made, err := writer.Lost(ctx); err != nil || gone > 0 || made == 0 {
 		return run, errors.Join(err, fmt.Errorf("%d of %d confirmed objects are gone", gone, made))
 	}
@@ -166,12 +172,12 @@ func (b *Bench) measure(ctx context.Context, tag string, change func(context.Con
 	return run, err
 }
 
-func (b *Bench) upgrade(ctx context.Context, round *Round) error {
+func (b *Bench) upgrade(ctx context.Context, round *Round) (belay.Journal, error) {
 	peak := busy.WatchHelper(b.node)
 	r, err := b.belay.Run(ctx, "upgrade", "--to", b.setting.To, "--soak", "1s", "--yes")
 	round.HelperMB = peak()
 	if err != nil || r.Code != 0 || r.Report.State() != "committed" {
-		return errors.Join(err, errors.New(r.String()))
+		return nil, errors.Join(err, errors.New(r.String()))
 	}
 	journal, err := b.belay.Journal(ctx, r.Report.Run)
 	round.Steps = map[string]float64{}
@@ -180,5 +186,21 @@ func (b *Bench) upgrade(ctx context.Context, round *Round) error {
 			round.Steps[strings.TrimPrefix(r.Step, "n1.")] = r.At.Sub(begun.At).Round(time.Millisecond).Seconds()
 		}
 	}
-	return err
+	return journal, err
+}
+
+func downtimeByStep(journal belay.Journal, outages []gap.Outage) map[string]float64 {
+	sums := map[string]float64{}
+	for _, outage := range outages {
+		step := "preflight"
+		// An outage starts with the last request that succeeded.
+		firstFailure := outage.Start.Add(gap.Every)
+		for _, r := range journal {
+			if r.Event == "intent" && !r.At.After(firstFailure) {
+				step = strings.TrimPrefix(r.Step, "n1.")
+			}
+		}
+		sums[step] += outage.Length.Round(time.Millisecond).Seconds()
+	}
+	return sums
 }

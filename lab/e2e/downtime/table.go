@@ -43,6 +43,8 @@ type Run struct {
 	Seconds float64 `json:"seconds"`
 	// Quiet is false if the machine was busy at the start.
 	Quiet bool `json:"quiet"`
+
+	outages []gap.Outage
 }
 
 // Round is an upgrade and the restart after it.
@@ -51,6 +53,8 @@ type Round struct {
 	Restart  Run                `json:"restart"`
 	Steps    map[string]float64 `json:"steps"`
 	HelperMB int                `json:"helper-mb"`
+	// DowntimeByStep adds up the outages of the upgrade by the step in which each began.
+	DowntimeByStep map[string]float64 `json:"downtime-by-step,omitempty"`
 }
 
 // Record is one series.

@@ -179,12 +179,18 @@ func (p *Prober) Stop() []Shot {
 	return p.Shots()
 }
 
+// Outage is a time without a response.
+type Outage struct {
+	Start  time.Time
+	Length time.Duration
+}
+
 // Outages are the times without an answer, each from the begin of the last
 // shot that was answered before a failed one to the end of the next that was:
 // never shorter than what a client saw. Those that overlap are one. One that
 // the shots do not enclose is an error, because its length is not known.
-func Outages(shots []Shot) ([]time.Duration, error) {
-	var outages []time.Duration
+func Outages(shots []Shot) ([]Outage, error) {
+	var outages []Outage
 	var before *Shot
 	var lastEnd time.Time
 	failed := false
@@ -196,9 +202,9 @@ func Outages(shots []Shot) ([]time.Duration, error) {
 			failed = true
 		case failed:
 			if before.Start.Before(lastEnd) {
-				outages[len(outages)-1] += max(0, s.End.Sub(lastEnd))
+				outages[len(outages)-1].Length += max(0, s.End.Sub(lastEnd))
 			} else {
-				outages = append(outages, s.End.Sub(before.Start))
+				outages = append(outages, Outage{before.Start, s.End.Sub(before.Start)})
 			}
 			if s.End.After(lastEnd) {
 				lastEnd = s.End

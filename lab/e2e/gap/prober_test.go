@@ -21,13 +21,14 @@ func shots(pattern string) []Shot {
 
 func TestOutagesReachFromTheLastAnswerToTheNext(t *testing.T) {
 	const ms = time.Millisecond
-	for pattern, want := range map[string][]time.Duration{
+	at := time.UnixMilli
+	for pattern, want := range map[string][]Outage{
 		"":           nil,
 		"+++":        nil,
-		"++---++":    {410 * ms},
-		"+-++--+":    {210 * ms, 310 * ms},
-		"+-+--+":     {510 * ms},
-		"+--++++-++": {310 * ms, 210 * ms},
+		"++---++":    {{at(100), 410 * ms}},
+		"+-++--+":    {{at(0), 210 * ms}, {at(300), 310 * ms}},
+		"+-+--+":     {{at(0), 510 * ms}},
+		"+--++++-++": {{at(0), 310 * ms}, {at(600), 210 * ms}},
 	} {
 		got, err := Outages(shots(pattern))
 		if err != nil || !slices.Equal(got, want) {
@@ -47,7 +48,7 @@ func TestOutagesThatOverlapCountOnce(t *testing.T) {
 	for i := range queued[1:] {
 		queued[i+1].End = queued[0].Start.Add(2500 * time.Millisecond)
 	}
-	if got, err := Outages(queued); err != nil || !slices.Equal(got, []time.Duration{2500 * time.Millisecond}) {
+	if got, err := Outages(queued); err != nil || !slices.Equal(got, []Outage{{queued[0].Start, 2500 * time.Millisecond}}) {
 		t.Error(got, err)
 	}
 }
