@@ -133,8 +133,8 @@ pub const ALLOWED: [Allowed; 33] = [
     },
     Allowed {
         file: "edge/helper/src/datastore/etcd/snapshot.rs",
-        calls: &["remove_file"],
-        why: "removes K3s' snapshot after Belay has copied it; if the file comes back, it does no harm",
+        calls: &["hard_link", "remove_file"],
+        why: "links K3s' snapshot and syncs the new name; if the removed name comes back, it does no harm",
     },
     Allowed {
         file: "edge/helper/src/facts/disk.rs",

@@ -141,7 +141,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), Fault> {
     }
     let what = || format!("{} could not be backed up", from.display());
     copy_file(from, to).attempt(what)?;
-    File::open(to).and_then(|file| file.sync_all()).attempt(what)
+    File::open(to).and_then(|file| file.sync_all()).and_then(|()| durable::sync_parent(to)).attempt(what)
 }
 
 /// Makes links again of everything that was a link when the backup was taken. `to` is a copy of what the backup stores

@@ -5,11 +5,13 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use belay_journal::durable;
 use belay_wire::Fault;
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, Mode, OFlags, fdatasync, flock, open};
 use sha2::{Digest as _, Sha256};
 
 use super::DATABASE;
@@ -26,6 +28,7 @@ const USUAL: &str = "127.0.0.1:6443";
 const LOOK: Duration = Duration::from_secs(1);
 /// K3s' command gives up after two minutes, and its server goes on with the snapshot (`pkg/cli/etcdsnapshot`).
 const GIVES_UP: Duration = Duration::from_secs(110);
+const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Asks the running server for a snapshot named after the run, and moves it to `to`.
 ///
@@ -58,12 +61,15 @@ fn save_with(
     };
     let made = || named(&dir, &name).into_iter().find(|path| !before.contains(path));
     let asked = Instant::now();
-    let saved = ask(&["save", "--name", &name, "--etcd-snapshot-compress=false"], within);
-    if saved.is_err() && asked.elapsed() >= gives_up {
-        while made().is_none() && asked.elapsed() < within {
-            thread::sleep(LOOK);
+    let saved = with_early_syncs(&dir, &name, || {
+        let saved = ask(&["save", "--name", &name, "--etcd-snapshot-compress=false"], within);
+        if saved.is_err() && asked.elapsed() >= gives_up {
+            while made().is_none() && asked.elapsed() < within {
+                thread::sleep(LOOK);
+            }
         }
-    }
+        saved
+    });
     let made = made();
     if made.is_none() {
         saved.attempt(|| "the datastore could not be backed up (`k3s etcd-snapshot save`)")?;
@@ -75,7 +81,10 @@ fn save_with(
             dir.display()
         ))
     })?;
-    copy_file(&made, to).attempt(|| format!("the snapshot {} could not be copied", made.display()))?;
+    // A copy keeps the disk busy while etcd needs it, so it is only for another file system.
+    fs::hard_link(&made, to)
+        .or_else(|_| copy_file(&made, to))
+        .attempt(|| format!("the snapshot {} could not be copied", made.display()))?;
     // The stored copy is what counts from here. K3s keeps an object for each snapshot, so it is K3s that deletes them;
     // what is left when it does not is a file too many.
     for path in named(&dir, &name) {
@@ -83,7 +92,26 @@ fn save_with(
         let _ = ask(&["delete", &file], within.min(FORGET));
         let _ = fs::remove_file(&path);
     }
-    File::open(to).and_then(|file| file.sync_all()).attempt(|| format!("{} could not be synced to disk", to.display()))
+    let synced = File::open(to).and_then(|file| file.sync_all()).and_then(|()| durable::sync_parent(to));
+    synced.attempt(|| format!("{} could not be synced to disk", to.display()))
+}
+
+/// Syncs the unfinished snapshots of this name again and again while `save` runs.
+///
+/// etcd's client syncs a snapshot once, at its end (`client/v3/snapshot/v3_snapshot.go`). etcd's own syncs, and with them the
+/// API, would wait behind the whole file. Errors are ignored here, because that last sync reports them too.
+fn with_early_syncs<T>(dir: &Path, name: &str, save: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        let (_saving, ended) = mpsc::channel::<()>();
+        let _ = thread::Builder::new().spawn_scoped(scope, move || {
+            while ended.recv_timeout(SYNC_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                for path in starting_with(dir, name).filter(|path| is_unfinished(path)) {
+                    let _ = open(&path, OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).and_then(fdatasync);
+                }
+            }
+        });
+        save()
+    })
 }
 
 /// Copies the database of a server that is down to `to`, in the form of a snapshot. `None` while somebody has it open.
@@ -101,7 +129,8 @@ pub(crate) fn save_stopped(server: &Path, to: &Path) -> Option<Result<(), Fault>
         let mut hasher = Sha256::new();
         io::copy(&mut File::open(to).attempt(what)?, &mut HashInto(&mut hasher)).attempt(what)?;
         let mut copied = File::options().append(true).open(to).attempt(what)?;
-        copied.write_all(&hasher.finalize()).and_then(|()| copied.sync_all()).attempt(what)
+        copied.write_all(&hasher.finalize()).and_then(|()| copied.sync_all()).attempt(what)?;
+        durable::sync_parent(to).attempt(what)
     };
     Some(copy())
 }
@@ -114,12 +143,16 @@ pub(crate) fn remove_left_snapshots(data_dir: &Path, run: &str) {
 }
 
 fn named(dir: &Path, name: &str) -> Vec<PathBuf> {
+    starting_with(dir, name).filter(|path| !is_unfinished(path)).collect()
+}
+
+fn starting_with(dir: &Path, name: &str) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let ours = |path: &PathBuf| {
-        path.file_name()
-            .is_some_and(|file| file.to_string_lossy().starts_with(name) && !file.to_string_lossy().ends_with(".part"))
-    };
-    entries.map(|entry| entry.path()).filter(ours).collect()
+    entries.filter(move |entry| entry.file_name().to_string_lossy().starts_with(name)).map(|entry| entry.path())
+}
+
+fn is_unfinished(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "part")
 }
 
 /// Proves the SHA-256 that etcd appends to a snapshot (`etcdutl/snapshot/v3_snapshot.go`).
@@ -165,9 +198,46 @@ impl io::Write for HashInto<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
     use super::*;
+
+    /// Saves with a K3s that runs `script` in its snapshot directory.
+    fn save_by(script: &str, dir: &Path, to: &Path) {
+        let (binary, snapshots) = (dir.join("k3s"), dir.join("server/db/snapshots"));
+        fs::create_dir_all(&snapshots).unwrap();
+        let start = "#!/bin/sh -e\n[ $2 = save ] || exit 0\ncd \"$K3S_DATA_DIR/server/db/snapshots\"";
+        fs::write(&binary, format!("{start}\n{script}\n")).unwrap();
+        fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).unwrap();
+        save((&binary, dir), USUAL, "r1", to, Duration::from_secs(30)).unwrap();
+        assert_eq!(fs::read_to_string(to).unwrap(), "whole\n");
+        assert_eq!(fs::read_dir(snapshots).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_snapshot_is_not_written_twice() {
+        let dir = tempfile::tempdir().unwrap();
+        save_by("echo whole >$4-n1; ln $4-n1 ../original", dir.path(), &dir.path().join("stored"));
+        let inode = |name| fs::metadata(dir.path().join(name)).unwrap().ino();
+        assert_eq!(inode("stored"), inode("server/db/original"));
+    }
+
+    #[test]
+    fn a_snapshot_is_copied_to_another_file_system() {
+        let build = std::env::current_exe().unwrap();
+        let (dir, other) =
+            (tempfile::tempdir_in(build.parent().unwrap()).unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+        assert_ne!(fs::metadata(&dir).unwrap().dev(), fs::metadata(&other).unwrap().dev());
+        save_by("echo whole >$4-n1", dir.path(), &other.path().join("stored"));
+    }
+
+    /// Opening a pipe for writing blocks until a reader opens it.
+    #[test]
+    fn an_unfinished_snapshot_is_opened_for_syncing_repeatedly() {
+        let dir = tempfile::tempdir().unwrap();
+        let script = "for _ in 1 2; do mkfifo $4-n1.part; : >$4-n1.part; rm $4-n1.part; done; echo whole >$4-n1";
+        save_by(script, dir.path(), &dir.path().join("stored"));
+    }
 
     /// Some GB on a slow disk: the command ends with an error, and K3s goes on.
     #[test]
