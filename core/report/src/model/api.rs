@@ -162,8 +162,11 @@ pub(super) fn api(records: &[Record], turn_at: Option<usize>, steps: &[StepRepor
         }
     }
     let turn = turn_at.and_then(|index| records.get(index)).map(|record| record.at);
-    let outages: Vec<OutageReport> =
-        processes.values().flat_map(|(outages, ..)| outages.iter()).map(|outage| outage_report(outage, turn)).collect();
+    let outages: Vec<OutageReport> = processes
+        .values()
+        .flat_map(|(outages, ..)| Outage::merged(outages))
+        .map(|outage| outage_report(&outage, turn))
+        .collect();
     // If the connection to the node was lost, the API may have worked. That time is listed, but it does not count as an
     // outage.
     let unseen = processes.values().any(|(outages, ..)| outages.iter().any(Outage::is_unseen));
@@ -178,8 +181,11 @@ pub(super) fn api(records: &[Record], turn_at: Option<usize>, steps: &[StepRepor
         probes: processes.values().map(|(_, probes, _)| *probes).fold(0, u64::saturating_add),
         seen: processes.values().map(|(_, _, seen)| *seen).max().unwrap_or(0),
         on_node: on_node.values().next_back().map(|last| {
-            let closed: Vec<OutageReport> =
-                on_node.values().flat_map(|probe| &probe.closed).map(|closed| outage_report(closed, turn)).collect();
+            let closed: Vec<OutageReport> = on_node
+                .values()
+                .flat_map(|probe| Outage::merged(&probe.closed))
+                .map(|closed| outage_report(&closed, turn))
+                .collect();
             PortReport {
                 port: last.port,
                 forward: self::sum(&closed, Direction::Forward),

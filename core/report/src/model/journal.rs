@@ -10,6 +10,9 @@ pub struct EndReport {
     pub state: EndState,
     pub at: Timestamp,
     pub why: String,
+    /// The reason in the journal. `why` differs while something is left open.
+    #[serde(skip)]
+    pub(super) recorded_why: String,
 }
 
 /// A coordinator resumed the run.
@@ -90,7 +93,9 @@ pub(super) fn journal(records: &[Record], illegal: Option<IllegalEvent>) -> Jour
 
 pub(super) fn end(records: &[Record]) -> Option<EndReport> {
     records.iter().rev().find_map(|record| match &record.event {
-        Event::End { state, why } => Some(EndReport { state: *state, at: record.at, why: why.clone() }),
+        Event::End { state, why } => {
+            Some(EndReport { state: *state, at: record.at, why: why.clone(), recorded_why: why.clone() })
+        }
         _ => None,
     })
 }

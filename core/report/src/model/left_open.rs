@@ -80,8 +80,11 @@ impl Report {
 }
 
 fn correct_end(end: &mut Option<EndReport>, left_by_gates: &[LeftOpen]) {
-    if let Some(end) = end.as_mut().filter(|end| !left_by_gates.is_empty() && end.state == EndState::Committed) {
-        "the soak has ended, and something is left open".clone_into(&mut end.why);
+    if let Some(end) = end.as_mut().filter(|end| end.state == EndState::Committed) {
+        end.why = match left_by_gates {
+            [] => end.recorded_why.clone(),
+            _ => "the soak has ended, and something is left open".to_owned(),
+        };
     }
 }
 

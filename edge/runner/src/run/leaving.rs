@@ -69,8 +69,9 @@ impl NodeRunner {
         if self.session.lacks_api() {
             return;
         }
-        let outages = self.session.cluster.measure().outages;
-        let api_gap = Some(outages.iter().map(|outage| outage.length).sum());
+        let measured = self.session.cluster.measure();
+        let outages: Vec<_> = measured.outages.iter().map(|outage| dated_outage(measured.began, outage)).collect();
+        let api_gap = Some(Outage::downtimes(&outages).sum());
         let request = Request::Tell { run: self.session.info.run.clone(), api_gap, worse: None };
         let _ = self.session.ask_helper(&request, "publish the API downtime", TELL_TIME).await;
     }

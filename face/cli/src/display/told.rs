@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{EndState, Event, Fault, Record, TurnCause, Verdict};
+use belay_engine::{EndState, Event, Fault, Outage, Record, TurnCause, Verdict};
 use belay_facts::Span;
 use belay_plan::{Goal, NodePlan, Reached, StepKind, WayClass};
 use belay_report::{
@@ -208,12 +208,13 @@ impl RecordLines {
             Event::Turn { reached, cause } => (Mark::Back, self.going_back(*reached, &cause.why)),
             Event::Measured { probes: 0, .. } => (Mark::Plain, "API downtime not measured".to_owned()),
             Event::Measured { outages, probes, .. } => {
-                let gaps: Vec<String> = outages.iter().map(|outage| duration(outage.gap)).collect();
+                let gaps: Vec<String> = Outage::downtimes(outages).map(duration).collect();
                 let gaps = if gaps.is_empty() { "none".to_owned() } else { gaps.join(" + ") };
+                let remark = if outages.iter().any(Outage::is_unseen) { " (incomplete)" } else { "" };
                 (
                     Mark::Plain,
                     format!(
-                        "API downtime {gaps}, in {}",
+                        "API downtime {gaps}{remark}, in {}",
                         count(usize::try_from(*probes).unwrap_or(usize::MAX), "probe", "probes")
                     ),
                 )

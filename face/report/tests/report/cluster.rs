@@ -207,3 +207,26 @@ fn the_page_names_the_binary_of_each_processor_once() {
     });
     assert_eq!(belay_report::html(&report).matches(">arm64<").count(), 1);
 }
+
+/// A chart can wait for the last server.
+#[test]
+fn an_add_on_that_arrives_with_a_later_node_is_not_left_open() {
+    let leaving = |open| {
+        let mut story = story::committed();
+        for record in &mut story.records {
+            if let Event::Outcome { step, proof, .. } = &mut record.event
+                && step == "n1.soak"
+            {
+                *proof = serde_json::json!({ "left-open": &open });
+            }
+        }
+        story
+    };
+    let chart = || vec![serde_json::json!({ "what": "add-on", "name": "traefik", "says": "old", "next": "wait" })];
+    let reasons = |first, second| {
+        let report = report(&[leaving(first), on("n2", 500, leaving(second))]);
+        [&report.end, &report.nodes[0].end, &report.nodes[1].end].map(|end| end.clone().unwrap().why)
+    };
+    assert_eq!(reasons(chart(), vec![]), reasons(vec![], vec![]));
+    assert_eq!(reasons(chart(), chart()).map(|why| why.contains("left open")), [true, false, true]);
+}

@@ -268,3 +268,12 @@ fn logs_that_a_rollback_could_not_keep_in_place_are_left_open() {
     assert_eq!(Vec::from_iter(report.left_open.iter().map(|it| &it.name)), [directory]);
     assert!(report.verdict.contains("No space left on device") && report.next[0].contains(directory), "{report:?}");
 }
+
+#[test]
+fn outages_that_overlap_count_once() {
+    let mut story = Story::begin();
+    story.measured(&[(1_000, 900), (1_200, 400), (1_700, 800), (5_000, 8_000)]);
+    let api = &report(&story).nodes[0].api;
+    assert_eq!(api.forward, Some(Span::millis(9_500)));
+    assert_eq!(api.outages.iter().map(|outage| outage.gap.as_millis()).collect::<Vec<_>>(), [1_500, 8_000]);
+}
