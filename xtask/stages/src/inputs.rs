@@ -30,20 +30,14 @@ impl Inputs {
 
     /// Covers the stage's command and files, and those of its builds. The seed is left out, because every commit has another.
     pub fn fingerprint(&self, stage: &Stage, table: &[Stage]) -> u64 {
-        let is_read = |path: &str| path == "dev" || stage.reads.iter().any(|begin| covers(begin, path));
+        let is_read = |path: &str| path == "dev" || stage.reads.iter().any(|begin| path.starts_with(begin));
         let is_build = stage.when == When::Needed;
         let files: Vec<_> =
             self.files.iter().filter(|(path, _)| is_read(path) && !(is_build && is_test(path))).collect();
         let builds = table.iter().filter(|it| stage.needs.contains(&it.name.as_str()));
         let builds: Vec<u64> = builds.map(|build| self.fingerprint(build, table)).collect();
-        hash(&(&stage.command, stage.source, files, builds, &self.variables))
+        hash(&(&stage.command, files, builds, &self.variables))
     }
-}
-
-/// A stage that names its inputs has the lab's tests in [`Stage::source`], function by function.
-fn covers(begin: &str, path: &str) -> bool {
-    let is_lab_test = path.starts_with("lab/e2e/tests/") && path.ends_with("_test.go");
-    begin.is_empty() || (path.starts_with(begin) && !is_lab_test)
 }
 
 /// No program is made of these files.
@@ -81,8 +75,8 @@ mod tests {
             ("core/plan/src/lib.rs", "rust all-kills TestMatrix TestTutorial"),
             ("Cargo.lock", "rust all-kills TestMatrix TestTutorial"),
             ("lab/k3s-imitation/server/run.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
-            ("docs/manual/tutorial.md", "rust TestTutorial"),
-            ("lab/e2e/tests/drain_test.go", "rust"),
+            ("docs/manual/tutorial.md", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
+            ("lab/e2e/tests/drain_test.go", "rust TestMatrix TestTutorial TestNodeIsAMachine"),
             ("lab/e2e/labtest/sample_test.go", "rust"),
             ("edge/sim/tests/clusters/main.rs", "rust"),
             ("lab/e2e/node/boot.go", &stages.join(" ")),
@@ -96,16 +90,6 @@ mod tests {
             let changed: Vec<&str> = stages.into_iter().filter(|name| with(1, name) != with(2, name)).collect();
             assert_eq!(changed.join(" "), stale, "{path}");
         }
-    }
-
-    #[test]
-    fn the_source_of_a_lab_test_counts() {
-        let table = crate::table::stages(&crate::lab::tests(&crate::root()).unwrap());
-        let [scenario, matrix, drain] =
-            ["upgrade", "TestMatrix", "TestDrain"].map(|name| table.iter().find(|it| it.name == name).unwrap());
-        assert_eq!(scenario.source, matrix.source);
-        let changed = Stage { source: drain.source, ..matrix.clone() };
-        assert_ne!(Inputs::default().fingerprint(matrix, &table), Inputs::default().fingerprint(&changed, &table));
     }
 
     #[test]

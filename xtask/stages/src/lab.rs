@@ -1,10 +1,7 @@
 //! The stages that run tests on lab nodes (`lab/e2e/tests`).
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::go_source::Package;
-use crate::inputs::hash;
 use crate::stage::{Lane, Proof, Stage, When};
 
 /// The scenarios, each with its test. The longest come first, so that all end at about the same time. The last two need the
@@ -33,9 +30,18 @@ const HEAVY: [&str; 4] = ["TestCluster", "TestBadReleaseOnTheFirstAgent", "TestR
 const WITHOUT_BELAY: [&str; 9] =
     ["agents", "bad", "etcd", "etcdrestore", "k3s", "k3srestore", "layout", "nodes", "servers"];
 
-/// What tests put on their nodes, or type from. Each counts for the tests whose source names it.
-const READ_BY_TESTS: [&str; 8] =
-    ["install.sh", "ansible/", "extras/", "hooks/", "docs/auto/", "docs/manual/", "docs/monitoring/", "docs/rbac/"];
+/// The source of the tests, and the files that they install on nodes or take commands from.
+const READ_BY_TESTS: [&str; 9] = [
+    "lab/e2e/tests/",
+    "install.sh",
+    "ansible/",
+    "extras/",
+    "hooks/",
+    "docs/auto/",
+    "docs/manual/",
+    "docs/monitoring/",
+    "docs/rbac/",
+];
 
 /// A test function.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,9 +50,6 @@ pub struct Test {
     /// Without `_test.go`.
     file: String,
     source: String,
-    /// A hash of all that it can call.
-    reach: u64,
-    reads: Vec<&'static str>,
 }
 
 /// The builds that only some tests need.
@@ -98,7 +101,7 @@ pub fn subtest(whole: &Stage, row: &str) -> Stage {
     Stage { name: row.to_owned(), proof: Proof::Named(row.to_owned()), command, ..whole.clone() }
 }
 
-fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
+fn stage(Test { name, file, source }: &Test) -> Stage {
     let is_among = |names: &[&str]| names.iter().any(|begin| name.starts_with(begin));
     let (lane, weight) = if is_among(&ALONE) {
         (Lane::Alone, if is_among(&SERVERS) { Lane::Alone.width() } else { 1 })
@@ -109,12 +112,9 @@ fn stage(Test { name, file, source, reach, reads }: &Test) -> Stage {
     } else {
         (Lane::Lab, Lane::ONE_NODE)
     };
-    let stage = Stage {
-        weight,
-        source: *reach,
-        ..Stage::new(When::All, name, lane, Proof::Named(name.clone()), &command(name))
-    };
-    let stage = stage.reading(reads).after(if WITHOUT_BELAY.contains(&file.as_str()) { &[] } else { &["programs"] });
+    let stage = Stage { weight, ..Stage::new(When::All, name, lane, Proof::Named(name.clone()), &command(name)) };
+    let stage =
+        stage.reading(&READ_BY_TESTS).after(if WITHOUT_BELAY.contains(&file.as_str()) { &[] } else { &["programs"] });
     let more = ALSO_NEEDED.iter().filter(|(_, tests)| tests.contains(&name.as_str())).map(|(need, _)| *need);
     stage.after(&["root", "releases", "lab-tests"]).after(&more.collect::<Vec<_>>())
 }
@@ -131,21 +131,17 @@ fn command(test: &str) -> String {
 pub fn tests(root: &Path) -> Result<Vec<Test>, String> {
     let folder = root.join("lab/e2e/tests");
     let unread = |error: std::io::Error| format!("could not read {}: {error}", folder.display());
-    let entries = std::fs::read_dir(&folder).map_err(unread)?.map(|entry| entry.map(|it| it.file_name()));
-    let (mut package, mut found) = (Package::default(), Vec::new());
-    for entry in entries.collect::<Result<BTreeSet<_>, _>>().map_err(unread)? {
-        if let Some(file) = entry.to_string_lossy().strip_suffix("_test.go") {
-            let names = package.add_file(&std::fs::read_to_string(folder.join(&entry)).map_err(unread)?);
-            found.extend(names.into_iter().map(|name| (name, file.to_owned())));
+    let mut tests = Vec::new();
+    for entry in std::fs::read_dir(&folder).map_err(unread)? {
+        let entry = entry.map_err(unread)?;
+        if let Some(file) = entry.file_name().to_string_lossy().strip_suffix("_test.go") {
+            let test = |source: &str| {
+                let (name, _) = source.split_once('(').filter(|it| it.0.starts_with("Test") && it.0 != "TestMain")?;
+                Some(Test { name: name.to_owned(), file: file.to_owned(), source: source.to_owned() })
+            };
+            tests.extend(std::fs::read_to_string(entry.path()).map_err(unread)?.split("\nfunc ").filter_map(test));
         }
     }
-    let reaches = package.reach_of_tests();
-    let test = |(name, file): (String, String)| {
-        let reached = reaches.get(name.as_str()).map(|texts| texts.concat()).unwrap_or_default();
-        let reads = READ_BY_TESTS.into_iter().filter(|path| reached.contains(path.trim_end_matches('/'))).collect();
-        Test { source: package.source_of(&name).to_owned(), reach: hash(&reached), reads, name, file }
-    };
-    let mut tests: Vec<Test> = found.into_iter().map(test).collect();
     tests.sort();
     Ok(tests)
 }
@@ -185,18 +181,5 @@ mod tests {
         let texts = files.filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok());
         let with_main: usize = texts.map(|text| text.matches("\nfunc Test").count()).sum();
         assert_eq!(tests(&crate::root()).unwrap().len(), with_main - 1);
-    }
-
-    #[test]
-    fn a_page_counts_only_for_the_tests_that_read_it() {
-        let tests = tests(&crate::root()).unwrap();
-        let reads = |name: &str, page| tests.iter().find(|it| it.name == name).unwrap().reads.contains(&page);
-        for (reader, page) in [
-            ("TestTutorial", "docs/manual/"),
-            ("TestInstalledPackage", "install.sh"),
-            ("TestAlertRules", "docs/monitoring/"),
-        ] {
-            assert!(reads(reader, page) && !reads("TestServersUpgrade", page), "{page}");
-        }
     }
 }

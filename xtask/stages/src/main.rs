@@ -3,7 +3,6 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "this program's output is for the terminal")]
 
 mod choice;
-mod go_source;
 mod inputs;
 mod lab;
 mod load;

@@ -10,8 +10,6 @@ pub struct Stage {
     pub needs: Vec<&'static str>,
     /// How the paths of its own inputs begin. Unless it names some, every file counts.
     pub reads: Vec<&'static str>,
-    /// A hash of what a lab test can reach in the files of `lab/e2e/tests`, which `reads` does not cover.
-    pub source: u64,
     /// How many places of its lane it takes.
     pub weight: usize,
     /// For bash, in the root of the repository. `./dev` sets its variables.
@@ -92,7 +90,6 @@ impl Stage {
             lane,
             needs: Vec::new(),
             reads: vec![""],
-            source: 0,
             weight: 1,
             command: command.to_owned(),
             proof,
