@@ -4,6 +4,29 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1/6, 2/6, 3/6, 4/6, 5/6, 6/6]
+    steps:
+      # Some stages build the released commits.
+      - uses: actions/checkout@v6
+        with: {persist-credentials: false, fetch-depth: 0}
+      - name: Make room on the disk
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
+      - run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring
+      # The seed gives each night other samples, even without a new commit.
+      - run: sudo BELAY_CACHE=/var/cache/belay BELAY_SEED="$GITHUB_RUN_NUMBER" timeout 225m ./dev test --part ${{ matrix.part }}
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with:
+          name: test-${{ strategy.job-index }}
+          path: |
+            /var/cache/belay/results/
+            /var/cache/belay/logs/
   upgrade:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90

@@ -182,6 +182,7 @@ func (g Group) Remove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	for _, d := range dirs {
+		logCPUTime(d)
 		for {
 			err := removeTree(d)
 			if err == nil {

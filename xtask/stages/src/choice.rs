@@ -119,6 +119,7 @@ mod tests {
                 verdict,
                 tally: crate::verdict::Tally::default(),
                 took: std::time::Duration::ZERO,
+                cpu: None,
                 log: "".into(),
             };
             let outcomes: Vec<Outcome> = tests.map(ended).collect();

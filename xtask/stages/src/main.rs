@@ -3,9 +3,11 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "this program's output is for the terminal")]
 
 mod choice;
+mod cpu;
 mod inputs;
 mod lab;
 mod load;
+mod part;
 mod results;
 mod run;
 mod schedule;
@@ -18,10 +20,11 @@ mod verdict;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use crate::part::{CPU_SECONDS, Part};
 use crate::stage::{Stage, When};
 use crate::suite::Suite;
 
-const USAGE: &str = "usage: ./dev test [--all [--exhaustive] | --status [--exhaustive] | --share | --list | NAME…]";
+const USAGE: &str = "usage: ./dev test (--all | --part N/M) [--status] [--exhaustive]\n       ./dev test [--status | --share | --list | NAME…]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -39,6 +42,8 @@ fn main() -> ExitCode {
 fn call(arguments: &[&str]) -> Result<bool, String> {
     let suite = Suite {
         table: table::stages(&lab::tests(&root())?),
+        cpu_seconds: std::fs::read_to_string(root().join(CPU_SECONDS))
+            .map_err(|error| format!("could not read {CPU_SECONDS}: {error}"))?,
         root: root(),
         cache: variable("BELAY_CACHE")?.into(),
         seed: variable("BELAY_SEED")?.parse().map_err(|_| "BELAY_SEED must be a whole number")?,
@@ -46,8 +51,9 @@ fn call(arguments: &[&str]) -> Result<bool, String> {
     };
     Ok(match arguments {
         ["test"] => suite.test(choice::by_default(&suite.table)),
-        ["test", "--all"] | ["test", "--all", "--exhaustive"] => suite.test_all(),
-        ["test", "--status"] | ["test", "--status", "--exhaustive"] => suite.status(),
+        ["test", "--all", options @ ..] => call_part(&suite, Part::WHOLE, options)?,
+        ["test", "--part", part, options @ ..] => call_part(&suite, Part::parse(part)?, options)?,
+        ["test", "--status"] | ["test", "--status", "--exhaustive"] => suite.status(Part::WHOLE),
         ["test", "--share"] => suite.test_share()?,
         ["test", "--list"] => {
             suite.table.iter().for_each(list);
@@ -58,6 +64,15 @@ fn call(arguments: &[&str]) -> Result<bool, String> {
         ["build", names @ ..] => suite.build(choice::by_names(&suite.table, names)?),
         _ => return Err(USAGE.to_owned()),
     })
+}
+
+/// `./dev` has already turned `--exhaustive` into a variable.
+fn call_part(suite: &Suite, part: Part, options: &[&str]) -> Result<bool, String> {
+    match options {
+        [] | ["--exhaustive"] => Ok(suite.test_part(part)),
+        ["--status"] | ["--status", "--exhaustive"] => Ok(suite.status(part)),
+        _ => Err(USAGE.to_owned()),
+    }
 }
 
 fn list(stage: &Stage) {

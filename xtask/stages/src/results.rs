@@ -10,6 +10,7 @@ use crate::verdict::Tally;
 pub struct Record {
     pub tally: Tally,
     pub took: Duration,
+    pub cpu: Option<Duration>,
     pub commit: String,
     pub seed: u64,
     /// Whether it took only some rows of long tables.
@@ -51,6 +52,7 @@ impl Results {
         Some(Record {
             tally: Tally { passed: number("passed")?, failed: number("failed")?, skipped: number("skipped")? },
             took: Duration::from_secs(number("seconds")?),
+            cpu: number("cpu").map(Duration::from_secs),
             commit: field("commit")?.to_owned(),
             seed: number("seed")?,
             is_sample: field("sample")?.parse().ok()?,
@@ -59,9 +61,11 @@ impl Results {
     }
 
     pub fn record(&self, stage: &str, record: &Record) -> Result<(), String> {
-        let Record { tally: Tally { passed, failed, skipped }, took, commit, seed, is_sample, fingerprint } = record;
+        let Record { tally: Tally { passed, failed, skipped }, took, cpu, commit, seed, is_sample, fingerprint } =
+            record;
         let counts = format!("passed={passed} failed={failed} skipped={skipped} seconds={}", took.as_secs());
-        self.write(stage, &format!("{counts} commit={commit} seed={seed} sample={is_sample} inputs={fingerprint}"))
+        let cpu = cpu.map(|cpu| format!(" cpu={}", cpu.as_secs())).unwrap_or_default();
+        self.write(stage, &format!("{counts} commit={commit} seed={seed} sample={is_sample} inputs={fingerprint}{cpu}"))
     }
 
     pub fn next_share(&self) -> Option<String> {
@@ -93,7 +97,15 @@ mod tests {
 
     fn passed() -> Record {
         let (tally, took) = (Tally { passed: 3, failed: 0, skipped: 1 }, Duration::from_secs(61));
-        Record { tally, took, commit: "abc-dirty".to_owned(), seed: 9, is_sample: true, fingerprint: 77 }
+        Record {
+            tally,
+            took,
+            cpu: Some(took * 2),
+            commit: "abc-dirty".to_owned(),
+            seed: 9,
+            is_sample: true,
+            fingerprint: 77,
+        }
     }
 
     #[test]

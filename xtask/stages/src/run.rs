@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use crate::cpu::CpuMeter;
 use crate::load::{self, Load};
 use crate::schedule::{self, Next, State};
 use crate::stage::{Lane, Proof, Stage};
@@ -24,6 +25,7 @@ pub struct Outcome {
     pub verdict: Verdict,
     pub tally: Tally,
     pub took: Duration,
+    pub cpu: Option<Duration>,
     pub log: PathBuf,
 }
 
@@ -53,12 +55,13 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
             let log = logs.join(format!("{}.log", stage.name.replace('/', "-")));
             let limit = is_limited.then(|| SHARE.saturating_sub(began.elapsed() + GRACE));
             std::thread::spawn(move || {
-                let begun = Instant::now();
+                let (begun, meter) = (Instant::now(), CpuMeter::new(log.with_extension("cpu")));
                 let (verdict, tally) = match next {
-                    Next::Begin(_) => run_one(&stage, &log, limit),
+                    Next::Begin(_) => run_one(&stage, &log, limit, meter.as_ref()),
                     Next::GiveUp(_) => (Verdict::NotRun, Tally::default()),
                 };
-                ends.send((place, Outcome { name: stage.name, verdict, tally, took: begun.elapsed(), log }))
+                let cpu = meter.and_then(|meter| meter.read());
+                ends.send((place, Outcome { name: stage.name, verdict, tally, took: begun.elapsed(), cpu, log }))
             });
         }
         if pending == 0 {
@@ -82,10 +85,10 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
     }
 }
 
-fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>) -> (Verdict, Tally) {
+fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>, meter: Option<&CpuMeter>) -> (Verdict, Tally) {
     // The lab's tests have real deadlines, and wait for builds. Other stages take the time that these leave.
     let is_urgent = matches!(stage.lane, Lane::Lab | Lane::Alone) || stage.proof == Proof::Build;
-    let mut command = Command::new("nice");
+    let mut command = meter.map_or_else(|| Command::new("nice"), |meter| meter.command("nice"));
     command.args(["-n", if is_urgent { "0" } else { "10" }]);
     if let Some(limit) = limit {
         command.args(["timeout", &format!("--kill-after={}", GRACE.as_secs()), &limit.as_secs().to_string()]);

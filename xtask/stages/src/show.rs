@@ -52,7 +52,7 @@ pub fn summary(outcomes: &[Outcome], took: Duration, repeat: &str) -> String {
 }
 
 /// A line for each stage that is not green, the red ones first, and the totals.
-pub fn status(standings: &[(Stage, Standing, Option<Record>)]) -> String {
+pub fn status(standings: &[(Stage, Standing, Option<Record>)], option: &str) -> String {
     let words = [
         (Standing::Red, "red"),
         (Standing::NeverRun, "never run"),
@@ -68,7 +68,7 @@ pub fn status(standings: &[(Stage, Standing, Option<Record>)]) -> String {
             None => format!("{word:<9} {}", stage.name),
         }));
     }
-    let next = if lines.is_empty() { "" } else { ". Next: ./dev test --all" };
-    lines.push(totals.join(", ") + next);
+    let next = if lines.is_empty() { String::new() } else { format!(". Next: ./dev test {option}") };
+    lines.push(totals.join(", ") + &next);
     lines.join("\n")
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use crate::inputs::{self, Inputs};
+use crate::part::Part;
 use crate::results::{Record, Results, Standing};
 use crate::run::{self, Event, Outcome};
 use crate::stage::{Stage, When};
@@ -12,6 +13,8 @@ use crate::{choice, show};
 
 pub struct Suite {
     pub table: Vec<Stage>,
+    /// The text of [`crate::part::CPU_SECONDS`].
+    pub cpu_seconds: String,
     pub root: PathBuf,
     pub cache: PathBuf,
     pub seed: u64,
@@ -21,13 +24,13 @@ pub struct Suite {
 
 impl Suite {
     /// Runs what is not green. The totals also count the stages that were. All calls return whether nothing failed.
-    pub fn test_all(&self) -> bool {
+    pub fn test_part(&self, part: Part) -> bool {
         let began = Instant::now();
-        let (green, due): (Vec<_>, Vec<_>) = self.standings().into_iter().partition(|it| it.1 == Standing::Green);
+        let (green, due): (Vec<_>, Vec<_>) = self.standings(part).into_iter().partition(|it| it.1 == Standing::Green);
         eprintln!("· {} stages are green already, and {} have to run", green.len(), due.len());
         let remembered = |(stage, _, record): (Stage, _, Option<Record>)| {
-            let Record { tally, took, .. } = record?;
-            Some(Outcome { name: stage.name, verdict: Verdict::PassedBefore, tally, took, log: PathBuf::new() })
+            let Record { tally, took, cpu, .. } = record?;
+            Some(Outcome { name: stage.name, verdict: Verdict::PassedBefore, tally, took, cpu, log: PathBuf::new() })
         };
         let mut outcomes: Vec<Outcome> = green.into_iter().filter_map(remembered).collect();
         outcomes.extend(self.run(choice::clusters_first(&self.table, due.into_iter().map(|it| it.0)), false));
@@ -52,9 +55,9 @@ impl Suite {
         self.run(stages, false).iter().all(|outcome| outcome.tally.failed == 0)
     }
 
-    pub fn status(&self) -> bool {
-        let standings = self.standings();
-        println!("{}", show::status(&standings));
+    pub fn status(&self, part: Part) -> bool {
+        let standings = self.standings(part);
+        println!("{}", show::status(&standings, &part.option()));
         standings.iter().all(|it| it.1 == Standing::Green)
     }
 
@@ -62,7 +65,7 @@ impl Suite {
         Results(self.cache.join("results"))
     }
 
-    fn standings(&self) -> Vec<(Stage, Standing, Option<Record>)> {
+    fn standings(&self, part: Part) -> Vec<(Stage, Standing, Option<Record>)> {
         let inputs = Inputs::read(&self.root);
         let standing = |stage: &Stage| {
             let record = self.results().of(&stage.name);
@@ -71,7 +74,7 @@ impl Suite {
             let is_sample = self.sample.is_some() || stage.when == When::Always;
             (stage.clone(), Standing::of(record.as_ref(), fingerprint, is_sample), record)
         };
-        self.table.iter().filter(|stage| matches!(stage.when, When::Always | When::All)).map(standing).collect()
+        part.stages(&self.table, &self.cpu_seconds).into_iter().map(standing).collect()
     }
 
     /// Records each stage as soon as it has ended, with the inputs that the builds had.
@@ -83,11 +86,11 @@ impl Suite {
                 eprintln!("·       {:>6}  still running: {}", show::time(began.elapsed()), names.join(", "));
             }
             Event::Ended(stage, outcome) => {
-                let Outcome { verdict, tally, took, .. } = *outcome;
+                let Outcome { verdict, tally, took, cpu, .. } = *outcome;
                 if stage.when != When::Needed && !matches!(verdict, Verdict::NotRun | Verdict::CutOff) {
                     let (is_sample, fingerprint) = (self.sample.is_some(), inputs.fingerprint(stage, &self.table));
                     let record =
-                        Record { tally, took, commit: commit.clone(), seed: self.seed, is_sample, fingerprint };
+                        Record { tally, took, cpu, commit: commit.clone(), seed: self.seed, is_sample, fingerprint };
                     self.results().record(&stage.name, &record).unwrap_or_else(|why| eprintln!("dev: {why}"));
                 }
                 if tally.failed > 0 {
@@ -126,19 +129,20 @@ mod tests {
         };
         // `b` also demands that `a` is on record before the call ends.
         let table = vec![stage("a", &["source"], "true"), stage("b", &[], "test -s results/a; test -e mended")];
-        let suite = Suite { table, root: root.clone(), cache: root.clone(), seed: 1, sample: None };
+        let suite =
+            Suite { table, cpu_seconds: String::new(), root: root.clone(), cache: root.clone(), seed: 1, sample: None };
         let after = |written: &str| {
             ["ran", written].iter().for_each(|file| std::fs::write(root.join(file), "").unwrap());
-            (suite.test_all(), std::fs::read_to_string(root.join("ran")).unwrap())
+            (suite.test_part(Part::WHOLE), std::fs::read_to_string(root.join("ran")).unwrap())
         };
         assert_eq!(after("nothing"), (false, "ab".to_owned()));
         assert_eq!(after("mended"), (true, "b".to_owned()));
         assert_eq!(after("other"), (true, String::new()));
         assert_eq!(after("source"), (true, "a".to_owned()));
         std::fs::remove_dir_all(root.join("results")).unwrap();
-        assert!(!suite.status());
+        assert!(!suite.status(Part::WHOLE));
         assert_eq!(after("nothing"), (true, "ab".to_owned()));
-        assert!(suite.status());
+        assert!(suite.status(Part::WHOLE));
         std::fs::remove_dir_all(&root).unwrap();
     }
 }
