@@ -76,7 +76,11 @@ fn is_optional(scenario: &Scenario, Fault { read, failure, .. }: &Fault) -> bool
         scenario.name.starts_with("rollback") && read.node != "n1" && read.name.contains("helmcharts");
     // Belay's own machine has no health check `peers` after its reboot.
     let is_unused = read.after == "n1.reboot" && read.name.ends_with("/kube-node-lease/leases");
+    // Only an upgrade has the health check `object-health`. In other operations, only a rule reads these kinds.
+    let is_only_for_rule = ["reboot", "restore", "rollback"].iter().any(|name| scenario.name.starts_with(name))
+        && [".toolkit.fluxcd.io/", "/argoproj.io/", "/apiregistration.k8s.io/"].iter().any(|it| read.name.contains(it));
     is_unused
+        || is_only_for_rule
         || is_of_peer
         || is_probe
         || is_checked_later
