@@ -9,7 +9,7 @@
     clippy::panic,
     clippy::indexing_slicing,
     clippy::print_stdout,
-    reason = "a test stops where it fails, and this one is its own harness"
+    reason = "a test stops where it fails, and its child processes print their results"
 )]
 
 mod agent;
@@ -22,83 +22,59 @@ mod run;
 
 use std::process::ExitCode;
 
-const TESTS: [(&str, fn()); 25] = [
-    ("a_damaged_baseline_keeps_k3s_from_its_stop", agent::a_damaged_baseline_keeps_k3s_from_its_stop),
-    ("a_damaged_baseline_is_no_yes_for_either_version", agent::a_damaged_baseline_is_no_yes_for_either_version),
-    (
-        "a_failed_rehearsal_still_counts_if_its_file_is_damaged",
+use libtest_mimic::{Arguments, Trial};
+
+macro_rules! trials {
+    ($($test:path,)*) => {
+        vec![$(Trial::test(stringify!($test), || {
+            $test();
+            Ok(())
+        })),*]
+    };
+}
+
+fn trials() -> Vec<Trial> {
+    trials![
+        agent::a_damaged_baseline_keeps_k3s_from_its_stop,
+        agent::a_damaged_baseline_is_no_yes_for_either_version,
         rehearsals::a_failed_rehearsal_still_counts_if_its_file_is_damaged,
-    ),
-    ("an_agent_is_upgraded_and_its_gates_ask_the_server", agent::an_agent_is_upgraded_and_its_gates_ask_the_server),
-    ("the_link_of_an_agent_to_its_server_is_opened_again", agent::the_link_of_an_agent_to_its_server_is_opened_again),
-    (
-        "an_agent_whose_helper_ends_in_its_start_is_started_all_the_same",
+        agent::an_agent_is_upgraded_and_its_gates_ask_the_server,
+        agent::the_link_of_an_agent_to_its_server_is_opened_again,
         agent::an_agent_whose_helper_ends_in_its_start_is_started_all_the_same,
-    ),
-    (
-        "an_agent_whose_new_version_ends_gets_the_old_one_back",
         agent::an_agent_whose_new_version_ends_gets_the_old_one_back,
-    ),
-    (
-        "a_new_port_takes_a_release_back_if_its_acceptance_is_over",
         agent::a_new_port_takes_a_release_back_if_its_acceptance_is_over,
-    ),
-    ("an_accepted_port_stays_and_the_soak_tells_of_it", agent::an_accepted_port_stays_and_the_soak_tells_of_it),
-    ("a_request_to_halt_ends_the_run_like_ctrl_c", run::a_request_to_halt_ends_the_run_like_ctrl_c),
-    ("a_request_to_halt_an_earlier_process_is_ignored", run::a_request_to_halt_an_earlier_process_is_ignored),
-    ("a_superseded_coordinator_leaves_the_node_alone", run::a_superseded_coordinator_leaves_the_node_alone),
-    ("a_coordinator_whose_probe_is_refused_leaves", run::a_coordinator_whose_probe_is_refused_leaves),
-    (
-        "a_coordinator_that_is_superseded_during_a_gate_asks_nothing_more",
+        agent::an_accepted_port_stays_and_the_soak_tells_of_it,
+        run::a_request_to_halt_ends_the_run_like_ctrl_c,
+        run::a_request_to_halt_an_earlier_process_is_ignored,
+        run::a_superseded_coordinator_leaves_the_node_alone,
+        run::a_coordinator_whose_probe_is_refused_leaves,
         run::a_coordinator_that_is_superseded_during_a_gate_asks_nothing_more,
-    ),
-    ("the_node_knows_of_a_turn_before_the_first_step_back", run::the_node_knows_of_a_turn_before_the_first_step_back),
-    ("a_broken_journal_never_leaves_k3s_down", run::a_broken_journal_never_leaves_k3s_down),
-    ("a_broken_journal_with_k3s_up_stops_everything", run::a_broken_journal_with_k3s_up_stops_everything),
-    ("a_resume_does_not_wait_for_the_api", run::a_resume_does_not_wait_for_the_api),
-    ("a_resume_waits_for_what_the_node_did_alone", run::a_resume_waits_for_what_the_node_did_alone),
-    (
-        "a_resume_repeats_its_first_request_if_there_was_no_answer",
+        run::the_node_knows_of_a_turn_before_the_first_step_back,
+        run::a_broken_journal_never_leaves_k3s_down,
+        run::a_broken_journal_with_k3s_up_stops_everything,
+        run::a_resume_does_not_wait_for_the_api,
+        run::a_resume_waits_for_what_the_node_did_alone,
         run::a_resume_repeats_its_first_request_if_there_was_no_answer,
-    ),
-    ("a_run_whose_machine_shuts_down_is_left_as_it_is", run::a_run_whose_machine_shuts_down_is_left_as_it_is),
-    (
-        "a_step_that_fails_while_its_node_shuts_down_does_not_turn_the_run",
+        run::a_run_whose_machine_shuts_down_is_left_as_it_is,
         run::a_step_that_fails_while_its_node_shuts_down_does_not_turn_the_run,
-    ),
-    ("a_kubeconfig_of_another_cluster_is_refused", gather::a_kubeconfig_of_another_cluster_is_refused),
-    (
-        "with_a_kubeconfig_the_administrators_credentials_are_not_read",
+        gather::a_kubeconfig_of_another_cluster_is_refused,
         gather::with_a_kubeconfig_the_administrators_credentials_are_not_read,
-    ),
-    (
-        "without_root_the_api_is_unknown_and_the_fix_says_what_to_type",
         gather::without_root_the_api_is_unknown_and_the_fix_says_what_to_type,
-    ),
-];
+    ]
+}
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let Some(dir) = std::env::var_os(node::DIRECTORY) {
         let dir = std::path::PathBuf::from(dir);
-        return match arguments.first().map(String::as_str) {
+        return match std::env::args().nth(1).as_deref() {
             Some("serve") => node::serve(&dir),
             Some(gather::CHECK) => gather::run_check(&dir),
             Some(what) => run::run_coordinator(&dir, what),
             None => ExitCode::FAILURE,
         };
     }
-    let wanted = |name: &str| arguments.iter().all(|filter| filter.starts_with('-') || name.contains(filter.as_str()));
-    let (mut passed, mut failed) = (0, 0);
+    let (mut arguments, trials) = (Arguments::from_args(), trials());
     // The tests mostly wait for their coordinators, so all run at once.
-    let tests = TESTS.into_iter().filter(|(name, _)| wanted(name));
-    let running: Vec<_> = tests.map(|(name, test)| (name, std::thread::spawn(test))).collect();
-    for (name, test) in running {
-        let ok = test.join().is_ok();
-        println!("test {name} ... {}", if ok { "ok" } else { "FAILED" });
-        if ok { passed += 1 } else { failed += 1 }
-    }
-    let word = if failed == 0 { "ok" } else { "FAILED" };
-    println!("\ntest result: {word}. {passed} passed; {failed} failed; 0 ignored; 0 measured; 0 filtered out");
-    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    arguments.test_threads.get_or_insert(trials.len());
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
