@@ -91,6 +91,7 @@ func TestClusterWithoutResume(t *testing.T) {
 	x := newBoxOver(t, lab.Options{Agents: 3}, overSSH)
 	x.meets()
 	x.killedAt("a2.stop", "a3.stop")
+	restoreLease := shortenLease(t, x.nodes()...)
 	for i, agent := range x.agents {
 		// The first has committed. The guards of the others wait until the lease of the coordinator is over.
 		labtest.Until(t, 8*time.Minute, agent.Name+" to come back by itself", func() bool {
@@ -101,6 +102,7 @@ func TestClusterWithoutResume(t *testing.T) {
 			return err == nil && s.ActiveState == "active"
 		})
 	}
+	restoreLease()
 	x.serves(labtest.To)
 	x.kubectl("wait", "nodes", "--all", "--for=condition=Ready", "--timeout=120s")
 	for i, want := range []string{labtest.To, labtest.From, labtest.From} {

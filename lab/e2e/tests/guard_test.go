@@ -17,8 +17,7 @@ import (
 )
 
 // The lease of a plan is never shorter than its longest deadline and a margin:
-// 3.5 minutes on a box like these. Each of these tests takes about 6 minutes,
-// and most of that is waiting; they wait beside each other.
+// 3.5 minutes on a box like these. Only TestCoordinatorGoneForGood waits that long.
 const leaseIsOver = 330 * time.Second
 
 // TestCoordinatorPausedForLongerThanItsLease: SIGSTOP after `start`, before the
@@ -88,7 +87,7 @@ func TestCoordinatorGoneForGood(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.guarded(run)
+	x.waitForWatchdog(run)
 	x.soonServes(labtest.From)
 	if said := people.waitForEvent(t, "alone", 60*time.Second); said.Run != run {
 		t.Errorf("people were told %+v", said)
@@ -130,9 +129,28 @@ func textOf(n *node.Node, pattern string) (all string) {
 	return all
 }
 
-// guarded waits until the guard of the node says that it is done, and gives the
-// time from which the old version could take writes.
+// shortenLease makes the rollback watchdogs act three minutes earlier, until restore is called. Call it only while no coordinator runs.
+func shortenLease(t *testing.T, nodes ...*node.Node) (restore func()) {
+	t.Helper()
+	skip := func(seconds string) {
+		for _, n := range nodes {
+			labtest.Must(t, n, "systemctl", "set-environment", "BELAY_SKIP_LEASE_SECONDS="+seconds)
+		}
+	}
+	skip("180")
+	return func() { skip("0") }
+}
+
+// guarded is waitForWatchdog with a short lease.
 func (x *box) guarded(run string) time.Time {
+	x.t.Helper()
+	defer shortenLease(x.t, x.n)()
+	return x.waitForWatchdog(run)
+}
+
+// waitForWatchdog waits until the guard of the node says that it is done, and gives the
+// time from which the old version could take writes.
+func (x *box) waitForWatchdog(run string) time.Time {
 	x.t.Helper()
 	var text string
 	labtest.Until(x.t, leaseIsOver, "the guard", func() bool {

@@ -125,6 +125,7 @@ func TestServersWithoutCoordinator(t *testing.T) {
 			x.meets()
 			first := x.serversInOrder()[0]
 			x.killedAfter("outcome", first+".swap", "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+			restoreLease := shortenLease(t, x.servers...)
 			labtest.Until(t, 8*time.Minute, first+" to come back by itself", func() bool {
 				if !isGuardDone(x.server(first)) {
 					return false
@@ -132,6 +133,7 @@ func TestServersWithoutCoordinator(t *testing.T) {
 				s, err := k3s.Show(t.Context(), x.server(first))
 				return err == nil && s.ActiveState == "active"
 			})
+			restoreLease()
 			if got := x.versionOf(first); got != labtest.From {
 				t.Errorf("%s runs %s", first, got)
 			}

@@ -88,7 +88,7 @@ pub fn guard(places: &Places) -> Vec<String> {
             None => now.uptime,
         };
         // Messages show whole seconds.
-        let silent = Span::seconds(silent.as_millis() / 1000);
+        let silent = Span::seconds((silent.as_millis() / 1000).saturating_add(skipped_seconds()));
         if let Some(why) = run.why_untouchable() {
             // Says it once per lease, not at every check.
             if run.lease.is_some_and(|lease| silent >= lease) && Lease::renew(places, &run.id, run.generation).is_ok() {
@@ -104,6 +104,12 @@ pub fn guard(places: &Places) -> Vec<String> {
         });
     }
     lines
+}
+
+/// Lets a test build skip most of the lease after a test has killed the coordinator. Other builds ignore the variable.
+fn skipped_seconds() -> u64 {
+    let seconds = std::env::var("BELAY_SKIP_LEASE_SECONDS").ok().filter(|_| cfg!(feature = "crash-points"));
+    seconds.and_then(|seconds| seconds.parse().ok()).unwrap_or(0)
 }
 
 fn act_on_run(places: &Places, run: NodeRun, silent: Span, due: Due) -> Result<String, Fault> {
