@@ -52,11 +52,16 @@ func (a AddOns) config() []string {
 	return []string{"disable: [" + disabled + "]", "disable-helm-controller: true"}
 }
 
+// PutSettings takes effect at the next start of K3s.
+func (a AddOns) PutSettings(ctx context.Context, n *node.Node) error {
+	return putJSON(ctx, n, "/etc/lab/add-ons.json", a)
+}
+
 func (a AddOns) put(ctx context.Context, n *node.Node) error {
 	if release.Real() || !a.DNS && !a.Chart {
 		return nil
 	}
-	if err := putJSON(ctx, n, "/etc/lab/add-ons.json", a); err != nil {
+	if err := a.PutSettings(ctx, n); err != nil {
 		return err
 	}
 	if err := (Registry{}).Put(ctx, n); err != nil || !a.DNS {

@@ -39,7 +39,8 @@ func TestServersWithChangedCharts(t *testing.T) {
 func TestServersWithABrokenChart(t *testing.T) {
 	for _, fault := range labtest.Some(1, []k3s.Fault{k3s.JobFails, k3s.RecordFails}) {
 		t.Run(string(fault), func(t *testing.T) {
-			x := brokenBy(t, fault, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
+			x := newAddOnBox(t, k3s.AddOns{Chart: true}, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH, labtest.From, labtest.To)
+			x.rollsBackBecauseOf(fault, labtest.To)
 			versions := map[string]int{}
 			for _, n := range x.servers {
 				versions[strings.Fields(labtest.Must(t, n, k3s.Binary, "--version"))[2]]++
@@ -51,29 +52,16 @@ func TestServersWithABrokenChart(t *testing.T) {
 	}
 }
 
-// TestBrokenAddOn: the old pod of an add-on stays ready, so everything looks well. But the new one never comes.
-func TestBrokenAddOn(t *testing.T) {
-	t.Parallel()
-	for _, fault := range labtest.Some(1, []k3s.Fault{k3s.PodFails, k3s.RecordFails, k3s.JobFails}) {
-		t.Run(string(fault), func(t *testing.T) {
-			t.Parallel()
-			x := brokenBy(t, fault, lab.Options{}, local)
-			x.runsVersion(labtest.From)
-			x.soonHasAddOns(labtest.From)
-		})
-	}
-}
-
-// brokenBy upgrades a new cluster to a release with this fault, which shows only when the chart's job runs again. Belay must go
+// rollsBackBecauseOf upgrades to a release with this fault, which shows only when the chart's job runs again. Belay must roll
 // back, and name the add-on and the cause.
-func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addOnBox {
+func (x *addOnBox) rollsBackBecauseOf(fault k3s.Fault, to string) {
+	t := x.t
 	t.Helper()
-	has := k3s.AddOns{Chart: true, Faults: map[string]k3s.Fault{labtest.To: fault}}
-	x := newAddOnBox(t, has, opt, link, labtest.From, labtest.To)
+	x.setFault(to, fault)
 	if fault == k3s.PodFails {
 		x.hasShortDeadlines()
 	}
-	r := x.upgradesTruly(3, labtest.To)
+	r := x.upgradesTruly(3, to)
 	expectWords(t, causeOf(r), "traefik", map[k3s.Fault]string{
 		k3s.JobFails:    "Error: UPGRADE FAILED: this chart refuses its own image",
 		k3s.RecordFails: "the API refused an object of this chart",
@@ -82,7 +70,6 @@ func brokenBy(t *testing.T, fault k3s.Fault, opt lab.Options, link string) *addO
 	if jobsRunAgain(r.Report) == 0 {
 		t.Errorf("the report does not say that the job ran again: %s", r.Report.Notes)
 	}
-	return x
 }
 
 // TestPolicyBeyondTheTables: a policy on etcd follows its channel over three releases that Belay does not know. For the

@@ -13,36 +13,58 @@ import (
 	"belay.dev/lab/e2e/release"
 )
 
-// newChartBox is one server with Traefik. The next release has this fault, if any.
-func newChartBox(t *testing.T, fault k3s.Fault) *addOnBox {
-	t.Helper()
-	has := k3s.AddOns{Chart: true, Faults: map[string]k3s.Fault{labtest.To: fault}}
-	return newAddOnBox(t, has, lab.Options{}, local, labtest.From, labtest.To)
+// TestChartUpgrades upgrades one server with Traefik. imageIsPinned must follow a commit, or its image would be pulled already.
+func TestChartUpgrades(t *testing.T) {
+	t.Parallel()
+	x := newAddOnBox(t, k3s.AddOns{Chart: true}, lab.Options{}, local, successiveTags...)
+	x.fromTagToTag((*addOnBox).chartIsBroken, (*addOnBox).waitsForDefinitions, (*addOnBox).imageIsPinned, (*addOnBox).addOnStays)
 }
 
-// TestChartThatWaitsForItsDefinitions: Traefik's job fails four times while that of traefik-crd works. The release is good.
-func TestChartThatWaitsForItsDefinitions(t *testing.T) {
-	t.Parallel()
-	x := newChartBox(t, k3s.SlowDefinitions)
-	x.upgradesTruly(0, labtest.To)
-	x.hasAddOns(labtest.To)
+// setFault gives the chart of one release a fault, and removes all others. K3s reads that when it starts.
+func (x *addOnBox) setFault(tag string, fault k3s.Fault) {
+	x.t.Helper()
+	x.has.Faults = map[string]k3s.Fault{tag: fault}
+	for _, n := range x.nodes() {
+		if err := x.has.PutSettings(x.t.Context(), n); err != nil {
+			x.t.Fatal(err)
+		}
+	}
+}
+
+// chartIsBroken: the old pod of an add-on stays ready, so everything looks healthy. But the new one never comes.
+func (x *addOnBox) chartIsBroken(from, to string) {
+	for _, fault := range labtest.Some(1, []k3s.Fault{k3s.RecordFails, k3s.JobFails, k3s.PodFails}) {
+		x.t.Logf("fault: %s", fault)
+		x.rollsBackBecauseOf(fault, to)
+		x.runsVersion(from)
+		x.soonHasAddOns(from)
+	}
+}
+
+// waitsForDefinitions: Traefik's job fails four times while that of traefik-crd works. The release is good.
+func (x *addOnBox) waitsForDefinitions(_, to string) {
+	t := x.t
+	x.setFault(to, k3s.SlowDefinitions)
+	x.kubectl("delete", "events", "-n", "kube-system", "--field-selector=reason=BackOff")
+	x.upgradesTruly(0, to)
+	x.hasAddOns(to)
 	expectWords(t, x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=BackOff", "-o", "name"), "helm-install-traefik-")
 }
 
-// TestAddOnThatStays: no job applies the new chart. That is a no, until the user accepts it by name. Then it is left open.
-func TestAddOnThatStays(t *testing.T) {
-	t.Parallel()
+// addOnStays: no job applies the new chart. That is a no, until the user accepts it by name. Then it is left open.
+func (x *addOnBox) addOnStays(from, to string) {
+	t := x.t
 	const name = "belay-add-on-stays-traefik"
-	x := newChartBox(t, k3s.NeverApplied)
-	r := x.upgradesTruly(3, labtest.To)
+	x.setFault(to, k3s.NeverApplied)
+	r := x.upgradesTruly(3, to)
 	expectWords(t, causeOf(r), "traefik")
 	expectWords(t, strings.Join(r.Report.Next, "\n"), name)
 	if n := jobsRunAgain(r.Report); n != 2 {
 		t.Errorf("the job was run again %d times, not twice", n)
 	}
 
-	r = x.upgradesTruly(0, labtest.To, name)
-	if err := k3s.RolledOut(t.Context(), x.n, "traefik", release.Image(release.Traefik, labtest.From)); err != nil {
+	r = x.upgradesTruly(0, to, name)
+	if err := k3s.RolledOut(t.Context(), x.n, "traefik", release.Image(release.Traefik, from)); err != nil {
 		t.Error(err)
 	}
 	expectWords(t, x.ofRun(r.Report.Run, "report.html"), "Left open")
@@ -55,18 +77,18 @@ func TestAddOnThatStays(t *testing.T) {
 	}
 }
 
-// TestPinnedAddOn: the plan names a Traefik whose image the user has chosen, and nothing waits for another one.
-func TestPinnedAddOn(t *testing.T) {
-	t.Parallel()
+// imageIsPinned: the plan names a Traefik whose image the user has chosen, and nothing waits for another one.
+func (x *addOnBox) imageIsPinned(_, to string) {
+	t := x.t
 	const pinned = release.Traefik + ":3.6.7"
-	x := newChartBox(t, "")
+	x.setFault(to, "")
 	x.setsValues(`{image: {tag: "3.6.7"}}`)
 	x.kubectl("rollout", "status", "-n", "kube-system", "deployment/traefik", "--timeout=2m")
 	x.pullsFrom(k3s.Registry{Refuses: map[string]string{"traefik": "404 Not Found"}})
-	expectWords(t, x.run(0, "plan", "--to", labtest.To).Stdout, `"kept"`, pinned)
+	expectWords(t, x.run(0, "plan", "--to", to).Stdout, `"kept"`, pinned)
 
 	// A wait for the image could only end with a no, or with an add-on that is left open.
-	r := x.upgradesTruly(0, labtest.To).Report
+	r := x.upgradesTruly(0, to).Report
 	expectResult(t, r, "committed", "n1")
 	if len(r.LeftOpen) > 0 {
 		t.Errorf("left open: %+v", r.LeftOpen)
@@ -74,4 +96,7 @@ func TestPinnedAddOn(t *testing.T) {
 	if err := k3s.RolledOut(t.Context(), x.n, "traefik", pinned); err != nil {
 		t.Error(err)
 	}
+	x.pullsFrom(k3s.Registry{})
+	x.setsValues("{}")
+	x.soonHasAddOns(to)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"belay.dev/lab/e2e/k3s"
+	"belay.dev/lab/e2e/lab"
 	"belay.dev/lab/e2e/labtest"
 )
 
@@ -16,7 +17,7 @@ func TestChartThatDropsSourceRanges(t *testing.T) {
 	t.Parallel()
 	const rule, office = "belay-chart-drops-access-limit", "192.0.2.0/24"
 	const ranges = "loadBalancerSourceRanges: [" + office + "]"
-	x := newChartBox(t, "")
+	x := newAddOnBox(t, k3s.AddOns{Chart: true}, lab.Options{}, local, labtest.From, labtest.To)
 	service := func() string {
 		return x.kubectl("get", "service", "traefik", "-n", "kube-system", "-o", "jsonpath={.metadata.resourceVersion} {.spec.loadBalancerSourceRanges}")
 	}

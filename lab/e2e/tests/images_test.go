@@ -65,12 +65,18 @@ func TestImagesThatCannotBeHad(t *testing.T) {
 	x.commitsUnnoticed(to)
 }
 
-// TestImagesOnAFullDisk: the kubelet would delete images that are pulled ahead. Once that is accepted, the run does without.
-func TestImagesOnAFullDisk(t *testing.T) {
+// TestImagesWithoutPullingAhead: the kubelet pulls the images that Belay cannot pull, and the upgrade commits.
+func TestImagesWithoutPullingAhead(t *testing.T) {
 	t.Parallel()
-	const rule = "belay-image-disk-full"
 	// A tenth of this disk is still enough for the run itself.
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{DiskMB: 3 * ownDisk}, local, labtest.From, labtest.To)
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{DiskMB: 3 * ownDisk}, local, successiveTags...)
+	x.fromTagToTag((*addOnBox).diskIsFull, (*addOnBox).registryNeedsALogin)
+}
+
+// diskIsFull: the kubelet would delete images that are pulled ahead. Once that is accepted, the run does without.
+func (x *addOnBox) diskIsFull(_, to string) {
+	const rule = "belay-image-disk-full"
+	t := x.t
 	isFound := func() bool { return slices.Contains(x.findings(), finding{rule, "yes"}) }
 	if isFound() {
 		t.Errorf("%s on an empty disk", rule)
@@ -79,24 +85,23 @@ func TestImagesOnAFullDisk(t *testing.T) {
 	if !isFound() {
 		t.Errorf("no %s on a disk that is 87 %% full", rule)
 	}
-	x.commitsWithoutPulling(rule)
+	x.commitsWithoutPulling(to, rule)
+	x.types("rm /var/lib/fill")
 }
 
-// TestImagesBehindALogin: only the kubelet has the registry's login, so crictl gets a 401.
-func TestImagesBehindALogin(t *testing.T) {
-	t.Parallel()
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+// registryNeedsALogin: only the kubelet has the registry's login, so crictl gets a 401.
+func (x *addOnBox) registryNeedsALogin(_, to string) {
 	x.pullsFrom(k3s.Registry{WantsLogin: true})
-	x.commitsWithoutPulling()
+	x.commitsWithoutPulling(to)
 }
 
-func (x *addOnBox) commitsWithoutPulling(accepted ...string) {
+func (x *addOnBox) commitsWithoutPulling(to string, accepted ...string) {
 	x.t.Helper()
-	r := x.upgradesTruly(0, labtest.To, accepted...)
-	x.hasAddOns(labtest.To)
-	expectWords(x.t, string(r.Report.Step("n1.images").Proof().Left), release.Image(release.CoreDNS, labtest.To))
+	r := x.upgradesTruly(0, to, accepted...)
+	x.hasAddOns(to)
+	expectWords(x.t, string(r.Report.Step("n1.images").Proof().Left), release.Image(release.CoreDNS, to))
 	pulled := x.kubectl("get", "events", "-n", "kube-system", "--field-selector=reason=Pulling", "-o", "jsonpath={.items[*].message}")
-	expectWords(x.t, pulled, strings.TrimPrefix(release.Image(release.CoreDNS, labtest.To), "docker.io/"))
+	expectWords(x.t, pulled, strings.TrimPrefix(release.Image(release.CoreDNS, to), "docker.io/"))
 }
 
 // staysUnchanged demands that an upgrade ends before the stop, and that it says these words.

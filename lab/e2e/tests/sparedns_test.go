@@ -11,28 +11,34 @@ import (
 	"belay.dev/lab/e2e/labtest"
 )
 
-// TestSpareDNSIsNotLeftBehind: a power cut, then a kill, each while the second DNS pod runs.
+// TestSpareDNSIsNotLeftBehind interrupts upgrades while the second DNS pod runs.
 func TestSpareDNSIsNotLeftBehind(t *testing.T) {
 	t.Parallel()
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To, labtest.Next)
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, successiveTags...)
+	x.fromTagToTag((*addOnBox).resumesAfterPowerLoss, (*addOnBox).resumesAfterKill, (*addOnBox).tendRemovesSparePods)
+}
 
+func (x *addOnBox) resumesAfterPowerLoss(from, to string) {
+	t := x.t
 	// After the start both the datastore and its stopped copy have the pod.
-	p := x.runsWithSpareDNS(labtest.To, "outcome", "n1.start")
+	p := x.runsWithSpareDNS(to, "outcome", "n1.start")
 	if err := x.n.PowerCut(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	_, _ = p.Wait() // it died with the node
 	x.boot()
 	x.offer(x.mirror)
-	now := x.resumesWithoutSpareDNS(labtest.From, labtest.To)
+	x.resumesWithoutSpareDNS(from, to)
+}
 
-	next := map[string]string{labtest.From: labtest.To, labtest.To: labtest.Next}[now]
-	p = x.runsWithSpareDNS(next, "intent", "n1.soak")
+func (x *addOnBox) resumesAfterKill(from, to string) {
+	t := x.t
+	p := x.runsWithSpareDNS(to, "intent", "n1.soak")
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
-	x.resumesWithoutSpareDNS(now, next)
+	x.resumesWithoutSpareDNS(from, to)
 }
 
 // TestKillInTheExchangeOfDNS: Belay dies while CoreDNS' former pod is outside its ReplicaSet.
@@ -58,17 +64,16 @@ func TestKillInTheExchangeOfDNS(t *testing.T) {
 	}
 }
 
-// TestTendRemovesSparePods: nobody resumes, so the guard goes back. It has no API, and leaves the pods.
-func TestTendRemovesSparePods(t *testing.T) {
-	t.Parallel()
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
-	p := x.runsWithSpareDNS(labtest.To, "outcome", "n1.start")
+// tendRemovesSparePods: nobody resumes, so the guard goes back. It has no API, and leaves the pods.
+func (x *addOnBox) tendRemovesSparePods(from, to string) {
+	t := x.t
+	p := x.runsWithSpareDNS(to, "outcome", "n1.start")
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
-	labtest.Until(t, 8*time.Minute, "the guard to be done", func() bool { return isGuardDone(x.n) })
-	x.soonHasAddOns(labtest.From)
+	x.guarded(x.journal()[0].Run)
+	x.soonHasAddOns(from)
 	if pods, err := x.spareDNS(); pods == "" {
 		t.Fatalf("the stopped copy should have brought the pod back: %v", err)
 	}
@@ -100,8 +105,8 @@ func (x *box) waited(p *belay.Process) belay.Result {
 	return r
 }
 
-// resumesWithoutSpareDNS takes either end of the run, and returns the version that it leaves.
-func (x *addOnBox) resumesWithoutSpareDNS(from, to string) string {
+// resumesWithoutSpareDNS takes either end of the run.
+func (x *addOnBox) resumesWithoutSpareDNS(from, to string) {
 	x.t.Helper()
 	r, err := x.b.Run(x.t.Context(), "resume")
 	if err != nil {
@@ -116,7 +121,6 @@ func (x *addOnBox) resumesWithoutSpareDNS(from, to string) string {
 	x.soonHasAddOns(now)
 	x.runsVersion(now)
 	x.tidy()
-	return now
 }
 
 // TestSpareDNSWithACordonedAgent: the agent counts in CoreDNS' spread constraint, and takes no pod. So a second pod
