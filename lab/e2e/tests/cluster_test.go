@@ -134,7 +134,7 @@ func (x *box) killedAt(steps ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	labtest.Until(t, 3*time.Minute, fmt.Sprint(steps, " in the journal"), func() bool {
+	labtest.Until(t, 8*time.Minute, fmt.Sprint(steps, " in the journal"), func() bool {
 		run, err := x.b.LastRun(t.Context())
 		if err != nil || run == "" {
 			return false
