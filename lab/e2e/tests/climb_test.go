@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"belay.dev/lab/e2e/lab"
-	"belay.dev/lab/e2e/labtest"
 	"belay.dev/lab/e2e/oracle"
 )
 
@@ -13,11 +12,7 @@ import (
 // restore leads back to the state before the second one. A sample has the last two.
 func TestSeveralMinors(t *testing.T) {
 	t.Parallel()
-	const to = "v1.37.1+k3s1"
-	rungs := []string{"v1.33.13+k3s1", "v1.34.12+k3s1", "v1.35.9+k3s1", "v1.36.5+k3s1", to}
-	if _, isSample := labtest.SampleSeed(); isSample {
-		rungs = rungs[2:]
-	}
+	to, rungs := newestTag(), lastTags(5)
 	first, second := rungs[0], rungs[1]
 	need(t, rungs...)
 	x := newBoxOf(t, first, lab.Options{}, local)

@@ -26,7 +26,7 @@ func TestServersUpgrade(t *testing.T) {
 	}, func() {
 		x.upgradesUnnoticed(labtest.To)
 		if !release.Real() {
-			x.upgradesUnnoticed("v1.37.1+k3s1") // with another minor version of etcd
+			x.upgradesUnnoticed(newestTag()) // with another minor version of etcd
 		}
 	})
 }

@@ -51,7 +51,7 @@ func TestBadReleaseOnAServer(t *testing.T) {
 func (c badServer) goesBack(t *testing.T) {
 	from, to := labtest.From, labtest.To
 	if c.newEtcd {
-		from, to = labtest.To, "v1.37.1+k3s1"
+		from, to = labtest.To, newestTag()
 	}
 	x := newBoxOf(t, from, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
 	x.meets()

@@ -27,9 +27,31 @@ var way = []carries{
 
 type hop struct{ from, to carries }
 
+// sampledPath needs only two builds of Kubernetes. Its last release has the Kubernetes of 1.36, and a real etcd 3.7.
+var sampledPath = []carries{{"v1.35.4+k3s1", "3.6"}, {"v1.36.5+k3s1", "3.6"}, {"v1.37.40+k3s1", "3.7"}}
+
+func upgradePath() []carries {
+	if _, isSample := labtest.SampleSeed(); isSample && !release.Real() {
+		return sampledPath
+	}
+	return way
+}
+
+// lastTags returns the tags of at most n releases at the end of the upgrade path.
+func lastTags(n int) (tags []string) {
+	for _, it := range upgradePath() {
+		tags = append(tags, it.tag)
+	}
+	return tags[max(0, len(tags)-n):]
+}
+
+// newestTag has a later minor version of Kubernetes and of etcd than labtest.To.
+func newestTag() string { return lastTags(1)[0] }
+
 func hopsOfTheWay() (hops []hop) {
-	for i, to := range way[1:] {
-		hops = append(hops, hop{way[i], to})
+	path := upgradePath()
+	for i, to := range path[1:] {
+		hops = append(hops, hop{path[i], to})
 	}
 	return hops
 }
@@ -59,7 +81,10 @@ func TestAlongTheMinors(t *testing.T) {
 }
 
 func alongTheMinors(t *testing.T, datastore k3s.Datastore) {
-	hops := labtest.Some(1, hopsOfTheWay())
+	hops := hopsOfTheWay()
+	if _, isSample := labtest.SampleSeed(); isSample {
+		hops = hops[:1] // Only this hop of sampledPath changes Kubernetes.
+	}
 	need(t, hops[0].from.tag)
 	x := newBoxOf(t, hops[0].from.tag, lab.Options{Datastore: datastore}, local)
 	x.etcdIs(hops[0].from.etcd)

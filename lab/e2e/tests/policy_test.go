@@ -177,18 +177,18 @@ func TestPolicyWithAnAgent(t *testing.T) {
 // TestPolicyClimbs: over two minor versions, each window has one rung. A release that a user takes back stays away.
 func TestPolicyClimbs(t *testing.T) {
 	t.Parallel()
-	u := newUnattended(t, "v1.34.12+k3s1", lab.Options{})
-	u.follows("version: v1.36.5+k3s1", atNight)
+	u := newUnattended(t, "v1.35.4+k3s1", lab.Options{})
+	u.follows("version: "+newestTag(), atNight)
 	u.setClock(u.at(1, 2))
 	next := u.at(2, 2)
 	u.waitsUntil(next)
 	u.waitsUntil(next)
-	u.runsVersion("v1.35.9+k3s1")
+	u.runsVersion("v1.36.5+k3s1")
 	u.setClock(next)
 	u.passes(0, "up-to-date")
-	u.runsVersion("v1.36.5+k3s1")
+	u.runsVersion(newestTag())
 
 	u.run(0, "rollback", "--soak", "2s", "--discard-writes-since", u.since("rollback"))
 	u.setClock(u.at(3, 2))
-	u.passes(0, "went-back", "v1.36.5+k3s1")
+	u.passes(0, "went-back", newestTag())
 }

@@ -64,13 +64,14 @@ const ALSO_NEEDED: [(&str, &[&str]); 12] = [
     ("package-under-test", &["TestInstalledPackage"]),
     ("cargo-install", &["TestInstalledByCargo"]),
     ("releases-of-1.33", &["TestAlongTheMinors", "TestBadReleaseOverAnotherMinorOfEtcd", "TestSeveralMinors"]),
-    ("releases-of-1.34", &["TestAlongTheMinors", "TestPolicyClimbs", "TestSeveralMinors"]),
+    ("releases-of-1.34", &["TestAlongTheMinors", "TestSeveralMinors"]),
     (
         "releases-of-1.37",
         &[
             "TestAlongTheMinors",
             "TestBadReleaseOnAServer",
             "TestBadReleaseOverAnotherMinorOfEtcd",
+            "TestPolicyClimbs",
             "TestServersUpgrade",
             "TestSeveralMinors",
         ],

@@ -51,6 +51,12 @@ fn builds() -> Vec<Stage> {
         let command = format!(r#"[ -n "${{BELAY_LAB_RELEASES:-}}" ] || lab/k3s-imitation/build {tags}"#);
         Stage::build(name, Go, &command).reading(&["lab/k3s-imitation/"])
     };
+    // Each of these compiles another Kubernetes.
+    let unless_sample = |name, tags| {
+        let mut stage = releases(name, tags);
+        stage.command.insert_str(0, r#"[ -n "${BELAY_LAB_SAMPLE:-}" ] || "#);
+        stage
+    };
     // One test is named, so that the dependencies get the features that they have in all tests.
     let install = |to, features, programs: [&str; 2]| {
         let (bins, programs) = (programs.join(" --bin "), programs.join(","));
@@ -85,10 +91,9 @@ fn builds() -> Vec<Stage> {
         ),
         of_bench("stub", Go, "xtask/scripts/build-stub"),
         releases("releases-of-two-minors", TWO_MINORS),
-        // Each is a Kubernetes of its own, so that a share builds only what its tests need.
-        releases("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"),
-        releases("releases-of-1.34", "v1.34.12+k3s1 v1.35.9+k3s1"),
-        releases("releases-of-1.37", "v1.37.1+k3s1"),
+        unless_sample("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"),
+        unless_sample("releases-of-1.34", "v1.34.12+k3s1 v1.35.9+k3s1"),
+        unless_sample("releases-of-1.37", "v1.37.1+k3s1"),
         of_rust("programs-with-bugs", &programs("mutants", WITH_BUGS)),
         of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
         of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
