@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -28,7 +29,7 @@ type Hunt struct {
 
 // Hunt switches a bug on and looks for it: first with the kills of this suite, then with the tests of the helper's node in a
 // directory, for what needs no kill at all.
-func (s *Suite) Hunt(mutant, tests string, goals []Goal, rng *rand.Rand, budget int) Hunt {
+func (s *Suite) Hunt(mutant string, goals []Goal, rng *rand.Rand, budget int) Hunt {
 	h := Hunt{Mutant: mutant}
 	Environment = []string{"BELAY_MUTANT=" + mutant}
 	defer func() { Environment = nil }()
@@ -66,7 +67,7 @@ func (s *Suite) Hunt(mutant, tests string, goals []Goal, rng *rand.Rand, budget 
 		}
 	}
 	s.undisturbed = clean
-	if by := ofTests(tests, mutant); by != "" {
+	if by := ofTests(filepath.Join(s.Programs.Dir, "helper-tests"), mutant); by != "" {
 		h.By, h.Why = "the helper's test "+by, "it needs no kill"
 		return h
 	}
@@ -86,19 +87,18 @@ func (s *Suite) Hunt(mutant, tests string, goals []Goal, rng *rand.Rand, budget 
 
 var failedTest = regexp.MustCompile(`(?m)^test (\S+) \.\.\. FAILED`)
 
-// ofTests is the first test of the helper that fails with the bug; "" for none.
+// ofTests is the first test of the helper that fails with the bug and passes without it; "" for none.
 func ofTests(program, mutant string) string {
-	if program == "" {
-		return ""
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	// Those under mutants:: switch bugs of their own on.
 	c := exec.CommandContext(ctx, program, "--skip", "mutants::")
 	c.Env = append(os.Environ(), "BELAY_MUTANT="+mutant)
 	out, _ := c.CombinedOutput()
-	if found := failedTest.FindStringSubmatch(string(out)); found != nil {
-		return strings.TrimPrefix(found[1], "tests::")
+	for _, found := range failedTest.FindAllStringSubmatch(string(out), -1) {
+		if exec.Command(program, "--exact", found[1]).Run() == nil {
+			return strings.TrimPrefix(found[1], "tests::")
+		}
 	}
 	return ""
 }

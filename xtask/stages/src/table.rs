@@ -72,6 +72,12 @@ fn builds() -> Vec<Stage> {
         install -D -s -t "$BIN/under-test" "$CARGO_TARGET_DIR"/suite/belay{{,-helper}}"#,
         programs("under-test", "")
     );
+    let with_bugs = format!(
+        r#"{}
+        install -s "$({TEST_WITH_BUGS} --no-run --message-format json |
+            jq -r 'select(.target.name == "belay_helper").executable // empty')" "$BIN/mutants/helper-tests""#,
+        programs("mutants", WITH_BUGS)
+    );
     vec![
         of_rust("programs", &under_test),
         of_rust("tools", &install("under-test", "", ["belay-sim", "xtask"])),
@@ -94,7 +100,7 @@ fn builds() -> Vec<Stage> {
         unless_sample("releases-of-1.33", "v1.33.10+k3s1 v1.33.13+k3s1"),
         unless_sample("releases-of-1.34", "v1.34.12+k3s1 v1.35.9+k3s1"),
         unless_sample("releases-of-1.37", "v1.37.1+k3s1"),
-        of_rust("programs-with-bugs", &programs("mutants", WITH_BUGS)),
+        of_rust("programs-with-bugs", &with_bugs),
         of_rust("released-programs", "xtask/scripts/build-released 6c6a90c released"),
         of_rust("released-for-clusters", "xtask/scripts/build-released 6013cfd3 released/for-clusters"),
         of_rust("released-encrypting", "xtask/scripts/build-released eb1d5733 released/encrypting"),
@@ -253,6 +259,7 @@ fn on_the_stand_in() -> Vec<Stage> {
     };
     let layout = |name, layout| killed(name, &format!("-single -layout {layout} ${{BELAY_LAB_SAMPLE:+-limit 8}}"));
     let begun = |name, folder| killed(name, &format!("-released {} -released-in {folder}", size("some", "each")));
+    let mutants = r#"-programs "$BIN/mutants" -mutants all -runs 600 ${BELAY_LAB_SAMPLE:+-limit 2}"#;
     let in_qemu = "go test -C lab/e2e -v -vet=off -count=1 -timeout 3h ./vm/tests";
     let machine = Stage::new(All, "virtual-machine", Lab, Tests, in_qemu).reading(&["hooks/", "lab/e2e/vm/"]);
     vec![
@@ -260,6 +267,8 @@ fn on_the_stand_in() -> Vec<Stage> {
         layout("kills-linked", "linked"),
         layout("kills-mounted", "mounted"),
         layout("kills-endpoint", "endpoint"),
+        Stage { needs: vec!["programs-with-bugs", "stub"], ..killed("bugs-in-binaries", mutants) }
+            .reading(&["edge/helper/"]),
         killed("needs-a-human", "-traps"),
         killed("faults-in-backups", "-backups ${BELAY_LAB_SAMPLE:+-limit 8}"),
         begun("begun-by-6c6a90c", "released").after(&["released-programs"]),

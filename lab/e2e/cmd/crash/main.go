@@ -38,7 +38,6 @@ func run() (bool, error) {
 	again := flag.String("again", "", "repeat one schedule, as a failure prints it")
 	keep := flag.Bool("keep", false, "leave the world of a failure")
 	mutants := flag.String("mutants", "", "hunt bugs: all, or some by name, separated by commas")
-	tests := flag.String("helper-tests", "", "the helper's tests, built with the bugs in them")
 	where := flag.String("layout", "plain", "where the datastore is stored: plain, linked, mounted or endpoint")
 	released := flag.String("released", "", "kill runs of released binaries, and continue with this build: at each step, or some")
 	flag.StringVar(&crash.ReleasedIn, "released-in", crash.ReleasedIn, "with -released: their folder below programs")
@@ -46,7 +45,7 @@ func run() (bool, error) {
 	traps := flag.Bool("traps", false, "make runs need manual intervention, and recover them with the commands in the report")
 	backups := flag.Bool("backups", false, "a kill and a full disk at each point of a regular backup and its clean-up")
 	backupsOf := flag.String("backups-of", "", "restore the backups of the released programs in this folder below programs")
-	limit := flag.Int("limit", 0, "at most so many singles, drawn by the seed")
+	limit := flag.Int("limit", 0, "at most so many singles or mutants, drawn by the seed")
 	flag.Parse()
 	place, err := layout.Parse(*where)
 	if err != nil {
@@ -103,7 +102,7 @@ func run() (bool, error) {
 	}
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	if *mutants != "" {
-		return hunt(s, *mutants, *tests, goals, rng, *runs)
+		return hunt(s, *mutants, goals, rng, *runs, *limit)
 	}
 	if *released != "" {
 		ok := s.Play(s.AfterRelease(goals, rng, *released == "each"))
@@ -141,14 +140,18 @@ func run() (bool, error) {
 	return ok, nil
 }
 
-func hunt(s *crash.Suite, which, tests string, goals []crash.Goal, rng *rand.Rand, budget int) (bool, error) {
+func hunt(s *crash.Suite, which string, goals []crash.Goal, rng *rand.Rand, budget, limit int) (bool, error) {
 	names := crash.Mutants
 	if which != "all" {
 		names = strings.Split(which, ",")
 	}
+	if limit > 0 && limit < len(names) {
+		rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		names = names[:limit]
+	}
 	killed := 0
 	for _, name := range names {
-		h := s.Hunt(name, tests, goals, rng, budget)
+		h := s.Hunt(name, goals, rng, budget)
 		if h.By == "" {
 			fmt.Printf("%-22s SURVIVED %d schedules\n", h.Mutant, h.Schedules)
 			continue
