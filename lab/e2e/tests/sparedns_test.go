@@ -64,7 +64,7 @@ func TestKillInTheExchangeOfDNS(t *testing.T) {
 	}
 }
 
-// tendRemovesSparePods: nobody resumes, so the guard goes back. It has no API, and leaves the pods.
+// tendRemovesSparePods: nobody resumes, so the watchdog rolls back. It has no API, and leaves the pods.
 func (x *addOnBox) tendRemovesSparePods(from, to string) {
 	t := x.t
 	p := x.runsWithSpareDNS(to, "outcome", "n1.start")
