@@ -121,11 +121,11 @@ fn builds() -> Vec<Stage> {
         )
         .reading(&[RUST, &["README.md", "LICENSE", "ansible/", "docs/", "extras/", "hooks/"]].concat())
         .after(&["programs", "tools", "packers"]),
-        // Unoptimised, so that it fits into a share. The packages have the optimised programs. Cargo takes the crates of one checkout
+        // Unoptimised, because the packages have the optimised programs. Cargo takes the crates of one checkout
         // for those of another, so this build has a directory of its own, and keeps only the libraries there.
         of_rust(
             "cargo-install",
-            r#"export CARGO_TARGET_DIR=$BELAY_CACHE/target-of-install
+            r#"xtask/scripts/copy-libraries "$BELAY_CACHE/target-of-install"; export CARGO_TARGET_DIR=$BELAY_CACHE/target-of-install
             rm -rf "$BELAY_CACHE/installed" "$CARGO_TARGET_DIR"/debug/.fingerprint/belay*; clone=$PWD; cd /
             cargo install --locked --debug --root "$BELAY_CACHE/installed" --git "file://$clone" --rev "$(git -C "$clone" rev-parse HEAD)" belay belay-helper"#,
         ),
