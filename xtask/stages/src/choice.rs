@@ -3,9 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::lab;
-use crate::run::Outcome;
 use crate::stage::{Lane, Proof, Stage, When};
-use crate::verdict::Verdict;
 
 /// The stages of `./dev test`.
 pub fn by_default(table: &[Stage]) -> Vec<Stage> {
@@ -26,21 +24,6 @@ fn in_order_of_table(table: &[Stage], wanted: impl Iterator<Item = Stage>) -> Ve
     let mut chosen = with_needs(table, wanted);
     chosen.sort_by_key(|stage| table.iter().position(|it| it.name == stage.name));
     chosen
-}
-
-/// All long stages, from the one whose turn it is. A machine that has run no share yet goes by the seed.
-pub fn share(table: &[Stage], turn: Option<&str>, seed: u64) -> Vec<Stage> {
-    let mut long: Vec<Stage> = table.iter().filter(|stage| stage.when == When::All).cloned().collect();
-    let drawn = seed.checked_rem(long.len() as u64).and_then(|first| usize::try_from(first).ok());
-    let first = long.iter().position(|stage| Some(stage.name.as_str()) == turn).or(drawn);
-    long.rotate_left(first.unwrap_or(0));
-    with_needs(table, long.into_iter())
-}
-
-/// The first test of a share that has not passed. So a red one comes again until it is mended, and one that was cut off gets its time.
-pub fn next_share<'a>(share: &'a [Stage], outcomes: &[Outcome]) -> Option<&'a str> {
-    let has_passed = |name: &str| outcomes.iter().any(|it| it.name == name && it.verdict == Verdict::Passed);
-    share.iter().filter(|stage| stage.when == When::All).map(|stage| stage.name.as_str()).find(|name| !has_passed(name))
 }
 
 /// A name may also be that of a lab's subtest, such as `TestMatrix/etcd_local`.
@@ -104,29 +87,5 @@ mod tests {
         let wanted = ["TestSlowLine", "TestRestoreOfServers", "TestDrain", "TestAnsible", "rust", "all-kills"];
         let mut chosen = clusters_first(&table, table.iter().filter(|it| wanted.contains(&it.name.as_str())).cloned());
         assert_eq!(names(&chosen.split_off(chosen.len() - wanted.len())), wanted);
-    }
-
-    #[test]
-    fn shares_go_through_all_long_stages_although_each_ends_only_one() {
-        let table = table();
-        let mut long: Vec<String> = table.iter().filter(|it| it.when == When::All).map(|it| it.name.clone()).collect();
-        let (mut turn, mut passed) = (None, Vec::new());
-        for seed in 0..long.len() as u64 {
-            let stages = share(&table, turn.as_deref(), 7 + seed * 1000);
-            let tests = stages.iter().filter(|it| it.when == When::All).zip([Verdict::Passed, Verdict::CutOff]);
-            let ended = |(it, verdict): (&Stage, _)| Outcome {
-                name: it.name.clone(),
-                verdict,
-                tally: crate::verdict::Tally::default(),
-                took: std::time::Duration::ZERO,
-                cpu: None,
-                log: "".into(),
-            };
-            let outcomes: Vec<Outcome> = tests.map(ended).collect();
-            passed.push(outcomes[0].name.clone());
-            turn = next_share(&stages, &outcomes).map(str::to_owned);
-        }
-        long.rotate_left(7);
-        assert_eq!(passed, long);
     }
 }

@@ -165,7 +165,7 @@ mod tests {
     fn ci_names_the_scenarios_that_the_default_leaves_out() {
         let named: Vec<&str> = SCENARIOS.iter().filter(|it| it.0 == When::Named).map(|it| it.1).collect();
         let ci = std::fs::read_to_string(crate::root().join(".ci/run")).unwrap();
-        assert!(ci.lines().any(|line| line.trim() == format!("./dev test {}", named.join(" "))), "{ci}");
+        assert!(ci.lines().any(|line| line.ends_with(&format!("./dev test {}", named.join(" ")))), "{ci}");
     }
 
     #[test]

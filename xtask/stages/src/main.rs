@@ -11,6 +11,7 @@ mod part;
 mod results;
 mod run;
 mod schedule;
+mod share;
 mod show;
 mod stage;
 mod suite;
@@ -54,7 +55,7 @@ fn call(arguments: &[&str]) -> Result<bool, String> {
         ["test", "--all", options @ ..] => call_part(&suite, Part::WHOLE, options)?,
         ["test", "--part", part, options @ ..] => call_part(&suite, Part::parse(part)?, options)?,
         ["test", "--status"] | ["test", "--status", "--exhaustive"] => suite.status(Part::WHOLE),
-        ["test", "--share"] => suite.test_share()?,
+        ["test", "--share"] => suite.test_share(),
         ["test", "--list"] => {
             suite.table.iter().for_each(list);
             true

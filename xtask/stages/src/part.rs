@@ -1,6 +1,7 @@
 //! Divides the stages of `--all` into parts of about equal CPU time.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use crate::stage::{Stage, When};
 
@@ -35,9 +36,9 @@ impl Part {
 
     /// Assigns each stage, the most expensive first, to the part that has the least work so far. An unmeasured stage counts as average.
     pub fn stages<'a>(self, table: &'a [Stage], cpu_seconds: &str) -> Vec<&'a Stage> {
-        let measured: Vec<_> = cpu_seconds.lines().filter_map(row).collect();
-        let average = measured.iter().map(|(_, seconds)| seconds).sum::<usize>() / measured.len().max(1);
-        let cost = |stage: &Stage| measured.iter().find(|it| it.0 == stage.name).map_or(average, |it| it.1).max(1);
+        let measured = measured(cpu_seconds);
+        let average = measured.values().sum::<usize>() / measured.len().max(1);
+        let cost = |stage: &Stage| measured.get(stage.name.as_str()).copied().unwrap_or(average).max(1);
         let mut stages: Vec<_> = table.iter().filter(|stage| matches!(stage.when, When::Always | When::All)).collect();
         stages.sort_by_cached_key(|stage| Reverse(cost(stage)));
         let mut totals = vec![0; self.count];
@@ -49,6 +50,11 @@ impl Part {
         });
         stages
     }
+}
+
+/// Parses the text of [`CPU_SECONDS`].
+pub fn measured(cpu_seconds: &str) -> BTreeMap<&str, usize> {
+    cpu_seconds.lines().filter_map(row).collect()
 }
 
 fn row(line: &str) -> Option<(&str, usize)> {

@@ -1,7 +1,7 @@
 //! Remembers how each stage has ended last, so that an interrupted call goes on where it was.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::verdict::Tally;
 
@@ -41,9 +41,6 @@ impl Standing {
 /// A folder with one line in a file for each stage. A line that is torn or unreadable counts as none.
 pub struct Results(pub PathBuf);
 
-/// The file that names the stage with which the next share begins.
-const NEXT_SHARE: &str = ".next-share";
-
 impl Results {
     pub fn of(&self, stage: &str) -> Option<Record> {
         let line = self.read(stage)?;
@@ -68,12 +65,10 @@ impl Results {
         self.write(stage, &format!("{counts} commit={commit} seed={seed} sample={is_sample} inputs={fingerprint}{cpu}"))
     }
 
-    pub fn next_share(&self) -> Option<String> {
-        self.read(NEXT_SHARE)
-    }
-
-    pub fn set_next_share(&self, stage: &str) -> Result<(), String> {
-        self.write(NEXT_SHARE, stage)
+    /// `None` unless the stage passed in its last run.
+    pub fn passed_at(&self, stage: &str) -> Option<SystemTime> {
+        self.of(stage).filter(|record| record.tally.failed == 0)?;
+        self.path(stage).metadata().and_then(|file| file.modified()).ok()
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -114,6 +109,8 @@ mod tests {
         results.record("TestA/b", &passed()).unwrap();
         assert_eq!(results.of("TestA/b"), Some(passed()));
         assert_eq!(results.of("TestA"), None);
+        results.record("TestB", &Record { tally: Tally { failed: 1, ..passed().tally }, ..passed() }).unwrap();
+        assert_eq!(["TestA/b", "TestA", "TestB"].map(|it| results.passed_at(it).is_some()), [true, false, false]);
         let whole = std::fs::read(results.path("TestA/b")).unwrap();
         for length in 0..whole.len() {
             std::fs::write(results.path("TestA/b"), &whole[..length]).unwrap();

@@ -12,11 +12,6 @@ use crate::schedule::{self, Next, State};
 use crate::stage::{Lane, Proof, Stage};
 use crate::verdict::{self, Tally, Verdict};
 
-/// How long a share runs, and for how much of that time it still begins stages. Its first test and the builds for it have no limit.
-const SHARE: Duration = Duration::from_secs(15 * 60);
-const SHARE_BEGINS: Duration = Duration::from_secs(8 * 60);
-/// How long a stage has to remove its nodes when it is cut off.
-const GRACE: Duration = Duration::from_secs(30);
 const SILENCE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
@@ -35,29 +30,23 @@ pub enum Event<'a> {
     Running(Vec<&'a str>),
 }
 
-/// Returns the outcomes in the order of their ends. In a share, stages that never got their turn have none.
-pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut(Event)) -> Vec<Outcome> {
+/// Returns the outcomes in the order of their ends.
+pub fn run(stages: Vec<Stage>, logs: &Path, mut tell: impl FnMut(Event)) -> Vec<Outcome> {
     let mut stages: Vec<(Stage, State)> = stages.into_iter().map(|stage| (stage, State::Waiting)).collect();
-    let (began, (ends, ended), mut outcomes) = (Instant::now(), mpsc::channel(), Vec::new());
+    let ((ends, ended), mut outcomes) = (mpsc::channel(), Vec::new());
     let (mut pending, mut load, mut told) = (0, Load::from_now(), Instant::now());
-    let first_test = stages.iter().position(|(stage, _)| stage.proof != Proof::Build).unwrap_or(0);
     loop {
-        while let Some(next) = schedule::next(&stages, is_share, load.has_free_time()) {
+        while let Some(next) = schedule::next(&stages, load.has_free_time()) {
             let (Next::Begin(place) | Next::GiveUp(place)) = next;
-            let is_limited = is_share && place > first_test;
-            if is_limited && began.elapsed() >= SHARE_BEGINS {
-                break;
-            }
             let Some((stage, state)) = stages.get_mut(place) else { break };
             *state = State::Running;
             pending += 1;
             let (stage, ends) = (stage.clone(), ends.clone());
             let log = logs.join(format!("{}.log", stage.name.replace('/', "-")));
-            let limit = is_limited.then(|| SHARE.saturating_sub(began.elapsed() + GRACE));
             std::thread::spawn(move || {
                 let (begun, meter) = (Instant::now(), CpuMeter::new(log.with_extension("cpu")));
                 let (verdict, tally) = match next {
-                    Next::Begin(_) => run_one(&stage, &log, limit, meter.as_ref()),
+                    Next::Begin(_) => run_one(&stage, &log, meter.as_ref()),
                     Next::GiveUp(_) => (Verdict::NotRun, Tally::default()),
                 };
                 let cpu = meter.and_then(|meter| meter.read());
@@ -85,19 +74,16 @@ pub fn run(stages: Vec<Stage>, logs: &Path, is_share: bool, mut tell: impl FnMut
     }
 }
 
-fn run_one(stage: &Stage, log: &Path, limit: Option<Duration>, meter: Option<&CpuMeter>) -> (Verdict, Tally) {
+fn run_one(stage: &Stage, log: &Path, meter: Option<&CpuMeter>) -> (Verdict, Tally) {
     // The lab's tests have real deadlines, and wait for builds. Other stages take the time that these leave.
     let is_urgent = matches!(stage.lane, Lane::Lab | Lane::Alone) || stage.proof == Proof::Build;
     let mut command = meter.map_or_else(|| Command::new("nice"), |meter| meter.command("nice"));
     command.args(["-n", if is_urgent { "0" } else { "10" }]);
-    if let Some(limit) = limit {
-        command.args(["timeout", &format!("--kill-after={}", GRACE.as_secs()), &limit.as_secs().to_string()]);
-    }
     command.args(["bash", "-euo", "pipefail", "-c", &stage.command]).current_dir(crate::root()).stdin(Stdio::null());
     let status = File::create(log).and_then(|file| command.stdout(file.try_clone()?).stderr(file).status());
     let output = std::fs::read(log).unwrap_or_default();
     let code = status.ok().and_then(|status| status.code());
-    verdict::judge(&stage.proof, code, limit.is_some(), &String::from_utf8_lossy(&output))
+    verdict::judge(&stage.proof, code, &String::from_utf8_lossy(&output))
 }
 
 #[cfg(test)]
@@ -113,7 +99,7 @@ mod tests {
             Stage::build("test", Lane::Lab, "true").after(&["build"]),
             Stage::build("other", Lane::Alone, "true"),
         ];
-        let outcomes = run(stages, &logs, false, |_| ());
+        let outcomes = run(stages, &logs, |_| ());
         std::fs::remove_dir_all(logs).unwrap();
         let verdicts: Vec<_> = outcomes.iter().map(|outcome| (outcome.name.as_str(), outcome.verdict)).collect();
         assert_eq!(verdicts, [("build", Verdict::Failed), ("test", Verdict::NotRun), ("other", Verdict::Passed)]);

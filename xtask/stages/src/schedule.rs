@@ -20,8 +20,8 @@ pub enum Next {
     GiveUp(usize),
 }
 
-/// Returns `None` if nothing can begin before a running stage ends. With `in_order` no stage overtakes another.
-pub fn next(stages: &[(Stage, State)], in_order: bool, has_free_time: bool) -> Option<Next> {
+/// Returns `None` if nothing can begin before a running stage ends.
+pub fn next(stages: &[(Stage, State)], has_free_time: bool) -> Option<Next> {
     let running = || stages.iter().filter(|(_, state)| *state == State::Running).map(|(stage, _)| stage);
     let takes_lab = has_free_time || running().filter(|it| it.lane == Lane::Lab).count() < LABS_AT_ANY_LOAD;
     let mut is_alone_next = false;
@@ -39,9 +39,6 @@ pub fn next(stages: &[(Stage, State)], in_order: bool, has_free_time: bool) -> O
         {
             return Some(Next::Begin(place));
         }
-        if in_order {
-            break;
-        }
         // Later stages would keep the machine busy until all of them have ended.
         is_alone_next |= stage.lane == Lane::Alone;
     }
@@ -57,55 +54,54 @@ mod tests {
     use super::State::{Ended, Running, Waiting};
     use super::*;
 
-    fn with(states: [State; 4], in_order: bool) -> Option<Next> {
+    fn with(states: [State; 4]) -> Option<Next> {
         let stages = [
             Stage::build("build", Lane::Cargo, ""),
             Stage::build("test", Lane::Lab, "").after(&["build"]),
             Stage::build("visitor", Lane::Alone, ""),
             Stage::build("vet", Lane::Go, ""),
         ];
-        next(&stages.into_iter().zip(states).collect::<Vec<_>>(), in_order, true)
+        next(&stages.into_iter().zip(states).collect::<Vec<_>>(), true)
     }
 
     #[test]
     fn nothing_tests_the_programs_of_a_failed_build() {
-        assert_eq!(with([Ended(Verdict::Failed), Waiting, Waiting, Waiting], false), Some(Next::GiveUp(1)));
-        assert_eq!(with([Ended(Verdict::Passed), Waiting, Waiting, Waiting], false), Some(Next::Begin(1)));
+        assert_eq!(with([Ended(Verdict::Failed), Waiting, Waiting, Waiting]), Some(Next::GiveUp(1)));
+        assert_eq!(with([Ended(Verdict::Passed), Waiting, Waiting, Waiting]), Some(Next::Begin(1)));
     }
 
     #[test]
-    fn another_lane_overtakes_unless_the_order_counts() {
+    fn another_lane_overtakes() {
         let done = Ended(Verdict::Passed);
-        assert_eq!(with([Running, Waiting, done, Waiting], false), Some(Next::Begin(3)));
-        assert_eq!(with([Running, Waiting, done, Waiting], true), None);
+        assert_eq!(with([Running, Waiting, done, Waiting]), Some(Next::Begin(3)));
     }
 
     #[test]
     fn a_stage_that_runs_alone_has_the_machine_to_itself() {
         let done = Ended(Verdict::Passed);
-        assert_eq!(with([done, done, Waiting, Running], false), None);
-        assert_eq!(with([done, done, Running, Waiting], false), None);
-        assert_eq!(with([done, done, Waiting, done], false), Some(Next::Begin(2)));
+        assert_eq!(with([done, done, Waiting, Running]), None);
+        assert_eq!(with([done, done, Running, Waiting]), None);
+        assert_eq!(with([done, done, Waiting, done]), Some(Next::Begin(2)));
     }
 
     #[test]
     fn nothing_overtakes_a_stage_that_runs_alone() {
-        assert_eq!(with([Running, Waiting, Waiting, Waiting], false), None);
+        assert_eq!(with([Running, Waiting, Waiting, Waiting]), None);
     }
 
     #[test]
     fn only_spare_work_goes_on_beside_a_stage_that_runs_alone() {
         let of = |lane, state| (Stage::build("", lane, ""), state);
         let stages = [of(Lane::Alone, Running), of(Lane::Lab, Waiting), of(Lane::Spare, Waiting)];
-        assert_eq!(next(&stages, false, true), Some(Next::Begin(2)));
-        assert_eq!(next(&[of(Lane::Spare, Running), of(Lane::Alone, Waiting)], false, true), Some(Next::Begin(1)));
+        assert_eq!(next(&stages, true), Some(Next::Begin(2)));
+        assert_eq!(next(&[of(Lane::Spare, Running), of(Lane::Alone, Waiting)], true), Some(Next::Begin(1)));
     }
 
     #[test]
     fn a_heavy_stage_takes_more_of_its_lane() {
         let lab = |weight, state| (Stage { weight, ..Stage::build("", Lane::Lab, "") }, state);
         assert_eq!(
-            next(&[lab(Lane::Lab.width() - 1, Running), lab(2, Waiting), lab(1, Waiting)], false, true),
+            next(&[lab(Lane::Lab.width() - 1, Running), lab(2, Waiting), lab(1, Waiting)], true),
             Some(Next::Begin(2))
         );
     }
@@ -113,7 +109,7 @@ mod tests {
     #[test]
     fn a_fourth_lab_waits_for_free_processors() {
         let labs = [Running, Running, Running, Waiting].map(|state| (Stage::build("", Lane::Lab, ""), state));
-        assert_eq!((next(&labs, false, false), next(&labs, false, true)), (None, Some(Next::Begin(3))));
-        assert_eq!(next(&labs[1..], false, false), Some(Next::Begin(2)));
+        assert_eq!((next(&labs, false), next(&labs, true)), (None, Some(Next::Begin(3))));
+        assert_eq!(next(&labs[1..], false), Some(Next::Begin(2)));
     }
 }

@@ -21,7 +21,6 @@ pub fn row(outcome: &Outcome) -> String {
         Verdict::Failed => "FAILED",
         Verdict::RanNoTest => "NO TEST",
         Verdict::NotRun => "not run",
-        Verdict::CutOff => "cut off",
     };
     let tally = if outcome.tally == Tally::default() { String::new() } else { outcome.tally.to_string() };
     format!("{verdict:<7} {:>6}  {:<24} {tally}", time(outcome.took), outcome.name).trim_end().to_owned()

@@ -9,7 +9,7 @@ use crate::results::{Record, Results, Standing};
 use crate::run::{self, Event, Outcome};
 use crate::stage::{Stage, When};
 use crate::verdict::Verdict;
-use crate::{choice, show};
+use crate::{choice, share, show};
 
 pub struct Suite {
     pub table: Vec<Stage>,
@@ -33,26 +33,22 @@ impl Suite {
             Some(Outcome { name: stage.name, verdict: Verdict::PassedBefore, tally, took, cpu, log: PathBuf::new() })
         };
         let mut outcomes: Vec<Outcome> = green.into_iter().filter_map(remembered).collect();
-        outcomes.extend(self.run(choice::clusters_first(&self.table, due.into_iter().map(|it| it.0)), false));
+        outcomes.extend(self.run(choice::clusters_first(&self.table, due.into_iter().map(|it| it.0))));
         self.sum_up(&outcomes, began)
     }
 
     pub fn test(&self, stages: Vec<Stage>) -> bool {
         let began = Instant::now();
-        self.sum_up(&self.run(stages, false), began)
+        self.sum_up(&self.run(stages), began)
     }
 
-    pub fn test_share(&self) -> Result<bool, String> {
-        let (began, results) = (Instant::now(), self.results());
-        let stages = choice::share(&self.table, results.next_share().as_deref(), self.seed);
-        let outcomes = self.run(stages.clone(), true);
-        let is_green = self.sum_up(&outcomes, began);
-        choice::next_share(&stages, &outcomes).map_or(Ok(()), |next| results.set_next_share(next))?;
-        Ok(is_green)
+    pub fn test_share(&self) -> bool {
+        let stages = share::stages(&self.table, &self.cpu_seconds, self.seed, |name| self.results().passed_at(name));
+        self.test(choice::clusters_first(&self.table, stages.into_iter().cloned()))
     }
 
     pub fn build(&self, stages: Vec<Stage>) -> bool {
-        self.run(stages, false).iter().all(|outcome| outcome.tally.failed == 0)
+        self.run(stages).iter().all(|outcome| outcome.tally.failed == 0)
     }
 
     pub fn status(&self, part: Part) -> bool {
@@ -78,16 +74,16 @@ impl Suite {
     }
 
     /// Records each stage as soon as it has ended, with the inputs that the builds had.
-    fn run(&self, stages: Vec<Stage>, is_share: bool) -> Vec<Outcome> {
+    fn run(&self, stages: Vec<Stage>) -> Vec<Outcome> {
         let (began, commit) = (Instant::now(), inputs::commit(&self.root));
         let inputs = Inputs::read(&self.root).unwrap_or_default();
-        run::run(stages, &self.cache.join("logs"), is_share, |event| match event {
+        run::run(stages, &self.cache.join("logs"), |event| match event {
             Event::Running(names) => {
                 eprintln!("·       {:>6}  still running: {}", show::time(began.elapsed()), names.join(", "));
             }
             Event::Ended(stage, outcome) => {
                 let Outcome { verdict, tally, took, cpu, .. } = *outcome;
-                if stage.when != When::Needed && !matches!(verdict, Verdict::NotRun | Verdict::CutOff) {
+                if stage.when != When::Needed && verdict != Verdict::NotRun {
                     let (is_sample, fingerprint) = (self.sample.is_some(), inputs.fingerprint(stage, &self.table));
                     let record =
                         Record { tally, took, cpu, commit: commit.clone(), seed: self.seed, is_sample, fingerprint };

@@ -2,11 +2,6 @@
 
 use crate::stage::Proof;
 
-/// The exit code by which `timeout` says that it has ended a command. If it has to kill, it dies too and has none.
-const TIMED_OUT: i32 = 124;
-/// The lab's tests print this before they remove their nodes at a signal.
-const INTERRUPTED: &str = "\nINTERRUPTED";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Passed,
@@ -17,8 +12,6 @@ pub enum Verdict {
     RanNoTest,
     /// A build that it needs has not succeeded.
     NotRun,
-    /// The time of a share was over before anything had failed.
-    CutOff,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,15 +28,9 @@ impl std::fmt::Display for Tally {
     }
 }
 
-/// `code` is `None` after a signal. `is_limited` says whether the command ran under `timeout`.
-pub fn judge(proof: &Proof, code: Option<i32>, is_limited: bool, log: &str) -> (Verdict, Tally) {
-    let is_cut_off = is_limited && (code == Some(TIMED_OUT) || code.is_none() && log.contains(INTERRUPTED));
-    let log = log.split_once(INTERRUPTED).filter(|_| is_cut_off).map_or(log, |(before, _)| before);
+/// `code` is `None` after a signal.
+pub fn judge(proof: &Proof, code: Option<i32>, log: &str) -> (Verdict, Tally) {
     let mut tally = count(log);
-    // The totals come last, so only such a word tells of a failure before the cut.
-    if is_cut_off && tally.failed == 0 && !log.contains("FAILED") {
-        return (Verdict::CutOff, Tally { skipped: tally.skipped + 1, ..tally });
-    }
     if tally.failed > 0 || code != Some(0) {
         return (Verdict::Failed, Tally { failed: tally.failed.max(1), ..tally });
     }
@@ -94,7 +81,7 @@ mod tests {
     use super::*;
 
     fn judged(proof: Proof, code: i32, log: &str) -> (Verdict, String) {
-        let (verdict, tally) = judge(&proof, Some(code), true, log);
+        let (verdict, tally) = judge(&proof, Some(code), log);
         (verdict, tally.to_string())
     }
 
@@ -124,12 +111,7 @@ mod tests {
     #[test]
     fn a_failure_counts_whatever_the_exit_code_says() {
         assert_eq!(judged(Proof::Build, 101, "error[E0425]"), (Verdict::Failed, "0 passed, 1 failed".to_owned()));
-        for code in [0, TIMED_OUT] {
-            assert_eq!(judged(Proof::Tests, code, "--- PASS: TestA (1s)\n--- FAIL: TestB (1s)").0, Verdict::Failed);
-        }
-        assert_eq!(judged(Proof::Tests, TIMED_OUT, "=== RUN TestA").0, Verdict::CutOff);
-        assert_eq!(judged(Proof::Tests, TIMED_OUT, "FAILED TestA/row\nINTERRUPTED").0, Verdict::Failed);
-        assert_eq!(judged(Proof::Tests, TIMED_OUT, "x\nINTERRUPTED\n--- FAIL: TestA (9s)").0, Verdict::CutOff);
-        assert_eq!(judge(&Proof::Tests, Some(TIMED_OUT), false, "").0, Verdict::Failed);
+        assert_eq!(judged(Proof::Tests, 0, "--- PASS: TestA (1s)\n--- FAIL: TestB (1s)").0, Verdict::Failed);
+        assert_eq!(judge(&Proof::Tests, None, "--- PASS: TestA (1s)").0, Verdict::Failed);
     }
 }
