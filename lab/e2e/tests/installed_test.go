@@ -3,6 +3,7 @@ package tests
 import (
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -12,8 +13,8 @@ import (
 	"belay.dev/lab/e2e/labtest"
 )
 
-// TestInstalledPackage: install.sh refuses what was changed, and what it installs from a mirror upgrades a server. In a sample the
-// packages hold the programs under test.
+// TestInstalledPackage: install.sh refuses what was changed, and what it installs from a mirror upgrades a server and rolls it back.
+// In a sample the packages hold the programs under test.
 func TestInstalledPackage(t *testing.T) {
 	t.Parallel()
 	mirror := signedMirror(t)
@@ -75,21 +76,22 @@ func (x *box) installsFrom(mirror string) {
 	}
 	expectWords(t, x.types(install("good", "PATH=/root/locked:$PATH sh")), "Waiting for it", "is installed in /usr/bin")
 
-	x.upgradesBy(install("good", debian))
+	x.types(install("good", debian))
+	x.upgradesAndRollsBack("test $(command -v belay) = /usr/bin/belay")
 	// Without its last record, the run is open again.
 	x.types("cp -a "+belay.State+"/runs .", "sed -i '$d' "+belay.State+"/runs/*/journal")
 	refuses("good", debian, "a run is unfinished")
 	expectWords(t, x.types("cp -a runs "+belay.State, install("good", debian)), "is installed in /usr/bin")
 }
 
-// TestInstalledByCargo: the two programs that `cargo install --git` leaves alone upgrade a server.
+// TestInstalledByCargo: the two programs that `cargo install --git` leaves alone upgrade a server and roll it back.
 func TestInstalledByCargo(t *testing.T) {
 	t.Parallel()
 	x := boxWithoutBelay(t, lab.Options{})
 	for _, program := range []string{"belay", "belay-helper"} {
 		x.copies(filepath.Join(cache.Dir(), "installed/bin", program), "/root/.cargo/bin/"+program)
 	}
-	x.upgradesBy("export PATH=/root/.cargo/bin:$PATH")
+	x.upgradesAndRollsBack("export PATH=/root/.cargo/bin:$PATH")
 }
 
 func boxWithoutBelay(t *testing.T, opt lab.Options) *box {
@@ -105,9 +107,9 @@ func (x *box) copies(from, to string) {
 	}
 }
 
-func (x *box) upgradesBy(installation string) {
+func (x *box) upgradesAndRollsBack(setup string) {
 	x.t.Helper()
-	said := x.types(installation, "export BELAY_MIRROR="+x.b.Mirror, "belay check --to "+labtest.To, "echo UPGRADE",
+	said := x.types(setup, "export BELAY_MIRROR="+x.b.Mirror, "belay check --to "+labtest.To, "echo UPGRADE",
 		"belay upgrade --to "+labtest.To+" --soak 5s --yes")
 	x.t.Log(said)
 	expectWords(x.t, said, "Upgrade to "+labtest.To+" succeeded")
@@ -117,4 +119,15 @@ func (x *box) upgradesBy(installation string) {
 	}
 	x.serves(labtest.To)
 	x.tidy()
+
+	x.kubectl("create", "configmap", "after-the-upgrade")
+	rollback := "belay rollback " + x.journal()[0].Run + " --soak 5s "
+	refusal := x.types(setup, rollback+"|| true")
+	expectWords(x.t, refusal, "after-the-upgrade")
+	x.t.Log(x.types(setup, rollback+regexp.MustCompile(`--discard-writes-since \S+`).FindString(refusal)))
+	x.serves(labtest.From)
+	x.tidy()
+	if left := x.kubectl("get", "configmap", "after-the-upgrade", "--ignore-not-found"); left != "" {
+		x.t.Errorf("the datastore was not rolled back: %s", left)
+	}
 }
