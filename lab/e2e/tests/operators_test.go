@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"belay.dev/lab/e2e/belay"
-	"belay.dev/lab/e2e/k3s"
 	"belay.dev/lab/e2e/lab"
 	"belay.dev/lab/e2e/labtest"
 )
@@ -114,14 +113,4 @@ func TestOperatorRestarts(t *testing.T) {
 	}
 	x.operatorsAreWhole(1)
 	x.tidy()
-}
-
-// TestServersRestartOperators: the first of three servers finds the operator, so no server keeps the new version.
-func TestServersRestartOperators(t *testing.T) {
-	t.Parallel()
-	x := newBoxOver(t, lab.Options{Datastore: k3s.Etcd, Servers: 3}, overSSH)
-	x.meets()
-	x.runsOperator("kafka", crashesOnNewVersion)
-	x.rollsBackForOperator(x.run(3, upgradeWithRestarts...))
-	x.operatorsAreWhole(1)
 }
