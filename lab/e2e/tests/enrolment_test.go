@@ -64,11 +64,15 @@ func (u *unattended) getsSecondAgent(tag string) {
 	}
 }
 
-// TestEnrolment: three commands take a cluster without keys over. A pass enrols an agent that joins later, and after a power cut the
-// same key finishes the run.
 func TestEnrolment(t *testing.T) {
 	t.Parallel()
-	u := newUnattended(t, labtest.From, lab.Options{Agents: 1})
+	newBoxOver(t, lab.Options{Agents: 1}, local).inTurn((*box).explainsEnrolmentFailures, (*box).enrolsAndUpgrades)
+}
+
+// enrolsAndUpgrades: three commands take a cluster without keys over. A pass enrols an agent that joins later, and after a power cut the
+// same key finishes the run.
+func (x *box) enrolsAndUpgrades() {
+	t, u := x.t, x.withoutPeople()
 	a1 := u.agents[0]
 	before := keysOf(t, a1)
 	u.types("rm -r /root/.ssh")
@@ -120,10 +124,9 @@ func TestEnrolment(t *testing.T) {
 	u.types("test ! -e " + belay.State + "/enrolment")
 }
 
-// TestEnrolmentTroubles: each obstacle gives its cause and its cure, and leaves the node as it was.
-func TestEnrolmentTroubles(t *testing.T) {
-	t.Parallel()
-	u := newUnattended(t, labtest.From, lab.Options{Agents: 1})
+// explainsEnrolmentFailures: each failure names its cause and its fix, and leaves the node unchanged.
+func (x *box) explainsEnrolmentFailures() {
+	t, u := x.t, x.withoutPeople()
 	a1 := u.agents[0]
 	u.types("rm -r /root/.ssh")
 	before := keysOf(t, a1)
@@ -201,4 +204,8 @@ func TestEnrolmentTroubles(t *testing.T) {
 	u.run(0, "auto", "enrol", "--yes")
 	u.run(0, "auto", "enrol", "--remove", "--yes")
 	u.hasKeys(a1, before)
+
+	u.kubectl("delete", "validatingadmissionpolicybinding", "no-host-network")
+	u.run(0, "auto", "disable")
+	u.types("ip address flush to "+other, "rm -r clock told /etc/belay "+belay.State)
 }

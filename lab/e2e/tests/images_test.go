@@ -33,11 +33,9 @@ func TestSlowLine(t *testing.T) {
 	}
 }
 
-// TestImagesThatCannotBeHad: K3s keeps its process until the new images are there.
-func TestImagesThatCannotBeHad(t *testing.T) {
-	t.Parallel()
-	from, to := labtest.From, labtest.To
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, from, to)
+// imagesAreUnavailable: K3s keeps its process until the new images are there.
+func (x *addOnBox) imagesAreUnavailable(from, to string) {
+	t := x.t
 	coredns := strings.TrimPrefix(release.Image(release.CoreDNS, to), "docker.io/")
 	must := func(err error) {
 		t.Helper()

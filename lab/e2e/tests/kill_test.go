@@ -14,10 +14,18 @@ import (
 	"belay.dev/lab/e2e/oracle"
 )
 
+// killPlaces leaves the local rows out of a sample, because the stage all-kills has the same ones.
+func killPlaces() []place {
+	if _, isSample := labtest.SampleSeed(); isSample {
+		return []place{sqliteSSH}
+	}
+	return []place{sqliteLocal, sqliteSSH}
+}
+
 // TestKillAtRecordsOfAnUpgrade: kill -9 right after a record, then `resume`:
 // the target or the old version, nothing lost, nothing done by halves.
 func TestKillAtRecordsOfAnUpgrade(t *testing.T) {
-	inPlaces(t, []place{sqliteLocal, sqliteSSH}, func(t *testing.T, p place) {
+	inPlaces(t, killPlaces(), func(t *testing.T, p place) {
 		x := newBoxOver(t, lab.Options{}, p.link)
 		script, _ := x.scripts()
 		records := script.places()
@@ -134,7 +142,7 @@ var imaged = lab.Options{DiskMB: 3200}
 
 // TestKillAtRecordsOfAPutBack: the same on the way back.
 func TestKillAtRecordsOfAPutBack(t *testing.T) {
-	inPlaces(t, []place{sqliteLocal, sqliteSSH}, func(t *testing.T, p place) {
+	inPlaces(t, killPlaces(), func(t *testing.T, p place) {
 		x := newBoxOver(t, imaged, p.link)
 		_, script := x.scripts()
 		records := script.places()

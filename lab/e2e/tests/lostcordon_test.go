@@ -16,35 +16,33 @@ const keptOnTheAgent = `{apiVersion: v1, kind: Pod, metadata: {name: kept, label
 
 var rebootOfTheAgent = []string{"reboot", "--all", "--drain", "--without", "n1", "--soak", "2s", "--yes"}
 
-// TestResumeWithoutTheCordon: a pod comes to the node between the kill and the resume. Only a new run, with its drain, goes on.
-func TestResumeWithoutTheCordon(t *testing.T) {
-	t.Parallel()
-	commands := map[string][]string{"reboot": rebootOfTheAgent, "upgrade": append(shortUpgrade, "--drain")}
-	for name, command := range labtest.SomeByName(1, commands) {
-		t.Run(name, func(t *testing.T) {
-			x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
-			x.meets()
-			bootsAgain(t, x.agents...)
-			before := x.startOfTheAgent()
-			x.killedAfter("outcome", "a1.drain", command...)
-			x.expectCordoned("a1")
-			x.kubectl("uncordon", "a1")
-			x.kubectl("cordon", "n1")
-			x.kubectl("create", "deployment", "late", "--image=docker.io/rancher/mirrored-pause:3.6")
-			x.kubectl("rollout", "status", "deployment/late", "--timeout=120s")
-			x.kubectl("uncordon", "n1")
+func (x *box) resumesAnUncordonedReboot() { x.resumesUncordoned(rebootOfTheAgent) }
 
-			expectWords(t, x.run(3, "resume").Stdout, "a1 was uncordoned after it was drained")
-			if x.startOfTheAgent() != before {
-				t.Fatal("K3s on a1 was stopped")
-			}
-			x.run(0, command...)
-			if nodes := x.kubectl("get", "pods", "-l", "app=late", "-o", "jsonpath={.items[*].spec.nodeName}"); nodes != "n1" {
-				t.Errorf("the pod is on %q", nodes)
-			}
-			x.expectCordoned("")
-		})
+func (x *box) resumesAnUncordonedUpgrade() { x.resumesUncordoned(append(shortUpgrade, "--drain")) }
+
+// resumesUncordoned: a pod comes to the node between the kill and the resume. Only a new run, with its drain, continues.
+func (x *box) resumesUncordoned(command []string) {
+	t := x.t
+	bootsAgain(t, x.agents...)
+	before := x.startOfTheAgent()
+	x.killedAfter("outcome", "a1.drain", command...)
+	x.expectCordoned("a1")
+	x.kubectl("uncordon", "a1")
+	x.kubectl("cordon", "n1")
+	x.kubectl("create", "deployment", "late", "--image=docker.io/rancher/mirrored-pause:3.6")
+	x.kubectl("rollout", "status", "deployment/late", "--timeout=120s")
+	x.kubectl("uncordon", "n1")
+
+	expectWords(t, x.run(3, "resume").Stdout, "a1 was uncordoned after it was drained")
+	if x.startOfTheAgent() != before {
+		t.Fatal("K3s on a1 was stopped")
 	}
+	x.run(0, command...)
+	if nodes := x.kubectl("get", "pods", "-l", "app=late", "-o", "jsonpath={.items[*].spec.nodeName}"); nodes != "n1" {
+		t.Errorf("the pod is on %q", nodes)
+	}
+	x.expectCordoned("")
+	x.kubectl("delete", "deployment/late", "--cascade=foreground")
 }
 
 // losesTheCordonAtTheStop: a taint of Kubernetes, as on a node under pressure, is no cordon.
@@ -63,6 +61,7 @@ func (x *box) losesTheCordonAtTheStop() {
 	if x.startOfTheAgent() != before {
 		t.Error("K3s on a1 was stopped")
 	}
+	x.kubectl("taint", "node", "a1", "node.kubernetes.io/lab-")
 }
 
 func (x *box) startOfTheAgent() string {
@@ -107,5 +106,6 @@ func TestAgentIsNotStopped(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{Agents: 1}, overSSH)
 	x.meets()
-	x.inTurn((*box).refusesAnAgentThatCouldNotStart, (*box).rebootsNoNodeAfterAnEnd, (*box).losesTheCordonAtTheStop)
+	x.inTurn((*box).refusesAnAgentThatCouldNotStart, (*box).rebootsNoNodeAfterAnEnd, (*box).resumesAnUncordonedReboot,
+		(*box).losesTheCordonAtTheStop, (*box).resumesAnUncordonedUpgrade)
 }

@@ -41,12 +41,18 @@ func (x *addOnBox) resumesAfterKill(from, to string) {
 	x.resumesWithoutSpareDNS(from, to)
 }
 
-// TestKillInTheExchangeOfDNS: Belay dies while CoreDNS' former pod is outside its ReplicaSet.
-func TestKillInTheExchangeOfDNS(t *testing.T) {
+// TestDNSKeepsAnswering has the parts in which a client must not lose one query.
+func TestDNSKeepsAnswering(t *testing.T) {
 	t.Parallel()
-	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, labtest.From, labtest.To)
+	x := newAddOnBox(t, k3s.AddOns{DNS: true}, lab.Options{}, local, successiveTags...)
+	x.fromTagToTag((*addOnBox).isKilledInTheExchange, (*addOnBox).imagesAreUnavailable)
+}
+
+// isKilledInTheExchange: Belay dies while CoreDNS' former pod is outside its ReplicaSet.
+func (x *addOnBox) isKilledInTheExchange(from, to string) {
+	t := x.t
 	stop := dns.Visitor(t.Context(), x.n)
-	p, err := x.b.Start(t.Context(), "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	p, err := x.b.Start(t.Context(), "upgrade", "--to", to, "--soak", "5s", "--yes")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +64,7 @@ func TestKillInTheExchangeOfDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
-	x.resumesWithoutSpareDNS(labtest.From, labtest.To)
+	x.resumesWithoutSpareDNS(from, to)
 	if visit := stop(); visit.Failed > 0 {
 		t.Errorf("the visitor was not served: %s", visit)
 	}

@@ -18,7 +18,7 @@ const SCENARIOS: [(When, &str, &str); 8] = [
 ];
 
 /// How the names of tests begin that need the machine for themselves, because their visitor must not lose one question.
-const ALONE: [&str; 4] = ["TestServersWithChangedCharts", "TestSlowLine", "TestImagesThat", "TestKillInTheExchange"];
+const ALONE: [&str; 3] = ["TestServersWithChangedCharts", "TestSlowLine", "TestDNSKeepsAnswering"];
 
 /// The same for tests with several servers, besides those that ask for `Servers:`. At most two of them run at a time.
 const SERVERS: [&str; 2] = ["TestServer", "TestBadReleaseOnAServer"];
