@@ -22,6 +22,17 @@ pub enum Permit {
     },
 }
 
+impl Permit {
+    /// Whether the node must not begin a step for which others come first.
+    ///
+    /// That includes `GoBack`, on which the node may not have acted: it read an earlier permit when it looked for a reason to halt,
+    /// or a [`crate::RestoreDecision`] overrules the halt.
+    #[must_use]
+    pub fn must_wait(&self) -> bool {
+        *self != Self::Go
+    }
+}
+
 /// How many nodes get their binary and images at the same time. They share the coordinator's line, and the deadline of a step does not
 /// grow with their number.
 const PREPARED_AT_ONCE: usize = 4;
@@ -51,7 +62,7 @@ pub fn permit(plan: &Plan, states: &NodeStates, node: &str) -> Permit {
     if states.values().any(has_stopped)
         && let Some(why) = at_fault.chain(others()).find_map(|(other, state)| why_stopped(other, state))
     {
-        return Permit::GoBack { why };
+        return if own.can_go_back_from(state.reached(own)) { Permit::GoBack { why } } else { Permit::Go };
     }
     if own.is_restored_together() && is_stopped(own, state) {
         // Nobody gives up its data before all are stopped. Until then K3s can start again everywhere as it was.

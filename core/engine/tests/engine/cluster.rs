@@ -1,149 +1,17 @@
 //! Plays runs of a server with three agents in random order and with random faults. Each node has the real loop, and the
 //! test checks what [`permit`] promises: when K3s may be touched, and how the whole run ends.
 
-use std::collections::BTreeMap;
+mod plans;
 
 use belay_engine::{
-    Act, Answer, Circumstances, ClusterEnd, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState,
-    Record, RunState, cluster_end, is_turn_near, permit,
+    Act, Answer, Circumstances, ClusterEnd, Command, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit,
+    ProbeState, Record, RunState, cluster_end, is_turn_near, permit,
 };
-use belay_facts::{CopyKind, DatastoreKind, Facts, NodeRole, Span};
-use belay_plan::{
-    Artifact, BinaryRestoreRequest, ClusterRequest, NodePlan, Plan, PlanRequest, RebootRequest, RestoreRequest,
-    RestoreSource, Server, StepKind, Together, WayClass, binary_restore_plan, plan_cluster, plan_reboot, plan_rollback,
-    plan_whole_restore, restore_plan,
-};
+use belay_facts::Span;
+use belay_plan::{NodePlan, Plan, StepKind};
 use proptest::prelude::*;
 
-const AT_ONCE: usize = 2;
-
-const AGENTS: [&str; 3] = ["a1", "a2", "a3"];
-
-fn facts_with(agents: &[&str]) -> Facts {
-    let base: serde_json::Value = serde_json::from_str(include_str!("../../../checks/fixtures/base.json")).unwrap();
-    let mut facts = Facts::from_json(&base["facts"].to_string()).unwrap();
-    let mut agent = facts.nodes[0].clone();
-    (agent.role, agent.datastore) = (NodeRole::Agent, None);
-    for &name in agents {
-        agent.name = name.into();
-        facts.nodes.push(agent.clone());
-    }
-    facts
-}
-
-/// A rollback of all nodes to an earlier version.
-fn made_back() -> Plan {
-    let (facts, date) = (facts_with(&AGENTS), "2026-11-24".parse().unwrap());
-    let RestoreRequest { to, source, soak, .. } = restore_request(None);
-    let of_agent = |name: &&str| {
-        let request = BinaryRestoreRequest { to: to.clone(), source: source.clone(), ssh: None, soak, date };
-        binary_restore_plan(&facts.of_node(name).unwrap(), request).unwrap()
-    };
-    let agents = AGENTS.iter().map(of_agent).collect();
-    let server = restore_plan(&facts.of_node("n1").unwrap(), restore_request(None)).unwrap();
-    plan_rollback(vec![Server { name: "n1".into(), ssh: None }], vec![server], agents, AT_ONCE, date).unwrap()
-}
-
-fn made() -> Plan {
-    made_for(&facts_with(&AGENTS))
-}
-
-fn made_for(facts: &Facts) -> Plan {
-    let artifact = Artifact {
-        name: "k3s".into(),
-        arch: "amd64".into(),
-        sha256: belay_facts::Digest::of(b"new"),
-        size: 1,
-        source: String::new(),
-        trust: String::new(),
-    };
-    let each = PlanRequest {
-        charts_may_fail: false,
-        add_ons: Default::default(),
-        own_checks: Default::default(),
-        to: "v1.36.3+k3s1".parse().unwrap(),
-        artifacts: vec![artifact],
-        soak: Span::seconds(60),
-        accepted: Vec::new(),
-        ssh: None,
-        class: WayClass::Keep,
-        parts: Vec::new(),
-        backup_to: None,
-        date: "2026-11-23".parse().unwrap(),
-    };
-    let request =
-        ClusterRequest { each, ssh: BTreeMap::new(), canaries: Vec::new(), at_once: AT_ONCE, without: Vec::new() };
-    plan_cluster(facts, &[], &request).unwrap()
-}
-
-fn made_reboot() -> Plan {
-    let request = RebootRequest {
-        survey: belay_plan::RebootSurvey::default(),
-        all: true,
-        update: false,
-        soak: Span::seconds(60),
-        ssh: BTreeMap::new(),
-        without: Vec::new(),
-        accepted: Vec::new(),
-        backup_to: None,
-        own_checks: Default::default(),
-        date: "2026-11-23".parse().unwrap(),
-    };
-    plan_reboot(&facts_with(&AGENTS), &request, None).unwrap()
-}
-
-/// Restores three servers at the same time, and an agent after them.
-fn made_together() -> Plan {
-    let (facts, date) = (facts_with(&AGENTS), "2026-11-24".parse().unwrap());
-    let names = ["n1", "n2", "n3"];
-    let servers: Vec<Server> = names.iter().map(|name| Server { name: (*name).into(), ssh: None }).collect();
-    let of_server = |name: &&str| {
-        let mut facts = facts.of_node("n1").unwrap();
-        facts.nodes[0].name = (*name).into();
-        let together = Together {
-            own: (*name).into(),
-            backup_of: "n1".into(),
-            servers: names.iter().map(|name| (*name).to_owned()).collect(),
-            revision: 7,
-        };
-        restore_plan(&facts, restore_request(Some(together))).unwrap()
-    };
-    let of_agent = |name: &&str| {
-        let RestoreRequest { to, source, soak, .. } = restore_request(None);
-        binary_restore_plan(&facts.of_node(name).unwrap(), BinaryRestoreRequest { to, source, ssh: None, soak, date })
-    };
-    let agents = AGENTS.iter().take(1).map(|name| of_agent(name).unwrap()).collect();
-    let plan = plan_whole_restore(servers, names.iter().map(of_server).collect(), agents, Vec::new(), date).unwrap();
-    assert_eq!(plan.lint(), []);
-    assert_eq!(Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), plan);
-    plan
-}
-
-fn restore_request(together: Option<Together>) -> RestoreRequest {
-    let source = RestoreSource {
-        what: CopyKind::Kept,
-        run: "2026-11-23-aaaa".into(),
-        taken_at: jiff::Timestamp::UNIX_EPOCH,
-        revision: 1,
-        path: "/copy".into(),
-        binary: "/binary".into(),
-        binary_digest: belay_facts::Digest::of(b"old"),
-        binary_size: 1,
-        copy_of: None,
-        together,
-    };
-    RestoreRequest {
-        to: "v1.34.1+k3s1".parse().unwrap(),
-        datastore: DatastoreKind::Sqlite,
-        source,
-        ssh: None,
-        backup_to: None,
-        soak: Span::seconds(20),
-        date: "2026-11-24".parse().unwrap(),
-        unread: None,
-        backs_up: false,
-    }
-}
+use self::plans::{facts_with, made, made_back, made_for, made_forward_only, made_reboot, made_together};
 
 /// The run of one node, with a host that does nothing but answer.
 struct NodeRun {
@@ -152,26 +20,33 @@ struct NodeRun {
     answer: Answer,
     is_down: bool,
     finished: bool,
+    is_waiting: bool,
     fails_at: &'static [StepKind],
 }
 
-impl NodeRun {
-    fn record(&self, state: &mut RunState, event: Event) {
-        let at = jiff::Timestamp::UNIX_EPOCH;
-        let record = Record { run: self.plan.id.clone(), generation: 1, at, up: 0, boot: "b".into(), event };
-        state.apply(&self.plan, &record).unwrap_or_else(|why| panic!("{record:?}: {why}"));
-    }
+fn record(plan: &NodePlan, state: &mut RunState, event: Event) {
+    let at = jiff::Timestamp::UNIX_EPOCH;
+    let record = Record { run: plan.id.clone(), generation: 1, at, up: 0, boot: "b".into(), event };
+    state.apply(plan, &record).unwrap_or_else(|why| panic!("{record:?}: {why}"));
+}
 
+impl NodeRun {
     /// Does the next act. Returns the step, if it is one that changes the node.
     fn proceed(&mut self, state: &mut RunState, permit: &Permit, fails: bool) -> Option<StepKind> {
         let halt = if let Permit::GoBack { why } = permit { Some(why.as_str()) } else { None };
-        let now = Circumstances { halt, must_wait: *permit == Permit::Wait, ..Circumstances::default() };
+        let now = Circumstances { halt, must_wait: permit.must_wait(), ..Circumstances::default() };
         let null = serde_json::Value::Null;
         let mut taken = None;
-        self.answer = match self.driver.next(&self.plan, state, now, std::mem::replace(&mut self.answer, Answer::Done))
-        {
+        if self.is_waiting && halt.is_some() {
+            // Another node may fail right after this one has looked for a reason to halt.
+            let act = self.driver.clone().next(&self.plan, state, Circumstances { halt: None, ..now }, Answer::Done);
+            assert!(matches!(act, Act::Wait), "{} continues out of turn: {act:?}", self.plan.node());
+        }
+        let act = self.driver.next(&self.plan, state, now, std::mem::replace(&mut self.answer, Answer::Done));
+        self.is_waiting = matches!(act, Act::Wait);
+        self.answer = match act {
             Act::Journal(event) => {
-                self.record(state, event);
+                record(&self.plan, state, event);
                 Answer::Done
             }
             Act::Take(step) | Act::Confirm(step) => {
@@ -226,6 +101,7 @@ fn play_and_watch(plan: &Plan, choices: &[u8], mut watch: impl FnMut(&NodeStates
             answer: Answer::Done,
             is_down: false,
             finished: false,
+            is_waiting: false,
             fails_at: if node.is_restored_together() {
                 &[StepKind::Stage, StepKind::Rebuild, StepKind::Stop]
             } else {
@@ -234,7 +110,7 @@ fn play_and_watch(plan: &Plan, choices: &[u8], mut watch: impl FnMut(&NodeStates
         };
         let mut state = RunState::default();
         let (from, to) = (node.from.clone(), node.to.clone());
-        run.record(&mut state, Event::Open { plan: node.digest, from, to, by: "test".into(), belay: "0".into() });
+        record(node, &mut state, Event::Open { plan: node.digest, from, to, by: "test".into(), belay: "0".into() });
         states.insert(node.node().to_owned(), state);
         runs.push(run);
     }
@@ -312,6 +188,22 @@ fn servers_that_are_restored_together_give_up_their_data_when_all_are_stopped() 
         }
     });
     assert!(unchanged.get() > 0, "no run of this test met a fault");
+}
+
+/// It could neither obey nor wait: K3s is down, and nothing else will happen.
+#[test]
+fn a_server_that_cannot_roll_back_continues_when_an_agent_halts() {
+    let (plan, mut seen) = (made_forward_only(), 0);
+    play_and_watch(&plan, &[], |states| {
+        if states["n1"].has_begun("n1.restore") && states["n1"].end().is_none() {
+            let (mut states, agent) = (states.clone(), plan.node("a1").unwrap());
+            let Some(Command::Turn { reached, cause }) = states["a1"].ask_back(agent, "Ctrl-C") else { panic!() };
+            record(agent, states.get_mut("a1").unwrap(), Event::Turn { reached, cause });
+            assert_eq!(permit(&plan, &states, "n1"), Permit::Go);
+            seen += 1;
+        }
+    });
+    assert!(seen > 0);
 }
 
 #[test]

@@ -252,7 +252,10 @@ impl Recorder {
     /// Waits until this node may go on or another one has turned back, but no longer than this.
     pub async fn wait_for_others(&self, longest: Duration) {
         let mut news = self.shared_states.news();
-        let waiting = async { while self.must_wait() && !self.is_left_by_others() && news.changed().await.is_ok() {} };
+        let must_halt = || matches!(self.shared_states.permit(self.plan.node()), Permit::GoBack { .. });
+        let waiting = async {
+            while self.must_wait() && !must_halt() && !self.is_left_by_others() && news.changed().await.is_ok() {}
+        };
         let _ = tokio::time::timeout(longest, waiting).await;
     }
 

@@ -56,7 +56,7 @@ impl SharedStates {
 
     pub(crate) fn must_wait(&self, node: &str) -> bool {
         let states = self.lock();
-        permit(&self.plan, &states, node) == Permit::Wait
+        permit(&self.plan, &states, node).must_wait()
             || self.ways_back.lock().unwrap_or_else(PoisonError::into_inner).must_wait(&self.plan, &states, node)
     }
 

@@ -108,7 +108,7 @@ impl Coordinator {
             Permit::Wait if self.is_left && state.may_be_down(node) => Some("another server cannot be reached"),
             Permit::Go | Permit::Wait => None,
         };
-        let must_wait = permit == Permit::Wait || self.ways_back.must_wait(&self.plan, &self.states, node.node());
+        let must_wait = permit.must_wait() || self.ways_back.must_wait(&self.plan, &self.states, node.node());
         let mut next = |halt: Option<&str>| {
             let now = Circumstances { halt, journal_failed: false, must_wait };
             part.driver.next(node, state, now, std::mem::replace(&mut part.answer, Answer::Done))

@@ -56,10 +56,19 @@ fn no_schedule_loses_the_quorum_or_a_write() {
 
 #[test]
 fn no_kine_runs_while_the_rows_of_a_database_are_exchanged() {
-    explore(&["restore committed"], |seed, plans| {
-        let mut dice = Dice::new(seed);
-        live_through(&Scenario::of_database(1 + dice.place(3)), dice, plans)
-    });
+    explore(&["restore committed"], restore_database);
+}
+
+fn restore_database(seed: u64, plans: &mut Plans) -> Result<Option<String>, String> {
+    let mut dice = Dice::new(seed);
+    live_through(&Scenario::of_database(1 + dice.place(3)), dice, plans)
+}
+
+/// In this schedule an agent obeys Ctrl-C after n1 has decided to exchange the rows, and before its journal says so.
+#[test]
+fn a_halt_that_comes_too_late_lets_no_server_overtake_the_rows() {
+    let _alone = ALONE.lock();
+    assert_eq!(restore_database(1_798_828_549, &mut Plans::default()), Ok(Some("restore halted".to_owned())));
 }
 
 #[test]
