@@ -66,12 +66,6 @@ fn builds() -> Vec<Stage> {
         )
     };
     let programs = |to, features| install(to, features, ["belay", "belay-helper"]);
-    let under_test = format!(
-        r#"if [ -z "${{BELAY_OPTIMISED:-}}" ]; then {}; exit; fi
-        rm -f "$BIN"/under-test/belay{{,-helper}}; cargo build {ONE_BUILD} --profile suite --bin belay --bin belay-helper
-        install -D -s -t "$BIN/under-test" "$CARGO_TARGET_DIR"/suite/belay{{,-helper}}"#,
-        programs("under-test", "")
-    );
     let with_bugs = format!(
         r#"{}
         install -s "$({TEST_WITH_BUGS} --no-run --message-format json |
@@ -79,7 +73,7 @@ fn builds() -> Vec<Stage> {
         programs("mutants", WITH_BUGS)
     );
     vec![
-        of_rust("programs", &under_test),
+        of_rust("programs", &programs("under-test", "")),
         of_rust("tools", &install("under-test", "", ["belay-sim", "xtask"])),
         of_bench("root", Fetch, "go run -C lab/e2e ./cmd/root"),
         of_bench("root-of-debian-13", Fetch, "go run -C lab/e2e ./cmd/root -debian-13").after(&["root"]),
