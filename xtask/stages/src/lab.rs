@@ -20,7 +20,7 @@ const SCENARIOS: [(When, &str, &str); 8] = [
 /// How the names of tests begin that need the machine for themselves, because their visitor must not lose one question.
 const ALONE: [&str; 3] = ["TestServersWithChangedCharts", "TestSlowLine", "TestDNSKeepsAnswering"];
 
-/// The same for tests with several servers, besides those that ask for `Servers:`. At most two of them run at a time.
+/// The same for tests with several servers, besides those that ask for `Servers:`. One of them runs at a time.
 const SERVERS: [&str; 2] = ["TestServer", "TestBadReleaseOnAServer"];
 
 /// The same for tests with several nodes, besides those that ask for `Agents:`.
@@ -107,7 +107,7 @@ fn stage(Test { name, file, source }: &Test) -> Stage {
     let (lane, weight) = if is_among(&ALONE) {
         (Lane::Alone, if is_among(&SERVERS) { Lane::Alone.width() } else { 1 })
     } else if is_among(&SERVERS) || source.contains("Servers: ") {
-        (Lane::Lab, 13)
+        (Lane::Lab, 20)
     } else if is_among(&HEAVY) || source.contains("Agents: ") {
         (Lane::Lab, 6)
     } else {

@@ -56,7 +56,7 @@ impl Lane {
     pub fn width(self) -> usize {
         match self {
             Self::Cargo | Self::Go | Self::Spare => 1,
-            // Seven tests of one node fit, or six with agents, or two with several servers and two smaller ones.
+            // Seven tests of one node fit, or six with agents, or one with several servers and three smaller ones.
             Self::Lab => 38,
             Self::Fetch | Self::Alone => 3,
         }
