@@ -60,6 +60,8 @@ pub struct Cluster {
     /// Objects that replace those with the same name while a server runs `NEW`.
     pub objects_on_new_version: BTreeMap<(String, String, String), Value>,
     pub restarts: Restarts,
+    /// This node ignores the request to stop K3s. Belay is killed when all others have stopped.
+    pub hangs_at_stop: Option<String>,
     pub volumes: LocalVolumes,
     pub reverted_files: Vec<String>,
     /// The fields in which the inventory of its datastore differs from that of a healthy cluster.
@@ -144,7 +146,9 @@ impl Cluster {
     }
 
     pub fn is_belay_killed(&self) -> bool {
-        self.restarts.kill_at.is_some_and(|at| self.restarts.writes >= at)
+        let is_last = |name: &String| self.nodes.iter().all(|node| node.name == *name || !node.is_running);
+        self.hangs_at_stop.as_ref().is_some_and(is_last)
+            || self.restarts.kill_at.is_some_and(|at| self.restarts.writes >= at)
     }
 
     /// Whether K3s was stopped, or the machine rebooted.

@@ -27,6 +27,7 @@ mod policy_loop;
 mod rehearsal;
 mod replica_sets;
 mod restarts;
+mod resumed_restore;
 mod sandbox;
 mod scenarios;
 mod split_brain;

@@ -257,6 +257,8 @@ impl Recorder {
             while self.must_wait() && !must_halt() && !self.is_left_by_others() && news.changed().await.is_ok() {}
         };
         let _ = tokio::time::timeout(longest, waiting).await;
+        // If a halt is overruled, the caller returns here at once. The node that it waits for needs a thread.
+        tokio::task::yield_now().await;
     }
 
     /// # Errors

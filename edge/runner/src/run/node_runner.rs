@@ -39,6 +39,8 @@ pub(super) struct NodeRunner {
     driver: Driver,
     /// The act that [`NodeRunner::run`] begins with, if a resume has already asked the driver for it.
     first_act: Option<Act>,
+    /// Whether another node had left before the last act was chosen. If it left later, this one may still have to start K3s.
+    knew_of_left_node: bool,
 }
 
 impl NodeRunner {
@@ -57,7 +59,14 @@ impl NodeRunner {
         let opened = open_event(&plan);
         let mut recorder = Recorder::new(plan, common, session.clock.clone());
         recorder.record(opened)?;
-        Ok(Self { recorder, session, gate_states: GateStates::default(), driver: Driver::default(), first_act: None })
+        Ok(Self {
+            recorder,
+            session,
+            gate_states: GateStates::default(),
+            driver: Driver::default(),
+            first_act: None,
+            knew_of_left_node: false,
+        })
     }
 
     /// Resumes the run of a node: raises the node's fence, and takes over what the node did alone meanwhile. `before`
@@ -89,8 +98,14 @@ impl NodeRunner {
         }
         recorder.record(Event::Resumed { by: current_user(), belay: env!("CARGO_PKG_VERSION").to_owned(), back })?;
 
-        let mut runner =
-            Self { recorder, session, gate_states: GateStates::default(), driver: Driver::resuming(), first_act: None };
+        let mut runner = Self {
+            recorder,
+            session,
+            gate_states: GateStates::default(),
+            driver: Driver::resuming(),
+            first_act: None,
+            knew_of_left_node: false,
+        };
         runner.take_over_from_node().await?;
         // Until here the run has waited only for the disk and the helper, because the API may be away for long.
         let says = format!(
@@ -157,6 +172,7 @@ impl NodeRunner {
 
     /// Tells the driver the result of the last act, and returns the next one.
     fn next_act(&mut self, answer: Answer) -> Act {
+        self.knew_of_left_node = self.recorder.is_left_by_others();
         let (recorder, journal_failed) = (&self.recorder, self.recorder.journal_error().is_some());
         recorder.decide(|halt| {
             let now = Circumstances { halt, journal_failed, must_wait: recorder.must_wait() };
@@ -219,7 +235,7 @@ impl NodeRunner {
                 self.reopen_link(times, &fault).await?;
                 Answer::Done
             }
-            Act::Wait if self.recorder.is_left_by_others() => {
+            Act::Wait if self.knew_of_left_node && self.recorder.is_left_by_others() => {
                 return Err(RunError::Waited {
                     run: self.recorder.plan().id.clone(),
                     node: self.session.node().to_owned(),

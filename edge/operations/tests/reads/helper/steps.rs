@@ -90,6 +90,8 @@ fn take(cluster: &mut Cluster, name: &str, mutation: &Mutation) -> Value {
         Op::Reboot(_) => (node.boots, node.starts) = (node.boots + 1, node.starts + 1),
         Op::Release(release) => {
             node.open_run = None;
+            let was_stopped = node.proofs.contains_key(&(mutation.run.clone(), format!("{name}.stop")));
+            node.is_running |= was_stopped && target.way_back == WayClass::Aside && !release.keep_way_back;
             node.copies.extend((release.keep_way_back && target.old != target.new).then(|| copy(CopyKind::Kept)));
         }
         _ => {}

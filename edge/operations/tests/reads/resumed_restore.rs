@@ -1,0 +1,34 @@
+//! A resumed restore must not keep K3s down for a server that it cannot reach.
+
+use std::time::Duration;
+
+use belay_operations::{Mode, Request};
+
+use crate::cluster::Cluster;
+use crate::faults::{Failure, Fault, Read};
+use crate::operations::{Operation, World, confirmed_restore};
+use crate::sandbox::in_sandbox;
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn stopped_servers_start_again_with_their_data_if_another_one_is_unreachable() {
+    in_sandbox(|| {
+        let world = World::upgraded(Cluster::of_servers(3));
+        for lost in ["n3", "n2"] {
+            let hanging = world.clone().with(|it| it.hangs_at_stop = Some(lost.to_owned()));
+            let killed = hanging.run(&confirmed_restore(&world, &[], None));
+            assert_eq!(killed.exit, None, "{}", killed.output);
+
+            let run = killed.world.cluster.nodes[0].open_run.clone();
+            let read = Read { node: lost.to_owned(), name: "login".to_owned(), after: "plan".to_owned(), nth: 0 };
+            let ending = killed.world.with(|it| it.hangs_at_stop = None).run_with(
+                &Operation::Request(Request::Resume { run }, Mode::Yes),
+                Some(Fault { read, failure: Failure::Error, is_persistent: true }),
+                Duration::from_secs(3000),
+            );
+            let nodes: Vec<_> = ending.world.cluster.nodes.iter().map(|it| (it.is_running, it.is_restored)).collect();
+            assert_eq!(nodes, [(true, false); 3], "{lost}: {}", ending.output);
+            assert!(ending.error.is_some() && ending.output.contains("Permission denied"), "{}", ending.output);
+        }
+    });
+}
