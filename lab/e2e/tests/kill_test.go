@@ -14,7 +14,7 @@ import (
 	"belay.dev/lab/e2e/oracle"
 )
 
-// killPlaces leaves the local rows out of a sample, because the stage all-kills has the same ones.
+// killPlaces leaves the local rows out of a sample, because all-kills draws from the same records, on the stub.
 func killPlaces() []place {
 	if _, isSample := labtest.SampleSeed(); isSample {
 		return []place{sqliteSSH}
