@@ -85,8 +85,8 @@ type Options struct {
 	Debian13 bool
 }
 
-// secondMB is the size of the second disk: enough for a datastore and its copies.
-const secondMB = 512
+// secondMB is the size of the second disk. An empty etcd uses 140 MiB, and belay-disk-space requires 650 more.
+const secondMB = 1024
 
 // Install is what K3s is installed with on a node of these options.
 func (o Options) Install() k3s.Options {
