@@ -29,18 +29,24 @@ func connect(t *testing.T, n *node.Node) *oracle.Cluster {
 	return c
 }
 
-// take lists all objects. A node is Ready before the controllers of a new cluster have given each namespace its account, and these
-// would count as changes later.
+// take lists all objects. A node is Ready before the controllers of a new cluster have given each namespace its account, and each
+// node its pod range. These would count as changes later.
 func take(t *testing.T, c *oracle.Cluster) (inv oracle.Inventory) {
 	t.Helper()
 	namespaces := append([]string{"default", "kube-system", "kube-public", "kube-node-lease"}, oracle.Namespaces...)
 	lacksAccount := func(name string) bool {
 		return inv["namespaces "+name] != nil && inv["serviceaccounts "+name+"/default"] == nil
 	}
-	labtest.Until(t, 2*time.Minute, "the account of each namespace", func() bool {
+	labtest.Until(t, 2*time.Minute, "the controllers to initialise each namespace and node", func() bool {
 		var err error
 		if inv, err = oracle.Take(t.Context(), c); err != nil {
 			t.Fatal(err)
+		}
+		for key, object := range inv {
+			has := func(field string) bool { return strings.Contains(string(object), field) }
+			if strings.HasPrefix(key, "nodes ") && !(has("podCIDR") && has("node.alpha.kubernetes.io/ttl")) {
+				return false
+			}
 		}
 		return !slices.ContainsFunc(namespaces, lacksAccount)
 	})
