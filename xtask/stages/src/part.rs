@@ -24,7 +24,7 @@ impl Part {
         match text.split_once('/').and_then(numbers) {
             Some((number, count)) if (1..=count).contains(&number) && count <= MAX_PARTS => Ok(Self { number, count }),
             _ => {
-                Err(format!("`{text}` is not a part. Use N/M, with N from 1 to M, and M up to {MAX_PARTS}: --part 2/6"))
+                Err(format!("`{text}` is not a part. Use N/M, with N from 1 to M, and M up to {MAX_PARTS}: --part 2/8"))
             }
         }
     }
