@@ -1,5 +1,6 @@
 use std::io::{self, BufRead as _, Read};
 use std::os::unix::process::ExitStatusExt as _;
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -32,6 +33,14 @@ pub(crate) enum CommandError {
     Killed { program: String, signal: i32 },
     #[error("`{program}` failed ({status}): {said}")]
     Status { program: String, status: ExitStatus, said: String },
+}
+
+/// A K3s command that inherits no variables. It needs at least one: the inner binary, which a build from source may install,
+/// crashes with an empty environment in the library behind K3s' `pkg/proctitle`.
+pub(crate) fn k3s_with_clean_env(binary: &Path) -> Command {
+    let mut command = Command::new(binary);
+    command.env_clear().env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+    command
 }
 
 /// Runs a program without input until it ends, but no longer than `within`.

@@ -6,7 +6,6 @@ use std::fs::{self, OpenOptions};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use belay_facts::{Architecture, Digest, Span, WayClass};
@@ -21,7 +20,7 @@ use crate::backups::restorable;
 use crate::backups::stored_installation::installation_in_backup;
 use crate::facts::discovery::Installation;
 use crate::facts::version::stated_version;
-use crate::files::command::run_well;
+use crate::files::command::{k3s_with_clean_env, run_well};
 use crate::files::digests::{digest_file, digests_below};
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::places::Places;
@@ -142,7 +141,7 @@ fn target_of_backup(places: &Places, backup: &Path, proven: &BackupReceipt) -> R
     let stored = files.join(binary.strip_prefix("/").unwrap_or(&binary));
     let what = || format!("the version of the binary in {} could not be determined", backup.display());
     fs::set_permissions(&stored, fs::Permissions::from_mode(0o700)).attempt(what)?;
-    let output = run_well(Command::new(&stored).arg("--version").env_clear(), Duration::from_secs(30)).attempt(what);
+    let output = run_well(k3s_with_clean_env(&stored).arg("--version"), Duration::from_secs(30)).attempt(what);
     let output = output.map_err(|fault| other_architecture(&stored, &places.own_exe).unwrap_or(fault))?;
     let version = stated_version(&output.stdout).ok_or_else(|| failed(what()))?;
     let digest: Digest = digest_file(&stored).attempt(what)?.0;

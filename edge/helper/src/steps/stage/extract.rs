@@ -1,7 +1,6 @@
 //! Has the verified binary extract its files, and gets them into `data/<hash>`.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use belay_facts::Digest;
@@ -12,7 +11,7 @@ use rustix::thread::UnshareFlags;
 
 use super::repair::repair;
 use crate::facts::extracted;
-use crate::files::command::run_well;
+use crate::files::command::{k3s_with_clean_env, run_well};
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::tree_copy::TreeCopy;
 use crate::node::step::Step;
@@ -101,14 +100,8 @@ fn without_directory(dir: &Path, work: impl FnOnce() -> Result<(), Fault> + Send
 /// Runs the staged binary with nothing but a scratch data directory in its environment. Otherwise it would move the
 /// links in the live data directory, which the running kubelet uses.
 pub(super) fn run_staged(slot: &Path, scratch: &Path, arguments: &[&str], within: Duration) -> Result<String, Fault> {
-    let mut command = Command::new(slot);
-    command
-        .args(arguments)
-        .env_clear()
-        .env("K3S_DATA_DIR", scratch)
-        .env("HOME", scratch)
-        .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
-        .current_dir(scratch);
+    let mut command = k3s_with_clean_env(slot);
+    command.args(arguments).env("K3S_DATA_DIR", scratch).env("HOME", scratch).current_dir(scratch);
     let output = run_well(&mut command, within);
     Ok(output.attempt(|| format!("the artifact failed to run with `{}`", arguments.join(" ")))?.stdout)
 }

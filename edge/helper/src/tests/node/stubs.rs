@@ -2,13 +2,15 @@
 
 use belay_facts::Digest;
 
-/// A `k3s` that prints its version, and extracts itself to the given data directory.
+/// A `k3s` that prints its version, and extracts itself to the given data directory. Like the inner binary of K3s, it
+/// crashes if its environment is empty.
 pub fn k3s(version: &str) -> String {
     let hash = Digest::of(version.as_bytes()).hex();
     let link = |(name, target)| format!("ln -s {target} {name}; echo '{name} {target}' >> .links\n");
     let links: String = links(version).into_iter().map(link).collect();
     format!(
-        "#!/bin/sh\n# {hash}\nif [ \"$1\" = --version ]; then echo \"k3s version {version} (706aea60)\"; exit 0; fi\n\
+        "#!/bin/sh\n# {hash}\ngrep -qa . /proc/$$/environ || {{ echo SIGSEGV >&2; exit 2; }}\n\
+         if [ \"$1\" = --version ]; then echo \"k3s version {version} (706aea60)\"; exit 0; fi\n\
          if [ \"$1 $2\" = 'etcd-snapshot save' ]; then echo \"$@\" > \"$K3S_DATA_DIR/../saved\"\n\
          cp \"$K3S_DATA_DIR/../snapshot\" \"$K3S_DATA_DIR/server/db/snapshots/$4-n1-1795472986\"; exit; fi\n\
          if [ \"$1\" = etcd-snapshot ]; then echo \"$2 $3\" >> \"$K3S_DATA_DIR/../asked\"; exit; fi\n\
