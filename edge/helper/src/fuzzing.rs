@@ -19,7 +19,7 @@ use crate::files::clock::Now;
 use crate::files::places::Places;
 use crate::node::holder::Holder;
 use crate::node::lease::Lease;
-use crate::requests::{inspect, resolve};
+use crate::requests::resolve;
 
 /// Key and line of each entry of a `config.yaml`; `None` when K3s does not start with it.
 #[must_use]

@@ -167,7 +167,9 @@ fn quick() -> Vec<Stage> {
     let format = "cargo fmt --check; rustfmt --check --edition 2024 core/steps/src/*.rs edge/runner/src/gates/*.rs
         gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*
         shellcheck install.sh extras/backup-to-s3 extras/check-alerts edge/operations/src/enrolment/*.sh";
-    let layers = r#"for task in layers writes words; do "$BIN/under-test/xtask" $task; done"#;
+    // Only a long stage builds `fuzz/`, whose lock file must follow each new dependency of a crate.
+    let layers = r#"for task in layers writes words; do "$BIN/under-test/xtask" $task; done
+        cargo update --workspace --locked --manifest-path fuzz/Cargo.toml"#;
     vec![
         Stage::new(Always, "format", Fetch, Check, format),
         Stage::new(Always, "layers", Cargo, Check, layers).after(&["tools"]),
