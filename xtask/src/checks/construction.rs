@@ -175,7 +175,6 @@ mod tests {
             "&resolved",
             "&restorecon",
             "&self.program",
-            "&stored",
             "belay",
             "binary",
             "curl",
@@ -184,7 +183,6 @@ mod tests {
             // The credential plugin of a kubeconfig.
             "plugin",
             "program",
-            "slot",
             "step.binary(",
         ];
         assert_eq!(
