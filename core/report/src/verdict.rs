@@ -2,8 +2,8 @@
 
 use belay_engine::{EndState, Verdict};
 use belay_facts::CopyKind;
-use belay_plan::{GateName, Goal, StepKind};
-use belay_steps::Impact;
+use belay_plan::{GateName, Goal, StepKind, WayClass};
+use belay_steps::{Impact, Stop};
 use serde::Deserialize as _;
 
 use crate::model::{GateReport, NodeReport, StepOutcome, StepReport, TurnReport};
@@ -46,6 +46,10 @@ pub(crate) fn headline(report: &NodeReport) -> String {
         EndState::Unchanged if report.goal == Goal::Backup => {
             format!("Backup of {node} {}. K3s was not changed.", how_it_ended(report))
         }
+        EndState::Unchanged if has_unverified_restart(report) => format!(
+            "{operation} {} before it replaced anything on {node}. Belay restarted K3s there, but did not wait for it to be ready.",
+            how_it_ended(report)
+        ),
         EndState::Unchanged if report.begun(StepKind::Stop).is_some_and(|stop| stop.state == StepOutcome::Done) => {
             let ended = how_it_ended(report);
             format!(
@@ -66,6 +70,15 @@ pub(crate) fn headline(report: &NodeReport) -> String {
         }
         EndState::Abandoned => format!("{operation} on {node} was abandoned. Belay takes no further action."),
     }
+}
+
+/// A restore that ends between its stop and its first change starts K3s without health checks, because the cluster may have
+/// been unhealthy before. A stop without an invocation found no K3s, as on a new machine.
+pub(crate) fn has_unverified_restart(report: &NodeReport) -> bool {
+    let stop = report.steps.iter().find_map(StepReport::proof_of::<Stop>);
+    report.state() == Some(EndState::Unchanged)
+        && report.way_back.class == WayClass::Aside
+        && stop.is_some_and(|stop| !stop.invocation.is_empty())
 }
 
 fn backup_headline(report: &NodeReport) -> String {

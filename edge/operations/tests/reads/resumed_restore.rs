@@ -20,15 +20,20 @@ fn stopped_servers_start_again_with_their_data_if_another_one_is_unreachable() {
             assert_eq!(killed.exit, None, "{}", killed.output);
 
             let run = killed.world.cluster.nodes[0].open_run.clone();
+            let resume = Operation::Request(Request::Resume { run }, Mode::Yes);
             let read = Read { node: lost.to_owned(), name: "login".to_owned(), after: "plan".to_owned(), nth: 0 };
             let ending = killed.world.with(|it| it.hangs_at_stop = None).run_with(
-                &Operation::Request(Request::Resume { run }, Mode::Yes),
+                &resume,
                 Some(Fault { read, failure: Failure::Error, is_persistent: true }),
                 Duration::from_secs(3000),
             );
             let nodes: Vec<_> = ending.world.cluster.nodes.iter().map(|it| (it.is_running, it.is_restored)).collect();
             assert_eq!(nodes, [(true, false); 3], "{lost}: {}", ending.output);
             assert!(ending.error.is_some() && ending.output.contains("Permission denied"), "{}", ending.output);
+
+            let output = ending.world.run(&resume).output;
+            assert!(output.contains("Belay restarted K3s there, but did not wait for it"), "{lost}: {output}");
+            assert!(output.contains("verify that K3s is ready: `k3s kubectl get nodes`"), "{lost}: {output}");
         }
     });
 }
