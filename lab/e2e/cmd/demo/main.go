@@ -76,7 +76,7 @@ func demoWithFallback(ctx context.Context, official string, keep bool) error {
 		return err
 	}
 	say(fmt.Sprintf("the official K3s does not work in this test server: %v", err))
-	say("continuing with the lab's own releases. The first build takes a few minutes")
+	say("continuing with the lab's own releases. On two CPUs, the first build can take half an hour")
 	if err := os.Unsetenv("BELAY_LAB_RELEASES"); err != nil {
 		return err
 	}
