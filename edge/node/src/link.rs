@@ -87,7 +87,7 @@ impl Link {
 
     /// Connects over SSH, installs and starts the helper there, and does the handshake.
     async fn open_remote(node: &str, destination: &Destination) -> Result<Self, LinkError> {
-        let ssh = Ssh::with_helper(destination).await?;
+        let mut ssh = Ssh::with_helper(destination).await?;
         let mut child = ssh.start_helper().await?;
         let (Some(input), Some(output)) = (child.stdin().take(), child.stdout().take()) else {
             return Err(LinkError::Confused { node: node.to_owned(), what: "start its helper".to_owned() });

@@ -12,6 +12,7 @@ mod settings;
 mod upload;
 
 use std::num::NonZeroUsize;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -46,6 +47,9 @@ const PORTS: usize = 5;
 #[derive(Clone)]
 pub(crate) struct Ssh {
     session: Arc<Session>,
+    /// A client of the master process, so that the login does not count as idle before the helper runs. On a busy machine,
+    /// more than [`IDLE`] seconds can pass between two commands.
+    keep_open: Option<Arc<UnixStream>>,
     to: Destination,
     /// Where the helper lies on the node.
     helper: String,
@@ -112,6 +116,7 @@ impl Ssh {
         // terminal would end the channel to the helper in the middle of a step.
         let session = builder.connect_mux(to.host()).await.map_err(|error| SshError::connecting(to, &error))?;
         let mut ssh = Self {
+            keep_open: keep_open(&session),
             session: Arc::new(session),
             to: to.clone(),
             helper: HELPER_PATH.to_owned(),
@@ -157,8 +162,9 @@ impl Ssh {
         Ok(ssh)
     }
 
-    pub(crate) async fn start_helper(&self) -> Result<Child<Arc<Session>>, SshError> {
+    pub(crate) async fn start_helper(&mut self) -> Result<Child<Arc<Session>>, SshError> {
         let mut child = self.run_helper("serve", Stdio::piped(), Stdio::piped()).await?;
+        self.keep_open = None;
         if let Some(output) = child.stdout().as_mut().filter(|_| !self.only_plans) {
             let skipped = tokio::time::timeout(ASK, skip_to_marker(output)).await;
             let skipped = skipped.map_err(|_| self.no_answer(format!("no response within {} s", ASK.as_secs())))?;
@@ -288,6 +294,11 @@ impl Ssh {
 pub async fn run_script(to: &Destination, script: &str, arguments: &[&str]) -> Result<(), SshError> {
     let output = Ssh::connect(to).await?.run_as_root(script, arguments, None, ASK).await?;
     if output.code == 0 { Ok(()) } else { Err(SshError::Script { to: to.clone(), says: printable(&output.stderr) }) }
+}
+
+/// `None` if the master process has ended, which the next command reports.
+fn keep_open(session: &Session) -> Option<Arc<UnixStream>> {
+    UnixStream::connect(session.control_socket()).ok().map(Arc::new)
 }
 
 /// The directory for the master's socket. Its path must be short, because the path of a socket is limited to about 100

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -157,6 +158,26 @@ func (x *box) refusesLogins() {
 	})
 }
 
+// keepsItsLoginWhileBusy delays Belay between two commands of a login, as an overloaded machine does: its first read of
+// the helper takes longer than the ten seconds after which OpenSSH closes an idle connection.
+func (x *box) keepsItsLoginWhileBusy() {
+	pipe := filepath.Join(x.t.TempDir(), "belay-helper")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		x.t.Fatal(err)
+	}
+	const slowOnce = `exec >"$2"; ln -sf "$1" "$2"; sleep 12; cat "$1"`
+	writer := exec.CommandContext(x.t.Context(), "sh", "-ec", slowOnce, "sh", x.b.Helper(), pipe)
+	if err := writer.Start(); err != nil {
+		x.t.Fatal(err)
+	}
+	x.b.Env = append(x.b.Env, "BELAY_HELPER="+pipe)
+	x.run(0, "check", "--to", labtest.To)
+	if err := writer.Wait(); err != nil {
+		x.t.Fatal(err)
+	}
+	x.disconnected()
+}
+
 // resumesAfterACut: what was cut off for good goes on where it was
 // left, and ends as if nothing had been.
 func (x *box) resumesAfterACut() {
@@ -240,5 +261,5 @@ func TestConnectionCutInARun(t *testing.T) {
 // TestSSHRefuses: Belay trusts neither an unknown host nor a mirror alone.
 func TestSSHRefuses(t *testing.T) {
 	t.Parallel()
-	newBoxOver(t, lab.Options{}, overSSH).inTurn((*box).refusesLogins, (*box).asksASecondWitness)
+	newBoxOver(t, lab.Options{}, overSSH).inTurn((*box).refusesLogins, (*box).keepsItsLoginWhileBusy, (*box).asksASecondWitness)
 }

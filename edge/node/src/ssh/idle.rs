@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use belay_facts::Destination;
 
-use super::{IDLE, Ssh};
+use super::{IDLE, Ssh, keep_open};
 
 /// How long a kept login has to show that it still works. After that, a new one is made.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -30,11 +30,12 @@ impl Ssh {
 
     /// A login that an earlier link has left, if the node still answers through it.
     pub(super) async fn take_kept(to: &Destination) -> Option<Self> {
-        let (_, ssh) = {
+        let (_, mut ssh) = {
             let mut kept = kept();
             let place = kept.iter().rposition(|(_, ssh)| ssh.to == *to && !ssh.has_lost_relay())?;
             kept.remove(place)
         };
+        ssh.keep_open = keep_open(&ssh.session);
         ssh.run("true", &[], None, ANSWER).await.is_ok_and(|output| output.code == 0).then_some(ssh)
     }
 }

@@ -29,7 +29,9 @@ impl Ssh {
         let read = tokio::fs::read(&path).await;
         let helper = read.map_err(|error| fail(format!("{} could not be read: {error}", path.display())))?;
         self.ensure_fits(&path, &helper)?;
-        let digest = Digest::of(&helper).to_string();
+        // Not on a worker thread, which the logins to other nodes need meanwhile.
+        let hashed = tokio::task::spawn_blocking(move || (Digest::of(&helper).to_string(), helper)).await;
+        let (digest, helper) = hashed.map_err(|error| fail(error.to_string()))?;
         let digest = digest.strip_prefix("sha256:").unwrap_or(&digest);
         let found = self.run_as_root(INSPECT, &[&[digest][..], &PREFIXES].concat(), None, ASK).await?;
         let path = match found.stdout.split_whitespace().collect::<Vec<_>>()[..] {
