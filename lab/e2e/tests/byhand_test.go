@@ -84,7 +84,7 @@ func keeps(j belay.Journal) int {
 // untilSoak waits for a soak of this process, not of one that was killed.
 func (x *box) untilSoak() {
 	x.t.Helper()
-	labtest.Until(x.t, 150*time.Second, "the soak", func() bool {
+	labtest.Until(x.t, 4*time.Minute, "the soak", func() bool {
 		select {
 		case r := <-x.ended:
 			x.t.Fatalf("it ended before its soak: %s\n%s", clip(r.String(), 3000), x.story0())

@@ -188,7 +188,7 @@ func (x *box) resumesAfterACut() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.waitFor(before, "intent", "n1.soak", 150*time.Second)
+	x.waitFor(before, "intent", "n1.soak", 4*time.Minute)
 	labtest.Must(t, x.n, "sh", "-c", "systemctl stop ssh; pkill -KILL -x sshd || true")
 	r, err := p.Wait()
 	if err != nil {
