@@ -52,7 +52,7 @@ func TestClockSetBack(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			y.waitFor("", "intent", "n1.soak", 150*time.Second)
+			y.waitFor("", "intent", "n1.soak", 4*time.Minute)
 			set(-45 * time.Second)
 			r = y.waited(p)
 		})

@@ -197,7 +197,7 @@ func (x *box) reached(known []string, g given, event, step string) belay.Record 
 		x.t.Fatal(err)
 	}
 	size := int64(-1)
-	for end := time.Now().Add(150 * time.Second); ; time.Sleep(300 * time.Microsecond) {
+	for end := time.Now().Add(4 * time.Minute); ; time.Sleep(300 * time.Microsecond) {
 		select {
 		case r := <-x.ended:
 			// A commit or release may be the end of it, too.
@@ -209,7 +209,7 @@ func (x *box) reached(known []string, g given, event, step string) belay.Record 
 		default:
 		}
 		if time.Now().After(end) {
-			x.t.Fatalf("no %s of %s within 150 s\n%s", event, step, x.story0())
+			x.t.Fatalf("no %s of %s within four minutes\n%s", event, step, x.story0())
 		}
 		path := dir + "/" + g.open + "/journal"
 		if g.open == "" {

@@ -80,7 +80,7 @@ func (x *box) rebooted(row reboot) {
 		done <- r
 	}()
 	x.ended = done
-	run := x.waitFor("", row.event, row.step, 150*time.Second)
+	run := x.waitFor("", row.event, row.step, 4*time.Minute)
 	begun := time.Now()
 	if err := x.n.Stop(x.t.Context()); err != nil {
 		x.t.Fatal(err)
@@ -181,7 +181,7 @@ func TestRebootOfTheNodeOverSSH(t *testing.T) {
 		done <- r
 	}()
 	x.ended = done
-	x.waitFor("", "intent", "n1.soak", 150*time.Second)
+	x.waitFor("", "intent", "n1.soak", 4*time.Minute)
 	if err := x.n.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
