@@ -4,8 +4,8 @@ use belay_engine::EndState;
 use belay_plan::Goal;
 
 use crate::model::{NodeReport, Report};
-use crate::next_steps::{next_for_node, next_for_sites, on_same_nodes, where_to_look};
-use crate::verdict::{how_it_was_undone, operation, state_after_rollback};
+use crate::next_steps::{VERIFY_K3S, next_for_node, next_for_sites, on_same_nodes, where_to_look};
+use crate::verdict::{ended_after_stop, how_it_was_undone, operation, state_after_rollback};
 use crate::{count, names, reboot_verdict};
 
 /// What happened to the worst node, and then the state of all nodes.
@@ -13,9 +13,13 @@ pub(crate) fn headline(report: &Report) -> String {
     let Some(worst) = report.worst_node() else { return String::new() };
     let others = report.nodes.iter().filter(|node| node.has_trouble() && node.node != worst.node);
     let others: Vec<String> = others.map(|node| format!("{} ({})", node.node, node.result_name())).collect();
+    let stopped = report.nodes.iter().filter(|node| ended_after_stop(node) && node.node != worst.node);
+    let stopped: Vec<String> = stopped.map(|node| node.node.clone()).collect();
     let sentences = [
         outcome(report, worst),
         (!others.is_empty()).then(|| format!("Also affected: {}.", names(&others))),
+        (!stopped.is_empty())
+            .then(|| format!("Belay has not verified that K3s is ready again on {}.", names(&stopped))),
         Some(if report.goal == Goal::Reboot { reboot_verdict::tally(report) } else { tally(report) }),
         (!report.without.is_empty()).then(|| format!("Left out: {}.", names(&report.without))),
     ];
@@ -61,6 +65,13 @@ pub const BEFORE_COMMAND: &str = "with the same options as before: ";
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &Report) -> Vec<String> {
+    let rest = next_for_worst_node(report).into_iter().filter(|line| line != VERIFY_K3S);
+    // An open run must be resumed first.
+    let must_verify = report.end.is_some() && report.nodes.iter().any(ended_after_stop);
+    must_verify.then(|| VERIFY_K3S.to_owned()).into_iter().chain(rest).collect()
+}
+
+fn next_for_worst_node(report: &Report) -> Vec<String> {
     let Some(worst) = report.worst_node() else { return Vec::new() };
     let completed = |next| on_same_nodes(&report.nodes, report.ssh.as_ref(), &report.without, next);
     if !report.is_halted() || report.goal == Goal::Reboot {

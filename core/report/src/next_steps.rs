@@ -7,7 +7,9 @@ use belay_steps::{ExchangeRows, Keep, ProveBackup, Swap};
 
 use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
 use crate::reboot_verdict;
-use crate::verdict::{has_unverified_restart, unavailable_routes};
+use crate::verdict::{ended_after_stop, unavailable_routes};
+
+pub(crate) const VERIFY_K3S: &str = "verify that K3s is ready: `k3s kubectl get nodes`";
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &NodeReport) -> Vec<String> {
@@ -39,8 +41,8 @@ pub(crate) fn on_same_nodes(
 
 pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
     let mut next = next_for_run(report);
-    if has_unverified_restart(report) {
-        next.insert(0, "verify that K3s is ready: `k3s kubectl get nodes`".to_owned());
+    if ended_after_stop(report) {
+        next.insert(0, VERIFY_K3S.to_owned());
     }
     next.extend(next_for_external_datastore(report));
     if let Some(look) = next_for_sites(report) {

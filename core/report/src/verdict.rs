@@ -2,7 +2,7 @@
 
 use belay_engine::{EndState, Verdict};
 use belay_facts::CopyKind;
-use belay_plan::{GateName, Goal, StepKind, WayClass};
+use belay_plan::{GateName, Goal, Reached, StepKind, WayClass};
 use belay_steps::{Impact, Stop};
 use serde::Deserialize as _;
 
@@ -50,12 +50,10 @@ pub(crate) fn headline(report: &NodeReport) -> String {
             "{operation} {} before it replaced anything on {node}. Belay restarted K3s there, but did not wait for it to be ready.",
             how_it_ended(report)
         ),
-        EndState::Unchanged if report.begun(StepKind::Stop).is_some_and(|stop| stop.state == StepOutcome::Done) => {
-            let ended = how_it_ended(report);
-            format!(
-                "{operation} {ended} before it replaced anything on {node}. K3s was stopped there, and may still be down."
-            )
-        }
+        EndState::Unchanged if ended_after_stop(report) => format!(
+            "{operation} {} before it replaced anything on {node}. Belay began to stop K3s there, and it may still be down.",
+            how_it_ended(report)
+        ),
         EndState::Unchanged => {
             format!("{operation} {} before it changed {node}, which still runs {from}.", how_it_ended(report))
         }
@@ -72,13 +70,18 @@ pub(crate) fn headline(report: &NodeReport) -> String {
     }
 }
 
+/// Whether no health check followed a stop. An interrupted stop counts even if it seems to have had no effect, because the
+/// node restarts K3s when it loses contact with Belay.
+pub(crate) fn ended_after_stop(report: &NodeReport) -> bool {
+    report.state() == Some(EndState::Unchanged)
+        && report.turn.as_ref().is_some_and(|turn| turn.reached == Reached::Stopped)
+}
+
 /// A restore that ends between its stop and its first change starts K3s without health checks, because the cluster may have
 /// been unhealthy before. A stop without an invocation found no K3s, as on a new machine.
-pub(crate) fn has_unverified_restart(report: &NodeReport) -> bool {
+fn has_unverified_restart(report: &NodeReport) -> bool {
     let stop = report.steps.iter().find_map(StepReport::proof_of::<Stop>);
-    report.state() == Some(EndState::Unchanged)
-        && report.way_back.class == WayClass::Aside
-        && stop.is_some_and(|stop| !stop.invocation.is_empty())
+    report.way_back.class == WayClass::Aside && stop.is_some_and(|stop| !stop.invocation.is_empty())
 }
 
 fn backup_headline(report: &NodeReport) -> String {

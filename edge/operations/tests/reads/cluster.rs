@@ -60,8 +60,8 @@ pub struct Cluster {
     /// Objects that replace those with the same name while a server runs `NEW`.
     pub objects_on_new_version: BTreeMap<(String, String, String), Value>,
     pub restarts: Restarts,
-    /// This node ignores the request to stop K3s. Belay is killed when all others have stopped.
-    pub hangs_at_stop: Option<String>,
+    /// These nodes ignore the request to stop K3s. Belay is killed when all others have stopped.
+    pub hang_at_stop: Vec<String>,
     pub volumes: LocalVolumes,
     pub reverted_files: Vec<String>,
     /// The fields in which the inventory of its datastore differs from that of a healthy cluster.
@@ -146,8 +146,8 @@ impl Cluster {
     }
 
     pub fn is_belay_killed(&self) -> bool {
-        let is_last = |name: &String| self.nodes.iter().all(|node| node.name == *name || !node.is_running);
-        self.hangs_at_stop.as_ref().is_some_and(is_last)
+        let others_stopped = self.nodes.iter().all(|node| self.hang_at_stop.contains(&node.name) || !node.is_running);
+        (!self.hang_at_stop.is_empty() && others_stopped)
             || self.restarts.kill_at.is_some_and(|at| self.restarts.writes >= at)
     }
 

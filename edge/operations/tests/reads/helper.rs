@@ -49,7 +49,7 @@ async fn serve(mut stream: DuplexStream, cluster: Shared, name: String) {
         }
         let request: Request = serde_json::from_slice(&payload).unwrap();
         let is_stop = matches!(&request, Request::Mutate(it) if matches!(it.op, belay_steps::Op::Stop(_)));
-        if is_stop && cluster.lock().hangs_at_stop.as_ref() == Some(&name) {
+        if is_stop && cluster.lock().hang_at_stop.contains(&name) {
             continue;
         }
         let failure = name_of_read(&request).and_then(|read| cluster.lock().reads.begin(&name, &read));
