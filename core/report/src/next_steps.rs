@@ -9,7 +9,8 @@ use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
 use crate::reboot_verdict;
 use crate::verdict::{ended_after_stop, unavailable_routes};
 
-pub(crate) const VERIFY_K3S: &str = "verify that K3s is ready: `k3s kubectl get nodes`";
+/// The list of nodes is not enough, because a Node stays Ready for a while after its K3s has stopped.
+pub(crate) const VERIFY_K3S: &str = "verify that K3s is ready: run `k3s kubectl get --raw /readyz` on each control plane node, then `k3s kubectl get nodes`";
 
 /// What the user should do next, in order.
 pub(crate) fn next(report: &NodeReport) -> Vec<String> {

@@ -39,7 +39,11 @@ fn stopped_servers_start_again_with_their_data_if_another_one_is_unreachable() {
             let output = ending.world.run(&resume).output;
             assert!(output.contains(about_n1), "{hangs:?}: {output}");
             assert!(output.contains("has not verified that K3s is ready again on n2, n3."), "{hangs:?}: {output}");
-            assert_eq!(output.matches("verify that K3s is ready: `k3s kubectl get nodes`").count(), 1, "{output}");
+            assert_eq!(
+                output.matches("`k3s kubectl get --raw /readyz` on each control plane node").count(),
+                1,
+                "{output}"
+            );
         }
     });
 }
