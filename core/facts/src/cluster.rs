@@ -139,15 +139,21 @@ pub struct UnhealthyObject {
 }
 
 /// A workload that an upgrade may restart, to verify that it starts on the new version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestartCandidate {
     /// Such as `Deployment cert-manager/cert-manager`.
     pub workload: String,
-    /// Its service account has permissions of its own, or it serves a webhook or an APIService.
+    /// It serves a webhook or an APIService, holds a Lease, or may write custom resources.
     pub is_operator: bool,
     /// Why a pod of it cannot be replaced safely.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// Why a copy cannot run beside a pod of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_obstacle: Option<String>,
+    /// An image with neither a digest nor a full version, so that a new pod may run another version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub floating_image: Option<String>,
 }
 
 /// A chart that K3s' Helm controller installs.

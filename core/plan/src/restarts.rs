@@ -1,21 +1,22 @@
-//! Which workloads an upgrade restarts to verify that they start on the new version, and at which servers (ADR 0049).
+//! Which workloads an upgrade copies or restarts to verify that they start on the new version, and at which servers (ADR 0049).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_facts::{AddOn, ClusterFacts, Facts, Span};
-use belay_steps::{RESTARTS_AT_ONCE, RESTARTS_TIME};
+use belay_facts::{AddOn, ClusterFacts, Facts, RestartCandidate, Span};
+use belay_steps::RESTARTS_TIME;
 use serde::{Deserialize, Serialize};
 
 use crate::{GateName, NodePlan, Plan, Refusal, StepKind};
 
 /// A start, the time in which the pod must stay ready, and a takeover.
 const USUAL_RESTART: Span = Span::seconds(30);
+const USUAL_COPY: Span = Span::seconds(20);
 const CHOICES: &str = "specify none, operators, or Deployments as NAMESPACE/NAME";
 
 /// What the user wants restarted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RestartChoice {
-    /// The operators in a minor upgrade, and nothing in a patch upgrade.
+    /// Nothing. A minor upgrade starts copies of the operators.
     #[default]
     ByVersion,
     Nothing,
@@ -29,11 +30,14 @@ pub enum RestartChoice {
 pub struct Restarts {
     /// Such as `Deployment cert-manager/cert-manager`.
     pub workloads: Vec<String>,
-    /// The workloads that cannot be restarted safely, each with the reason.
+    /// The workloads that cannot be tested safely, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub skipped: BTreeMap<String, String>,
-    /// The server in whose soak the pods are replaced.
+    /// The server in whose soak they are tested last.
     pub last_server: String,
+    /// Belay only starts copies, and replaces no pod.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub copies: bool,
 }
 
 impl RestartChoice {
@@ -75,7 +79,7 @@ impl RestartChoice {
         }
     }
 
-    /// Whether an upgrade restarts anything.
+    /// Whether an upgrade copies or restarts anything.
     #[must_use]
     pub const fn restarts(&self, is_minor: bool) -> bool {
         match self {
@@ -87,29 +91,40 @@ impl RestartChoice {
 }
 
 impl Restarts {
-    fn choose(cluster: &ClusterFacts, named: &BTreeSet<String>) -> Result<Self, Refusal> {
+    fn choose(cluster: &ClusterFacts, choice: &RestartChoice) -> Result<Self, Refusal> {
+        let names = if let RestartChoice::Operators(names) = choice { names.clone() } else { BTreeSet::new() };
+        let copies = *choice == RestartChoice::ByVersion;
         let (candidates, workloads) =
             cluster.restart_candidates.as_ref().zip(cluster.workloads.as_ref()).ok_or(Refusal::OperatorsUnknown)?;
         // K3s' own add-ons come with the release, which restarts those that it changes.
         let operators = candidates.iter().filter(|it| it.is_operator && AddOn::of_workload(&it.workload).is_none());
-        let mut chosen: BTreeSet<String> = operators.map(|it| it.workload.clone()).collect();
-        for name in named {
+        let mut named = BTreeSet::new();
+        for name in &names {
             let found = workloads.iter().filter(|it| name.split_once('/') == Some((&it.namespace, &it.name)));
             let found: Vec<String> = found.map(|it| format!("{} {name}", it.kind)).collect();
             if found.is_empty() {
                 return Err(Refusal::NoWorkload(name.clone()));
             }
-            chosen.extend(found);
+            named.extend(found);
         }
-        let obstacles = candidates.iter().filter_map(|it| Some((it.workload.clone(), it.obstacle.clone()?)));
+        let mut chosen: BTreeSet<String> = operators.map(|it| &it.workload).chain(&named).cloned().collect();
+        let obstacle = |it: &RestartCandidate| match &it.floating_image {
+            _ if copies => it.copy_obstacle.clone(),
+            Some(image) if it.obstacle.is_none() && !named.contains(&it.workload) => {
+                Some(format!("a new pod may run another version of {image}"))
+            }
+            _ => it.obstacle.clone(),
+        };
+        let obstacles = candidates.iter().filter_map(|it| Some((it.workload.clone(), obstacle(it)?)));
         let skipped = obstacles.filter(|(workload, _)| chosen.remove(workload)).collect();
-        Ok(Self { skipped, workloads: chosen.into_iter().collect(), last_server: String::new() })
+        Ok(Self { skipped, workloads: chosen.into_iter().collect(), last_server: String::new(), copies })
     }
 
-    /// How long it usually takes to restart all workloads once.
+    /// How long it usually takes to test all workloads once.
     fn usual_time(&self) -> Span {
-        let batches = u64::try_from(self.workloads.len().div_ceil(RESTARTS_AT_ONCE)).unwrap_or(u64::MAX);
-        Span::seconds(USUAL_RESTART.as_seconds().saturating_mul(batches)).min(RESTARTS_TIME)
+        let count = u64::try_from(self.workloads.len()).unwrap_or(u64::MAX);
+        let each = if self.copies { USUAL_COPY } else { USUAL_RESTART };
+        Span::seconds(each.as_seconds().saturating_mul(count)).min(RESTARTS_TIME)
     }
 }
 
@@ -135,9 +150,8 @@ impl Plan {
         let (Some(first), Some(last), true) = (servers.first(), servers.last(), choice.restarts(is_minor)) else {
             return Ok(self);
         };
-        let named = if let RestartChoice::Operators(named) = choice { named.clone() } else { BTreeSet::new() };
-        let restarts = Restarts::choose(facts.cluster.as_ref().ok_or(Refusal::Facts)?, &named)?;
-        if restarts == Restarts::default() {
+        let restarts = Restarts::choose(facts.cluster.as_ref().ok_or(Refusal::Facts)?, choice)?;
+        if restarts.workloads.is_empty() && restarts.skipped.is_empty() {
             return Ok(self);
         }
         let restarts = Restarts { last_server: last.clone(), ..restarts };

@@ -45,7 +45,7 @@ pub struct PolicySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<String>,
     /// What to restart, to verify that it starts on the new version: none, operators, or Deployments as NAMESPACE/NAME in
-    /// addition to the operators. Default: operators in a minor upgrade, none in a patch upgrade.
+    /// addition to the operators. By default, a minor upgrade only starts copies of the operators.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "texts")]
     pub restart: Vec<String>,
     /// Agents to upgrade first: names, or label selectors such as site=office. Default: one per architecture and OS.

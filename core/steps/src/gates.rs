@@ -127,7 +127,7 @@ impl GateName {
             Self::Checks => "Application checks",
             Self::ObjectHealth => "APIServices and GitOps",
             Self::CanaryVolume => "Canary volume",
-            Self::Operators => "Operator restarts",
+            Self::Operators => "Operators",
             Self::Probe => "API availability",
         }
     }

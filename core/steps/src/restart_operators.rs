@@ -7,20 +7,18 @@ use crate::{Applies, Declaration, Idempotence, LeftOpen, OpenKind, Run, Shown};
 
 /// After this time, no further restart begins.
 pub const RESTARTS_TIME: Span = Span::seconds(10 * 60);
-/// Each restart needs room for one more pod.
-pub const RESTARTS_AT_ONCE: usize = 4;
 
-/// The health check `operators` restarts them again in the soak. It blames the release only for those that have started here.
+/// The health check `operators` tests them again in the soak. It blames the release only for those that have started here.
 pub(crate) const DECLARATION: Declaration = Declaration {
-    title: "Try the operator restarts",
-    done: "Tried the operator restarts",
+    title: "Test the operators",
+    done: "Tested the operators",
     applies: Applies::if_wanted(&[Run::Upgrade, Run::Member]),
-    precondition: "the Deployment is ready, a pod of it can be replaced safely, and its budgets allow an eviction",
-    effect: "replaces one pod of each operator; the old pod serves until the new one is ready",
+    precondition: "the Deployment is ready, a second pod can run safely, and its node has the memory",
+    effect: "starts and deletes a copy of each operator; with `--restart`, replaces one of its pods instead",
     proof: "which of them start on the previous version",
-    undo: "an old pod that still runs returns to its ReplicaSet",
+    undo: "a copy is deleted; an old pod that still runs returns to its ReplicaSet",
     idempotence: Idempotence::Repeat,
-    deadline: "no restart begins after 10 min; the run continues without the rest",
+    deadline: "no test starts after 10 min; the run continues without the rest",
     lasts: |_| RESTARTS_TIME,
     request: |_| None,
     shows: &[Shown::text("says", "{}")],

@@ -7,6 +7,7 @@
 //! The runner decides what the answers mean, and provides the administrator's credentials. Only kubeconfig files are
 //! read here.
 
+mod account_permissions;
 mod add_ons;
 mod address;
 mod agent_run;
@@ -44,6 +45,7 @@ mod moved_dns;
 mod network_targets;
 mod node;
 mod node_event;
+mod node_memory;
 mod node_room;
 mod node_workloads;
 mod object_health;
@@ -54,6 +56,7 @@ mod own_job;
 mod own_object;
 mod placement;
 mod pod_activity;
+mod pod_copy;
 mod pods;
 mod policy_object;
 mod posture;
@@ -67,6 +70,7 @@ mod restart;
 mod revision;
 mod right;
 mod rollouts;
+mod second_pod;
 mod served;
 mod spare_balancers;
 mod spare_dns;
@@ -113,6 +117,7 @@ pub use published::{Exposure, IngressEndpoint, Place, Published};
 pub use read::Read;
 pub use restart::{ApiEndpoint, Ending};
 pub use right::Right;
+pub use second_pod::SecondPod;
 pub use served::ServedCertificate;
 pub use spare_dns::spare_dns_name;
 pub use spare_pods::{SpareOwner, SpareState};

@@ -1,25 +1,26 @@
-//! Chooses the pod of a Deployment that a restart replaces, and verifies that this is safe now.
+//! Chooses the pod of a Deployment that Belay copies or replaces, and verifies that this is safe now.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use kube::ResourceExt as _;
 use kube::api::{ListParams, PostParams};
 use kube::core::Selector;
 
 use crate::lingering_pod::HASH;
-use crate::operators::obstacle;
+use crate::operators::traffic_for_copy;
 use crate::placement::node_of;
 use crate::pods::{has_ended, on_node};
+use crate::second_pod::{SecondPod, obstacle};
 use crate::{Api, ClusterError, Read, canary_pod, node_room};
 
 /// Limits the wait for a lease, and for `minReadySeconds`.
 const LONGEST_WAIT: Duration = Duration::from_secs(150);
 
-/// The pod that a restart replaces.
+/// The pod that Belay copies or replaces.
 #[derive(Clone, Debug)]
 pub struct OldPod {
     pub(crate) pod: Pod,
@@ -61,7 +62,7 @@ impl OldPod {
 
 impl Api {
     /// Prefers the leader, because only a new leader shows that the operator can work. `workload` is such as `Deployment shop/web`.
-    pub async fn select_old_pod(&self, workload: &str) -> Result<Selection, ClusterError> {
+    pub async fn select_old_pod(&self, workload: &str, purpose: SecondPod) -> Result<Selection, ClusterError> {
         let (namespace, name) = workload.split_once(' ').and_then(|(_, it)| it.split_once('/')).unwrap_or_default();
         let (asking, deployments) =
             (format!("reading {workload}"), kube::Api::<Deployment>::namespaced(self.client.clone(), namespace));
@@ -70,7 +71,7 @@ impl Api {
             return Ok(Selection::Gone);
         };
         let refuse = |why: &str| Ok(Selection::Unsafe(why.to_owned()));
-        if let Some(why) = obstacle(&spec) {
+        if let Some(why) = obstacle(&spec, purpose) {
             return refuse(why);
         }
         let Ok(selector) = Selector::try_from(spec.selector) else { return refuse("its selector cannot be read") };
@@ -90,10 +91,17 @@ impl Api {
         else {
             return refuse("it is rolling out, or not all of its pods are ready");
         };
-        if !self.may_evict(pod).await? {
+        if purpose == SecondPod::Copy {
+            if let Some(why) = traffic_for_copy(&self.services_in(namespace).await?, pod) {
+                return refuse(&why);
+            }
+        } else if !self.may_evict(pod).await? {
             return refuse("a PodDisruptionBudget allows no disruption");
         } else if !self.preempts_nothing(pod).await? {
             return refuse("its node is full, and a new pod would preempt others");
+        }
+        if let Some(why) = self.memory_shortage(pod).await? {
+            return refuse(&why);
         }
         let sets = kube::Api::<ReplicaSet>::namespaced(self.client.clone(), namespace);
         let set = self.ask(&asking, sets.get(set_of(pod).unwrap_or_default())).await?;
@@ -142,6 +150,11 @@ impl Api {
         Ok(node_room::has_room(&node, &Vec::from_iter(there.iter().filter(|it| !has_ended(it))), pod))
     }
 
+    pub(crate) async fn services_in(&self, namespace: &str) -> Result<Vec<Service>, ClusterError> {
+        let services = kube::Api::<Service>::namespaced(self.client.clone(), namespace);
+        Ok(self.ask("listing the Services", services.list(&ListParams::default().match_any())).await?.items)
+    }
+
     pub(crate) fn pods_in(&self, namespace: &str) -> kube::Api<Pod> {
         kube::Api::namespaced(self.client.clone(), namespace)
     }
@@ -158,7 +171,7 @@ fn holder(lease: &Lease) -> &str {
 }
 
 /// A leader uses its host name in its identity. A lease that is named after the pod is not handed over.
-fn is_held_by(lease: &Lease, pod: &Pod) -> bool {
+pub(crate) fn is_held_by(lease: &Lease, pod: &Pod) -> bool {
     let name = pod.name_any();
     holder(lease).contains(&name) && !lease.name_any().contains(&name)
 }

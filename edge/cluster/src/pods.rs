@@ -166,7 +166,7 @@ pub(crate) fn claims_of(pod: &Pod) -> Vec<String> {
 
 /// The controller of a pod, such as `StatefulSet db`. For a ReplicaSet of a Deployment it is the Deployment, as in
 /// `core/objects`.
-fn owner(pod: &Pod) -> Option<String> {
+pub(crate) fn owner(pod: &Pod) -> Option<String> {
     let owners = pod.owner_references();
     let owner = owners.iter().find(|owner| owner.controller == Some(true)).or_else(|| owners.first())?;
     let hash = pod.labels().get(TEMPLATE_HASH).filter(|_| owner.kind == "ReplicaSet");

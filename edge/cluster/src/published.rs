@@ -16,6 +16,7 @@ use k8s_openapi::api::networking::v1::Ingress;
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 
+pub(crate) use self::endpoints::has_name_of_controller;
 pub use self::endpoints::{Exposure, IngressEndpoint};
 pub use self::places::Place;
 use self::places::Routes;

@@ -6,11 +6,11 @@
 use belay_facts::{shorten, telling_line};
 use belay_vitals::{NewPod, Stuck};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{ContainerStatus, EnvVar, Pod, PodReadinessGate, Service};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::lingering_pod::{DELETION_COST, HASH};
@@ -21,14 +21,12 @@ use crate::spare_dns::DRAIN;
 use crate::{Api, ClusterError};
 
 /// Its value is [`COPY`], [`ENDING`], or the template hash with which an old pod returns to its ReplicaSet.
-const RESTART: &str = "upgrade.belay/restart";
-const COPY: &str = "copy";
+pub(crate) const RESTART: &str = "upgrade.belay/restart";
+pub(crate) const COPY: &str = "copy";
 const ENDING: &str = "ending";
-/// The kubelet ends a copy after this time, also if Belay never runs again.
-const COPY_SECONDS: i64 = 15 * 60;
 
 /// The time by which the restart has ended, unless it has lost its coordinator.
-const UNTIL: &str = "upgrade.belay/restart-until";
+pub(crate) const UNTIL: &str = "upgrade.belay/restart-until";
 const LONGEST_RESTART: SignedDuration = SignedDuration::from_mins(30);
 /// Network policies most often select by these.
 const NAMES: [&str; 3] = ["app", "app.kubernetes.io/name", "k8s-app"];
@@ -63,13 +61,6 @@ impl Api {
         Ok(pods.iter().find(|pod| !old.siblings.contains(&pod.name_any())).map(new_pod))
     }
 
-    /// Starts a copy of the pod that talks to this API server only. Returns its name with its namespace.
-    pub async fn start_copy(&self, old: &OldPod, server: &ApiEndpoint, now: Timestamp) -> Result<String, ClusterError> {
-        let (asking, pods) =
-            (format!("creating a copy of the Pod {}", old.pod.name_any()), self.pods_in(&old.namespace()));
-        Ok(new_pod(&self.ask(&asking, pods.create(&PostParams::default(), &copy_of(old, server, now))).await?).name)
-    }
-
     /// `name` includes the namespace.
     pub async fn new_pod(&self, name: &str) -> Result<Option<NewPod>, ClusterError> {
         Ok(self.pod_named(name).await?.filter(|pod| pod.metadata.deletion_timestamp.is_none()).as_ref().map(new_pod))
@@ -77,8 +68,7 @@ impl Api {
 
     /// Takes the old pod out of its Services, and deletes it when they have stopped sending it requests.
     pub async fn retire_pod(&self, old: &OldPod) -> Result<(), ClusterError> {
-        let services = kube::Api::<Service>::namespaced(self.client.clone(), &old.namespace());
-        let services = self.ask("listing the Services", services.list(&ListParams::default().match_any())).await?.items;
+        let services = self.services_in(&old.namespace()).await?;
         let selectors = services.iter().filter_map(|it| selector_of(it, &old.pod));
         // One label for each Service is enough. The pod needs the others for its network policies.
         let selecting: Vec<&String> =
@@ -202,49 +192,19 @@ impl Api {
     }
 }
 
-fn until(now: Timestamp) -> String {
+pub(crate) fn until(now: Timestamp) -> String {
     now.checked_add(LONGEST_RESTART).unwrap_or(now).to_string()
 }
 
-fn full_name(pod: &Pod) -> String {
+pub(crate) fn full_name(pod: &Pod) -> String {
     format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
 }
 
 /// The ReplicaSet stays an owner. Argo CD would prune a pod that has its labels and no owner.
-fn owners(pod: &Pod, set_controls: bool) -> Vec<OwnerReference> {
+pub(crate) fn owners(pod: &Pod, set_controls: bool) -> Vec<OwnerReference> {
     let mut owners = pod.owner_references().to_vec();
     owners.iter_mut().filter(|it| it.kind == "ReplicaSet").for_each(|set| set.controller = Some(set_controls));
     owners
-}
-
-/// It runs on the node that is sure to have its image. It has the labels of the others for the sake of network policies, and a
-/// readiness gate that keeps it out of their Services.
-fn copy_of(old: &OldPod, server: &ApiEndpoint, now: Timestamp) -> Pod {
-    let template = old.set.spec.clone().and_then(|it| it.template).unwrap_or_default();
-    let mut pod = Pod { metadata: template.metadata.unwrap_or_default(), spec: template.spec, status: None };
-    pod.metadata.generate_name = Some(format!("{}-belay-", old.set.name_any()));
-    pod.metadata.owner_references = Some(owners(&old.pod, false));
-    pod.labels_mut().remove(HASH);
-    pod.labels_mut().insert(RESTART.to_owned(), COPY.to_owned());
-    pod.annotations_mut().insert(UNTIL.to_owned(), until(now));
-    let spec = pod.spec.get_or_insert_default();
-    spec.node_name = old.pod.spec.as_ref().and_then(|it| it.node_name.clone());
-    spec.active_deadline_seconds = Some(COPY_SECONDS);
-    spec.readiness_gates = Some(vec![PodReadinessGate { condition_type: RESTART.to_owned() }]);
-    // The kubelet would evict other pods for a critical one.
-    (spec.priority, spec.priority_class_name) = (None, None);
-    let pins =
-        [("KUBERNETES_SERVICE_HOST", server.address.clone()), ("KUBERNETES_SERVICE_PORT", server.port.to_string())];
-    for container in spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten()) {
-        let env = container.env.get_or_insert_default();
-        env.retain(|it| pins.iter().all(|(name, _)| it.name != *name));
-        env.extend(pins.clone().map(|(name, value)| EnvVar {
-            name: name.to_owned(),
-            value: Some(value),
-            value_from: None,
-        }));
-    }
-    pod
 }
 
 pub(crate) fn has_run(container: &ContainerStatus) -> bool {

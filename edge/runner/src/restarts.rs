@@ -1,10 +1,11 @@
-//! Restarts operators, a few at a time, and watches their new pods (ADR 0049).
+//! Copies or restarts operators, one at a time, and watches their new pods (ADR 0049).
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use belay_cluster::{Api, ApiEndpoint, ClusterError, Ending, OldPod, Selection};
-use belay_steps::{RESTARTS_AT_ONCE, RESTARTS_TIME, Restart, RestartOutcome};
+use belay_cluster::{Api, ApiEndpoint, ClusterError, Ending, OldPod, SecondPod, Selection};
+use belay_plan::NodePlan;
+use belay_steps::{RESTARTS_TIME, Restart, RestartOutcome};
 use belay_vitals::{NewPod, PodVerdict, PodWatch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -20,9 +21,21 @@ const HANDOVER: Duration = Duration::from_secs(40);
 pub enum Method {
     /// The new pod takes over from the old one.
     Replace,
+    /// A copy starts beside the pod, and is deleted again.
+    Copy,
     /// For a cluster whose API servers have different versions: a copy of the pod talks to the `new` one. If it fails, a copy that
     /// talks to the `old` one shows whether the version is the cause.
-    Copy { new: ApiEndpoint, old: ApiEndpoint },
+    PinnedCopy { new: ApiEndpoint, old: ApiEndpoint },
+}
+
+impl Method {
+    pub fn of_plan(plan: &NodePlan) -> Self {
+        if plan.restarts.as_ref().is_none_or(|it| it.copies) { Self::Copy } else { Self::Replace }
+    }
+
+    pub const fn second_pod(&self) -> SecondPod {
+        if matches!(self, Self::Replace) { SecondPod::Replacement } else { SecondPod::Copy }
+    }
 }
 
 /// The version of K3s on which the pods start.
@@ -74,14 +87,14 @@ impl Round {
 
     /// Works for at most a second. Returns false when every restart has ended.
     pub async fn advance(&mut self) -> bool {
-        while self.running.len() < RESTARTS_AT_ONCE
+        // The available memory is known only when the previous pod is gone.
+        while self.running.is_empty()
             && let Some(workload) = self.waiting.pop_front()
         {
             if self.began.elapsed() < RESTARTS_TIME.duration() {
                 self.running.spawn(self.restarter.clone().restart(workload));
             } else {
-                let outcome =
-                    RestartOutcome::Untested(format!("the restarts had reached their limit of {RESTARTS_TIME}"));
+                let outcome = RestartOutcome::Untested(format!("the tests had reached their limit of {RESTARTS_TIME}"));
                 self.done.push(Restart { workload, outcome });
             }
         }
@@ -107,7 +120,7 @@ impl Round {
 
 impl Restarter {
     async fn restart(self, workload: String) -> (Restart, Option<Successor>) {
-        let result = match retry(|| self.api.select_old_pod(&workload)).await {
+        let result = match retry(|| self.api.select_old_pod(&workload, self.method.second_pod())).await {
             Ok(Selection::Pod(old)) => self.restart_pod(&workload, &old).await,
             Ok(Selection::Gone) => Err(RestartOutcome::Gone),
             Ok(Selection::Unsafe(why)) => Err(RestartOutcome::Untested(why)),
@@ -120,19 +133,22 @@ impl Restarter {
     }
 
     async fn restart_pod(&self, workload: &str, old: &OldPod) -> Result<Option<Successor>, RestartOutcome> {
-        let Method::Copy { new, old: old_server } = &self.method else {
-            let replaced = self.replace(workload, old).await;
-            if replaced.is_err() {
-                // The end of the round tries again.
-                let _ = self.api.end_restarts(Ending::Only(old)).await;
+        match &self.method {
+            Method::Replace => {
+                let replaced = self.replace(workload, old).await;
+                if replaced.is_err() {
+                    // The end of the round tries again.
+                    let _ = self.api.end_restarts(Ending::Only(old)).await;
+                }
+                replaced.map(Some)
             }
-            return replaced.map(Some);
-        };
-        match self.try_copy(old, new).await {
-            Err(RestartOutcome::Failed(why)) if self.try_copy(old, old_server).await.is_err() => {
-                Err(RestartOutcome::Untested(format!("a copy starts with neither API server: {why}")))
-            }
-            result => result.map(|()| None),
+            Method::Copy => self.try_copy(old, None).await.map(|()| None),
+            Method::PinnedCopy { new, old: old_server } => match self.try_copy(old, Some(new)).await {
+                Err(RestartOutcome::Failed(why)) if self.try_copy(old, Some(old_server)).await.is_err() => {
+                    Err(RestartOutcome::Untested(format!("a copy starts with neither API server: {why}")))
+                }
+                result => result.map(|()| None),
+            },
         }
     }
 
@@ -163,11 +179,12 @@ impl Restarter {
         Ok(successor)
     }
 
-    async fn try_copy(&self, old: &OldPod, server: &ApiEndpoint) -> Result<(), RestartOutcome> {
+    async fn try_copy(&self, old: &OldPod, server: Option<&ApiEndpoint>) -> Result<(), RestartOutcome> {
         let name =
             retry(|| self.api.start_copy(old, server, Clock::of_this_machine().wall())).await.map_err(untested)?;
         let started = self.wait_for_start(old, || self.api.new_pod(&name)).await;
-        let _ = self.api.end_restarts(Ending::Only(old)).await;
+        // The end of the round tries again.
+        let _ = self.api.remove_copy(old, &name).await;
         started.map(drop)
     }
 

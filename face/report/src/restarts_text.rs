@@ -9,14 +9,21 @@ pub(crate) fn restart_rows(restarts: &Restarts) -> Vec<(&'static str, String)> {
     let short = |workload: &str| workload.trim_start_matches("Deployment ").to_owned();
     let restarted = (!restarts.workloads.is_empty()).then(|| {
         let names: Vec<String> = restarts.workloads.iter().map(|it| short(it)).collect();
-        (
-            "operators",
-            format!("one pod of each is replaced before the stop, and again in the soak: {}", names.join(", ")),
-        )
+        let names = names.join(", ");
+        let text = if restarts.copies {
+            format!(
+                "a copy of each starts before the stop, and again in the soak: {names}. Their pods are left alone. A copy \
+                 gets no traffic, and does not show a crash after becoming the leader"
+            )
+        } else {
+            format!("one pod of each is replaced before the stop, and again in the soak: {names}. Their local files are lost")
+        };
+        ("operators", text)
     });
     let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     restarts.skipped.iter().for_each(|(workload, why)| by_reason.entry(why).or_default().push(short(workload)));
-    let skipped = by_reason.into_iter().map(|(why, names)| ("no restart", format!("{}: {why}", names.join(", "))));
+    let label = if restarts.copies { "no copy" } else { "no restart" };
+    let skipped = by_reason.into_iter().map(|(why, names)| (label, format!("{}: {why}", names.join(", "))));
     restarted.into_iter().chain(skipped).collect()
 }
 
@@ -32,11 +39,12 @@ pub(crate) fn restarts_among_servers(plan: &Plan) -> Option<String> {
     };
     let late = |server| if is_too_late(server) { ", which is past the point of no return" } else { "" };
     if first.node() == last {
-        return is_too_late(last).then(|| format!("The operators are restarted in the soak of {last}{}.", late(last)));
+        return is_too_late(last).then(|| format!("The operators are tested in the soak of {last}{}.", late(last)));
     }
+    let again = if restarts.copies { "Another copy is started" } else { "The operators themselves are restarted" };
     Some(format!(
-        "A copy of each operator is started against the new API server in the soak of {}{}. The operators themselves are \
-         restarted in the soak of {last}{}.",
+        "A copy of each operator is started against the new API server in the soak of {}{}. {again} \
+         in the soak of {last}{}.",
         first.node(),
         late(first.node()),
         late(last)

@@ -19,7 +19,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     ("cluster.unhealthy_objects", "the kinds in `core/vitals/object-health.yaml`"),
     (
         "cluster.restart_candidates",
-        "workloads, role bindings, webhooks, APIServices, Services and PodDisruptionBudgets; read only for a plan",
+        "workloads, pods, Leases, roles, CRDs, webhooks, APIServices, Services and PodDisruptionBudgets; read only for a plan",
     ),
     ("cluster.hindrances", "pods, PodDisruptionBudgets, Longhorn's replicas and kured's lock; read only for a plan"),
     ("cluster.unwatched", "Ingresses, IngressRoutes, HTTPRoutes, Gateways and Services; read only for a plan"),

@@ -13,6 +13,8 @@ fn cluster(servers: usize, version: &str) -> Facts {
         workload: workload.to_owned(),
         is_operator,
         obstacle: obstacle.map(str::to_owned),
+        copy_obstacle: obstacle.map(str::to_owned),
+        floating_image: None,
     };
     cluster.restart_candidates = Some(vec![
         candidate("Deployment flux/source", true, Some("Recreate")),
@@ -39,7 +41,7 @@ fn nodes_with(plan: &Plan, has: impl Fn(&belay_plan::Step) -> bool) -> Vec<&str>
 }
 
 #[test]
-fn operators_are_restarted_in_a_minor_upgrade_unless_the_user_chooses_otherwise() {
+fn operators_are_tested_in_a_minor_upgrade_unless_the_user_chooses_otherwise() {
     let lists = |version, choice| {
         let restarts = planned(&cluster(1, version), choice).unwrap().nodes.remove(0).restarts.unwrap_or_default();
         format!("{}; {}", restarts.workloads.join(", "), Vec::from_iter(restarts.skipped.into_keys()).join(", "))
@@ -51,6 +53,22 @@ fn operators_are_restarted_in_a_minor_upgrade_unless_the_user_chooses_otherwise(
         lists(patch, "Shop/Web, shop/db"),
         "Deployment ops/issuer, Deployment shop/web; Deployment flux/source, StatefulSet shop/db"
     );
+}
+
+#[test]
+fn an_image_that_may_change_is_copied_by_default_and_replaced_only_by_name() {
+    let mut facts = cluster(1, OLD);
+    facts.cluster.as_mut().unwrap().restart_candidates = Some(vec![RestartCandidate {
+        workload: "Deployment shop/web".into(),
+        is_operator: true,
+        floating_image: Some("web:latest".into()),
+        ..RestartCandidate::default()
+    }]);
+    let tested = ["", "operators", "shop/web"].map(|choice| {
+        let restarts = planned(&facts, choice).unwrap().nodes.remove(0).restarts.unwrap();
+        (restarts.copies, restarts.workloads.len())
+    });
+    assert_eq!(tested, [(true, 1), (false, 0), (false, 1)]);
 }
 
 #[test]

@@ -70,7 +70,7 @@ pub(super) fn endpoints(services: &[Service], routes: &Routes) -> Vec<IngressEnd
     outside
 }
 
-fn has_name_of_controller(service: &Service, spec: &ServiceSpec) -> bool {
+pub(crate) fn has_name_of_controller(service: &Service, spec: &ServiceSpec) -> bool {
     let labels = service.labels();
     let names = [service.metadata.name.as_ref(), labels.get("app.kubernetes.io/name")];
     // Many applications have an `api-gateway` of their own inside the cluster.

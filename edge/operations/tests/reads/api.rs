@@ -164,6 +164,7 @@ fn answer(cluster: &mut Cluster, at: &Node, (method, path, query): (&str, &str, 
         _ if path.ends_with("/subjectaccessreviews") => {
             return Some(json!({ "metadata": {}, "spec": {}, "status": { "allowed": false } }).to_string());
         }
+        _ if path.ends_with("/proxy/stats/summary") => return Some(cluster.memory_summary().to_string()),
         _ if path.ends_with("/proxy/configz") => return Some(json!({ "kubeletconfig": {} }).to_string()),
         _ if path.contains("/ops/") && path.ends_with("/log") => return Some(format!("starting\n{LAST_WORDS}\n")),
         _ if path.ends_with("/proxy/healthz") || path.ends_with("/log") => return Some("ok".to_owned()),
@@ -208,6 +209,7 @@ fn create(cluster: &mut Cluster, (resource, namespace): (&str, Option<&str>), mu
     object["metadata"]["resourceVersion"] = json!("900");
     if namespace == Some("ops") {
         cluster.admit_pod(&mut object);
+        cluster.restarts.copies.push(object.clone());
     } else if resource == "pods" {
         cluster.changes.extend(object["spec"]["volumes"].is_array().then(|| "canary volume".to_owned()));
         let ready = json!([{ "type": "PodScheduled", "status": "True" }, { "type": "Ready", "status": "True" }]);

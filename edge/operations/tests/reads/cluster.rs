@@ -57,7 +57,7 @@ pub struct Cluster {
     pub objects: BTreeMap<(String, String, String), Value>,
     /// Objects that a restore brings back.
     pub restored_objects: BTreeMap<(String, String, String), Value>,
-    /// Objects that replace those with the same name while a server runs `NEW`.
+    /// Objects that replace those with the same name while a server runs `NEW`. `null` hides one.
     pub objects_on_new_version: BTreeMap<(String, String, String), Value>,
     pub restarts: Restarts,
     /// These nodes ignore the request to stop K3s. Belay is killed when all others have stopped.

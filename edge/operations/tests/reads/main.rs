@@ -13,6 +13,7 @@
 )]
 
 mod api;
+mod bystanders;
 mod cluster;
 mod crashes;
 mod dead_share;

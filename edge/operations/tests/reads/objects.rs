@@ -26,6 +26,7 @@ pub fn objects(cluster: &Cluster, at: &Node, resource: &str) -> Vec<Value> {
     let is_new = cluster.nodes.iter().any(|node| node.version == NEW);
     let current = |(key, object)| cluster.objects_on_new_version.get(key).filter(|_| is_new).unwrap_or(object).clone();
     all.extend(cluster.objects.iter().filter(|(key, _)| key.0 == resource).map(current));
+    all.retain(|object| !object.is_null());
     all
 }
 

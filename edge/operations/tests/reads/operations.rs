@@ -40,7 +40,9 @@ impl Screen for Recording {
         Vec::new()
     }
     fn show_end(&self, ended: &Ended) {
-        ended.report.iter().for_each(|report| log::info!("{}\n{}", report.verdict, report.next.join("\n")));
+        ended.report.iter().for_each(|report| {
+            log::info!("{}\n{}\n{}", report.verdict, report.data_sentence(), report.next.join("\n"))
+        });
     }
     fn render_html(&self, report: &Report) -> String {
         report.run.clone()

@@ -6,6 +6,8 @@ use crate::cluster::{Cluster, NEW};
 use crate::objects::key_of;
 
 pub const LAST_WORDS: &str = "fatal: cannot parse the version of the API server";
+/// The image that each operator runs.
+pub const IMAGE_ID: &str = "registry.example/operator@sha256:0f1e";
 const HASH: &str = "pod-template-hash";
 
 /// What happens to each new pod of an operator.
@@ -25,6 +27,9 @@ pub enum Start {
 pub struct Restarts {
     pub operators: Vec<(String, Start)>,
     pub created_pods: usize,
+    /// The pods that Belay has created itself.
+    pub copies: Vec<Value>,
+    pub lacks_memory: bool,
     pub most_extra_pods: usize,
     /// The operators that had no ready pod in their Service at some time.
     pub were_down: Vec<String>,
@@ -36,14 +41,16 @@ pub struct Restarts {
 impl Cluster {
     pub fn add_operator(&mut self, name: &str, start: Start) {
         let (set, labels) = (format!("{name}-5d9"), json!({ "app": name, HASH: "5d9" }));
-        let pod =
-            json!({ "serviceAccountName": name, "nodeName": "n1", "containers": [{ "name": "main", "image": name }] });
+        let pod = json!({ "serviceAccountName": name, "nodeName": "n1", "containers": [{ "name": "main", "image": format!("{name}:1.0.0") }] });
         let spec = json!({ "replicas": 1, "selector": { "matchLabels": { "app": name } },
             "template": { "metadata": { "labels": labels }, "spec": pod } });
         let named = |name: &str| json!({ "namespace": "ops", "name": name, "uid": name, "generation": 1 });
         let binding = json!({ "metadata": named(name), "subjects": [{ "kind": "ServiceAccount", "name": name }],
             "roleRef": { "apiGroup": "", "kind": "Role", "name": name } });
+        let rules = json!([{ "apiGroups": ["ops.example"], "resources": ["widgets"], "verbs": ["update"] }]);
         for (resource, object) in [
+            ("customresourcedefinitions", json!({ "metadata": { "name": "widgets.ops.example", "uid": "widgets" } })),
+            ("roles", json!({ "metadata": named(name), "rules": rules })),
             ("deployments", json!({ "metadata": named(name), "spec": spec })),
             ("replicasets", json!({ "metadata": named(&set), "spec": spec })),
             ("services", json!({ "metadata": named(name), "spec": { "selector": { "app": name } } })),
@@ -58,6 +65,14 @@ impl Cluster {
 
     pub fn pods_of_operators(&self) -> Vec<&Value> {
         self.objects.iter().filter(|(key, _)| key.0 == "pods" && key.1 == "ops").map(|(_, pod)| pod).collect()
+    }
+
+    /// What the kubelet reports. Each operator uses 1 GiB.
+    pub fn memory_summary(&self) -> Value {
+        let usage = |pod: &Value| json!({ "podRef": { "uid": pod["metadata"]["uid"] }, "memory": { "workingSetBytes": 1 << 30 } });
+        let available: u64 = if self.restarts.lacks_memory { 700 << 20 } else { 4 << 30 };
+        let pods: Value = self.pods_of_operators().into_iter().map(usage).collect();
+        json!({ "node": { "memory": { "availableBytes": available } }, "pods": pods })
     }
 
     /// Brings each ReplicaSet to one pod, and writes the status of its pods and its Deployment.
@@ -138,7 +153,7 @@ impl Cluster {
         json!({
             "phase": "Running", "conditions": [condition("Ready", is_ready), condition("ContainersReady", runs)],
             "containerStatuses": [{
-                "name": "main", "image": "operator", "ready": runs, "restartCount": if crashes { 2 } else { 0 }, "state": state,
+                "name": "main", "image": "operator", "imageID": IMAGE_ID, "ready": runs, "restartCount": if crashes { 2 } else { 0 }, "state": state,
                 "lastState": if crashes { json!({ "terminated": { "exitCode": 1 } }) } else { json!({}) },
             }],
         })

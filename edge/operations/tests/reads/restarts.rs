@@ -1,7 +1,7 @@
 //! An upgrade restarts the operators, blames the release only for what the release has broken, and leaves nothing behind.
 
 use belay_operations::{Exit, Mode, Request};
-use belay_steps::{RESTARTS_AT_ONCE, RESTARTS_TIME};
+use belay_steps::RESTARTS_TIME;
 use serde_json::json;
 
 use crate::cluster::{Cluster, NEW, OLD};
@@ -105,15 +105,15 @@ fn a_patch_upgrade_restarts_nothing_by_default_and_mounts_a_volume_before_and_af
 
 #[test]
 #[ignore = "needs root; ./dev test failed-reads"]
-fn fifty_operators_restart_a_few_at_a_time_and_within_the_limit() {
+fn ten_operators_restart_one_at_a_time_and_within_the_limit() {
     in_sandbox(|| {
-        let names: Vec<String> = (0..50).map(|number| format!("operator{number}")).collect();
+        let names: Vec<String> = (0..10).map(|number| format!("operator{number}")).collect();
         let operators: Vec<(&str, Start)> = names.iter().map(|name| (name.as_str(), Start::Works)).collect();
         // The time is virtual.
         let ending = world(1, &operators).run_with(&upgrade_with_restarts(), None, 2 * RESTARTS_TIME.duration());
         assert!(ending.exit == Some(Exit::Done) && !ending.output.contains("Left open"), "{}", ending.output);
         let restarts = &ending.world.cluster.restarts;
-        assert_eq!((restarts.created_pods, restarts.most_extra_pods), (100, RESTARTS_AT_ONCE));
+        assert_eq!((restarts.created_pods, restarts.most_extra_pods), (20, 1));
         assert_eq!(restarts.were_down, [""; 0]);
         assert_nothing_is_left(&ending);
     });

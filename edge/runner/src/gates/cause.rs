@@ -68,7 +68,7 @@ pub async fn record_failed_gate(
             evidence.posture.map(|it| format!("choose another release, or accept the change: {}", it.accept_options()))
         }
         (GateName::Operators, None) => Some(format!(
-            "upgrade that workload to a version that supports {}, or upgrade without restarts: --restart none",
+            "upgrade that workload to a version that supports {}, or skip this test: --restart none",
             expected.version
         )),
         (GateName::CanaryVolume, None) => Some(format!(

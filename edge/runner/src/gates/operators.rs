@@ -1,8 +1,8 @@
-//! Restarts the operators in the soak, and watches their new pods until its end.
+//! Tests the operators in the soak. A pod that has replaced another is watched until its end.
 
 use std::time::Duration;
 
-use belay_cluster::{ClusterError, Ending};
+use belay_cluster::{ClusterError, Ending, SecondPod};
 use belay_engine::Fault;
 use belay_facts::KubeNode;
 use belay_plan::Step;
@@ -34,7 +34,7 @@ pub struct Restarted {
 pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, expected: &Expectation) -> GateResult {
     let api = cluster.api().await;
     let Some(restarted) = state else {
-        return GateResult::not_yet("The operators have not been restarted yet");
+        return GateResult::not_yet("The operators have not been tested yet");
     };
     let api = match api {
         Ok(api) => api,
@@ -64,7 +64,10 @@ pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, exp
     if let Some(pod) = unsettled {
         return GateResult::Working { says: format!("pod {pod} has not stayed ready yet"), late: false };
     } else if std::mem::take(&mut restarted.is_fresh) {
-        return GateResult::Working { says: "repeating all health checks after the restarts".to_owned(), late: false };
+        return GateResult::Working {
+            says: "repeating all health checks after the operator tests".to_owned(),
+            late: false,
+        };
     }
     let own = restarted.restarts.iter().filter(|_| restarted.is_final);
     let open: Vec<LeftOpen> = expected.restarts.iter().chain(own).filter_map(Restart::left_open).collect();
@@ -74,7 +77,7 @@ pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, exp
     GateResult::yes_except("No operator fails because of the new version", &open)
 }
 
-/// Restarts those that have started on the previous version, unless this process has done so. No other health check runs
+/// Tests those that have started on the previous version, unless this process has done so. No other health check runs
 /// meanwhile, because a Deployment counts one ready pod less while its pod is replaced.
 pub(super) async fn restart(
     helper: &mut NodeHelper,
@@ -91,19 +94,20 @@ pub(super) async fn restart(
     let started = expected.restarts.iter().filter(|it| it.outcome == RestartOutcome::Started);
     let workloads: Vec<String> = started.map(|it| it.workload.clone()).collect();
     let is_final = recorder.plan().restarts.as_ref().is_none_or(|it| it.last_server == node.name);
-    let (mut round, is_copy) = match begin_round(cluster, &node.name, expected, workloads.clone()).await {
-        Ok(begun) => begun,
-        Err(why) => {
-            let untested = |workload| Restart { workload, outcome: RestartOutcome::Untested(why.clone()) };
-            let restarts = workloads.into_iter().map(untested).collect();
-            *state = Some(Restarted { restarts, is_final, ..Restarted::default() });
-            return Ok(());
-        }
-    };
+    let (mut round, is_copy) =
+        match begin_round(cluster, &node.name, expected, workloads.clone(), Method::of_plan(recorder.plan())).await {
+            Ok(begun) => begun,
+            Err(why) => {
+                let untested = |workload| Restart { workload, outcome: RestartOutcome::Untested(why.clone()) };
+                let restarts = workloads.into_iter().map(untested).collect();
+                *state = Some(Restarted { restarts, is_final, ..Restarted::default() });
+                return Ok(());
+            }
+        };
     let ended = loop {
         // If another process has the node now, the pods are its to clean up.
         helper.renew_lease(cluster).await?;
-        let doing = format!("restarting operators: {} of {} done", round.done.len(), workloads.len());
+        let doing = format!("testing operators: {} of {} done", round.done.len(), workloads.len());
         recorder.set_activity(&doing);
         if let Some(why) = recorder.forward_halt_reason() {
             break Err(Fault::refused(format!("the soak was not finished: {why}")));
@@ -124,7 +128,7 @@ pub(super) async fn restart(
     let started: Vec<&str> = started.map(|it| it.workload.trim_start_matches("Deployment ")).collect();
     if !started.is_empty() && first_failure(&round.done).is_none() {
         let what = if is_copy {
-            "copies of these operators start with the new API server"
+            "copies of these operators start on the new version"
         } else {
             "these operators were restarted, and stay ready"
         };
@@ -140,6 +144,7 @@ async fn begin_round(
     node: &str,
     expected: &Expectation,
     workloads: Vec<String>,
+    planned: Method,
 ) -> Result<(Round, bool), String> {
     let text = |error: ClusterError| error.to_string();
     let api = cluster.api().await.map_err(text)?;
@@ -147,7 +152,8 @@ async fn begin_round(
     let nodes = retry(|| api.kube_nodes()).await.map_err(text)?;
     let behind: Vec<&KubeNode> = servers::behind(&nodes, node, expected).collect();
     if behind.is_empty() {
-        return Ok((Round::new(api, workloads, Method::Replace, Version::New), false));
+        let is_copy = planned.second_pod() == SecondPod::Copy;
+        return Ok((Round::new(api, workloads, planned, Version::New), is_copy));
     }
     let endpoints = retry(|| api.api_endpoints()).await.map_err(text)?;
     let endpoint =
@@ -155,7 +161,7 @@ async fn begin_round(
     let new = nodes.iter().find(|it| it.name == node).and_then(endpoint);
     let (new, old) =
         new.zip(behind.into_iter().find_map(endpoint)).ok_or("some API servers still run the previous version")?;
-    Ok((Round::new(api, workloads, Method::Copy { new, old }, Version::New), true))
+    Ok((Round::new(api, workloads, Method::PinnedCopy { new, old }, Version::New), true))
 }
 
 fn first_failure(restarts: &[Restart]) -> Option<(&str, &str)> {

@@ -22,20 +22,20 @@ impl Take for RestartOperators {
     ) -> Taken<RestartsProof> {
         let workloads = recorder.plan().restarts.as_ref().map(|it| it.workloads.clone()).unwrap_or_default();
         let unfinished =
-            |error| Fault::new(FaultKind::Inconclusive, format!("the operators could not be restarted: {error}"));
+            |error| Fault::new(FaultKind::Inconclusive, format!("the operators could not be tested: {error}"));
         let api = session.cluster.api().await.map_err(unfinished)?;
         // A killed process may have left some.
         retry(|| api.end_restarts(Ending::All)).await.map_err(unfinished)?;
         let (total, mut round) =
-            (workloads.len(), Round::new(api.clone(), workloads, Method::Replace, Version::Previous));
+            (workloads.len(), Round::new(api.clone(), workloads, Method::of_plan(recorder.plan()), Version::Previous));
         while round.advance().await {
             session.renew_lease().await?;
             recorder.set_activity(&format!(
-                "restarting operators on the current version: {} of {total} done",
+                "testing operators on the current version: {} of {total} done",
                 round.done.len()
             ));
             if let Some(why) = recorder.forward_halt_reason() {
-                return Err(Fault::refused(format!("stopped restarting the operators: {why}")).into());
+                return Err(Fault::refused(format!("stopped testing the operators: {why}")).into());
             }
         }
         if round.end().await.is_err() {

@@ -85,8 +85,8 @@ pub struct PlanArgs {
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
         default_missing_value = "latest")]
     pub objects: Option<Objects>,
-    /// Restart these workloads, to verify that they start on the new version: none, operators, or Deployments in addition to
-    /// the operators. Default: operators in a minor upgrade, none in a patch upgrade
+    /// Replace a pod of the operators and of these Deployments, to verify that they start on the new version. By default, a
+    /// minor upgrade only starts copies of the operators; none skips those too
     #[arg(long, value_name = "none|operators|NAMESPACE/NAME")]
     restart: Vec<String>,
     /// Upgrade this agent, or the agents with this label, before the others; repeatable. Belay picks a canary for each
