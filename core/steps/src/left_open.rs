@@ -31,6 +31,8 @@ pub enum OpenKind {
     Control,
     /// A directory with audit logs or etcd snapshots that a rollback or restore could not keep in place.
     History,
+    /// A systemd unit that stopped with K3s, and is not running.
+    Unit,
 }
 
 impl LeftOpen {
@@ -43,7 +45,7 @@ impl LeftOpen {
     /// Whether a health check has found it.
     #[must_use]
     pub const fn is_about_health(&self) -> bool {
-        !matches!(self.what, OpenKind::Node | OpenKind::History)
+        !matches!(self.what, OpenKind::Node | OpenKind::History | OpenKind::Unit)
     }
 
     /// A pod without a Deployment, StatefulSet or DaemonSet is in no list of workloads, so its entry stays open.
@@ -75,7 +77,7 @@ impl LeftOpen {
             |cluster: &ClusterFacts| Some(cluster.chart_jobs.as_ref()?.iter().any(|job| job.name == self.name));
         match self.what {
             OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
-            OpenKind::Control | OpenKind::History => false,
+            OpenKind::Control | OpenKind::History | OpenKind::Unit => false,
             OpenKind::Operator => self.has_new_pod(then, now) && self.is_workload_healthy(now),
             OpenKind::Object => {
                 now.unhealthy_objects.as_ref().is_some_and(|all| all.iter().all(|it| it.name != self.name))

@@ -28,9 +28,12 @@ pub struct Release {
     pub keep_way_back: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ReleaseProof {
     /// Paths that stay on the node because a later run can go back with them.
     pub stays: Vec<String>,
+    /// The units that stopped with K3s, and are not running at the end of the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped_units: Vec<String>,
 }

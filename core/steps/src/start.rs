@@ -18,7 +18,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Rehearsal,
     ]),
     precondition: "the marker is gone, and the expected binary is at its path",
-    effect: "starts the K3s unit",
+    effect: "starts the K3s unit, and the units that stopped with it",
     proof: "READY=1 from K3s, its InvocationID, how long the start took",
     undo: "`stop`",
     idempotence: Idempotence::ProbeThenDo,

@@ -19,7 +19,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Drill,
     ]),
     precondition: "the staged binary and the backup are verified; the fence holds; before an upgrade, K3s has what it needs to start again",
-    effect: "stops the K3s unit; containers keep running",
+    effect: "stops the K3s unit, and with it the units that require it; containers keep running",
     proof: "the unit is inactive and has no queued job, no K3s process runs, its ports are free, the datastore is unlocked",
     undo: "`start`",
     idempotence: Idempotence::ProbeThenDo,

@@ -5,6 +5,7 @@ pub(crate) mod config;
 pub(crate) mod config_files;
 pub(crate) mod containerd_config;
 pub(crate) mod credentials;
+pub(crate) mod dependents;
 pub(crate) mod discovery;
 pub(crate) mod disk;
 pub(crate) mod disk_errors;

@@ -10,11 +10,12 @@ use belay_wire::{CLONE_UNIT, Fault, FaultKind, Mutation, Op, Reply, StepProbe, W
 
 use crate::exchange::marker::drop_marker;
 use crate::exchange::whole::unfinished_exchange;
-use crate::facts::unit::{Unit, queue, reset_failed};
+use crate::facts::unit::{Unit, reset_failed};
 use crate::files::digests::DigestCache;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 use crate::node::channel::Channel;
+use crate::node::dependents::{catch_up_dependents, queue_k3s_start};
 use crate::node::holder::admit;
 use crate::node::journal::NodeJournal;
 use crate::node::lock::{LOCK_WAIT, node_lock};
@@ -154,7 +155,7 @@ fn start_if_possible(step: &Step<'_>) -> Result<(), Fault> {
     }
     drop_marker(step)?;
     reset_failed(step.places, &unit.name);
-    queue(step.places, "start", &unit.name)
+    queue_k3s_start(step.places, step.run(), &unit.name)
 }
 
 /// Records a decision in the node's journal, unless it is recorded already.
@@ -179,6 +180,7 @@ fn record_once(
                 // Even if the journal could not be written: any version that runs is better than none.
                 if stands_down {
                     start_if_possible(&step)?;
+                    catch_up_dependents(step.places, step.run());
                 }
                 written?;
             }

@@ -3,6 +3,7 @@
 
 pub(crate) mod approval;
 pub(crate) mod channel;
+pub(crate) mod dependents;
 pub(crate) mod effect;
 pub(crate) mod guard_trial;
 pub(crate) mod holder;

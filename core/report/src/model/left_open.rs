@@ -3,7 +3,7 @@
 use belay_engine::{EndState, LeftOpen, OpenKind, Record};
 use belay_facts::{AddOn, Facts};
 use belay_plan::Goal;
-use belay_steps::{PutBack, Restore};
+use belay_steps::{Commit, PutBack, Release, Restore};
 use belay_vitals::full_name;
 use serde::Serialize;
 
@@ -37,6 +37,7 @@ impl NodeReport {
         self.left_open = if self.end.is_some() { left_by_gates(std::slice::from_ref(self)) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
         self.left_open.extend(displaced_history(self));
+        self.left_open.extend(stopped_units(self));
         (self.headline, self.cause) = (verdict::headline(self), verdict::cause(self));
         self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
         self.next = with_left_open(next_steps::next(self), &self.left_open);
@@ -49,6 +50,7 @@ impl Report {
         self.left_open = if self.end.is_some() { left_by_gates(&self.nodes) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
         self.left_open.extend(self.nodes.iter().filter_map(displaced_history));
+        self.left_open.extend(self.nodes.iter().flat_map(stopped_units));
         if self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot {
             let next = match self.goal {
                 Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
@@ -130,6 +132,17 @@ fn displaced_history(own: &NodeReport) -> Option<LeftOpen> {
         next: format!("save the audit logs and etcd snapshots from {directory} on {}, then remove it", own.node),
         name: directory,
     })
+}
+
+fn stopped_units(own: &NodeReport) -> Vec<LeftOpen> {
+    let end = own.steps.iter().rev().find_map(|step| step.proof_of::<Commit>().or(step.proof_of::<Release>()));
+    let left_open = |unit: String| LeftOpen {
+        what: OpenKind::Unit,
+        says: format!("{unit} on {} stopped with K3s, and was not running at the end of the run", own.node),
+        next: format!("check the unit on {}: systemctl status '{unit}'", own.node),
+        name: unit,
+    };
+    end.into_iter().flat_map(|proof| proof.stopped_units).map(left_open).collect()
 }
 
 fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {

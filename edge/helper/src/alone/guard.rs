@@ -13,10 +13,11 @@ use belay_steps::{Release, Start};
 use belay_wire::{Fault, FaultKind};
 
 use crate::alone::way_back::Alone;
-use crate::facts::unit::{queue, reset_failed};
+use crate::facts::unit::reset_failed;
 use crate::files::clock::Now;
 use crate::files::fault::failed;
 use crate::files::places::Places;
+use crate::node::dependents::{catch_up_dependents, queue_k3s_start};
 use crate::node::guard_trial::answer_trial;
 use crate::node::lease::{Lease, SHORTEST, silence};
 use crate::node::lock::node_lock;
@@ -159,6 +160,9 @@ fn go_back_and_start(alone: &mut Alone<'_>, silent: Span, lease: Span) -> Result
         }
         result => result?,
     };
+    // Its own stop may have added units.
+    alone.reload_run()?;
+    catch_up_dependents(alone.places, &alone.run);
     let did = format!("{did}: {} is installed again and K3s {state}", alone.target.old_version);
     alone.record(NodeEvent::GuardDone { did: did.clone() })?;
     Ok(did)
@@ -192,7 +196,7 @@ fn start_and_wait(alone: &Alone<'_>, within: Span) -> Result<&'static str, Fault
             // K3s that is still stopping starts again as soon as it is down.
             if unit.active_state != "activating" {
                 reset_failed(alone.places, &unit.name);
-                queue(alone.places, "start", &unit.name)?;
+                queue_k3s_start(alone.places, &alone.run, &unit.name)?;
             }
             return Ok(match has_own_data(&alone.target) {
                 true => "is starting; it will be ready once enough other servers are up",
@@ -217,8 +221,9 @@ fn stand_down(alone: &mut Alone<'_>, why: String) -> Result<String, Fault> {
     alone.record(NodeEvent::StoodDown { why: format!("the rollback watchdog could not roll back: {why}") })?;
     let up = !alone.unit()?.is_down();
     if !up && !alone.is_marked() {
-        queue(alone.places, "start", &alone.target.unit)?;
+        queue_k3s_start(alone.places, &alone.run, &alone.target.unit)?;
     }
+    catch_up_dependents(alone.places, &alone.run);
     timer::disarm(alone.places)?;
     Err(failed(format!("the node needs manual intervention: {why}")))
 }

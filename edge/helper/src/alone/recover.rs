@@ -8,9 +8,9 @@ use belay_wire::Fault;
 use crate::alone::way_back::Alone;
 use crate::clone::remove_leftovers;
 use crate::exchange::whole::is_marked_by;
-use crate::facts::unit::queue;
 use crate::files::fault::Attempt as _;
 use crate::files::places::Places;
+use crate::node::dependents::queue_k3s_start;
 use crate::node::lock::node_lock;
 use crate::node::run::NodeRun;
 use crate::node::runs::open_runs;
@@ -82,7 +82,7 @@ fn finish_run(places: &Places, run: NodeRun) -> Result<&'static str, Fault> {
     // Only queues the start and does not wait for it: K3s' unit is ordered after this one. systemd merges this start
     // with the one that the boot has queued.
     if alone.unit()?.is_down() {
-        queue(places, "start", &alone.target.unit)?;
+        queue_k3s_start(places, &alone.run, &alone.target.unit)?;
     }
     Ok(done)
 }

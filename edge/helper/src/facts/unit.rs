@@ -20,6 +20,8 @@ const SYSTEMCTL: Duration = Duration::from_secs(20);
 const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,Result,InvocationID,NRestarts,MainPID,ControlGroup,Job,\
     FragmentPath,DropInPaths,Type,KillMode,TimeoutStopUSec,UnitFileState,ExecStart,Environment,EnvironmentFiles,\
     ActiveEnterTimestampMonotonic,InactiveExitTimestampMonotonic,AssertResult,NeedDaemonReload";
+/// The dependencies along which systemd propagates a stop (systemd.unit(5)).
+const STOP_PROPAGATION: [&str; 5] = ["RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo"];
 
 /// The state of a systemd unit at one moment, as `systemctl show` prints it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,6 +58,8 @@ pub struct Unit {
     pub began: Option<Duration>,
     /// `NeedDaemonReload`, which may be about another unit (`unit_edits.rs`).
     pub needs_reload: bool,
+    /// The units to which systemd propagates its stop.
+    pub dependents: Vec<String>,
 }
 
 impl Unit {
@@ -65,7 +69,8 @@ impl Unit {
     /// When systemd does not answer.
     pub fn show(places: &Places, name: &str) -> Result<Self, Fault> {
         let mut command = systemctl(places);
-        command.args(["show", "--no-pager", "-p", PROPERTIES, "--", name]);
+        let properties = format!("{PROPERTIES},{}", STOP_PROPAGATION.join(","));
+        command.args(["show", "--no-pager", "-p", &properties, "--", name]);
         let output = run_well(&mut command, SYSTEMCTL).attempt(|| format!("the state of {name} could not be read"))?;
         Ok(Self::parse(name, &output.stdout))
     }
@@ -113,6 +118,7 @@ impl Unit {
             began: matches!(active_state.as_str(), "active" | "activating")
                 .then(|| Duration::from_micros(number("InactiveExitTimestampMonotonic"))),
             needs_reload: one("NeedDaemonReload") == "yes",
+            dependents: STOP_PROPAGATION.into_iter().flat_map(all).flat_map(unit_names).collect(),
             active_state,
         }
     }
@@ -190,6 +196,12 @@ fn systemctl(places: &Places) -> Command {
     let mut command = Command::new(&places.systemctl);
     command.env("LC_ALL", "C").env("SYSTEMD_COLORS", "0");
     command
+}
+
+/// Newer versions of systemctl quote a name with a backslash, such as that of a mount. Older ones print it as it is.
+fn unit_names(text: &str) -> Vec<String> {
+    let unquoted = |word: &str| if word.starts_with('"') { split_words(word).concat() } else { word.to_owned() };
+    text.split_whitespace().map(unquoted).collect()
 }
 
 /// Extracts the arguments from `{ path=… ; argv[]=/usr/local/bin/k3s server ; ignore_errors=no ; … }`.
@@ -276,5 +288,12 @@ mod tests {
         for none in ["infinity", "", "1parsec", "s"] {
             assert_eq!(systemd_span(none), None, "{none}");
         }
+    }
+
+    #[test]
+    fn the_name_of_a_dependent_unit_keeps_its_escapes() {
+        let shown =
+            [r#"RequiredBy=a.service "b\\x2dc.mount""#, r"BoundBy=d\x2de.mount", "WantedBy=f.target"].join("\n");
+        assert_eq!(Unit::parse("k3s.service", &shown).dependents, ["a.service", r"b\x2dc.mount", r"d\x2de.mount"]);
     }
 }

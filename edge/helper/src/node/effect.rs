@@ -22,6 +22,8 @@ pub(crate) trait Effect: NodeStep {
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault>;
     /// Causes the effect, from a fresh node or from any state that an earlier attempt left.
     fn act(&self, step: &mut Step<'_>) -> Result<Self::Proof, Fault>;
+    /// Does what belongs to an effect that a probe has found, before the journal gets its outcome.
+    fn complete(&self, _: &Step<'_>) {}
     /// Whether the journal already holds this proof.
     fn remembered(run: &NodeRun, proof: &Self::Proof) -> bool;
 }
@@ -32,6 +34,7 @@ pub(crate) fn carry_out<E: Effect>(effect: &E, step: &mut Step<'_>) -> Result<E:
     if let Found::Done(proof) = effect.probe(step)? {
         // An earlier process may have died between the effect and its outcome, and so before the effect was synced.
         if !E::remembered(step.run(), &proof) {
+            effect.complete(step);
             step.sync_found_effect(&E::journalled(&proof))?;
             step.outcome(E::journalled(&proof))?;
         }

@@ -62,6 +62,7 @@ struct UnknownRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case", const_into_str)]
+#[expect(clippy::large_enum_variant, reason = "a run has a few dozen records")]
 pub enum NodeEvent {
     Intent {
         step: String,
@@ -156,6 +157,9 @@ pub struct Before {
     /// the new version was not in place any more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untouched: Option<bool>,
+    /// For a stop: the running units that stop with K3s.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dependents: Vec<String>,
 }
 
 impl Before {

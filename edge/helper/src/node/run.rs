@@ -3,6 +3,7 @@
 //! This file owns the state of a run and the questions that steps, the guard and the boot unit ask about it.
 //! `journal.rs` writes the records, and `runs.rs` finds the runs of a node.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use belay_facts::{CopyKind, DataLink, K3sVersion, Span, Undo, WayClass};
@@ -52,6 +53,8 @@ pub struct NodeRun {
     pub arm_proof: Option<ArmProof>,
     /// An intent to stop was written, so K3s may be down because of this run.
     pub stop_intended: bool,
+    /// The units that any stop of this run has stopped with K3s.
+    pub dependents: BTreeSet<String>,
     /// The proof of the last stop. The next intent to start clears it.
     pub stopped: Option<StopProof>,
     pub kept: Option<KeepProof>,
@@ -226,6 +229,7 @@ impl NodeRun {
 
     fn add_intent(&mut self, op: &Op, target: &NodeTarget, before: &Before) {
         self.target = Some(target.clone());
+        self.dependents.extend(before.dependents.iter().cloned());
         match op {
             Op::Fence(fence) => self.plan = Some(fence.plan),
             Op::Stage(Stage { artifact, have, .. }) => {

@@ -11,10 +11,11 @@ use belay_wire::{Abandonment, Fault, INTERLOCK, Leftover, LeftoverKind};
 use crate::datastore::home::{Home, beside};
 use crate::exchange::rows::{drop_loaded_rows, unfinished_exchange_of_rows};
 use crate::exchange::whole::unfinished_exchange;
-use crate::facts::unit::{Unit, queue, reset_failed};
+use crate::facts::unit::{Unit, reset_failed};
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
 use crate::files::tree::{inode, size_of};
+use crate::node::dependents::{catch_up_dependents, queue_k3s_start};
 use crate::node::holder::Holder;
 use crate::node::journal::NodeJournal;
 use crate::node::lock::node_lock;
@@ -86,7 +87,9 @@ pub(crate) fn abandon(places: &Places, run: &str) -> Result<Abandonment, Fault> 
         && Unit::show(places, &target.unit)?.is_down()
     {
         reset_failed(places, &target.unit);
-        queue(places, "start", &target.unit)?;
+        queue_k3s_start(places, &open, &target.unit)?;
+    } else {
+        catch_up_dependents(places, &open);
     }
     describe(places, &open)
 }

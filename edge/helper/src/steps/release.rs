@@ -13,9 +13,10 @@ use crate::exchange::marker::drop_marker;
 use crate::exchange::rows::{drop_loaded_rows, scratch_of_rows};
 use crate::exchange::unfinished_copy::UnfinishedCopy;
 use crate::exchange::whole::is_marked_by;
-use crate::facts::unit::{Unit, queue};
+use crate::facts::unit::Unit;
 use crate::files::fault::{Attempt as _, human, refused};
 use crate::files::tree::{inode, partial_path, remove_tree};
+use crate::node::dependents::{catch_up_dependents, queue_k3s_start, stopped_dependents};
 use crate::node::effect::{Effect, Found};
 use crate::node::lease::Lease;
 use crate::node::record::{Before, NodeEvent};
@@ -28,7 +29,7 @@ use crate::node::units::{has_units, remove_units};
 impl Effect for Release {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<ReleaseProof>, Fault> {
         if step.run().ended.is_some() {
-            return Ok(Found::Done(ReleaseProof { stays: remaining_paths(step) }));
+            return Ok(Found::Done(proof(step)));
         }
         let fenced =
             step.target().way_back == WayClass::Untouched || step.places.interlock(&step.target().unit).exists();
@@ -58,7 +59,7 @@ impl Effect for Release {
         // In class `aside`, K3s did not work before the run either. It is left as it was found.
         if !keep_way_back && step.sets_aside() && step.run().stopped.is_some() {
             if Unit::show(step.places, &step.target().unit)?.load_state != "not-found" {
-                queue(step.places, "start", &step.target().unit)?;
+                queue_k3s_start(step.places, step.run(), &step.target().unit)?;
             }
             return Ok(Before::default());
         }
@@ -74,6 +75,7 @@ impl Effect for Release {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<ReleaseProof, Fault> {
+        catch_up_dependents(step.places, step.run());
         let keep_way_back = self.keep_way_back;
         let run = step.run();
         let new_in_place = match run.rebuilt {
@@ -141,7 +143,7 @@ impl Effect for Release {
             (false, false) => "unchanged",
         };
         step.append(NodeEvent::Ended { state: state.into() })?;
-        Ok(ReleaseProof { stays: remaining_paths(step) })
+        Ok(proof(step))
     }
 
     fn remembered(run: &NodeRun, _: &ReleaseProof) -> bool {
@@ -215,6 +217,10 @@ fn remove_copy(copy: &Path, live: &Path) -> Result<(), Fault> {
     // Calls `remove_tree` even if the copy is gone: after an earlier attempt whose sync failed, the removal may not be
     // on the disk yet.
     if inode(copy).is_some() && inode(copy) == inode(live) { Ok(()) } else { remove_tree(copy) }
+}
+
+fn proof(step: &Step<'_>) -> ReleaseProof {
+    ReleaseProof { stays: remaining_paths(step), stopped_units: stopped_dependents(step.places, step.run()) }
 }
 
 fn remaining_paths(step: &Step<'_>) -> Vec<String> {

@@ -12,6 +12,7 @@ use crate::facts::log::last_words;
 use crate::facts::process::process_facts;
 use crate::facts::unit::{Unit, pause_after_look, queue, reset_failed};
 use crate::files::fault::{failed, fault, refused};
+use crate::node::dependents::{catch_up_dependents, queue_k3s_start};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
@@ -85,7 +86,7 @@ impl Effect for Start {
             // K3s may need this space to start. If the reserve cannot be removed, K3s itself reports what it lacks.
             let _ = durable::remove(&start_reserve(step.target(), &step.mutation.run));
         }
-        queue(step.places, "start", &name)?;
+        queue_k3s_start(step.places, step.run(), &name)?;
         let ended = step.run().start_after.clone().unwrap_or_default();
         let mut started = String::new();
         loop {
@@ -100,6 +101,8 @@ impl Effect for Start {
                 if mutated(Mutant::DropKeepEarly) && step.run().expects_new() {
                     let _ = crate::files::tree::remove_tree(&step.keep());
                 }
+                // A unit that is not ordered after K3s may have failed without its API.
+                self.complete(step);
                 return Ok(StartProof { took: begun.elapsed().into(), ..proof(step, &unit) });
             }
             if let Some(why) = why_start_failed(&unit, &started) {
@@ -120,6 +123,10 @@ impl Effect for Start {
             step.channel.progress(&format!("waiting for READY: {} ({})", unit.active_state, unit.sub_state), 0, 0);
             thread::sleep(pause_after_look(asked.elapsed()));
         }
+    }
+
+    fn complete(&self, step: &Step<'_>) {
+        catch_up_dependents(step.places, step.run());
     }
 
     fn remembered(run: &NodeRun, proof: &StartProof) -> bool {

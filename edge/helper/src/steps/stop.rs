@@ -10,9 +10,11 @@ use belay_wire::{Fault, FaultKind, StopProof};
 use crate::backups::confirmed::refuse_short_copy;
 use crate::datastore::hot_file;
 use crate::exchange::down::{Down, is_last_invocation};
+use crate::facts::dependents::running_dependents;
 use crate::facts::unit::{Unit, queue, reset_failed};
 use crate::files::digests::read_through;
 use crate::files::fault::{failed, fault, refused};
+use crate::node::dependents::queue_k3s_start;
 use crate::node::effect::{Effect, Found};
 use crate::node::next_start::refuse_if_unable_to_start;
 use crate::node::record::Before;
@@ -74,7 +76,13 @@ impl Effect for Stop {
             }
             reset_failed(step.places, &target.unit);
         }
-        Ok(Before { invocation: Some(unit.invocation), ..Before::default() })
+        let dependents = match running_dependents(step.places, &unit) {
+            Ok(units) => units.into_iter().map(|it| it.name).collect(),
+            Err(fault) if is_upgrade(step) => return Err(fault),
+            // Nothing may hold up a rollback or a restore, and the units of an earlier stop are still started.
+            Err(_) => Vec::new(),
+        };
+        Ok(Before { invocation: Some(unit.invocation), dependents, ..Before::default() })
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<StopProof, Fault> {
@@ -114,7 +122,7 @@ impl Effect for Stop {
             if step.channel.orphaned() {
                 if forward {
                     // An upgrade must not end here with K3s down, so start it again.
-                    queue(step.places, "start", &name)?;
+                    queue_k3s_start(step.places, step.run(), &name)?;
                 }
                 return Err(failed("the Belay process disconnected while the unit was being stopped"));
             }

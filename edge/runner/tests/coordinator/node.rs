@@ -289,7 +289,7 @@ fn answer_step(mutation: &Mutation) -> Reply {
         Op::ArmGuard(ArmGuard { lease }) => {
             done::<ArmGuard>(&ArmProof { lease: *lease, timer: path, boot_id: "b".into() })
         }
-        Op::Release(_) => done::<Release>(&ReleaseProof { stays: Vec::new() }),
+        Op::Release(_) => done::<Release>(&ReleaseProof::default()),
         _ => Reply::Noted,
     }
 }

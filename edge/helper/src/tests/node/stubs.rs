@@ -33,7 +33,7 @@ pub fn hash_of(version: &str) -> String {
     Digest::of(version.as_bytes()).hex()
 }
 
-/// `ROOT` stands for the node's directory.
+/// `ROOT` stands for the node's directory. Each file in `unit/others` has the properties of a unit that stops with K3s.
 pub const SYSTEMCTL: &str = r#"#!/bin/sh
 S=ROOT/unit
 . "$S/state"
@@ -62,6 +62,13 @@ if [ "$last" = belay-clone.service ]; then
   esac
   exit 0
 fi
+if [ -e "$S/others/$last" ]; then
+  case "$1 $2" in
+  show*) cat "$S/others/$last";;
+  *start) echo ActiveState=active >> "$S/others/$last";;
+  esac
+  exit 0
+fi
 if [ "$last" = shutdown.target ]; then
   echo "Id=shutdown.target"; echo "ActiveState=inactive"; echo "Job=$(cat "$S/shutdown" 2>/dev/null || echo 0)"
   exit 0
@@ -81,7 +88,8 @@ reset-failed) restarts=0; save;;
 --no-block)
   echo "$2" >> "$S/jobs"
   case "$2" in
-  stop) active=inactive; sub=dead; save;;
+  stop) active=inactive; sub=dead; save
+    for other in "$S"/others/*; do [ ! -e "$other" ] || echo ActiveState=inactive >> "$other"; done;;
   start)
     if [ "$sub" = auto-restart ] || [ "$active" = activating ]; then exit 0; fi
     if [ -e ROOT/k3s/.belay-put-back ]; then active=inactive; save; exit 0; fi
