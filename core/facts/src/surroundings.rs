@@ -41,6 +41,12 @@ pub struct Surroundings {
     pub auto_updates: Option<Vec<String>>,
     /// Other units that run K3s on this node.
     pub other_units: Option<Vec<String>>,
+    /// The running units that systemd stops together with K3s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependent_units: Option<Vec<String>>,
+    /// How Belay's own connection to the node depends on K3s, each as a clause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connection_needs: Option<Vec<String>>,
     /// Whether SELinux is enforcing.
     pub selinux: Option<bool>,
     /// Only read if SELinux is enforcing.

@@ -3,6 +3,7 @@
 pub(crate) mod component_files;
 pub(crate) mod config;
 pub(crate) mod config_files;
+pub(crate) mod connection;
 pub(crate) mod containerd_config;
 pub(crate) mod credentials;
 pub(crate) mod dependents;
@@ -16,6 +17,7 @@ pub(crate) mod flush;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod hooks;
+pub(crate) mod interfaces;
 pub(crate) mod kernel_modules;
 pub(crate) mod labels;
 pub(crate) mod launch;

@@ -204,6 +204,7 @@ fn answer_request<W: Write>(
                 helper: env!("CARGO_PKG_VERSION").to_owned(),
                 boot_id: Now::read(places).boot_id,
                 uid: rustix::process::geteuid().as_raw(),
+                virtual_address: crate::facts::connection::virtual_address(places),
             })
         }
         Request::Held => Ok(Reply::Held(open_run_with_holder(places)?)),

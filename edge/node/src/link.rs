@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use belay_facts::{Destination, Span};
-use belay_wire::{Frame, FrameError, HELLO_VERSION, MAX_FRAME, Progress, Reply, Request};
+use belay_wire::{Frame, FrameError, HELLO_VERSION, MAX_FRAME, Progress, Reply, Request, VirtualAddress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
@@ -58,6 +58,7 @@ pub struct HelperIdentity {
     pub version: String,
     pub boot_id: String,
     pub uid: u32,
+    pub virtual_address: Option<VirtualAddress>,
 }
 
 /// The files of a request: one to send with it, or one to store the received bytes in.
@@ -121,12 +122,12 @@ impl Link {
         output: Box<dyn AsyncRead + Send + Sync + Unpin>,
         peer: Peer,
     ) -> Result<Self, LinkError> {
-        let identity = HelperIdentity { version: String::new(), boot_id: String::new(), uid: 0 };
+        let identity = HelperIdentity { version: String::new(), boot_id: String::new(), uid: 0, virtual_address: None };
         let mut link = Self { node: node.to_owned(), identity, input, output, broken: false, peer, on_clone: false };
         let hello = Request::Hello { version: HELLO_VERSION, by: Some(belay_journal::this_process()) };
         match link.call(&hello, "do the handshake", HANDSHAKE, |_| {}).await? {
-            Reply::Hello { version, helper, boot_id, uid } if version == HELLO_VERSION => {
-                link.identity = HelperIdentity { version: helper, boot_id, uid };
+            Reply::Hello { version, helper, boot_id, uid, virtual_address } if version == HELLO_VERSION => {
+                link.identity = HelperIdentity { version: helper, boot_id, uid, virtual_address };
                 Ok(link)
             }
             Reply::Hello { version, .. } => {

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::given_file::read_plan;
 use crate::logins::link::open_link;
+use crate::logins::own_address::prefer_own_address;
 use crate::plan_inputs::encryption::warn_of_clear_copies;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::held::{ensure_no_open_run_here, ensure_no_open_run_on_node};
@@ -41,6 +42,12 @@ impl Admission {
 
 /// Refuses before anything slow begins.
 pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> Result<Admission, Error> {
+    // If the login fails, the next one reports that.
+    if context.node().is_some()
+        && let Ok(link) = open_link(context.node()).await
+    {
+        prefer_own_address(context, &link).await;
+    }
     let server = match request {
         _ if mode == Mode::Plan => return Ok(Admission::Complete),
         Request::Apply { file, .. } => read_plan(file).map_or(context.node().cloned(), |plan| context.server_of(&plan)),

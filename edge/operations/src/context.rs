@@ -39,13 +39,15 @@ pub struct Context {
     pub is_in_pass: bool,
     /// The node from `--node`. If `None`, an operation acts on the node in its plan, or on this machine.
     node: Option<Destination>,
+    /// Replaces `node` if that is a virtual IP. Set once Belay has asked the node.
+    pub(crate) own_address: OnceLock<Option<Destination>>,
     /// Loaded at the first use.
     known: OnceLock<Known>,
 }
 
 impl Context {
     pub const fn new(state: StateDir, node: Option<Destination>, screen: &'static dyn Screen) -> Self {
-        Self { state, screen, is_in_pass: false, node, known: OnceLock::new() }
+        Self { state, screen, is_in_pass: false, node, own_address: OnceLock::new(), known: OnceLock::new() }
     }
 
     /// The context of a pass of the policy, which is always about the cluster of this machine.
@@ -54,18 +56,18 @@ impl Context {
     }
 
     /// The node from `--node`, for commands that have no plan yet.
-    pub const fn node(&self) -> Option<&Destination> {
-        self.node.as_ref()
+    pub fn node(&self) -> Option<&Destination> {
+        self.own_address.get().and_then(Option::as_ref).or(self.node.as_ref())
     }
 
     /// The node for a plan: the one from `--node`, else the one with which the plan was made.
     pub fn node_for(&self, plan: Option<&NodePlan>) -> Option<Destination> {
-        self.node.clone().or_else(|| plan?.ssh.clone())
+        self.node().cloned().or_else(|| plan?.ssh.clone())
     }
 
     /// The server of a plan: the node from `--node`, else the one with which the plan was made.
     pub fn server_of(&self, plan: &Plan) -> Option<Destination> {
-        self.node.clone().or_else(|| plan.server.ssh.clone())
+        self.node().cloned().or_else(|| plan.server.ssh.clone())
     }
 
     /// The knowledge of this build and of the installed bundles. The first call also logs the notes about them,

@@ -6,6 +6,7 @@
 pub mod facts;
 pub mod link;
 pub mod options;
+pub mod own_address;
 pub mod own_key;
 pub mod reach;
 

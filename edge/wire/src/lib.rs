@@ -32,7 +32,7 @@ pub use port::{PortClosed, PortHistory};
 pub use relay::Relay;
 pub use reply::{
     BackupListing, Difference, Fault, FaultKind, Held, Inspection, LostValues, Observation, PemFile, Progress, Reply,
-    StepProbe,
+    StepProbe, VirtualAddress,
 };
 pub use request::{Approve, HELLO_VERSION, Mutation, Request, Way};
 pub use under_way::{StartupWork, Work};

@@ -1,6 +1,7 @@
 //! The helper's answers to the requests in `request.rs`.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use belay_facts::{Coordinator, Digest, EtcdFacts, Facts, Inventory, Life, NodeFacts, Span, UserlandFacts, WayClass};
 use belay_steps::{DirectoryState, LocalVolumes, LostObject, StepKind};
@@ -20,6 +21,8 @@ pub enum Reply {
         helper: String,
         boot_id: String,
         uid: u32,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        virtual_address: Option<VirtualAddress>,
     },
     Progress(Progress),
     Inspection(Box<Inspection>),
@@ -227,6 +230,14 @@ pub enum StepProbe {
     Partial {
         what: String,
     },
+}
+
+/// An address at which SSH has reached a node, and which may move to another node when K3s stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VirtualAddress {
+    pub address: IpAddr,
+    /// The node's own address.
+    pub own: IpAddr,
 }
 
 /// Objects as the datastore had them, in base64, by their keys.

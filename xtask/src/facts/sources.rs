@@ -108,6 +108,8 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
         "`/dev/kmsg`, `/sys/fs/ext4/*/errors_count`, for the disks under `DATA` (`/proc/self/mountinfo`, `/sys/dev/block`)",
     ),
     ("node.around.node_password", "whether `/etc/rancher/node/password` exists and is not empty"),
+    ("node.around.dependent_units", "`systemctl show`: `RequiredBy` and its like, recursively"),
+    ("node.around.connection_needs", "`SSH_CONNECTION`, the node's addresses, and the processes of those units"),
     (
         "node.around.missing_inputs",
         "the files that the configuration refers to; on an agent, a connection to `server` or to an address in `DATA/agent/etc/k3s-agent-load-balancer.json`, resolved with `getent`",

@@ -12,7 +12,9 @@ use std::time::Duration;
 use belay_facts::{ContainerdTemplate, ForeignK3s, Manifest, NodeRole, Surroundings, Sysctl};
 use belay_objects::named_apis;
 
+use crate::facts::connection::connection_needs;
 use crate::facts::containerd_config;
+use crate::facts::dependents::running_dependents;
 use crate::facts::discovery::Installation;
 use crate::facts::disk_errors::disk_errors;
 use crate::facts::firewall::firewall;
@@ -39,7 +41,7 @@ const SYSCTLS: &str = "kernel/keys/root_maxbytes kernel/keys/root_maxkeys kernel
 /// `timedatectl` may have to start a service of systemd first.
 const CLOCK: Duration = Duration::from_secs(2);
 
-/// Reads small files, and asks systemd one question.
+/// Reads small files, and asks systemd.
 pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation>) -> Surroundings {
     let number = |path: &str| text(&places.proc.join(path))?.trim().parse().ok();
     let counted = |path: &str, key: &str, unit: u64| {
@@ -56,7 +58,10 @@ pub(crate) fn look(places: &Places, data_dir: &Path, found: Option<&Installation
     let is_agent = found.is_some_and(|found| found.role == NodeRole::Agent);
     let (manifests, skipped) =
         if is_agent { Some(Default::default()) } else { manifests(&data_dir.join("server/manifests")) }.unzip();
+    let dependents = found.and_then(|found| running_dependents(places, &found.unit).ok());
     Surroundings {
+        connection_needs: dependents.as_ref().map(|units| connection_needs(places, units)),
+        dependent_units: dependents.map(|units| units.into_iter().map(|unit| unit.name).collect()),
         addresses: addresses(places),
         inotify_instances: number("sys/fs/inotify/max_user_instances"),
         inotify_watches: number("sys/fs/inotify/max_user_watches"),

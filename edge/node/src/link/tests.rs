@@ -5,7 +5,8 @@ use tokio::io::{DuplexStream, duplex, split};
 async fn linked() -> (Link, DuplexStream) {
     let (coordinator, mut helper) = duplex(64 * 1024);
     let (output, input) = split(coordinator);
-    let hello = Reply::Hello { version: HELLO_VERSION, helper: "t".into(), boot_id: "b".into(), uid: 0 };
+    let hello =
+        Reply::Hello { version: HELLO_VERSION, helper: "t".into(), boot_id: "b".into(), uid: 0, virtual_address: None };
     reply(&mut helper, &hello).await;
     let peer = Peer::Local { _child: None };
     (Link::shake_hands("n1", Box::new(input), Box::new(output), peer).await.unwrap(), helper)
@@ -44,7 +45,7 @@ async fn after_a_fault_the_link_can_still_be_used() {
 async fn a_helper_with_another_version_of_the_protocol_is_refused() {
     let (coordinator, mut helper) = duplex(64 * 1024);
     let (output, input) = split(coordinator);
-    let hello = Reply::Hello { version: 99, helper: "t".into(), boot_id: "b".into(), uid: 0 };
+    let hello = Reply::Hello { version: 99, helper: "t".into(), boot_id: "b".into(), uid: 0, virtual_address: None };
     reply(&mut helper, &hello).await;
     let peer = Peer::Local { _child: None };
     let refused = Link::shake_hands("n1", Box::new(input), Box::new(output), peer).await;

@@ -105,9 +105,13 @@ fn answer(cluster: &mut Cluster, name: &str, request: &Request) -> Reply {
     let held = |run| typed(json!({ "run": run, "generation": 1, "by": null, "life": "unknown", "last": "fenced" }));
     match request {
         Request::Mutate(mutation) => steps::answer(cluster, name, mutation),
-        Request::Hello { .. } => {
-            Reply::Hello { version: HELLO_VERSION, helper: "mock".into(), boot_id: boot_id(&node), uid: 0 }
-        }
+        Request::Hello { .. } => Reply::Hello {
+            version: HELLO_VERSION,
+            helper: "mock".into(),
+            boot_id: boot_id(&node),
+            uid: 0,
+            virtual_address: None,
+        },
         Request::Held => Reply::Held(node.open_run.as_ref().map(held)),
         Request::Inspect => {
             let ca =

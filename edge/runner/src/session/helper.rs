@@ -1,5 +1,5 @@
 use belay_facts::{Destination, Facts};
-use belay_node::{Link, LinkError};
+use belay_node::{Link, LinkError, SshError};
 use belay_plan::{Artifact, Goal, NodePlan};
 use belay_vitals::LoadMeter;
 use belay_wire::{CLONE_UNIT, FrameError, NodeTarget};
@@ -55,6 +55,13 @@ impl NodeHelper {
             return cluster.reopen_server().await;
         }
         let link = Link::open(self.link.node(), self.destination.as_ref()).await?;
+        if let Some((before, now)) = self.link.identity().virtual_address.zip(link.identity().virtual_address)
+            && let Some(to) = self.destination.clone()
+            && before.own != now.own
+        {
+            let says = format!("the address {} has moved to another node ({})", now.address, now.own);
+            return Err(SshError::Unreachable { to, says }.into());
+        }
         if cluster.server.is_some() {
             self.continue_on(link).await;
             return Ok(());

@@ -123,9 +123,13 @@ fn write_down(dir: &Path, what: &str) {
 fn answer_question(dir: &Path, request: &Request) -> Reply {
     let text = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
     match request {
-        Request::Hello { .. } => {
-            Reply::Hello { version: HELLO_VERSION, helper: "t".into(), boot_id: "b".into(), uid: 0 }
-        }
+        Request::Hello { .. } => Reply::Hello {
+            version: HELLO_VERSION,
+            helper: "t".into(),
+            boot_id: "b".into(),
+            uid: 0,
+            virtual_address: None,
+        },
         Request::Inspect => Reply::Inspection(Box::new(inspection(dir))),
         Request::Credentials if dir.join(UID).exists() => Reply::Fault(Fault {
             kind: FaultKind::Failed,
