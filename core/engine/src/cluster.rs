@@ -79,7 +79,7 @@ pub fn permit(plan: &Plan, states: &NodeStates, node: &str) -> Permit {
         return Permit::Go;
     } else if !is_prepared(own, state) {
         let has_to_stage = has_step(own, StepKind::Stage) && !has_begun(own, state, StepKind::Stage);
-        return if has_to_stage && is_line_busy(plan, states, node) { Permit::Wait } else { Permit::Go };
+        return if has_to_stage && must_wait_to_stage(plan, states, own) { Permit::Wait } else { Permit::Go };
     }
     let is_committed = |name: &String| states.get(name).is_some_and(|state| state.end() == Some(EndState::Committed));
     let group = plan.order.iter().find(|group| !group.nodes.iter().all(is_committed));
@@ -100,12 +100,15 @@ pub fn permit(plan: &Plan, states: &NodeStates, node: &str) -> Permit {
     if (is_next || mutated(Mutant::NoTurns)) && all_prepared() { Permit::Go } else { Permit::Wait }
 }
 
-/// Whether so many nodes before this one in the plan are still being prepared that it must wait.
-fn is_line_busy(plan: &Plan, states: &NodeStates, node: &str) -> bool {
-    let earlier = plan.nodes.iter().rev().skip_while(|other| other.node() != node).skip(1);
+/// Whether it must wait for nodes before it in the plan that are still being prepared. Servers are prepared one at a time,
+/// because etcd tolerates one slow member, and servers often share a host.
+fn must_wait_to_stage(plan: &Plan, states: &NodeStates, own: &NodePlan) -> bool {
+    let earlier = plan.nodes.iter().rev().skip_while(|other| other.node() != own.node()).skip(1);
     let is_at_work =
         |other: &&NodePlan| states.get(other.node()).is_some_and(|it| it.end().is_none() && !is_prepared(other, it));
-    earlier.filter(is_at_work).nth(PREPARED_AT_ONCE - 1).is_some()
+    let at_work: Vec<&NodePlan> = earlier.filter(is_at_work).take(PREPARED_AT_ONCE).collect();
+    let is_server = |node: &NodePlan| node.way_back.class != WayClass::Swap;
+    at_work.len() == PREPARED_AT_ONCE || is_server(own) && at_work.into_iter().any(is_server)
 }
 
 /// Whether the agent before this node runs its new version, so that the turn of this node is near. A server does not count: its way

@@ -10,6 +10,7 @@ pub(crate) mod fault;
 pub(crate) mod memory_file;
 pub(crate) mod optional;
 pub(crate) mod places;
+pub(crate) mod priority;
 pub(crate) mod stamp;
 pub(crate) mod tree;
 pub(crate) mod tree_copy;

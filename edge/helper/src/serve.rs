@@ -25,6 +25,7 @@ use crate::files::clock::Now;
 use crate::files::digests::DigestCache;
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::places::Places;
+use crate::files::priority::LowPriority;
 use crate::mutate;
 use crate::node::channel::Channel;
 use crate::node::holder::{Holder, coordinator_life};
@@ -193,6 +194,11 @@ fn answer_request<W: Write>(
     digests: &DigestCache,
     (watches, renewal): (&mut Watches, &mut Renewal),
 ) -> Result<Reply, Fault> {
+    let is_bulk_work = matches!(
+        request,
+        Request::Userland | Request::ReadBackup { .. } | Request::WriteBackup { .. } | Request::AdoptBackup { .. }
+    );
+    let _priority = is_bulk_work.then(|| LowPriority::enter(places));
     match request {
         Request::Hello { version, .. } if *version != HELLO_VERSION => Err(refused(format!(
             "the Belay process uses protocol version {version}, but this helper uses version {HELLO_VERSION}"

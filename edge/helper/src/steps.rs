@@ -27,11 +27,16 @@ mod swap_back;
 use belay_wire::{Fault, Op, Reply, StepProbe, Way};
 
 use crate::files::fault::{Attempt as _, refused};
+use crate::files::priority::LowPriority;
 use crate::node::effect::{Effect, Found, carry_out};
 use crate::node::step::Step;
 
 /// Carries out the requested step, or only finds out whether it was carried out before (`Way::Probe`).
 pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: Way) -> Result<Reply, Fault> {
+    // `backup` lowers its priority itself, after its transaction on the live datastore.
+    let is_bulk_work =
+        matches!(op, Op::Stage(_) | Op::ProveBackup(_) | Op::BootBackup(_) | Op::Rebuild(_) | Op::PreCopy(_));
+    let _priority = is_bulk_work.then(|| LowPriority::enter(step.places));
     match op {
         Op::Fence(asked) => run_or_probe_effect(asked, step, way),
         Op::Stage(asked) => run_or_probe_effect(asked, step, way),

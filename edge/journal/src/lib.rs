@@ -18,6 +18,7 @@ mod kernel;
 mod line;
 mod lock;
 pub mod metrics_file;
+mod priority;
 mod process;
 mod reader;
 mod recorder;
@@ -29,6 +30,7 @@ pub use journal::{CRASH_AFTER_RECORD, FAIL_AT_RECORD, Journal, JournalError};
 pub use kernel::Kernel;
 pub use line::{Damage, MAX_RECORD};
 pub use lock::{Lock, LockError};
+pub use priority::{NiceThread, at_low_priority};
 pub use process::{life, this_process};
 pub use reader::{
     Record, Tail, Verified, holder, is_held, read, read_bytes, read_bytes_by, read_first, read_on, verify, verify_on,

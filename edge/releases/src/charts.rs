@@ -6,7 +6,7 @@ use std::io::{Read, Seek};
 
 use belay_charts::{ChartArchive, GZIP_MAGIC, Reads};
 use belay_facts::Digest;
-use belay_journal::durable;
+use belay_journal::{at_low_priority, durable};
 use serde::{Deserialize, Serialize};
 
 use super::Release;
@@ -30,8 +30,9 @@ impl Release {
             return kept.charts;
         }
         log::info!("Reading the charts in {} …", self.tag);
-        let charts =
-            tokio::task::spawn_blocking(move || find_charts(|| File::open(&binary).ok())).await.unwrap_or_default();
+        let charts = tokio::task::spawn_blocking(at_low_priority(move || find_charts(|| File::open(&binary).ok())))
+            .await
+            .unwrap_or_default();
         let kept = Kept { sha256: self.digest, belay, charts };
         // If it cannot be kept, the next command unpacks the binary again.
         let _ = durable::replace(&beside, &serde_json::to_vec(&kept).unwrap_or_default(), 0o600);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use belay_checks::{Components, Contents};
 use belay_facts::Digest;
-use belay_journal::durable;
+use belay_journal::{at_low_priority, durable};
 use serde::{Deserialize, Serialize};
 
 use super::{Release, build_info, digest_of, image_list};
@@ -46,7 +46,7 @@ pub async fn components_of(binary: &Path, digest: Digest) -> Option<Components> 
         digest_of(&binary).ok().filter(|(found, _)| *found == digest)?;
         build_info::read(|| File::open(&binary).ok())
     };
-    tokio::task::spawn_blocking(read).await.ok().flatten()
+    tokio::task::spawn_blocking(at_low_priority(read)).await.ok().flatten()
 }
 
 /// What [`Release::components`] has found in a binary of the cache.

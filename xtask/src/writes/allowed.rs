@@ -7,7 +7,12 @@ pub struct Allowed {
 
 const NEW: &[&str] = &["OpenOptions.create_new", "OpenOptions.write"];
 
-pub const ALLOWED: [Allowed; 33] = [
+pub const ALLOWED: [Allowed; 34] = [
+    Allowed {
+        file: "edge/helper/src/files/priority.rs",
+        calls: &["create_dir", "remove_dir", "write"],
+        why: "moves the helper between control groups, which exist only in the kernel",
+    },
     Allowed {
         file: "edge/helper/src/backups/shared_binary.rs",
         calls: &["hard_link"],

@@ -5,10 +5,10 @@ mod plans;
 
 use belay_engine::{
     Act, Answer, Circumstances, ClusterEnd, Command, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit,
-    ProbeState, Record, RunState, cluster_end, is_turn_near, permit,
+    ProbeState, Record, RunState, TurnCause, cluster_end, is_turn_near, permit,
 };
 use belay_facts::Span;
-use belay_plan::{NodePlan, Plan, StepKind};
+use belay_plan::{NodePlan, Plan, Reached, StepKind, WayClass};
 use proptest::prelude::*;
 
 use self::plans::{facts_with, made, made_back, made_for, made_forward_only, made_reboot, made_together};
@@ -234,6 +234,32 @@ fn four_nodes_are_staged_at_a_time() {
     proptest!(ProptestConfig::with_cases(40), |(choices in proptest::collection::vec(any::<u8>(), 0..400))| {
         prop_assert!(most_staged(&choices).0 <= 4);
     });
+}
+
+/// A boot may start the last member of etcd with the new version, while the user rolls it back.
+#[test]
+fn a_server_that_could_not_go_back_is_not_called_restored() {
+    let (mut plan, mut state) = (made().node("n1").unwrap().clone(), RunState::default());
+    plan.way_back.class = WayClass::LastMember;
+    let (from, to) = (plan.from.clone(), plan.to.clone());
+    record(&plan, &mut state, Event::Open { plan: plan.digest, from, to, by: "test".into(), belay: "0".into() });
+    let cause = TurnCause { step: None, asked: true, why: String::new(), fault: None };
+    record(&plan, &mut state, Event::Turn { reached: Reached::Started, cause });
+    let next = state.next(&plan);
+    assert!(matches!(next, Command::End { state: EndState::NeedsHuman, .. }), "{next:?}");
+}
+
+/// Regression: K3s lost its leader election while all servers extracted the release.
+#[test]
+fn servers_are_staged_one_at_a_time() {
+    let plan = made_together();
+    let mut most = 0;
+    play_and_watch(&plan, &[], |states| {
+        let servers = plan.nodes.iter().filter(|node| node.is_restored_together());
+        let steps = servers.map(|node| (&states[node.node()], format!("{}.stage", node.node())));
+        most = most.max(steps.filter(|(state, step)| state.has_begun(step) && !state.is_done(step)).count());
+    });
+    assert_eq!(most, 1);
 }
 
 #[test]

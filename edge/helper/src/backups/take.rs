@@ -24,6 +24,7 @@ use crate::facts::named_files::named_files;
 use crate::files::digests::{digest_file, digests_below};
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::optional::text_or_empty;
+use crate::files::priority::LowPriority;
 use crate::files::tree;
 use crate::files::tree::{partial_path, size_of};
 use crate::node::step::Step;
@@ -93,6 +94,7 @@ fn take_backup(step: &mut Step<'_>, to: &Path, Backup { seen: confirmed, reason 
             return Err(failed("certificates or keys kept changing while the backup was taken"));
         }
     }
+    let _priority = LowPriority::enter(step.places);
     // Such a run never goes back to this backup, and it restores because writes are lost: an API server still tells its
     // last revision after another server has begun an empty table.
     if confirmed > 0 && !step.sets_aside() {

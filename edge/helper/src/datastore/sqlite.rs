@@ -1,4 +1,5 @@
 use std::fs::File;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
@@ -21,6 +22,11 @@ const LIVE: &str = "FROM kine k JOIN (SELECT MAX(id) AS id FROM kine GROUP BY na
 
 /// Bytes of a row: kine's holds two versions of an object, and etcd's limit for one is 1.5 MiB; more is damage.
 const LARGEST: i32 = 64 * 1024 * 1024;
+
+/// A scan ends its read transaction after this many rows or bytes. After each compaction, kine waits up to 30 s for all readers,
+/// and blocks all writes meanwhile.
+const BATCH_ROWS: u32 = 500;
+const BATCH_BYTES: usize = 1024 * 1024;
 
 /// What was attempted on kine's database, and why it failed.
 #[derive(Debug, thiserror::Error)]
@@ -201,7 +207,7 @@ impl Database {
         Ok(())
     }
 
-    /// Calls `each` with every live key and its value, newest change first, all of one moment.
+    /// Calls `each` with every live key and its value, newest change first. While K3s writes, the values may be of different moments.
     ///
     /// One pass over the table against its order, in which the first row that is seen of a key is what it is now: asking
     /// SQLite for the newest row of each key takes several times as long.
@@ -210,20 +216,49 @@ impl Database {
     /// When it cannot be read to its end.
     pub fn each_newest(&self, each: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), DatabaseError> {
         let failed = |source| DatabaseError::Query { path: self.path.clone(), doing: "read", source };
-        let sql = "SELECT name, deleted, value FROM kine ORDER BY id DESC";
         // Every page is read once, so a cache that fits into the processor's own is faster than a large one.
         self.connection.pragma_update(None, "cache_size", 64).map_err(failed)?;
+        let last: i64 =
+            self.connection.query_row("SELECT COALESCE(MAX(id), 0) FROM kine", (), |row| row.get(0)).map_err(failed)?;
         let mut newest = Newest::default();
-        let mut statement = self.connection.prepare(sql).map_err(failed)?;
-        let mut rows = statement.query(()).map_err(failed)?;
-        while let Some(row) = rows.next().map_err(failed)? {
-            let bytes = |column| row.get_ref(column).map(|value| value.as_bytes_or_null().ok().flatten());
-            let name = bytes(0).map_err(failed)?.unwrap_or_default();
-            if newest.is_first(name) && row.get_ref(1).map_err(failed)? == ValueRef::Integer(0) {
-                each(name, bytes(2).map_err(failed)?.unwrap_or_default());
+        self.scan_down(i64::MIN..last.saturating_add(1), &mut newest, each).map_err(failed)?;
+        // A key may have changed meanwhile, and a compaction may have removed its earlier row before the scan reached it.
+        self.scan_down(last.saturating_add(1)..i64::MAX, &mut newest, each).map_err(failed)
+    }
+
+    /// Calls `each` only between two transactions.
+    fn scan_down(
+        &self,
+        mut ids: Range<i64>,
+        newest: &mut Newest,
+        each: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> rusqlite::Result<()> {
+        let sql = "SELECT name, deleted, value, id FROM kine WHERE id >= ?1 AND id < ?2 ORDER BY id DESC LIMIT ?3";
+        let mut statement = self.connection.prepare(sql)?;
+        loop {
+            let end = ids.end;
+            let mut batch = Vec::new();
+            let mut size = 0;
+            let mut rows = statement.query((ids.start, end, BATCH_ROWS))?;
+            while size < BATCH_BYTES
+                && let Some(row) = rows.next()?
+            {
+                let bytes = |column| {
+                    row.get_ref(column).map(|value| value.as_bytes_or_null().ok().flatten().unwrap_or_default())
+                };
+                let (name, value) = (bytes(0)?, bytes(2)?);
+                size += value.len();
+                ids.end = ids.end.min(row.get(3)?);
+                if newest.is_first(name) && row.get_ref(1)? == ValueRef::Integer(0) {
+                    batch.push((name.to_vec(), value.to_vec()));
+                }
+            }
+            drop(rows);
+            batch.iter().for_each(|(name, value)| each(name, value));
+            if ids.end == end {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     /// Digest over all live keys and values in key order, each with its length before it.
@@ -340,5 +375,30 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let copy = create_unsynced(&dir.path().join("state.db")).unwrap();
         assert_eq!(copy.pragma_query_value(None, "synchronous", |row| row.get::<_, i64>(0)), Ok(0));
+    }
+
+    #[test]
+    fn a_scan_lets_kine_compact_and_checkpoint_and_still_finds_every_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let kine = Connection::open(dir.path().join("state.db")).unwrap();
+        kine.execute_batch(
+            "PRAGMA journal_mode = WAL; PRAGMA busy_timeout = 0;
+            CREATE TABLE kine (id INTEGER PRIMARY KEY, name, deleted, value);
+            WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 1200)
+            INSERT INTO kine SELECT i, 'key' || i, 0, 'old' FROM n",
+        )
+        .unwrap();
+        let mut values = Vec::new();
+        let mut visit = |_: &[u8], value: &[u8]| {
+            if values.is_empty() {
+                kine.execute_batch("INSERT INTO kine VALUES (1201, 'key1', 0, 'new'); DELETE FROM kine WHERE id = 1")
+                    .unwrap();
+                let is_blocked = kine.query_row("PRAGMA wal_checkpoint(FULL)", (), |row| row.get::<_, bool>(0));
+                assert_eq!(is_blocked, Ok(false));
+            }
+            values.push(value.to_vec());
+        };
+        Database::read_only(&dir.path().join("state.db")).unwrap().each_newest(&mut visit).unwrap();
+        assert_eq!((values.len(), values.pop()), (1200, Some(b"new".to_vec())));
     }
 }

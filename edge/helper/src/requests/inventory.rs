@@ -17,6 +17,7 @@ use crate::facts::discovery::Installation;
 use crate::files::clock::Now;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::places::Places;
+use crate::files::priority::LowPriority;
 use crate::files::tree;
 use crate::node::lock::lock;
 
@@ -36,7 +37,7 @@ pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inven
     if !fresh && let Some(source) = latest_copy(places, &found, kind, now) {
         // If the copy cannot be read, this goes on with the live datastore.
         let stored = Datastore::unproven(Path::new(&source.path), kind);
-        if let Ok(inventory) = stored.and_then(|stored| tally_objects(&stored, source)) {
+        if let Ok(inventory) = stored.and_then(|stored| tally_copy(places, &stored, source)) {
             return Ok(inventory);
         }
     }
@@ -47,7 +48,7 @@ pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inven
         taken_at_unix: now,
     };
     match kind {
-        // SQLite shows a reader one consistent state even while K3s writes, so no copy is needed.
+        // SQLite can be read while K3s writes, so no copy is needed. K3s may wait for a reader, so the priority stays normal.
         DatastoreKind::Sqlite => {
             let home = live_home(&found);
             let stored = Datastore::of_home(&home, kind).attempt(what)?;
@@ -72,7 +73,7 @@ pub fn inventory(places: &Places, fresh: bool, within: Duration) -> Result<Inven
                 &mut |_| {},
             )
             .and_then(|()| Datastore::unproven(&copy, kind).attempt(what))
-            .and_then(|stored| tally_objects(&stored, source(copy.clone())).attempt(what));
+            .and_then(|stored| tally_copy(places, &stored, source(copy.clone())).attempt(what));
             tree::remove_tree(&scratch)?;
             read
         }),
@@ -88,6 +89,11 @@ pub(crate) fn scratch_dir(places: &Places) -> PathBuf {
 /// Locks the scratch directory while it is in use: another inventory waits, and `prune` leaves the directory alone.
 pub(crate) fn lock_scratch_dir(places: &Places, wait: Duration) -> Result<Lock, Fault> {
     lock(places, "objects.lock", wait, "is reading the objects of this node")
+}
+
+fn tally_copy(places: &Places, copy: &Datastore, source: InventorySource) -> Result<Inventory, DatastoreError> {
+    let _priority = LowPriority::enter(places);
+    tally_objects(copy, source)
 }
 
 fn tally_objects(stored: &Datastore, source: InventorySource) -> Result<Inventory, DatastoreError> {

@@ -12,6 +12,7 @@ use crate::backups::take::{back_up, refuse_rotation};
 use crate::clone::{Needs, Original, SOURCE, ensure_disk, ensure_room, make_and_start};
 use crate::datastore::{external, hot_file};
 use crate::files::fault::refused;
+use crate::files::priority::LowPriority;
 use crate::files::tree::{remove_tree, size_of};
 use crate::node::effect::{Effect, Found};
 use crate::node::interlock::install_helper;
@@ -44,6 +45,7 @@ impl Effect for MakeClone {
         let mutation = Mutation { target, run: SOURCE.to_owned(), ..step.mutation.clone() };
         let mut outside = step.on_other_node(machine, &mutation);
         let (original, receipt) = proven_source(self, &mut outside)?;
+        let _priority = LowPriority::enter(machine);
         let took = make_and_start(&mut outside, &original, &receipt, self.lifetime)?.took;
         if original.is_live {
             remove_tree(Path::new(&receipt.path))?;
@@ -86,5 +88,6 @@ fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, Ba
     }
     refuse_rotation(&step.server())?;
     let backup = back_up(step, &source.backup_dir(&step.mutation.run), belay_steps::Backup::default())?;
+    let _priority = LowPriority::enter(step.places);
     Ok((original, prove(&backup, step.mutation.deadline.duration())?))
 }

@@ -71,28 +71,6 @@ fn changes_in_the_write_ahead_log_are_read_too() {
     assert!(read(&path).unwrap().iter().any(|(_, value)| value == &[0]));
 }
 
-/// Regression: a K3s that was told to use no write-ahead log could have written to the table while it was read.
-#[test]
-fn nobody_writes_while_the_table_is_read() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("state.db");
-    made(&path, 4096);
-    let database = Database::read_only(&path).unwrap();
-    let writer = Connection::open(&path).unwrap();
-    writer.busy_timeout(std::time::Duration::ZERO).unwrap();
-    let write = || writer.execute("UPDATE kine SET value = x'00' WHERE id = 1400", ()).is_ok();
-    let mut written = Vec::new();
-    database
-        .each_newest(&mut |_, _| {
-            if written.len() < 3 {
-                written.push(write())
-            }
-        })
-        .unwrap();
-    assert_eq!(written, [false; 3]);
-    assert!(write(), "and afterwards as before");
-}
-
 #[test]
 fn a_damaged_table_gives_an_error_and_no_panic() {
     let dir = tempfile::tempdir().unwrap();

@@ -9,7 +9,7 @@ use std::path::{Component, Path, PathBuf};
 
 use belay_engine::{Fault, FaultKind};
 use belay_facts::{Digest, Span};
-use belay_journal::durable;
+use belay_journal::{at_low_priority, durable};
 use belay_plan::Step;
 use belay_steps::{BootBackup, BootProof, CopyProof, ProveBackup, ProvenBackup};
 use belay_system::digest_of;
@@ -129,7 +129,7 @@ async fn fetch_and_verify(
         std::os::unix::fs::symlink(target, &path).map_err(copy_fault("write", &path))?;
     }
     let copy = to.to_path_buf();
-    let digests = tokio::task::spawn_blocking(move || file_digests(&copy)).await;
+    let digests = tokio::task::spawn_blocking(at_low_priority(move || file_digests(&copy))).await;
     let digests = digests.map_err(std::io::Error::other).and_then(|read| read).map_err(copy_fault("read", to))?;
     ensure_matches_receipt(receipt, &digests).map_err(|why| {
         let message = format!("the copy of the backup at {} differs from the backup on the node: {why}", to.display());

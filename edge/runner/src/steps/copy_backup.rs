@@ -11,7 +11,7 @@ use std::path::Path;
 
 use belay_engine::{Fault, FaultKind};
 use belay_facts::Digest;
-use belay_journal::durable;
+use belay_journal::{at_low_priority, durable};
 use belay_plan::Step;
 use belay_steps::{BackupReceipt, CopyBackup, CopyProof, ProveBackup};
 use belay_system::{digest_of, share};
@@ -126,7 +126,7 @@ impl Take for CopyBackup {
             }
             let to = to.clone();
             let copying = move || copy_and_verify(&receipt, from.as_deref(), Path::new(&to), &folder, &run);
-            tokio::task::spawn_blocking(copying)
+            tokio::task::spawn_blocking(at_low_priority(copying))
                 .await
                 .map_err(|error| failed(format!("the copy was aborted: {error}")))?
         };

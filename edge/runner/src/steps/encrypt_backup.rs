@@ -6,6 +6,7 @@ use std::path::Path;
 
 use belay_engine::{Fault, FaultKind};
 use belay_facts::Digest;
+use belay_journal::at_low_priority;
 use belay_node::LinkError;
 use belay_steps::CopyProof;
 use belay_wire::BackupReceipt;
@@ -26,7 +27,7 @@ pub(crate) async fn encrypt_backup(
     let written = match local {
         Some(from) => {
             let (from, to) = (from.to_owned(), to.to_owned());
-            tokio::task::spawn_blocking(move || encrypted::duplicate(&from, &to))
+            tokio::task::spawn_blocking(at_low_priority(move || encrypted::duplicate(&from, &to)))
                 .await
                 .unwrap_or_else(|error| Err(io::Error::other(error)))
         }
@@ -59,7 +60,7 @@ async fn stream_from_node(
     let files = listing.files.clone();
     let (path, keys, receipt) = (to.to_owned(), recorder.plan().encrypt_to.clone(), receipt.clone());
     let plain_run = run.clone();
-    let writing = tokio::task::spawn_blocking(move || {
+    let writing = tokio::task::spawn_blocking(at_low_priority(move || {
         let mut content = BufReader::with_capacity(1 << 18, of_thread);
         let plain = Plain { run: plain_run, taken_at_unix: receipt.taken_at_unix, listing, content: &mut content };
         let matches = |files: &_| {
@@ -70,7 +71,7 @@ async fn stream_from_node(
         // After a full disk the rest must still be read, or the link would break in the middle of an answer.
         let _ = io::copy(&mut content, &mut io::sink());
         written
-    });
+    }));
     let (mut done, total) = (0, files.iter().map(|(_, size)| size).sum());
     for (name, _) in &files {
         recorder.set_progress("encrypting a copy of the backup", done, total);

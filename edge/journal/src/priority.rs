@@ -1,0 +1,59 @@
+//! Lets a thread yield the CPU and the disk to K3s.
+
+use std::marker::PhantomData;
+
+use rustix::process::{getpriority_process, setpriority_process};
+
+/// About a tenth of a busy CPU. With less, a step on a busy node would miss its deadline.
+const NICE: i32 = 10;
+
+/// Lowers the priority of the calling thread, and of the programs that it starts, until it is dropped. Linux derives the I/O
+/// priority from the nice value (ioprio_set(2)).
+#[must_use]
+pub struct NiceThread {
+    previous: Option<i32>,
+    /// It must be dropped on the same thread.
+    not_send: PhantomData<*const ()>,
+}
+
+impl NiceThread {
+    /// Does nothing without the permission to raise the priority again, because the thread may stop and start K3s later.
+    pub fn enter() -> Self {
+        let previous =
+            getpriority_process(None).ok().filter(|nice| *nice < NICE && setpriority_process(None, nice - 1).is_ok());
+        if previous.is_some() {
+            let _ = setpriority_process(None, NICE);
+        }
+        Self { previous, not_send: PhantomData }
+    }
+}
+
+impl Drop for NiceThread {
+    fn drop(&mut self) {
+        if let Some(nice) = self.previous {
+            let _ = setpriority_process(None, nice);
+        }
+    }
+}
+
+/// Wraps work for another thread.
+pub fn at_low_priority<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    move || {
+        let _nice = NiceThread::enter();
+        work()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_priority_is_lowered_only_if_it_can_be_restored() {
+        let nice = || getpriority_process(None).unwrap();
+        let before = nice();
+        let may_raise = std::thread::spawn(move || setpriority_process(None, before - 1).is_ok()).join().unwrap();
+        assert_eq!(at_low_priority(nice)(), if may_raise { before.max(NICE) } else { before });
+        assert_eq!(nice(), before);
+    }
+}
