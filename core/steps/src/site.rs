@@ -42,6 +42,18 @@ impl SiteAnswer {
         self.status.is_some_and(|status| status != 404 && status < 500)
     }
 
+    /// Whether the route refuses a client without credentials. Tools such as fail2ban ban an address after a few of these.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        self.is_good() && self.status.is_some_and(|status| status >= 400)
+    }
+
+    /// A rate limit answers in place of the application, so this says nothing about it.
+    #[must_use]
+    pub fn is_rate_limited(&self) -> bool {
+        self.status == Some(429)
+    }
+
     /// Whether visitors have lost something: the site, their access, its login or its certificate.
     #[must_use]
     pub fn is_worse_than(&self, before: &Self) -> bool {
@@ -109,6 +121,12 @@ impl WatchedSite {
     #[must_use]
     pub fn is_worse(&self) -> bool {
         self.now.as_ref().is_some_and(|now| now.is_worse_than(&self.before))
+    }
+
+    /// Whether a rate limit has ended its probes.
+    #[must_use]
+    pub fn is_untested(&self) -> bool {
+        self.now.as_ref().unwrap_or(&self.before).is_rate_limited()
     }
 
     /// Says how it answered before, and how it answers now.

@@ -102,7 +102,7 @@ pub use kubeconfig::{Kubeconfig, KubeconfigError};
 pub use kured::{KuredClaim, KuredLock};
 pub use lingering_pod::{Exchange, ExchangedAddOn};
 pub use login::Login;
-pub use network_targets::NetworkTarget;
+pub use network_targets::{NetworkTarget, PODS_ON};
 pub use node::NodeReady;
 pub use node_event::NodeEvent;
 pub use node_workloads::{VOLUME, workloads_of_pods};

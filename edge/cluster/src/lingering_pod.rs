@@ -247,6 +247,8 @@ fn why_no_second_pod(deployment: &Deployment, pods: &[&Pod]) -> Option<&'static 
         Some("it uses ports of its node")
     } else if has_no_surge || strategy.type_.as_deref() == Some("Recreate") {
         Some("its update strategy allows no second pod")
+    } else if let Some(why) = twin_pod::risk_of_new_traefik(pod) {
+        Some(why)
     } else {
         (!pods.iter().all(|pod| canary_pod::progress(pod).ready)).then_some("one of its pods is not ready")
     }

@@ -12,6 +12,10 @@ use crate::{Api, ClusterError};
 const PODS_OF_NODE: usize = 3;
 /// How many nodes, and how many services, are tried.
 const MAX_GROUPS: usize = 50;
+/// Cilium gives the Services of its Ingresses and Gateways this endpoint. It is a stranger's address on the Internet.
+const CILIUM_PLACEHOLDER: &str = "192.192.192.192:";
+/// How the name of a target starts that stands for the pods of a node.
+pub const PODS_ON: &str = "pods on ";
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
 /// Addresses of which at least one should be reached, under the name that users know: `pods on n2`.
@@ -70,7 +74,7 @@ fn pods_by_node(pods: &[Pod]) -> Vec<NetworkTarget> {
     let target = |(node, mut pods): (&str, Vec<(String, String)>)| {
         pods.sort();
         let (addresses, names): (Vec<String>, Vec<String>) = pods.into_iter().take(PODS_OF_NODE).unzip();
-        NetworkTarget { name: format!("pods on {node}"), addresses, first_pod: names.into_iter().next() }
+        NetworkTarget { name: format!("{PODS_ON}{node}"), addresses, first_pod: names.into_iter().next() }
     };
     nodes.into_iter().take(MAX_GROUPS).map(target).collect()
 }
@@ -104,6 +108,7 @@ fn outside(service: &Service, slices: &[EndpointSlice]) -> Option<NetworkTarget>
                 .flat_map(|host| ports.iter().map(|port| with_port(host, *port)).collect::<Vec<_>>())
                 .collect::<Vec<_>>()
         })
+        .filter(|address| !address.starts_with(CILIUM_PLACEHOLDER))
         .take(PODS_OF_NODE)
         .collect();
     (!addresses.is_empty()).then(|| NetworkTarget {
@@ -192,6 +197,7 @@ mod tests {
         };
         let slices = [
             slice("shop", "db", "192.0.2.7"),
+            slice("shop", "db", "192.192.192.192"),
             slice("default", "kubernetes", "192.0.2.1"),
             slice("shop", "web", "10.42.0.3"),
         ];

@@ -31,6 +31,24 @@ pub(crate) fn of(add_on: ExchangedAddOn, present: &Pod, set: ReplicaSet, image: 
     Some(Pod { metadata, spec: Some(spec), status: None })
 }
 
+/// Why an additional start of this Traefik could do harm, although the new pod gets ready.
+pub(crate) fn risk_of_new_traefik(pod: &PodSpec) -> Option<&'static str> {
+    let arguments = pod.containers.iter().flat_map(|it| it.args.iter().flatten());
+    let variables = pod.containers.iter().flat_map(|it| it.env.iter().flatten()).map(|it| &it.name);
+    let settings: Vec<String> = arguments.chain(variables).map(|it| it.to_lowercase().replace('_', ".")).collect();
+    let has = |name: &str| settings.iter().any(|it| it.split('=').next().is_some_and(|key| key.contains(name)));
+    if has(".acme.") {
+        Some("a further pod could order its ACME certificates again")
+    } else if has("experimental.plugins.") {
+        Some("a further pod would have to download its plugins")
+    } else if has("--configfile") {
+        Some("its configuration file may enable ACME or plugins")
+    } else {
+        let has_claim = pod.volumes.iter().flatten().any(|it| it.persistent_volume_claim.is_some());
+        has_claim.then_some("a further pod would write to the same volume")
+    }
+}
+
 /// Whether a pod has a CPU request or limit, from its chart values or from a `LimitRange`.
 pub(crate) fn has_cpu_setting(pod: &Pod) -> bool {
     let of_pod =
@@ -51,4 +69,26 @@ fn server<'a>(spec: &'a mut PodSpec, image: &str) -> Option<&'a mut Container> {
 
 pub(crate) fn is_image(named: Option<&String>, image: &str) -> bool {
     named.and_then(|it| ImageName::parse(it)).is_some_and(|it| it.to_string() == image)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn traefik_with_acme_plugins_or_a_claim_gets_no_twin() {
+        let is_risky = |pod| risk_of_new_traefik(&serde_json::from_value(pod).unwrap()).is_some();
+        let with_argument = |argument: &str| json!({ "containers": [{ "name": "traefik", "args": [argument] }] });
+        assert!(is_risky(with_argument("--certificatesResolvers.le.acme.email=a@example.org")));
+        assert!(is_risky(with_argument("--experimental.plugins.ban.version=v1")));
+        assert!(is_risky(
+            json!({ "containers": [{ "env": [{ "name": "TRAEFIK_CERTIFICATESRESOLVERS_LE_ACME_EMAIL" }] }] })
+        ));
+        assert!(is_risky(
+            json!({ "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": "traefik" } }] })
+        ));
+        assert!(!is_risky(with_argument("--tracing.address=otel.acme.example")));
+    }
 }

@@ -62,8 +62,8 @@ fn ask_once<'a>(
     expected: &'a Expectation,
 ) -> PendingAnswer<'a> {
     let Session { helper, cluster, peers: servers, info: node, clock, rehearsing, .. } = session;
-    let GateStates { canary_pod, checks, network, objects, peers, since_start } = gate_states;
-    let SinceStart { add_ons, canary_volume, charts, object_health, operators, routes } = since_start;
+    let GateStates { canary_pod, checks, network, objects, peers, user_objects, since_start } = gate_states;
+    let SinceStart { add_ons, canary_volume, charts, object_health, operators, routes, connections } = since_start;
     match gate {
         GateName::Identity => Box::pin(identity::ask(helper, cluster, node)),
         GateName::Invocation => Box::pin(invocation::ask(helper, cluster, expected)),
@@ -74,7 +74,7 @@ fn ask_once<'a>(
         GateName::Objects => Box::pin(objects::ask(cluster, rehearsing, objects)),
         GateName::Posture => Box::pin(posture::ask(helper, cluster, node, expected)),
         GateName::Dns => Box::pin(dns::ask(helper, cluster)),
-        GateName::Network => Box::pin(network::ask(helper, cluster, node, network, expected)),
+        GateName::Network => Box::pin(network::ask(helper, cluster, node, network, connections, expected)),
         GateName::Workloads => Box::pin(workloads::ask(cluster, node, expected)),
         GateName::CanaryPod => Box::pin(canary_pod::ask(cluster, node, canary_pod, expected)),
         GateName::AddOns => Box::pin(add_ons::ask(cluster, node, clock, add_ons, charts, expected)),

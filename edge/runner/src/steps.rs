@@ -34,6 +34,7 @@ mod quorum;
 mod reboot;
 mod receive_backup;
 mod restart_operators;
+mod route_recheck;
 mod spare_pods;
 mod start;
 mod stop;

@@ -5,7 +5,7 @@ use belay_facts::Span;
 use belay_plan::{Goal, Reached, StepKind};
 use belay_report_model::{ApiGap, Report};
 
-use crate::{dns_text, duration, sites_text};
+use crate::{count, dns_text, duration, sites_text};
 
 /// Such as `API 12.8 s · DNS none · shop.example none`.
 pub(crate) fn downtime(report: &Report) -> String {
@@ -35,7 +35,14 @@ pub(crate) fn downtime(report: &Report) -> String {
         (None, None) => Some("API none (no server was stopped)".to_owned()),
     };
     let dns = report.dns.map(|dns| format!("DNS {}", measured(dns.away, dns_text::unasked_time(report).is_none())));
-    let longest = report.sites.iter().max_by_key(|site| (site.is_worse(), site.away));
+    let untested = report.sites.iter().filter(|site| site.is_untested()).count();
+    let untested = (untested > 0).then(|| format!("{} untested (rate limit)", count(untested, "route", "routes")));
+    // A protected route is not probed while K3s restarts.
+    let probed = report
+        .sites
+        .iter()
+        .filter(|site| site.away > Span::ZERO || site.is_worse() || !site.is_untested() && !site.before.is_refusal());
+    let longest = probed.max_by_key(|site| (site.is_worse(), site.away));
     let routes = longest.map(|site| {
         let time = match site.away {
             // Routes are probed too rarely to rule out a short failure.
@@ -49,7 +56,7 @@ pub(crate) fn downtime(report: &Report) -> String {
             _ => format!("Ingress routes {time}"),
         }
     });
-    [api, dns, routes].into_iter().flatten().collect::<Vec<_>>().join(" · ")
+    [api, dns, routes, untested].into_iter().flatten().collect::<Vec<_>>().join(" · ")
 }
 
 /// The downtime of the upgrade and its rollback together.

@@ -9,7 +9,8 @@ use crate::{Mark, Style, count, duration};
 /// The number of sites that answer as before, and those that were away or still are.
 pub(crate) fn sites_text(report: &Report, style: Style) -> String {
     const MAX_SITES: usize = 5;
-    let answers = report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse()).count();
+    let answers =
+        report.sites.iter().filter(|site| site.now.is_some() && !site.is_worse() && !site.is_untested()).count();
     let Some(longest) = report.sites.iter().map(|site| site.away).max() else { return String::new() };
     let all = report.sites.len();
     let well = format!("{answers} of {} as before", count(all, "Ingress route responds", "Ingress routes respond"));
@@ -26,7 +27,14 @@ pub(crate) fn sites_text(report: &Report, style: Style) -> String {
         let now = site.now.as_ref().map(SiteAnswer::to_string).unwrap_or_default();
         format!("{site}: {} before, {now} now", site.before)
     }));
-    style.paragraph(if answers == all { Mark::Yes } else { Mark::No }, &lines.join(" · "))
+    let untested: Vec<_> = report.sites.iter().filter(|site| site.is_untested()).collect();
+    lines.extend(untested.iter().take(MAX_SITES).map(|site| format!("{site}: untested, because it returned 429")));
+    let mark = match all - answers {
+        0 => Mark::Yes,
+        others if others == untested.len() => Mark::Unsure,
+        _ => Mark::No,
+    };
+    style.paragraph(mark, &lines.join(" · "))
 }
 
 /// When Belay did not watch the sites. It watches from a server in its turn, and only while it runs and that machine is up.

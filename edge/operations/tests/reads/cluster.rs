@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::crashes::Crashes;
 use crate::faults::Reads;
+use crate::probes::Site;
 use crate::replica_sets::Restarts;
 
 pub const OLD: &str = "v1.36.2+k3s1";
@@ -67,6 +68,10 @@ pub struct Cluster {
     /// The fields in which the inventory of its datastore differs from that of a healthy cluster.
     pub inventory: serde_json::Map<String, Value>,
     pub reads: Reads,
+    pub site: Option<Site>,
+    pub site_requests: usize,
+    /// The address of each connection that a helper has opened.
+    pub connections: Vec<String>,
     /// The requests that changed something, such as `n1 stop`.
     pub changes: Vec<String>,
     /// States that must never occur, whatever fails.

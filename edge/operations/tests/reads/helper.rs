@@ -135,6 +135,7 @@ fn answer(cluster: &mut Cluster, name: &str, request: &Request) -> Reply {
         }
         Request::Resolve { .. } => Reply::Resolved { addresses: vec!["10.43.0.1".into()], answer: String::new() },
         Request::Connect { targets, .. } => {
+            cluster.connections.extend(targets.iter().cloned());
             Reply::Connected { why: targets.iter().map(|it| connect(cluster, it)).collect() }
         }
         Request::Userland => Reply::Userland(typed(json!({ "data_hash": "c", "listed": 1, "damaged": [] }))),

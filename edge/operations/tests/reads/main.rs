@@ -25,6 +25,7 @@ mod objects;
 mod operations;
 mod planning;
 mod policy_loop;
+mod probes;
 mod rehearsal;
 mod replica_sets;
 mod restarts;

@@ -153,6 +153,9 @@ impl World {
             for node in &self.cluster.nodes {
                 tokio::spawn(crate::api::serve(cluster.clone(), node.name.clone()));
             }
+            if let Some(site) = self.cluster.site {
+                tokio::spawn(crate::probes::serve_site(cluster.clone(), site));
+            }
             tokio::task::yield_now().await;
             let kill = async {
                 while !cluster.lock().is_belay_killed() {

@@ -2,14 +2,19 @@
 //!
 //! The helper opens the connections on the node, so they cross the same network as those of its pods. What did not answer
 //! before the stop does not count.
+//!
+//! A target that answers gets one connection after the start, and one at the end of the soak. MySQL blocks a host after 100
+//! connections without a login, and the node's pods with it. Pods are also tried in between, with pauses that double.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use belay_cluster::NetworkTarget;
+use belay_cluster::PODS_ON;
 use belay_facts::Span;
 use belay_steps::Evidence;
 use belay_wire::{Reply, Request};
 use serde_json::json;
+use tokio::time::Instant;
 
 use self::kubelets::{ServerApis, reach_kubelets};
 use super::{Expectation, GateResult, unchecked};
@@ -18,12 +23,32 @@ use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 mod kubelets;
 
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
+const FIRST_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct State {
-    /// The targets of the last attempt.
-    targets: Vec<NetworkTarget>,
     server_apis: ServerApis,
+}
+
+/// Which targets get a connection.
+#[derive(Default)]
+pub struct Schedule {
+    /// `None` stands for all targets.
+    pub(super) unanswered: Option<BTreeSet<String>>,
+    /// When the pods are due again, and the pause before that.
+    pods_due: Option<(Instant, Duration)>,
+}
+
+impl Schedule {
+    fn due(&mut self, reached: &BTreeSet<String>) -> &mut BTreeSet<String> {
+        let (due, now) = (self.unanswered.get_or_insert_with(|| reached.clone()), Instant::now());
+        let (at, pause) = *self.pods_due.get_or_insert((now + FIRST_PAUSE, FIRST_PAUSE));
+        if now >= at {
+            due.extend(reached.iter().filter(|name| name.starts_with(PODS_ON)).cloned());
+            self.pods_due = Some((now + 2 * pause, 2 * pause));
+        }
+        due
+    }
 }
 
 pub async fn ask(
@@ -31,6 +56,7 @@ pub async fn ask(
     cluster: &mut ClusterAccess,
     node: &NodeInfo,
     state: &mut State,
+    schedule: &mut Schedule,
     expected: &Expectation,
 ) -> GateResult {
     let before = expected.start_begun.is_some().then_some(&expected.reached);
@@ -45,7 +71,7 @@ pub async fn ask(
         Err(why) => return unchecked("Network connectivity", why),
     };
     if expected.start_begun.is_none() {
-        return match reach_all(helper, cluster, state, None).await {
+        return match reach(helper, cluster, None).await {
             Ok((mut reached, _)) => {
                 reached.extend(kubelets.into_iter().filter(|(_, why)| why.is_none()).map(|(name, _)| name));
                 let says = format!("{} can reach {} of the cluster's network targets", node.name, reached.len());
@@ -54,7 +80,7 @@ pub async fn ask(
             Err(why) => unchecked("Network connectivity", why),
         };
     }
-    let mut missing = match missing_targets(helper, cluster, state, &expected.reached).await {
+    let mut missing = match missing_targets(helper, cluster, schedule.due(&expected.reached)).await {
         Ok(missing) => missing,
         Err(why) => return unchecked("Network connectivity", why),
     };
@@ -69,63 +95,44 @@ pub async fn ask(
 }
 
 /// The names of the targets that were reached at the baseline and are not now.
-pub async fn unreached(
-    helper: &mut NodeHelper,
-    cluster: &mut ClusterAccess,
-    state: &mut State,
-    expected: &Expectation,
-) -> Vec<String> {
-    let mut lost: Vec<String> = expected.reached.iter().cloned().collect();
+pub async fn unreached(helper: &mut NodeHelper, cluster: &mut ClusterAccess, expected: &Expectation) -> Vec<String> {
+    let mut lost = expected.reached.clone();
     // A Service needs a moment to follow its pods.
     for pause in [0, 2, 4] {
         if !lost.is_empty() {
             tokio::time::sleep(Span::seconds(pause).duration()).await;
-            let missing = reach_all(helper, cluster, state, None).await.map(|(_, missing)| missing).unwrap_or_default();
-            lost.retain(|name| missing.iter().any(|(other, _)| other == name));
+            if missing_targets(helper, cluster, &mut lost).await.is_err() {
+                // Nothing is excused, so the health check still requires all of them.
+                return Vec::new();
+            }
         }
     }
-    lost
+    lost.into_iter().collect()
 }
 
-/// The targets that were reached before and are not now, each with the reason. A target that is gone from the cluster does not
-/// count.
+/// Removes the targets from `names` that answer, or are gone from the cluster. Returns the others, each with the reason.
 async fn missing_targets(
     helper: &mut NodeHelper,
     cluster: &mut ClusterAccess,
-    state: &mut State,
-    before: &BTreeSet<String>,
+    names: &mut BTreeSet<String>,
 ) -> Result<Vec<String>, String> {
-    if before.is_empty() {
+    if names.is_empty() {
         return Ok(Vec::new());
     }
-    // Pods get other addresses when they are replaced. So read the present ones only if an old one does not answer.
-    if !state.targets.is_empty() {
-        let known = std::mem::take(&mut state.targets);
-        let (_, missing) = reach_all(helper, cluster, state, Some(known)).await?;
-        if missing.iter().all(|(name, _)| !before.contains(name)) {
-            return Ok(Vec::new());
-        }
-    }
-    let (_, missing) = reach_all(helper, cluster, state, None).await?;
-    let missing = missing.into_iter().filter(|(name, _)| before.contains(name));
-    Ok(missing.map(|(name, why)| format!("{name} ({why})")).collect())
+    let (_, missing) = reach(helper, cluster, Some(names)).await?;
+    *names = missing.iter().map(|(name, _)| name.clone()).collect();
+    Ok(missing.into_iter().map(|(name, why)| format!("{name} ({why})")).collect())
 }
 
-/// Has the node connect to all targets: those that it knows, or else those in the cluster now. Returns the names of the reached
-/// ones, and the others with the reason.
-async fn reach_all(
+/// Has the node connect to these targets, or to all. Returns the names of the reached ones, and the others with the reason.
+async fn reach(
     helper: &mut NodeHelper,
     cluster: &mut ClusterAccess,
-    state: &mut State,
-    known: Option<Vec<NetworkTarget>>,
+    only: Option<&BTreeSet<String>>,
 ) -> Result<(Vec<String>, Vec<(String, String)>), String> {
-    let targets = match known {
-        Some(known) => known,
-        None => {
-            let api = cluster.api().await.map_err(|error| error.to_string())?;
-            api.network_targets().await.map_err(|error| error.to_string())?
-        }
-    };
+    let api = cluster.api().await.map_err(|error| error.to_string())?;
+    let mut targets = api.network_targets().await.map_err(|error| error.to_string())?;
+    targets.retain(|target| only.is_none_or(|names| names.contains(&target.name)));
     let addresses: Vec<String> = targets.iter().flat_map(|target| target.addresses.clone()).collect();
     let request = Request::Connect { targets: addresses.clone(), within: CONNECT_TIMEOUT };
     let reply =
@@ -147,6 +154,5 @@ async fn reach_all(
             _ => reached.push(target.name.clone()),
         }
     }
-    state.targets = targets;
     Ok((reached, missing))
 }

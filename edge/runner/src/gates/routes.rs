@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use belay_cluster::{IngressEndpoint, Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
-use belay_facts::{Facts, KubeNode};
+use belay_facts::{Facts, KubeNode, Span};
 use belay_node::Link;
 use belay_steps::{Evidence, KnownSite};
 use serde_json::json;
@@ -24,6 +24,8 @@ use crate::sites::endpoints::{nearest_addresses, site_client};
 pub struct State {
     /// When this health check first ran after K3s started. Older responses do not count.
     first_asked: Option<Instant>,
+    /// The routes that refuse anonymous clients are probed only at the end.
+    pub(super) includes_protected: bool,
 }
 
 pub async fn ask(
@@ -51,18 +53,18 @@ pub async fn ask(
     let Some(watch) = &cluster.sites else {
         return GateResult::not_yet("Ingress routes could not be checked, because monitoring did not start");
     };
-    let histories = watch.histories();
-    if histories.iter().any(|history| history.last.as_ref().is_none_or(|(at, _)| *at < first_asked)) {
-        return GateResult::Working { says: format!("probing {} Ingress routes", histories.len()), late: false };
+    if state.includes_protected || expected.goes_back {
+        watch.probe_protected(first_asked);
+    }
+    if !watch.has_answers_since(first_asked) {
+        return GateResult::Working { says: format!("probing {} Ingress routes", watch.known().len()), late: false };
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
     let failing: Vec<WatchedSite> = reports.iter().filter(counts).filter(|site| site.is_worse()).cloned().collect();
     if failing.is_empty() {
-        return GateResult::Yes {
-            says: format!("{} Ingress routes respond as before", expected.sites.len()),
-            evidence: json!({}),
-        };
+        let tested = reports.iter().filter(counts).filter(|site| site.now.is_some() && !site.is_untested()).count();
+        return GateResult::Yes { says: format!("{tested} Ingress routes respond as before"), evidence: json!({}) };
     }
     let changes = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
     let routes = if failing.len() == 1 { "An Ingress route" } else { "Ingress routes" };
@@ -70,20 +72,27 @@ pub async fn ask(
     GateResult::NotYet { says, evidence: json!(Evidence { lost: Some(failing), ..Evidence::default() }) }
 }
 
-/// The addresses of the sites that answered at the baseline, and that keep failing for some seconds now.
-pub async fn silent_sites(link: &Link, cluster: &mut ClusterAccess, expected: &Expectation) -> Vec<String> {
-    if expected.sites.is_empty()
-        || cluster.sites.is_none() && cluster.watch_sites(link, expected.sites.clone()).await.is_err()
-    {
-        return Vec::new();
+/// The sites that answered at the baseline, and that keep failing for this long now.
+pub async fn failing_sites(
+    link: &Link,
+    cluster: &mut ClusterAccess,
+    expected: &Expectation,
+    patience: Span,
+    includes_protected: bool,
+) -> Result<Vec<WatchedSite>, String> {
+    if cluster.sites.is_none() {
+        cluster.watch_sites(link, expected.sites.clone()).await?;
     }
-    let (Some(watch), begun) = (&cluster.sites, Instant::now()) else { return Vec::new() };
+    let Some(watch) = &cluster.sites else { return Ok(Vec::new()) };
+    let begun = Instant::now();
+    if includes_protected {
+        watch.probe_protected(begun);
+    }
     loop {
-        let is_fresh =
-            watch.histories().iter().all(|history| history.last.as_ref().is_some_and(|(at, _)| *at >= begun));
-        let silent: Vec<String> = watch.report().into_iter().filter(WatchedSite::is_worse).map(|it| it.url).collect();
-        if is_fresh && silent.is_empty() || begun.elapsed() >= Duration::from_secs(10) {
-            return silent;
+        let is_fresh = watch.has_answers_since(begun);
+        let failing: Vec<WatchedSite> = watch.report().into_iter().filter(WatchedSite::is_worse).collect();
+        if is_fresh && failing.is_empty() || begun.elapsed() >= patience.duration() {
+            return Ok(failing);
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -210,13 +219,18 @@ async fn ask_twice(
         sites.push(site);
         first.push(answer);
     }
-    let second = client.ask_all(&sites).await;
+    // Each refusal counts towards a ban, so it is not repeated.
+    let is_refusal = |answer: &Option<SiteAnswer>| answer.as_ref().is_some_and(SiteAnswer::is_refusal);
+    let repeated: Vec<Site> =
+        sites.iter().zip(&first).filter(|(_, it)| !is_refusal(it)).map(|(site, _)| site.clone()).collect();
+    let mut answers = client.ask_all(&repeated).await.into_iter();
+    let second: Vec<_> =
+        first.iter().map(|it| if is_refusal(it) { it.clone() } else { answers.next().flatten() }).collect();
     let (mut known, mut failing) = (Vec::new(), Vec::new());
     for (site, answers) in sites.into_iter().zip(first.into_iter().zip(second)) {
         match answers {
             (Some(first), Some(answer)) if !first.is_worse_than(&answer) && !answer.is_worse_than(&first) => {
-                // A rate limit says nothing of what visitors get.
-                known.push(KnownSite { site, answer: if answer.status == Some(429) { first } else { answer } })
+                known.push(KnownSite { site, answer })
             }
             (first, second) => failing.extend(second.or(first).map(|answer| (site.url, answer))),
         }

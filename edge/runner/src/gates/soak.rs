@@ -68,6 +68,7 @@ pub async fn soak(
             // The spare pod may have answered for a new CoreDNS that does not, so one more round follows without it.
             match session.retire_spare_pods().await {
                 Ok(false) => {
+                    ask_rare_probes(session, gate_states, step, &expected, recorder).await?;
                     let mut impact = Impact { left_open: pending.left_open, ..Impact::default() };
                     if expected.is_earlier {
                         super::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact)
@@ -98,6 +99,23 @@ pub async fn soak(
         let left = length.duration().saturating_sub(began.elapsed());
         tokio::time::sleep(Duration::from_secs(1).min(left.max(Duration::from_millis(100)))).await;
     }
+}
+
+/// Repeats the probes that would do harm in every round.
+async fn ask_rare_probes(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    expected: &Expectation,
+    recorder: &mut Recorder,
+) -> Taken<()> {
+    gate_states.since_start.connections.unanswered = None;
+    gate_states.since_start.routes.includes_protected = true;
+    let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);
+    for gate in [GateName::Network, GateName::Routes].into_iter().filter(|gate| step.gates.contains(gate)) {
+        ask_until_yes(session, gate_states, (step, gate), expected, recorder, &mut waiting).await?;
+    }
+    Ok(())
 }
 
 /// Asks the gate `posture` at the end, because K3s may open a port late. It reads too much to be asked in every round.

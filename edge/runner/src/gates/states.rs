@@ -26,4 +26,5 @@ pub struct SinceStart {
     /// `None` until the soak has restarted the operators.
     pub operators: Option<operators::Restarted>,
     pub routes: routes::State,
+    pub connections: network::Schedule,
 }

@@ -13,6 +13,8 @@ use tokio::time::Instant;
 const MAX_UNSEEN: Duration = Duration::from_millis(500);
 /// How often a fast route is probed. Its downtime is then known to half a second.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How often a failing route is probed that may ban its clients.
+const CAUTIOUS_INTERVAL: Duration = Duration::from_secs(15);
 /// How many answers count for the median time of a site.
 const MAX_TIMES: usize = 1000;
 
@@ -20,18 +22,46 @@ const MAX_TIMES: usize = 1000;
 #[derive(Clone, Debug, Default)]
 pub struct RouteHistory {
     /// When the last probe that counts was sent, and its answer.
-    pub last: Option<(Instant, SiteAnswer)>,
+    last: Option<(Instant, SiteAnswer)>,
     /// Later probes, which wait until the ones before them have an answer.
     pending: BTreeMap<Instant, Option<SiteAnswer>>,
     down_since: Option<Instant>,
     downtime: Duration,
     times: Vec<Span>,
+    is_rate_limited: bool,
+    /// A protected route gets one probe after this time.
+    requested: Option<Instant>,
 }
 
 impl RouteHistory {
+    /// Clients may share their source address with Belay, so its probes must not use up a rate limit, or trigger a ban.
+    pub(super) fn wants_probe(&self, known: &KnownSite) -> bool {
+        if self.is_rate_limited || known.answer.is_rate_limited() {
+            return self.pending.is_empty() && self.down_since.is_some();
+        }
+        let is_requested = self.requested.is_some_and(|since| !self.has_answer_since(since));
+        !known.answer.is_refusal() || self.pending.is_empty() && (is_requested || self.down_since.is_some())
+    }
+
+    pub(super) fn request_probe(&mut self, since: Instant) {
+        self.requested = Some(since);
+    }
+
+    /// Whether it lacks an answer from after this time, and will get one.
+    pub(super) fn is_awaited(&self, known: &KnownSite, since: Instant) -> bool {
+        !self.has_answer_since(since) && (self.wants_probe(known) || !self.pending.is_empty())
+    }
+
+    fn has_answer_since(&self, since: Instant) -> bool {
+        self.last.as_ref().is_some_and(|(at, _)| *at >= since)
+    }
+
     /// How long after a probe the next one follows. An application that is slow, or has become slow, must keep most of its time
     /// for its users: probes that queue up would time out, and roll back a healthy release.
     pub(super) fn interval(&self, known: &KnownSite) -> Duration {
+        if self.down_since.is_some() && (self.is_rate_limited || known.answer.is_refusal()) {
+            return CAUTIOUS_INTERVAL;
+        }
         let least = if self.pending.is_empty() { INTERVAL } else { 2 * INTERVAL };
         let last = self.last.as_ref().map(|(_, answer)| answer).filter(|answer| answer.is_good());
         least.max(4 * known.answer.took.duration()).max(last.map_or(Duration::ZERO, |it| 2 * it.took.duration()))
@@ -54,6 +84,16 @@ impl RouteHistory {
     }
 
     fn add(&mut self, sent: Instant, answer: SiteAnswer, known: &KnownSite) {
+        // It is not probed again, so the answer to a probe that was on its way would stay for the rest of the run.
+        if self.is_rate_limited && self.down_since.is_none() {
+            return;
+        }
+        self.is_rate_limited |= answer.is_rate_limited();
+        // A rate limit must not hide that the route was failing.
+        let answer = match &self.last {
+            Some((_, last)) if answer.is_rate_limited() && self.down_since.is_some() => last.clone(),
+            _ => answer,
+        };
         let before = self.last.as_ref().map_or(sent, |(at, _)| *at);
         let unseen = MAX_UNSEEN.min(sent.duration_since(before) / 2);
         if answer.is_worse_than(&known.answer) {

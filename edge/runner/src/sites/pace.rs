@@ -25,7 +25,7 @@ struct Route {
 impl Pace {
     pub(super) fn new(known: &[KnownSite], now: Instant) -> Self {
         let mut fastest = BTreeMap::new();
-        for (index, it) in known.iter().enumerate() {
+        for (index, it) in known.iter().enumerate().filter(|(_, it)| !it.answer.is_refusal()) {
             let route = (it.answer.took, index);
             fastest.entry(&it.site.endpoint).and_modify(|best| *best = route.min(*best)).or_insert(route);
         }

@@ -39,14 +39,19 @@ impl SiteWatch {
         &self.known
     }
 
-    /// What was seen of each site so far, in the order of [`Self::known`].
-    pub fn histories(&self) -> Vec<RouteHistory> {
-        lock(&self.histories).clone()
+    /// Has each route that refuses anonymous clients probed once after this time.
+    pub fn probe_protected(&self, since: Instant) {
+        lock(&self.histories).iter_mut().for_each(|history| history.request_probe(since));
+    }
+
+    /// Whether each route that is being probed has an answer from after this time.
+    pub fn has_answers_since(&self, since: Instant) -> bool {
+        !lock(&self.histories).iter().zip(&self.known).any(|(history, known)| history.is_awaited(known, since))
     }
 
     pub fn report(&self) -> Vec<WatchedSite> {
         let now = Instant::now();
-        self.histories().iter().zip(&self.known).map(|(history, known)| history.report(known, now)).collect()
+        lock(&self.histories).iter().zip(&self.known).map(|(history, known)| history.report(known, now)).collect()
     }
 }
 
@@ -69,7 +74,10 @@ async fn repeat(
             continue;
         };
         let (client, histories) = (Arc::clone(&clients.borrow()), Arc::clone(&histories));
-        lock(&histories).get_mut(index).into_iter().for_each(|history| history.sent(sent));
+        match lock(&histories).get_mut(index) {
+            Some(history) if history.wants_probe(&known) => history.sent(sent),
+            _ => continue,
+        }
         probes.spawn(async move {
             let answer = client.ask(&known.site).await;
             if let Some(history) = lock(&histories).get_mut(index) {
@@ -114,6 +122,9 @@ mod tests {
                 histories[index].answered(sent, Some(answer), &known[index]);
             }
             let index = pace.take(now, |index| histories[index].interval(&known[index])).unwrap();
+            if !histories[index].wants_probe(&known[index]) {
+                continue;
+            }
             histories[index].sent(now);
             probes[index] += 1;
             open.push((now, index, serve(u64::try_from((now - begin).as_millis()).unwrap())));
@@ -190,5 +201,32 @@ mod tests {
         history.answered(at(8), None, &known);
         let report = history.report(&known, at(20));
         assert_eq!((report.away, report.now), (Span::millis(13_500), Some(answer(403, 1))), "it is still down");
+    }
+
+    #[test]
+    fn probes_end_at_the_first_rate_limit() {
+        assert_eq!(probe_with(&[route(0)], |at| answer(if at < 2000 { 200 } else { 429 }, 9)), [(0, 5)]);
+        for (status, is_worse) in [(200, false), (503, true), (401, true)] {
+            let (mut history, now) = (RouteHistory::default(), Instant::now());
+            history.answered(now, Some(answer(status, 9)), &route(0));
+            history.answered(now, Some(answer(429, 9)), &route(0));
+            let report = history.report(&route(0), now);
+            assert_eq!((report.is_worse(), report.is_untested()), (is_worse, !is_worse), "429 after {status}");
+        }
+    }
+
+    #[test]
+    fn a_protected_route_is_probed_only_on_request_and_until_it_recovers() {
+        let known = KnownSite { answer: answer(401, 9), ..route(0) };
+        let (mut history, now) = (RouteHistory::default(), Instant::now());
+        assert!(!history.wants_probe(&known) && !history.is_awaited(&known, now));
+        history.request_probe(now);
+        for status in [502, 401] {
+            assert!(history.wants_probe(&known));
+            history.sent(now);
+            assert!(!history.wants_probe(&known));
+            history.answered(now, Some(answer(status, 9)), &known);
+        }
+        assert!(!history.wants_probe(&known));
     }
 }

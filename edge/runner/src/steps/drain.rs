@@ -29,12 +29,7 @@ const LIFT_TIME: Duration = Duration::from_secs(10);
 
 /// A failure leaves K3s as it is, and the end of the run lifts the cordon.
 impl Take for Drain {
-    async fn take(
-        session: &mut Session,
-        gate_states: &mut GateStates,
-        step: &Step,
-        recorder: &mut Recorder,
-    ) -> Taken<MoveProof> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
         if is_reboot_needless(session, recorder).await? {
             return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
         }
@@ -51,7 +46,7 @@ impl Take for Drain {
                         // The drain may have evicted Traefik's twin, whose successor has no hook.
                         exchange_pods(session, false, recorder).await?;
                     }
-                    return prove(session, gate_states, step, recorder, says).await;
+                    return prove(session, step, recorder, says).await;
                 }
                 Ok(Turn::Waits(waits)) => a_few(&waits),
                 Err(error) => error.to_string(),
@@ -266,15 +261,16 @@ impl Draining {
 /// blame the new version for that, so the proof names what does not answer any more.
 pub(super) async fn prove(
     session: &mut Session,
-    gate_states: &mut GateStates,
     step: &Step,
     recorder: &Recorder,
     mut says: String,
 ) -> Taken<MoveProof> {
     let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
-    let unreached =
-        network::unreached(&mut session.helper, &mut session.cluster, &mut gate_states.network, &expected).await;
-    let silent = routes::silent_sites(&session.helper.link, &mut session.cluster, &expected).await;
+    let unreached = network::unreached(&mut session.helper, &mut session.cluster, &expected).await;
+    // A route that could not be probed is not excused.
+    let failing =
+        routes::failing_sites(&session.helper.link, &mut session.cluster, &expected, Span::seconds(10), true).await;
+    let silent: Vec<String> = failing.into_iter().flatten().map(|site| site.url).collect();
     let lost: Vec<String> = silent.iter().chain(&unreached).cloned().collect();
     if !lost.is_empty() {
         says.push_str(&format!("; the health checks skip what this node can no longer reach: {}", a_few(&lost)));

@@ -8,7 +8,6 @@ use belay_plan::{Step, StepKind};
 use belay_steps::MoveProof;
 use tokio::time::Instant;
 
-use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
 use crate::records::step_error::Taken;
 use crate::session::{ClusterAccess, Session};
@@ -22,25 +21,13 @@ const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
 const RETURN: Duration = Duration::from_secs(120);
 
 /// This never fails, because a reboot without it is no worse than one by hand.
-pub async fn move_dns(
-    session: &mut Session,
-    gate_states: &mut GateStates,
-    step: &Step,
-    recorder: &mut Recorder,
-) -> Taken<MoveProof> {
+pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
     let (wait, cordon) = (Wait::begin(step.deadline, POLL), cordon_for(session, step, recorder));
     let owner = SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life: LIFE };
     let why = loop {
         let waits = match go_on(&mut session.cluster, &cordon, &owner).await {
             Ok(SpareState::Ready) => {
-                return prove(
-                    session,
-                    gate_states,
-                    step,
-                    recorder,
-                    "no CoreDNS pod serves DNS on this node".to_owned(),
-                )
-                .await;
+                return prove(session, step, recorder, "no CoreDNS pod serves DNS on this node".to_owned()).await;
             }
             Ok(SpareState::Impossible(why)) => break why,
             Err(error) if error.is_denied() => break error.to_string(),

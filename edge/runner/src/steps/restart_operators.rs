@@ -2,7 +2,7 @@
 
 use belay_cluster::Ending;
 use belay_engine::{Fault, FaultKind};
-use belay_plan::Step;
+use belay_plan::{Step, StepKind};
 use belay_steps::{Restart, RestartOperators, RestartOutcome, RestartsProof};
 
 use crate::facts::retry::retry;
@@ -12,12 +12,13 @@ use crate::records::step_error::Taken;
 use crate::restarts::{Method, Round, Version};
 use crate::session::Session;
 use crate::steps::Take;
+use crate::steps::route_recheck::ensure_routes_still_work;
 
 impl Take for RestartOperators {
     async fn take(
         session: &mut Session,
         _: &mut GateStates,
-        _: &Step,
+        step: &Step,
         recorder: &mut Recorder,
     ) -> Taken<RestartsProof> {
         let workloads = recorder.plan().restarts.as_ref().map(|it| it.workloads.clone()).unwrap_or_default();
@@ -44,6 +45,10 @@ impl Take for RestartOperators {
         }
         for open in round.done.iter().filter_map(Restart::left_open) {
             recorder.note(open.says)?;
+        }
+        // `spare-pods` checks them after its own changes.
+        if recorder.plan().steps().all(|it| it.kind != StepKind::SparePods) {
+            ensure_routes_still_work(session, step, recorder).await?;
         }
         let started = round.done.iter().filter(|it| it.outcome == RestartOutcome::Started).count();
         Ok(RestartsProof { says: format!("{started} of {total} start on the current version"), restarts: round.done })

@@ -17,6 +17,7 @@ use crate::steps::drain::ensure_still_drained;
 use crate::steps::exchange_pods::{exchange_pods, spare_owner};
 use crate::steps::move_dns::{move_dns, wait_for_own_dns};
 use crate::steps::reboot::{NEEDLESS, is_reboot_needless};
+use crate::steps::route_recheck::ensure_routes_still_work;
 use crate::steps::wait::Wait;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -26,12 +27,7 @@ const WITHOUT_BALANCER: (&str, &str) =
     ("a load balancer", "its Ingress routes are unavailable on that node until the new pod is ready");
 
 impl Take for SparePods {
-    async fn take(
-        session: &mut Session,
-        gate_states: &mut GateStates,
-        step: &Step,
-        recorder: &mut Recorder,
-    ) -> Taken<MoveProof> {
+    async fn take(session: &mut Session, _: &mut GateStates, step: &Step, recorder: &mut Recorder) -> Taken<MoveProof> {
         ensure_still_drained(session, step, recorder).await?;
         if recorder.plan().goal != Goal::Reboot {
             return start_spare_pods(session, step, recorder).await;
@@ -41,7 +37,7 @@ impl Take for SparePods {
         }
         // CoreDNS moves only for a reboot that can follow.
         wait_until_node_can_go(session, recorder).await?;
-        move_dns(session, gate_states, step, recorder).await
+        move_dns(session, step, recorder).await
     }
 
     /// The objects of the gates go too.
@@ -85,6 +81,7 @@ async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Rec
         }
     }
     exchange_pods(session, dns == [SpareState::Ready], recorder).await?;
+    ensure_routes_still_work(session, step, recorder).await?;
     let [dns, balancers] = [dns, balancers].map(|states| states.iter().filter(|it| **it == SpareState::Ready).count());
     let says = format!("{dns} for DNS, {balancers} for load balancers");
     Ok(MoveProof { says, dns: Some(dns), balancers: Some(balancers), ..MoveProof::default() })
