@@ -169,6 +169,10 @@ pub struct Chart {
     /// The Helm release that its jobs install, with its namespace. `None` if the controller leaves the chart alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
+    /// What its job does with a failed release: `reinstall`, `abort` or `retry`. `None` if the controller leaves the chart
+    /// alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure_policy: Option<String>,
 }
 
 /// The values that users set for one chart. Only their names are kept, because the values may be secrets.

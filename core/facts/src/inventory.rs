@@ -23,6 +23,7 @@ impl ObjectFacts {
         match self {
             Self::Read(inventory) => HelmReleases {
                 pending_releases: inventory.pending_releases.clone(),
+                failed_releases: inventory.failed_releases.clone(),
                 releases: inventory.releases.clone(),
                 release_charts: inventory.release_charts.clone(),
             },
@@ -34,6 +35,7 @@ impl ObjectFacts {
         match self {
             Self::Read(inventory) => {
                 inventory.pending_releases = new.pending_releases;
+                inventory.failed_releases = new.failed_releases;
                 inventory.releases = new.releases;
                 inventory.release_charts = new.release_charts;
             }
@@ -46,6 +48,8 @@ impl ObjectFacts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HelmReleases {
     pub pending_releases: Option<Vec<HelmRelease>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_releases: Option<Vec<HelmRelease>>,
     pub releases: Option<Vec<ReleaseApis>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_charts: Option<Vec<ReleaseChart>>,
@@ -73,6 +77,9 @@ pub struct Inventory {
     pub nodes: Vec<StoredNode>,
     /// Helm releases that have been pending for longer than Helm works; `None` if Helm's records could not be read.
     pub pending_releases: Option<Vec<HelmRelease>>,
+    /// Helm releases whose last operation failed or was interrupted; `None` if Helm's records could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_releases: Option<Vec<HelmRelease>>,
     /// Helm releases that use APIs that are not stable; `None` if Helm's records could not be read.
     pub releases: Option<Vec<ReleaseApis>>,
     /// The chart of each Helm release whose record could be decoded; `None` if Helm's records could not be read.
@@ -202,6 +209,15 @@ pub struct HelmRelease {
     pub revision: u64,
     /// Such as `pending-upgrade`.
     pub status: String,
+}
+
+impl HelmRelease {
+    /// Whether a job of K3s applies the chart's failure policy to a release with this status (`helm_update` in `entry` of
+    /// k3s-io/klipper-helm). It retries a `pending-upgrade` once before that.
+    #[must_use]
+    pub fn counts_as_failed(status: &str) -> bool {
+        matches!(status, "failed" | "unknown" | "uninstalling" | "pending-install" | "pending-rollback")
+    }
 }
 
 /// The APIs that the newest revision of a Helm release uses.

@@ -48,6 +48,7 @@ impl ReleaseTally {
     #[must_use]
     pub fn finish(self, now_unix: i64) -> HelmReleases {
         let (mut pending, mut releases, mut charts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut failed = Vec::new();
         for Revision { labels, created_unix, content } in self.newest.into_values() {
             let (apis, chart) = content.map(|content| (content.apis, content.chart)).unzip();
             if let Some(chart) = chart.flatten() {
@@ -58,10 +59,21 @@ impl ReleaseTally {
                 releases.push(ReleaseApis { namespace, name, revision: labels.revision, apis });
             }
             let is_old = created_unix.is_none_or(|created| now_unix.abs_diff(created) >= WORKS_FOR_SECONDS);
-            if labels.status.starts_with("pending-") && is_old {
+            let is_pending = labels.status.starts_with("pending-");
+            // A job marks a pending release as failed before it retries. An upgrade may start a second job just then.
+            let has_failed = if is_pending { is_old } else { HelmRelease::counts_as_failed(&labels.status) };
+            if has_failed {
+                failed.push(labels.clone());
+            }
+            if is_pending && is_old {
                 pending.push(labels);
             }
         }
-        HelmReleases { pending_releases: Some(pending), releases: Some(releases), release_charts: Some(charts) }
+        HelmReleases {
+            pending_releases: Some(pending),
+            failed_releases: Some(failed),
+            releases: Some(releases),
+            release_charts: Some(charts),
+        }
     }
 }

@@ -200,6 +200,7 @@ impl Tally {
             webhooks,
             nodes,
             pending_releases: helm.pending_releases,
+            failed_releases: helm.failed_releases,
             releases: helm.releases,
             release_charts: helm.release_charts,
             blocking_budgets: lists.blocking_budgets,

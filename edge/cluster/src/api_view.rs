@@ -7,7 +7,8 @@ use crate::gather::Missing;
 use crate::{Api, ClusterError, Kubeconfig};
 
 /// What depends on Helm's records, by its name in rules.
-const OF_HELM: [&str; 3] = ["users.releases", "objects.releases", "objects.pending_releases"];
+const OF_HELM: [&str; 4] =
+    ["users.releases", "objects.releases", "objects.pending_releases", "objects.failed_releases"];
 
 impl Api {
     /// Returns the facts, and a note for each read that failed for another reason than a missing permission.

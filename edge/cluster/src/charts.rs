@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::chart_jobs::{INSTALL_PREFIX, has_condition};
 use crate::helm_records::{DEPLOYED, Revision};
+use crate::reinstalls::failure_policy;
 use crate::{Api, ClusterError, Read};
 
 /// Each costs one more read of a record.
@@ -26,6 +27,7 @@ impl Api {
     /// All charts for the facts, sorted by name.
     pub async fn charts(&self) -> Result<Vec<Chart>, ClusterError> {
         let (charts, jobs) = tokio::try_join!(self.helm_charts(), self.install_jobs())?;
+        let configs = if charts.is_empty() { Vec::new() } else { self.chart_configs().await? };
         let facts = |chart: &DynamicObject| Chart {
             name: full_name(chart),
             floats: floats(chart),
@@ -33,6 +35,7 @@ impl Api {
                 .filter(|_| spec(chart, "jobImage").is_empty())
                 .and_then(|it| it.image.clone()),
             release: is_managed(chart).then(|| format!("{}/{}", target_namespace(chart), chart.name_any())),
+            failure_policy: is_managed(chart).then(|| failure_policy(chart, &configs).to_owned()),
         };
         let mut found: Vec<Chart> = charts.iter().map(facts).collect();
         found.sort_by(|a, b| a.name.cmp(&b.name));
@@ -73,8 +76,12 @@ impl Api {
     }
 
     /// Deletes the job of a chart, so that the controller makes a new one. A job that has taken its place meanwhile stays.
+    /// So does one whose release has failed meanwhile, because the new job would uninstall it.
     pub async fn delete_ended_job(&self, chart: &ChartState) -> Result<(), ClusterError> {
         let (Some((namespace, name)), Some(uid)) = (chart.job.split_once('/'), &chart.ended_job) else { return Ok(()) };
+        if self.reinstalls().await?.iter().any(|it| it.chart == chart.name) {
+            return Ok(());
+        }
         let only_this =
             DeleteParams::background().preconditions(Preconditions { uid: Some(uid.clone()), resource_version: None });
         let jobs = kube::Api::<Job>::namespaced(self.client.clone(), namespace);
@@ -113,7 +120,7 @@ fn state(chart: &DynamicObject, job: Option<&Job>, newest: Option<&Revision>) ->
 }
 
 /// The controller leaves the other charts as they are (`shouldManage` in its `pkg/controllers/chart/chart.go`).
-fn is_managed(chart: &DynamicObject) -> bool {
+pub(crate) fn is_managed(chart: &DynamicObject) -> bool {
     chart.metadata.deletion_timestamp.is_none()
         && !chart.annotations().contains_key("helmcharts.helm.cattle.io/unmanaged")
 }
@@ -144,14 +151,14 @@ pub(crate) fn spec<'a>(chart: &'a DynamicObject, field: &str) -> &'a str {
 }
 
 /// The namespace of the chart's Helm release.
-fn target_namespace(chart: &DynamicObject) -> String {
+pub(crate) fn target_namespace(chart: &DynamicObject) -> String {
     match spec(chart, "targetNamespace") {
         "" => chart.namespace().unwrap_or_default(),
         target => target.to_owned(),
     }
 }
 
-fn full_name(chart: &DynamicObject) -> String {
+pub(crate) fn full_name(chart: &DynamicObject) -> String {
     format!("{}/{}", chart.namespace().unwrap_or_default(), chart.name_any())
 }
 

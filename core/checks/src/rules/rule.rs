@@ -85,7 +85,7 @@ fn all_operations() -> Vec<Operation> {
 /// The members of the variable `users` that come from objects.
 const USERS_IN_OBJECTS: &[&str] = &["releases", "managers"];
 /// The members of the variable `objects` that come from Helm's records.
-const HELM_IN_OBJECTS: &[&str] = &["pending_releases", "releases"];
+const HELM_IN_OBJECTS: &[&str] = &["failed_releases", "pending_releases", "releases"];
 /// The members of the variable `users` that come from folders of manifests.
 const USERS_IN_FOLDERS: &[&str] = &["files", "templates"];
 /// The fact that Belay reads only for `check --deep` and for a plan.

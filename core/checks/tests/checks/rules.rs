@@ -117,13 +117,17 @@ fn names(rule: &Rule) -> BTreeSet<String> {
 
 /// Facts whose absence is an answer: no run is open (`check.rs` tests that only root can know this), the user did not ask for a
 /// deep check, and the datastore has no problem, or is not an external one.
-const ABSENCE_IS_AN_ANSWER: [&str; 17] = [
+const ABSENCE_IS_AN_ANSWER: [&str; 19] = [
+    // Only a reboot or a restore lacks it. An upgrade that cannot read the objects records why.
+    "/objects",
     // An empty list is left out.
     "/cluster/hindrances",
     "/nodes/0/around/next_boot/lost_mounts",
     "/cluster/upgrade_tools/0/at_work_on",
     "/nodes/0/around/next_boot/returning_swap",
     "/nodes/0/around/next_boot/wrong_sysctls",
+    // The controller leaves that chart alone, or 85747f3d saved the facts. The check before each stop reads it again.
+    "/cluster/charts/0/failure_policy",
     // `belay-sqlite-unchecked` tells of it.
     "/nodes/0/datastore/integrity",
     // Facts that 6c6a90c saved lack it.

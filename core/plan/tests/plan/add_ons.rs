@@ -40,6 +40,7 @@ fn a_node_gets_the_images_that_change_and_from_an_archive_all_that_run() {
         floats: false,
         job_image: Some("rancher/klipper-helm:v1".into()),
         release: None,
+        failure_policy: None,
     };
     facts.cluster.as_mut().unwrap().charts = Some(vec![chart.clone(), chart]);
     let found = add_ons(&facts, 0);

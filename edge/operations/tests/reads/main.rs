@@ -27,6 +27,7 @@ mod planning;
 mod policy_loop;
 mod probes;
 mod rehearsal;
+mod reinstalls;
 mod replica_sets;
 mod restarts;
 mod resumed_restore;

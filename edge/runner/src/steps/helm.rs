@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use belay_cluster::{ClusterError, Reinstall};
 use belay_engine::Fault;
 use belay_facts::Span;
 use belay_plan::{Goal, WayClass};
@@ -22,7 +23,8 @@ const MAX_WAIT_FOR_API: Span = Span::seconds(180);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(500);
 
-/// An upgrade or a reboot fails if Helm continues to work, or if Belay cannot find out. A rollback proceeds in both cases.
+/// An upgrade or a reboot fails if Helm continues to work, or if Belay cannot find out. An upgrade also fails if
+/// the jobs that it starts would uninstall a release. A rollback proceeds in all these cases.
 pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result<(), Fault> {
     let (plan, cluster) = (recorder.plan(), session.cluster.before.cluster.as_ref());
     let goes_back = recorder.state().turn().is_some() || plan.goal == Goal::Restore;
@@ -31,16 +33,22 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
         return Ok(());
     }
     let wait = Wait::begin(if goes_back { MAX_WAIT_IN_ROLLBACK } else { MAX_WAIT }, POLL);
+    let reruns_jobs = plan.goal == Goal::Upgrade && !goes_back;
     let mut answered = Instant::now();
     loop {
         let now = session.clock.wall();
-        let asked = tokio::time::timeout(ANSWER_TIMEOUT, async { session.cluster.api().await?.helm_work(now).await });
+        let asked = tokio::time::timeout(ANSWER_TIMEOUT, async {
+            let api = session.cluster.api().await?;
+            let work = api.helm_work(now).await?;
+            let reinstalls = if reruns_jobs && work.is_none() { api.reinstalls().await? } else { Vec::new() };
+            Ok::<_, ClusterError>((work, reinstalls))
+        });
         let work = match asked
             .await
             .map_or_else(|_| Err("the API did not respond".to_owned()), |it| it.map_err(|it| it.to_string()))
         {
-            Ok(None) => return Ok(()),
-            Ok(Some(work)) => {
+            Ok((None, reinstalls)) => return refuse_reinstalls(session.node(), &reinstalls),
+            Ok((Some(work), _)) => {
                 answered = Instant::now();
                 work
             }
@@ -60,4 +68,14 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
         let hint = "let Helm finish, then run the same command again. See: k3s kubectl get jobs -A";
         return Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint));
     }
+}
+
+fn refuse_reinstalls(node: &str, reinstalls: &[Reinstall]) -> Result<(), Fault> {
+    if reinstalls.is_empty() {
+        return Ok(());
+    }
+    let releases: Vec<String> = reinstalls.iter().map(|it| format!("{} (status {})", it.release, it.status)).collect();
+    let why = format!("K3s would uninstall the Helm release {}, with its CRDs and claims", releases.join(", "));
+    Err(Fault::refused(format!("{node} was not upgraded: {why}"))
+        .with_hint("for a fix that keeps the data, run: belay check"))
 }
