@@ -48,6 +48,7 @@ const HOUSES: [House; 5] = [
             "steps",
             "gates",
             "since",
+            "vanished",
             "leftover_pods",
             "session",
             "restarts",

@@ -10,7 +10,7 @@ use belay_steps::{
     Baseline, BaselineProof, Drain, KnownSite, Reboot, Restart, RestartOperators, RestartOutcome, SparePods, Stage,
     StageProof, Start, StartProof, Unsettled,
 };
-use belay_vitals::{HealthBaseline, full_name};
+use belay_vitals::{HealthBaseline, Owners, full_name};
 
 use crate::{Record, RunState, done_at, first_intent};
 
@@ -42,6 +42,8 @@ pub struct Expectation {
     /// The workloads from before the stop.
     pub workloads: Vec<Workload>,
     pub unsettled: Unsettled,
+    /// The CRDs and Helm releases before the first stop of the run.
+    pub owners: Option<Owners>,
     /// The sites that answered before the stop.
     pub sites: Vec<KnownSite>,
     /// The names of the addresses in the cluster that the node reached before the stop.
@@ -68,6 +70,7 @@ pub struct Proofs {
     has_rebooted: bool,
     workloads: Vec<Workload>,
     unsettled: Unsettled,
+    owners: Option<Owners>,
     sites: Vec<KnownSite>,
     reached: BTreeSet<String>,
     posture: Reading,
@@ -109,6 +112,7 @@ impl Proofs {
             let health = baseline.evidence(GateName::ObjectHealth, |it| it.health);
             proofs.health.add_later(health.map_err(|why| unreadable_baseline(node, why))?.unwrap_or_default());
             unsettled.extend(baseline.unsettled);
+            proofs.owners = proofs.owners.or(baseline.owners);
             proofs.restarts.extend(state.proof::<RestartOperators>(node)?.into_iter().flat_map(|it| it.restarts));
         }
         // What the release broke or opened at the turn of an earlier server is no excuse at this one.
@@ -170,6 +174,7 @@ impl Expectation {
             is_earlier: goes_back || plan.goal == Goal::Restore,
             workloads: proofs.workloads,
             unsettled: proofs.unsettled,
+            owners: proofs.owners,
             sites: proofs.sites,
             reached: proofs.reached,
             own_checks: plan.checks.clone(),

@@ -19,19 +19,14 @@ const MANAGERS_OF_K3S: [&[u8]; 8] = [
 ];
 /// K3s sets it on all that it makes from its manifests and in its controllers, and makes those objects again.
 const APPLIED_BY_K3S: &str = "objectset.rio.cattle.io/hash";
+const RELEASE_NAME: &str = "meta.helm.sh/release-name";
+const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
 impl Object<'_> {
     /// `None` if it does not say who has written it.
     #[must_use]
     pub fn author(&self) -> Option<Author> {
         let meta = self.meta();
-        let annotation = |name| self.body().get(METADATA)?.pair(ANNOTATIONS, name).map(Value::raw);
-        let (release, namespace) = match meta.label("owner") {
-            Some(b"helm") => (meta.label("name"), Some(meta.namespace)),
-            _ => (annotation("meta.helm.sh/release-name"), annotation("meta.helm.sh/release-namespace")),
-        };
-        let is_of_chart = release.is_some_and(|name| CHARTS_OF_K3S.contains(&name))
-            && namespace.is_none_or(|it| it == b"kube-system");
         // The canary volume has its name from the provisioner.
         let claim =
             self.body().at(&[Field(2, "spec"), Field(4, "claimRef")]).filter(|_| self.kind == "PersistentVolume");
@@ -40,12 +35,39 @@ impl Object<'_> {
             of_claim(Field(2, "namespace")).zip(of_claim(Field(3, "name"))).unwrap_or((meta.namespace, meta.name));
         let is_of_belay = place.0 == b"kube-system" && place.1.starts_with(b"belay-");
         let is_applied =
-            meta.label(APPLIED_BY_K3S).is_some() && annotation("objectset.rio.cattle.io/owner-gvk").is_some();
-        if meta.owner.is_some() || is_applied || is_of_chart || is_of_belay || self.kind == "Node" {
+            meta.label(APPLIED_BY_K3S).is_some() && self.annotation("objectset.rio.cattle.io/owner-gvk").is_some();
+        if meta.owner.is_some() || is_applied || self.is_of_packaged_chart() || is_of_belay || self.kind == "Node" {
             return Some(Author::System);
         }
         let is_k3s = |name: &[u8]| MANAGERS_OF_K3S.iter().any(|it| name.starts_with(it));
         meta.managers().map(|it| if is_k3s(it.name) { Author::System } else { Author::User }).min()
+    }
+
+    /// Whether it is part of a chart that K3s brings, or Helm's record of one.
+    #[must_use]
+    pub fn is_of_packaged_chart(&self) -> bool {
+        let meta = self.meta();
+        let (release, namespace) = match meta.label("owner") {
+            Some(b"helm") => (meta.label("name"), Some(meta.namespace)),
+            _ => (self.annotation(RELEASE_NAME), self.annotation(RELEASE_NAMESPACE)),
+        };
+        release.is_some_and(|name| CHARTS_OF_K3S.contains(&name)) && namespace.is_none_or(|it| it == b"kube-system")
+    }
+
+    /// The Helm release that installed it, with its namespace.
+    #[must_use]
+    pub fn helm_release(&self) -> Option<String> {
+        let (namespace, name) = (self.annotation(RELEASE_NAMESPACE)?, self.annotation(RELEASE_NAME)?);
+        Some(format!("{}/{}", namespace.escape_ascii(), name.escape_ascii()))
+    }
+
+    #[must_use]
+    pub fn uid(&self) -> Option<String> {
+        Some(self.body().at(&[METADATA, Field(5, "uid")])?.text().into_owned())
+    }
+
+    fn annotation(&self, name: &str) -> Option<&[u8]> {
+        self.body().get(METADATA)?.pair(ANNOTATIONS, name).map(Value::raw)
     }
 
     /// A digest that stays the same while only its status changes. `None` for a kind without generations.
@@ -53,7 +75,7 @@ impl Object<'_> {
     pub fn digest_without_status(&self) -> Option<Digest> {
         let metadata = self.body().get(METADATA)?;
         let generation = Some(metadata.get(Field(7, "generation"))?.number()).filter(|it| *it > 0)?;
-        let mut parts = vec![metadata.get(Field(5, "uid"))?.text().into_owned()];
+        let mut parts = vec![self.uid()?];
         for field in [LABELS, ANNOTATIONS] {
             metadata.pairs(field, |name, value| parts.push(format!("{}={}", name.escape_ascii(), value.text())));
         }

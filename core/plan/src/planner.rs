@@ -75,7 +75,7 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         gates.push(GateName::Checks);
     }
     if node.has_api() {
-        gates.push(GateName::ObjectHealth);
+        gates.extend([GateName::UserObjects, GateName::ObjectHealth]);
     }
     if add_ons.is_some() && node.has_api() {
         gates.push(GateName::AddOns);
@@ -198,7 +198,7 @@ pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
         // Only an upgrade has it. A restore must be able to bring back a version that is less secure.
         GateName::Posture => false,
         // They verify a new version.
-        GateName::ObjectHealth | GateName::CanaryVolume | GateName::Operators => false,
+        GateName::UserObjects | GateName::ObjectHealth | GateName::CanaryVolume | GateName::Operators => false,
         _ => true,
     });
     gates.partition(|gate| match gate {

@@ -5,12 +5,23 @@ use belay_facts::Author;
 use belay_plan::{Goal, StepKind, WayClass};
 
 use crate::count;
-use crate::model::{Lost, NodeReport, Report, StepOutcome, StepReport, yours_counted};
+use crate::model::{Lost, NodeReport, Report, StepOutcome, StepReport, Vanished, yours_counted};
 use crate::proof::level_words;
 
 /// Whether objects were lost, and where they are.
 #[must_use]
 pub fn data_impact(report: &Report) -> String {
+    let Some(vanished) = report.vanished.as_ref().and_then(Vanished::sentence) else { return of_datastore(report) };
+    let has_discarded = |lost: &Lost| !lost.complete || lost.unlisted > 0 || lost.by(Author::User).next().is_some();
+    if report.lost().is_some_and(has_discarded) { format!("{vanished}. {}", of_datastore(report)) } else { vanished }
+}
+
+/// What Belay itself has done to the datastore.
+fn of_datastore(report: &Report) -> String {
+    let untouched = match report.vanished {
+        Some(_) => "Nothing was lost",
+        None => "The datastore was kept; its objects were not compared",
+    };
     let Some(first) = report.nodes.first() else { return String::new() };
     if let Some(lost) = report.lost() {
         return lost.given_up_sentence().unwrap_or_else(|| discarded(lost));
@@ -20,8 +31,8 @@ pub fn data_impact(report: &Report) -> String {
     match report.state() {
         _ if report.goal == Goal::Backup => backup_data(first),
         Some(EndState::Unchanged) if !report.is_halted() => "Unchanged".to_owned(),
-        Some(EndState::Unchanged) => "Nothing was lost".to_owned(),
-        Some(EndState::Committed | EndState::Restored) if exchanges().all(was_refused) => "Nothing was lost".to_owned(),
+        Some(EndState::Unchanged) => untouched.to_owned(),
+        Some(EndState::Committed | EndState::Restored) if exchanges().all(was_refused) => untouched.to_owned(),
         Some(EndState::Committed | EndState::Restored) => {
             "The earlier datastore was restored; the discarded writes are not known".to_owned()
         }

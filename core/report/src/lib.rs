@@ -21,7 +21,7 @@ pub use measured_run::measured_run;
 pub use model::{
     ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
     JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, Receipt, Report,
-    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, restore_effects,
+    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, Vanished, restore_effects,
 };
 pub use proof::{level_words, proof_summary};
 pub use quantity::{

@@ -26,6 +26,7 @@ mod sites;
 mod step;
 mod turn;
 mod unmeasured;
+mod vanished;
 
 pub use api::{ApiGap, Direction, OutageReport};
 pub use belay_steps::Disturbed;
@@ -42,6 +43,7 @@ pub use receipt::Receipt;
 pub use step::{Attempt, Found, StepOutcome, StepReport};
 pub use turn::TurnReport;
 pub use unmeasured::Unmeasured;
+pub use vanished::Vanished;
 
 /// The verdict of a run in progress names the current step of at most this many nodes.
 const MAX_UNDER_WAY: usize = 3;
@@ -91,6 +93,8 @@ pub struct Report {
     pub preview: Option<Preview>,
     /// What happened to the pods that ran before.
     pub disturbed: Option<Disturbed>,
+    /// `None` if the objects were not compared.
+    pub vanished: Option<Vanished>,
     /// How the Ingress routes answered.
     pub sites: Vec<WatchedSite>,
     /// What got worse, better and different about security, on each node that the new version has run on.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_facts::{Span, Workload};
-use belay_vitals::{Counted, PodLife};
+use belay_vitals::{Counted, Owners, PodLife};
 use serde::{Deserialize, Serialize};
 
 use crate::{Applies, Declaration, Evidence, GateAnswer, GateName, Idempotence, Run};
@@ -35,6 +35,9 @@ pub struct BaselineProof {
     pub workloads: Option<Vec<Workload>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unsettled: Option<Unsettled>,
+    /// The CRDs and Helm releases. Only the first node of a run has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owners: Option<Owners>,
     /// The pods of the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pods: Option<Vec<PodLife>>,

@@ -27,6 +27,8 @@ macro_rules! with_gates {
             /// Has the new version opened no hole, such as anonymous access or a new port? Only asked on the way forward of
             /// an upgrade or a rehearsal. The old version may be the less secure one.
             Posture "posture" posture [Baseline Gate Soak AgainstBaseline],
+            /// Has none of the users' objects been deleted with its CRD or Helm release?
+            UserObjects "user-objects" user_objects [Soak AgainstBaseline],
             /// Does the cluster's DNS answer on the node?
             Dns "dns" dns [Baseline Gate Soak WayBack],
             /// Does the node still reach pods on every node, the cluster's services, and external databases?
@@ -117,6 +119,7 @@ impl GateName {
             Self::Datastore => "Datastore writes",
             Self::Objects => "Stored objects",
             Self::Posture => "Security posture",
+            Self::UserObjects => "Your objects",
             Self::Dns => "Cluster DNS",
             Self::Network => "Pod network",
             Self::Workloads => "Workloads",

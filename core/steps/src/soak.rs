@@ -20,7 +20,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
         Run::Rehearsal,
     ]),
     precondition: "every health check passed",
-    effect: "takes the spare DNS pod out of the Service, creates and deletes a volume, and replaces one pod of each operator",
+    effect: "takes the spare DNS pod out of the Service, creates and deletes a volume, and tests the operators again",
     proof: "the health checks kept passing",
     undo: "none needed",
     idempotence: Idempotence::Repeat,

@@ -54,6 +54,7 @@ mod operators;
 mod outage;
 mod own_job;
 mod own_object;
+mod owners;
 mod placement;
 mod pod_activity;
 mod pod_copy;

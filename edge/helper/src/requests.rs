@@ -19,6 +19,7 @@ pub(crate) mod inventory;
 pub(crate) mod load_watch;
 pub(crate) mod observe;
 pub(crate) mod on_clone;
+pub(crate) mod owned_objects;
 pub(crate) mod planner;
 pub(crate) mod port_watch;
 pub(crate) mod prune;

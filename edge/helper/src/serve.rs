@@ -39,6 +39,7 @@ use crate::requests::directories::directory_state;
 use crate::requests::dns_watch::DnsWatch;
 use crate::requests::load_watch::LoadWatch;
 use crate::requests::on_clone::ChannelClone;
+use crate::requests::owned_objects::owned_objects;
 use crate::requests::port_watch::PortWatch;
 use crate::requests::{
     abandon, approve, audit, cluster_facts, config_export, earlier, error_log, imported, planner, prune, read_backup,
@@ -275,6 +276,7 @@ fn answer_request<W: Write>(
         }
         Request::Directories { paths } => Ok(Reply::Directories(paths.iter().map(|it| directory_state(it)).collect())),
         Request::LostValues { run } => Ok(Reply::LostValues(crate::datastore::lost::kept_values(places, run))),
+        Request::OwnedObjects { run, owners } => owned_objects(places, run, owners).map(Reply::OwnedObjects),
         Request::Objects { fresh, within } => {
             Ok(Reply::Objects(Box::new(crate::requests::inventory::inventory(places, *fresh, within.duration())?)))
         }

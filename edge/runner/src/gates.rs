@@ -73,6 +73,9 @@ fn ask_once<'a>(
         GateName::Datastore => Box::pin(datastore::ask(helper, cluster, node, &mut rehearsing.webhooks)),
         GateName::Objects => Box::pin(objects::ask(cluster, rehearsing, objects)),
         GateName::Posture => Box::pin(posture::ask(helper, cluster, node, expected)),
+        GateName::UserObjects => {
+            Box::pin(user_objects::ask(helper, cluster, (&node.run, servers.all()), user_objects, expected))
+        }
         GateName::Dns => Box::pin(dns::ask(helper, cluster)),
         GateName::Network => Box::pin(network::ask(helper, cluster, node, network, connections, expected)),
         GateName::Workloads => Box::pin(workloads::ask(cluster, node, expected)),

@@ -17,6 +17,7 @@ mod sites;
 mod steps;
 mod stored_copy;
 pub mod timer;
+mod vanished;
 
 pub use belay_cluster::{
     Api, ClusterError, EnrolmentPod, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition,
@@ -52,3 +53,4 @@ pub use session::ServerNode;
 pub use since::{gather_since, publish_worse, worse_than_before};
 pub use sites::own_cluster::{add_unwatched, leads_into_cluster};
 pub use stored_copy::{Identities, StoredCopy, Unopened, encryptor, read_recipients};
+pub use vanished::{Compared, compare_objects};

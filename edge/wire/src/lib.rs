@@ -31,8 +31,8 @@ pub use load::LoadLook;
 pub use port::{PortClosed, PortHistory};
 pub use relay::Relay;
 pub use reply::{
-    BackupListing, Difference, Fault, FaultKind, Held, Inspection, LostValues, Observation, PemFile, Progress, Reply,
-    StepProbe, VirtualAddress,
+    BackupListing, Difference, Fault, FaultKind, Held, Inspection, LostValues, Observation, OwnedObjects, PemFile,
+    Progress, Reply, StepProbe, VirtualAddress,
 };
 pub use request::{Approve, HELLO_VERSION, Mutation, Request, Way};
 pub use under_way::{StartupWork, Work};

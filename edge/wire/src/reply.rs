@@ -101,6 +101,7 @@ pub enum Reply {
     /// One state for each path of the request.
     Directories(Vec<DirectoryState>),
     LostValues(LostValues),
+    OwnedObjects(OwnedObjects),
     Earlier(Box<Earlier>),
     Abandonment(Abandonment),
     Objects(Box<Inventory>),
@@ -238,6 +239,15 @@ pub struct VirtualAddress {
     pub address: IpAddr,
     /// The node's own address.
     pub own: IpAddr,
+}
+
+/// Objects in a backup, with the content of as many as fit into one answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnedObjects {
+    pub objects: Vec<belay_vitals::OwnedObject>,
+    /// The number of further objects.
+    pub unlisted: u64,
+    pub values: LostValues,
 }
 
 /// Objects as the datastore had them, in base64, by their keys.

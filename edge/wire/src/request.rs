@@ -1,6 +1,7 @@
 //! What a coordinator can ask of a helper.
 
 use belay_facts::{Coordinator, CopyKind, Digest, Retention, Span};
+use belay_vitals::DeletedOwners;
 use serde::{Deserialize, Serialize};
 
 use crate::{HookCall, NodeTarget, Op};
@@ -108,6 +109,8 @@ pub enum Request {
     Directories { paths: Vec<String> },
     /// Asks for the content of the users' objects that the way back of a run has lost. Answer: `Reply::LostValues`.
     LostValues { run: String },
+    /// Asks for the users' objects in the backup of a run that belong to these owners. Answer: `Reply::OwnedObjects`.
+    OwnedObjects { run: String, owners: DeletedOwners },
     /// Asks for the objects of the cluster, read from its datastore. The helper reads the latest copy of the last day.
     /// It reads the datastore in use if there is no such copy, or if `fresh` is set. Answer: `Reply::Objects`.
     Objects { fresh: bool, within: Span },

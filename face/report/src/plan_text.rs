@@ -140,11 +140,12 @@ pub fn caveats_text(plan: &Plan, style: Style) -> String {
     let servers = || plan.nodes.iter().filter(|node| node.way_back.class != WayClass::Swap);
     let nodes = || plan.nodes.iter();
     let unrestarted = nodes().flat_map(|node| &node.restarts).flat_map(|it| it.skipped.keys().cloned());
+    let copies = nodes().flat_map(|node| &node.restarts).any(|it| it.copies);
     let rows: [(&str, BTreeSet<String>); 7] = [
         ("skipped", servers().flat_map(|node| gates(node).1).map(|gate| format!("health check {gate}")).collect()),
         ("untested", nodes().flat_map(|node| node.unwatched.clone()).collect()),
         ("skipped", nodes().flat_map(|node| node.skipped_checks.clone()).collect()),
-        ("no restart", unrestarted.collect()),
+        (if copies { "no copy" } else { "no restart" }, unrestarted.collect()),
         ("accepted", nodes().flat_map(|node| &node.accepted).map(|risk| risk.rule.clone()).collect()),
         (
             "no rollback",

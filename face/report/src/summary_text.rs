@@ -39,7 +39,7 @@ fn noticed(report: &Report) -> Option<String> {
 
 pub(crate) fn outcome_mark(report: &Report) -> Mark {
     match report.worst_node().and_then(crate::NodeReport::state).filter(|_| report.end.is_some()) {
-        Some(EndState::Committed) if report.left_open.is_empty() => Mark::Yes,
+        Some(EndState::Committed) if report.left_open.is_empty() && !report.has_vanished_objects() => Mark::Yes,
         Some(EndState::Restored) => Mark::Back,
         Some(EndState::NeedsHuman) => Mark::No,
         Some(EndState::Unchanged) if report.exit_code != Some(0) => Mark::No,
@@ -58,10 +58,9 @@ fn length(blocks: &[Block]) -> usize {
 }
 
 fn next_blocks(report: &Report, style: Style) -> Vec<Block> {
-    let saved = report.lost().and_then(|lost| lost.saved.as_ref()).map(|saved| saved.command.as_str());
     let block = |(index, step): (usize, &String)| {
         // A command that is broken over two lines cannot be copied.
-        let command = saved.filter(|it| !it.is_empty() && step.ends_with(it));
+        let command = report.reapply_commands().find(|it| step.ends_with(it));
         let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
         let words = capitalised(step.trim_end_matches(command.unwrap_or("\n")));
         let lines: Vec<String> = wrapped(&words, style).into_iter().chain(command.map(|it| style.plain(it))).collect();

@@ -58,6 +58,7 @@ impl Report {
             follow_ups: Vec::new(),
             without: Vec::new(),
             later: None,
+            vanished: None,
             later_notes: Vec::new(),
         })
     }

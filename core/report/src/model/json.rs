@@ -32,7 +32,7 @@ impl Serialize for Report {
         fields!(map, first: steps gates turn fall went_back_by api);
         fields!(map, self: [client_gap] [dns]);
         fields!(map, first: way_back restore expect receipt copied lost stays artifacts accepted);
-        fields!(map, self: findings [advisories] preview disturbed [sites]);
+        fields!(map, self: findings [advisories] preview disturbed [vanished] [sites]);
         fields!(map, first: [changes]);
         fields!(map, self: [posture]);
         fields!(map, first: [loads]);

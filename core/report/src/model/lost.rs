@@ -74,6 +74,17 @@ pub struct SavedObjects {
     pub left_out: Vec<String>,
 }
 
+impl SavedObjects {
+    pub(super) fn next_steps(&self, source: &str) -> Vec<String> {
+        let apply =
+            (self.objects > 0).then(|| format!("to reapply {}{source}: {}", yours_counted(self.objects), self.command));
+        let lacks = self.left_out.first().map(|first| {
+            format!("Belay could not export {} for kubectl, such as {first}.", yours_counted(self.left_out.len()))
+        });
+        apply.into_iter().chain(lacks).collect()
+    }
+}
+
 /// For each kind of change since the backup, how a restore affects such an object, in singular and plural.
 const EFFECTS: [(&str, &str, &str); 3] = [
     ("deleted", "is recreated", "are recreated"),
@@ -207,13 +218,8 @@ impl Report {
         let (Some(lost), Some(saved)) = (self.nodes.first_mut().and_then(|it| it.lost.as_mut()), saved) else {
             return self;
         };
-        let apply =
-            (saved.objects > 0).then(|| format!("to reapply {}: {}", yours_counted(saved.objects), saved.command));
-        let lacks = saved.left_out.first().map(|first| {
-            format!("Belay could not export {} for kubectl, such as {first}.", yours_counted(saved.left_out.len()))
-        });
+        let more = saved.next_steps("");
         lost.saved = Some(saved);
-        let more: Vec<String> = apply.into_iter().chain(lacks).collect();
         // They can be applied only to a cluster that works.
         if matches!(self.state(), Some(EndState::Committed | EndState::Restored)) && self.left_open.is_empty() {
             put_first(&mut self.next, more)

@@ -9,7 +9,7 @@ use crate::datastore::{Datastore, DatastoreError};
 
 mod content;
 
-pub(crate) use content::{keep_values, kept_values};
+pub(crate) use content::{MAX_VALUES, keep_values, kept_values};
 
 /// The list of a put-back, kept in `lost.json` beside the node's journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ impl Lost {
     }
 }
 
-enum Kind {
+pub(crate) enum Kind {
     /// Kine's own row, or the apiserver's probe of it.
     Own,
     /// What a running cluster writes by itself all the time, and what is no object of the API.
@@ -121,7 +121,7 @@ enum Kind {
 }
 
 /// What a key of the datastore is. Kubernetes' form is `/registry/[group/]resource/[namespace/]name`.
-fn kind(key: &str) -> Kind {
+pub(crate) fn kind(key: &str) -> Kind {
     if key.starts_with("compact_rev_key") || key.starts_with("gap-") || key == "/registry/health" {
         return Kind::Own;
     }

@@ -32,6 +32,7 @@ fn request_named(node: &Node, name: &str) -> Vec<Request> {
         "version": HELLO_VERSION, "run": RUN, "name": "files/k3s/server/token", "unit": "k3s.service", "data_dir": node.target.data_dir,
         "lines": 9, "last": "1s", "within": "1s", "server": "127.0.0.1", "targets": [], "generation": 1, "what": "backup",
         "fresh": false, "look": false, "paths": [], "binary": node.target.new, "restores": false, "keep": true,
+        "owners": { "definitions": [], "releases": [] },
         "hook": { "name": "a", "sha256": node.target.new, "deadline": "1s" },
         "input": {
             "run": RUN, "goal": "upgrade", "node": "n1", "from": node.target.old_version, "to": node.target.new_version, "servers": 1, "data-dir": "/", "binary": "/",

@@ -12,10 +12,13 @@ use crate::error::Error;
 const NOTES: &str = "notes.json";
 /// The file that says where the lost objects of the user are.
 pub const SAVED_OBJECTS: &str = "saved-objects.json";
+/// The file with the objects that were deleted with their CRD or Helm release.
+pub const VANISHED: &str = "vanished.json";
 
 /// The report of a run from the current records of its journal.
 pub fn read_report(dir: &RunDir) -> Result<Report, Error> {
-    Ok(report_with(dir, dir.facts("facts-after.json").as_ref())?.with_saved_objects(read_saved(dir, SAVED_OBJECTS)))
+    let report = report_with(dir, dir.facts("facts-after.json").as_ref())?;
+    Ok(report.with_saved_objects(read_saved(dir, SAVED_OBJECTS)).with_vanished(read_saved(dir, VANISHED)))
 }
 
 /// The report with these facts from after the run instead of the saved ones.

@@ -1,11 +1,12 @@
-//! Writes the user's objects that a way back has lost into one file, for `kubectl apply`. Belay never applies it.
+//! Writes the user's objects that a run has lost into a file, for `kubectl apply`. Belay never applies it.
 
 use std::time::Duration;
 
+use belay_engine::EndState;
 use belay_facts::Destination;
 use belay_journal::durable;
-use belay_report_model::{LostObject, Report, SavedObjects};
-use belay_runner::open_api;
+use belay_report_model::{LostObject, Report, SavedObjects, Vanished};
+use belay_runner::{Api, Compared, RunDir, ServerNode, compare_objects, open_api};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -17,36 +18,75 @@ const LONGEST: Duration = Duration::from_secs(120);
 /// Other objects need these.
 const FIRST: [&str; 3] = ["namespaces", "serviceaccounts", "persistentvolumes"];
 
-/// `None` if the run has lost nothing that could be applied.
+/// An object as a datastore had it.
+struct Stored<'a> {
+    name: String,
+    resource: &'a str,
+    value: Option<&'a String>,
+}
+
+/// Saves the objects that a rollback or a restore has discarded. `None` if none of them could be applied.
 pub async fn save_lost_objects(context: &Context, node: Option<&Destination>, report: &Report) -> Option<SavedObjects> {
-    let mut objects: Vec<&LostObject> = report.lost()?.objects.iter().filter(|it| it.can_be_applied()).collect();
-    objects.sort_by_key(|it| FIRST.iter().position(|first| *first == it.resource).unwrap_or(FIRST.len()));
+    let objects: Vec<&LostObject> = report.lost()?.objects.iter().filter(|it| it.can_be_applied()).collect();
     objects.first()?;
-    let unsaved = |error: Error| SavedObjects {
-        left_out: objects.iter().map(|it| format!("{}: {}", it.display(), error.message)).collect(),
-        ..SavedObjects::default()
+    let saved = async {
+        let (mut link, api) = open_api("the server", node).await?;
+        let values = link.lost_values(&report.run).await?.0;
+        let stored =
+            objects.iter().map(|it| Stored { name: it.display(), resource: &it.resource, value: values.get(&it.key) });
+        save(context, (node, &api), &report.run, stored.collect()).await
     };
-    Some(save(context, node, &report.run, &objects).await.unwrap_or_else(unsaved))
+    Some(saved.await.unwrap_or_else(|error| unsaved(objects.iter().map(|it| it.display()), &error)))
+}
+
+/// Finds the objects that were deleted with their CRD or Helm release, and saves those that are still missing. `None` if there
+/// is nothing to compare with, or if the user has asked for other data.
+pub async fn save_vanished_objects(context: &Context, dir: &RunDir, report: &Report) -> Option<Vanished> {
+    let is_unchanged = report.state() == Some(EndState::Unchanged) && !report.is_halted();
+    if is_unchanged || report.end.is_none() || report.lost().is_some_and(|lost| lost.given_up) {
+        return None;
+    }
+    let plan = dir.plan().ok()?;
+    let server = context.server_of(&plan);
+    let node = server.as_ref();
+    let servers: Vec<ServerNode> =
+        plan.servers.iter().map(|it| ServerNode { name: it.name.clone(), destination: it.ssh.clone() }).collect();
+    let Compared { api, vanished, unlisted, values } = match compare_objects(dir, node, &servers).await {
+        Ok(compared) => compared?,
+        Err(why) => return Some(Vanished { unknown: Some(why), ..Vanished::default() }),
+    };
+    let missing = || vanished.iter().filter(|it| !it.recreated);
+    let stored = missing().map(|it| Stored { name: it.display(), resource: &it.resource, value: values.get(&it.key) });
+    let saved = save(context, (node, &api), &format!("{}-vanished", report.run), stored.collect()).await;
+    let saved = saved.unwrap_or_else(|error| unsaved(missing().map(|it| it.display()), &error));
+    let saved = missing().next().map(|_| saved);
+    Some(Vanished { unknown: None, objects: vanished, unlisted, saved })
+}
+
+fn unsaved(names: impl Iterator<Item = String>, error: &Error) -> SavedObjects {
+    SavedObjects {
+        left_out: names.map(|name| format!("{name}: {}", error.message)).collect(),
+        ..SavedObjects::default()
+    }
 }
 
 async fn save(
     context: &Context,
-    node: Option<&Destination>,
-    run: &str,
-    objects: &[&LostObject],
+    (node, api): (Option<&Destination>, &Api),
+    file_stem: &str,
+    mut objects: Vec<Stored<'_>>,
 ) -> Result<SavedObjects, Error> {
-    let (mut link, api) = open_api("the server", node).await?;
-    let (values, begun) = (link.lost_values(run).await?.0, Instant::now());
-    let (mut items, mut left_out) = (Vec::new(), Vec::new());
+    objects.sort_by_key(|it| FIRST.iter().position(|first| *first == it.resource).unwrap_or(FIRST.len()));
+    let (mut items, mut left_out, begun) = (Vec::new(), Vec::new(), Instant::now());
     for object in objects {
-        let manifest = match values.get(&object.key) {
+        let manifest = match object.value {
             Some(_) if begun.elapsed() >= LONGEST => Err("the time limit for saving objects was reached".to_owned()),
-            Some(value) => api.manifest_of(&object.resource, value).await,
+            Some(value) => api.manifest_of(object.resource, value).await,
             None => Err("the node did not save its content separately".to_owned()),
         };
         match manifest {
             Ok(manifest) => items.push(manifest),
-            Err(why) => left_out.push(format!("{}: {why}", object.display())),
+            Err(why) => left_out.push(format!("{}: {why}", object.name)),
         }
     }
     if items.is_empty() {
@@ -54,7 +94,8 @@ async fn save(
     }
     // It may hold Secrets, and people send the directory of a run to others.
     let dir = context.state.path().join("lost");
-    let (path, list) = (dir.join(format!("{run}.json")), json!({ "apiVersion": "v1", "kind": "List", "items": items }));
+    let (path, list) =
+        (dir.join(format!("{file_stem}.json")), json!({ "apiVersion": "v1", "kind": "List", "items": items }));
     let file = std::path::absolute(&path).unwrap_or_else(|_| path.clone()).display().to_string();
     durable::create_dir(&dir, 0o700)
         .and_then(|()| durable::replace(&path, format!("{list:#}\n").as_bytes(), 0o600))

@@ -16,10 +16,10 @@ use crate::exit::Exit;
 use crate::plan_inputs::advisories::count_advisories_after;
 use crate::prepared::{Ended, Prepared};
 use crate::readers::facts::gather_facts;
-use crate::readers::report::{SAVED_OBJECTS, keep_notes, read_report, report_with};
+use crate::readers::report::{SAVED_OBJECTS, VANISHED, keep_notes, read_report, report_with};
 use crate::root::ensure_root;
 use crate::runs::closing::record_intents;
-use crate::runs::lost_objects::save_lost_objects;
+use crate::runs::lost_objects::{save_lost_objects, save_vanished_objects};
 use crate::runs::notify::{reachable_recipients, tell_of_begin, tell_of_end, tell_of_error};
 use crate::runs::signals::listen_for_signals;
 use crate::runs::tending::rest_if_done;
@@ -175,11 +175,13 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
             return Ended { exit, report: None, page: None };
         }
     };
-    let saved =
-        save_lost_objects(context, context.node_for(dir.first_node_plan().ok().as_ref()).as_ref(), &report).await;
-    // The report that is being written has it too.
+    let node = context.node_for(dir.first_node_plan().ok().as_ref());
+    let saved = save_lost_objects(context, node.as_ref(), &report).await;
+    let vanished = Box::pin(save_vanished_objects(context, dir, &report)).await;
+    // The report that is being written has them too.
     saved.iter().for_each(|saved| drop(dir.keep(SAVED_OBJECTS, saved)));
-    let mut report = report.with_saved_objects(saved);
+    vanished.iter().for_each(|vanished| drop(dir.keep(VANISHED, vanished)));
+    let mut report = report.with_saved_objects(saved).with_vanished(vanished);
     let untold = tell_of_end(&context.state, recipients, &report).await;
     report.later_notes.extend(keep_notes(dir, untold));
     let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));

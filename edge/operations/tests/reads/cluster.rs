@@ -60,6 +60,8 @@ pub struct Cluster {
     pub restored_objects: BTreeMap<(String, String, String), Value>,
     /// Objects that replace those with the same name while a server runs `NEW`. `null` hides one.
     pub objects_on_new_version: BTreeMap<(String, String, String), Value>,
+    /// Objects that the first start of `NEW` writes. `null` deletes one.
+    pub writes_of_new_version: BTreeMap<(String, String, String), Value>,
     pub restarts: Restarts,
     /// These nodes ignore the request to stop K3s. Belay is killed when all others have stopped.
     pub hang_at_stop: Vec<String>,

@@ -171,6 +171,7 @@ fn answer(cluster: &mut Cluster, name: &str, request: &Request) -> Reply {
         Request::WatchDns { .. } => Reply::Dns { asked: 0, failed: 0, away: Span::ZERO },
         Request::Port => Reply::Port(belay_wire::PortHistory::default()),
         Request::Load => Reply::Load(Vec::new()),
+        Request::OwnedObjects { owners, .. } => Reply::OwnedObjects(crate::vanished::in_backup(&json!(owners))),
         Request::LostValues { .. } => Reply::LostValues(belay_wire::LostValues::default()),
         Request::Leftovers { .. } | Request::Prune { .. } => Reply::Leftovers(Vec::new()),
         Request::Renew { .. } | Request::WatchPort | Request::Tell { .. } | Request::WriteBackup { .. } => Reply::Noted,

@@ -35,4 +35,5 @@ mod sandbox;
 mod scenarios;
 mod split_brain;
 mod sweep;
+mod vanished;
 mod volumes;

@@ -89,8 +89,8 @@ fn the_same_cluster_gets_the_same_plan() {
     in_sandbox(|| {
         let with_operator = World::new(Cluster::of_servers(1)).with(|it| it.add_operator("issuer", Start::Works));
         let cases = [
-            (with_operator, upgrade_with_restarts(), "45e9600656d7578f"),
-            (World::new(Cluster::of_servers(3)), upgrade(), "17fcf2bfbb5b89e8"),
+            (with_operator, upgrade_with_restarts(), "912edfec4ec197bb"),
+            (World::new(Cluster::of_servers(3)), upgrade(), "58933be614c3585c"),
             (World::new(Cluster::of_servers(3)), reboot(), "f109505df7c8c269"),
         ];
         for (world, operation, expected) in cases {

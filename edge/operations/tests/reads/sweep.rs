@@ -152,8 +152,12 @@ fn judge(scenario: &Scenario, usual: &Ending, fault: &Fault, ending: &Ending) ->
     }
     let has_failed_before_commit = cluster.reads.has_failed && !is_after_last_decision(usual, &fault.read);
     let passed_unread = fault.is_persistent && has_failed_before_commit && exit == Some(Exit::Done);
+    // Only an upgrade has the health check `user-objects`. The report of any other run must not claim a comparison.
+    let is_only_compared = !ending.steps.iter().any(|step| step.contains("UserObjects"))
+        && fault.read.name.ends_with("/secrets owner")
+        && !ending.output.contains("Nothing was lost");
     ensure(
-        !passed_unread || is_optional(scenario, fault) || ending.output.contains("Left open"),
+        !passed_unread || is_only_compared || is_optional(scenario, fault) || ending.output.contains("Left open"),
         "it succeeds without that read",
     )
 }

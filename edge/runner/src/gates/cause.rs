@@ -77,6 +77,9 @@ pub async fn record_failed_gate(
         (GateName::ObjectHealth, None) => {
             Some("upgrade or fix that object or its controller first, or suspend it".to_owned())
         }
+        (GateName::UserObjects, None) => {
+            Some("find out what deleted the CRD or Helm release before you upgrade again".to_owned())
+        }
         (Checks, None) => Some("fix the application, or skip the check: --skip-check NAME".to_owned()),
         _ => None,
     };

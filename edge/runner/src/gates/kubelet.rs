@@ -126,6 +126,7 @@ mod tests {
             goes_back: false,
             is_earlier: false,
             unsettled: belay_steps::Unsettled::default(),
+            owners: None,
             version: "v1.36.3+k3s1".parse().unwrap(),
             start_begun: Some(at(wall)),
             start_begun_since_boot: since_boot,

@@ -3,6 +3,7 @@
 use belay_engine::AddOnGate;
 
 use super::{canary_pod, canary_volume, charts, checks, network, object_health, objects, operators, peers, routes};
+use crate::vanished::LossSearch;
 
 /// The state of each health check that has one, for one node. It is not journalled, so a resumed run starts without it.
 #[derive(Default)]
@@ -12,6 +13,7 @@ pub struct GateStates {
     pub network: network::State,
     pub objects: objects::State,
     pub peers: peers::State,
+    pub user_objects: LossSearch,
     pub since_start: SinceStart,
 }
 

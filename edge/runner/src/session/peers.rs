@@ -37,6 +37,11 @@ impl Peers {
         self.servers.iter().find(|(server, _)| server.name == name)?.0.destination.as_ref()
     }
 
+    #[must_use]
+    pub fn all(&self) -> Vec<ServerNode> {
+        self.servers.iter().map(|(server, _)| server.clone()).collect()
+    }
+
     /// How old the last answers are at most. `None` if nobody was asked yet.
     #[must_use]
     pub fn age(&self) -> Option<Duration> {

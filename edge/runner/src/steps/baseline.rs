@@ -5,13 +5,14 @@
 use std::time::Duration;
 
 use belay_cluster::ClusterError;
-use belay_engine::{Fault, FaultKind, Patience};
+use belay_engine::{Expectation, Fault, FaultKind, GateResult, Patience};
 use belay_facts::Workload;
 use belay_plan::{GateName, NodePlan, Step, StepKind};
 use belay_steps::{Baseline, BaselineProof, Stage, StageProof, Unsettled};
-use belay_vitals::find_worse;
+use belay_vitals::{Owners, find_worse};
 use tokio::task::JoinHandle;
 
+use crate::facts::retry::retry;
 use crate::gates::workloads::{known_before, list, list_from};
 use crate::gates::{self, GateStates};
 use crate::records::recorder::Recorder;
@@ -74,6 +75,7 @@ impl Take for Baseline {
             // the credentials cannot be read now, the gates meet that error.
             let _ = session.renew_credentials().await;
         }
+        refuse_after_loss(session, gate_states, recorder.plan(), &expected).await?;
         // List them while the gates are asked, because K3s' API server may take a second for a consistent list.
         let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
         let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
@@ -85,10 +87,53 @@ impl Take for Baseline {
             } else {
                 None
             },
+            owners: if expected.owners.is_none() {
+                read_owners(&mut session.cluster, recorder.plan()).await?
+            } else {
+                None
+            },
             pods: list_pods(&mut session.cluster, &session.info.name).await,
             known_errors: vitals::read_known_errors(session).await,
             counted: vitals::count(session).await,
         })
+    }
+}
+
+fn compares_objects(plan: &NodePlan) -> bool {
+    plan.steps().any(|step| step.gates.contains(&GateName::UserObjects))
+}
+
+/// Objects may have been deleted since the soak of the previous server. If that is unknown now, this server's soak decides.
+async fn refuse_after_loss(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    plan: &NodePlan,
+    expected: &Expectation,
+) -> Result<(), Fault> {
+    if expected.owners.is_none() || !compares_objects(plan) {
+        return Ok(());
+    }
+    let Session { helper, cluster, peers, info, .. } = session;
+    match gates::user_objects::ask(helper, cluster, (&info.run, peers.all()), &mut gate_states.user_objects, expected)
+        .await
+    {
+        GateResult::No { says, .. } => Err(Fault::refused(format!("{} was not upgraded: {says}", info.name))),
+        _ => Ok(()),
+    }
+}
+
+/// A run without the health check `user-objects` continues after an error. Its report says that nothing was compared.
+async fn read_owners(cluster: &mut ClusterAccess, plan: &NodePlan) -> Result<Option<Owners>, Fault> {
+    let read = async {
+        let api = cluster.api().await?;
+        retry(|| api.owners()).await
+    };
+    match read.await {
+        Err(error) if compares_objects(plan) => {
+            let message = format!("the CRDs and Helm releases could not be read before stopping K3s: {error}");
+            Err(Fault::new(FaultKind::Inconclusive, message))
+        }
+        read => Ok(read.ok()),
     }
 }
 

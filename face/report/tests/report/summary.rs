@@ -1,7 +1,7 @@
 //! Tests the summary at the end of a run.
 
 use belay_engine::Event;
-use belay_report::{Style, outcome_text};
+use belay_report::{Style, Vanished, outcome_text};
 
 use crate::story::{self, Story};
 
@@ -72,7 +72,15 @@ fn manual_intervention_and_an_interruption_keep_the_command_that_continues() {
 #[test]
 fn discarded_writes_are_never_called_no_loss() {
     assert!(words(&summary(&story::kubelet_no(), 120)).contains("Data Writes to 2 of your objects were discarded"));
-    assert!(words(&summary(&story::swapped_back(), 120)).contains("Data Nothing was lost"));
+}
+
+#[test]
+fn nothing_was_lost_is_said_only_after_a_comparison() {
+    let data = |vanished| story::swapped_back().report().with_vanished(vanished).data_sentence();
+    assert_eq!(data(Some(Vanished::default())), "Data: Nothing was lost.");
+    assert_eq!(data(None), "Data: The datastore was kept; its objects were not compared.");
+    let failed = Vanished { unknown: Some("the API is down".to_owned()), ..Vanished::default() };
+    assert_eq!(data(Some(failed)), "Data: It is unknown whether objects were lost: the API is down.");
 }
 
 #[test]

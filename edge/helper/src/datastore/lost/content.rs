@@ -15,7 +15,7 @@ use crate::datastore::{Datastore, DatastoreError};
 use crate::files::places::Places;
 
 /// This many bytes fit into one answer, and into the room that a run reserves.
-const MAX_VALUES: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_VALUES: usize = 8 * 1024 * 1024;
 /// It may hold Secrets, so it lies apart from the journals, and the next way back replaces it.
 const FILE: &str = "lost-values.json";
 

@@ -48,6 +48,10 @@ pub fn answer(cluster: &mut Cluster, name: &str, mutation: &Mutation) -> Reply {
 
 /// Returns one object with the fields of all proofs, from which each step reads its own.
 fn take(cluster: &mut Cluster, name: &str, mutation: &Mutation) -> Value {
+    if matches!(mutation.op, Op::Start(_)) {
+        cluster.objects.append(&mut cluster.writes_of_new_version);
+        cluster.objects.retain(|_, object| !object.is_null());
+    }
     let (target, files) = (&mutation.target, backup_files(cluster));
     let (has_etcd, backup) = (cluster.has_etcd, format!("{BACKUPS}/{}", mutation.run));
     let now = Clock::of_this_machine().wall().as_second().unsigned_abs();
