@@ -21,6 +21,8 @@ type Truth struct {
 	Kept []string
 	// Written has the keys of the objects that a user made while the new version ran.
 	Written []string
+	// Replaced has the Deployments whose pods the user has asked Belay to replace, as NAMESPACE/NAME.
+	Replaced []string
 }
 
 // report is the part of report/v1 that the cluster can confirm.
@@ -34,12 +36,20 @@ type report struct {
 		Workload string
 		Images   []string
 	} `json:"add-ons"`
+	Steps      []plannedStep
+	Without    []string
+	Vanished   *struct{ Objects []struct{ UID string } }
 	Advisories *balance
 	Lost       *lostList
 	WentBackBy string `json:"went-back-by"`
 }
 
-type nodeResult struct{ Node, From, To, Result string }
+type nodeResult struct {
+	Node, From, To, Result string
+	Report                 struct{ Steps []plannedStep }
+}
+
+type plannedStep struct{ ID string }
 
 // hearing compares one report with the truth.
 type hearing struct {
@@ -66,6 +76,7 @@ func FalseClaims(text []byte, truth Truth) ([]string, error) {
 		h.advisories()
 		h.asItWas()
 		h.losses()
+		h.harm()
 	}
 	slices.Sort(h.untrue)
 	return h.untrue, nil
@@ -89,7 +100,7 @@ func (h *hearing) versions() {
 	}
 	nodes := h.said.PerNode
 	if len(nodes) == 0 {
-		nodes = []nodeResult{{h.said.Nodes[0], h.said.From, h.said.To, h.said.Result}}
+		nodes = []nodeResult{{Node: h.said.Nodes[0], From: h.said.From, To: h.said.To, Result: h.said.Result}}
 	}
 	for _, n := range nodes {
 		if h.Before != nil && h.Before.Nodes[n.Node].KubeletVersion != n.From {

@@ -25,6 +25,7 @@ type Sight struct {
 	// Charts has the charts that K3s itself serves.
 	Charts  map[string]SeenChart
 	Objects Inventory
+	Bystanders
 }
 
 // SeenNode is what a kubelet says of its node.
@@ -63,6 +64,9 @@ func Look(ctx context.Context, c *Cluster) (*Sight, error) {
 		if err := s.lookAtAddOns(ctx, c, kind); err != nil {
 			return nil, err
 		}
+	}
+	if s.Bystanders, err = LookAtPods(ctx, c); err != nil {
+		return nil, err
 	}
 	if s.Objects, err = Take(ctx, c); err != nil {
 		return nil, err

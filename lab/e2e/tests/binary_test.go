@@ -49,7 +49,7 @@ func TestWayBackBinary(t *testing.T) {
 	need(t, patchFrom, patchTo)
 	inPlaces(t, []place{sqliteLocal, etcdLocal}, func(t *testing.T, p place) {
 		ways := labtest.Some(1, []func(*box){(*box).rolledBackByBinary, (*box).swapsBackAtTheBoot})
-		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).inTurn(append(ways, (*box).swapsBackByItself)...)
+		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).inTurn(append(ways, (*box).swapsBackByItself, (*box).losesObjectWithItsCRD)...)
 	})
 }
 

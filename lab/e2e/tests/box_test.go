@@ -37,6 +37,8 @@ type box struct {
 	writer   *oracle.Writer
 	follower *oracle.Follower
 	before   oracle.Inventory
+	// running has the pods and units from when the witnesses began.
+	running *oracle.Sight
 	// story is what earlier writers were told, on this very cluster.
 	story []oracle.Attempt
 	// ended gets the result of a program that soaking began.
@@ -187,6 +189,7 @@ func (x *box) witness() {
 	if x.before == nil {
 		x.before = take(x.t, x.c)
 	}
+	x.running = x.bystandersBefore(false)
 	x.startWriter()
 	var err error
 	if x.follower, err = oracle.Follow(x.t.Context(), x.c); err != nil {
@@ -250,6 +253,7 @@ func (x *box) judge(cut oracle.Cut, report *belay.Report, upgraded bool) oracle.
 	if report != nil && report.Lost != nil {
 		e.Losses = report.Lost.Objects
 	}
+	x.didNoHarm(x.running, report)
 	v := oracle.Judge(e)
 	x.t.Logf("oracle: %v; %s", oracle.Tally(x.story), v)
 	if !v.OK() {
@@ -264,11 +268,16 @@ func (x *box) judge(cut oracle.Cut, report *belay.Report, upgraded bool) oracle.
 // run runs belay to its end and demands an exit code.
 func (x *box) run(code int, args ...string) belay.Result {
 	x.t.Helper()
+	var before *oracle.Sight
+	if code == 0 && restartsK3s(args) {
+		before = x.bystandersBefore(true)
+	}
 	r, err := x.b.Run(x.t.Context(), args...)
 	if err != nil {
 		x.t.Fatal(err)
 	}
 	x.check(r, code, args...)
+	x.didNoHarm(before, r.Report, namedForRestart(args)...)
 	return r
 }
 

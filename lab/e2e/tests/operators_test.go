@@ -80,18 +80,21 @@ func (x *box) rollsBackForOperator(r belay.Result) {
 
 var crashesOnNewVersion = fmt.Sprintf("version | grep -qF '%s'", labtest.To)
 
-var upgradeWithRestarts = []string{"upgrade", "--to", labtest.To, "--restart", "operators", "--soak", "2s", "--yes"}
+var upgradeWithRestarts = []string{"upgrade", "--to", labtest.To, "--restart", "shop/broken", "--soak", "2s", "--yes"}
 
 // TestOperatorRestarts: an operator that cannot start on the new version rolls the upgrade back, also if Belay is killed while the
-// old pod is outside its ReplicaSet. One that cannot start on either version is only reported.
+// old pod is outside its ReplicaSet. One that cannot start on either version is only reported. An application that may only
+// read the API is no operator, and keeps its pod.
 func TestOperatorRestarts(t *testing.T) {
 	t.Parallel()
 	x := newBoxOver(t, lab.Options{}, local)
 	x.runsOperator("kafka", crashesOnNewVersion)
 	x.runsOperator("broken", "test -e /root/broken")
+	x.runsOperator("reader", "false")
+	x.runsDependentUnits()
 	labtest.Must(t, x.n, "touch", "/root/broken")
 
-	p, err := x.b.Start(t.Context(), upgradeWithRestarts...)
+	p, err := x.b.Start(t.Context(), append(slices.Clone(upgradeWithRestarts), "--restart", "shop/kafka")...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,13 +107,14 @@ func TestOperatorRestarts(t *testing.T) {
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
 	x.rollsBackForOperator(x.run(3, "resume"))
-	x.operatorsAreWhole(2)
+	x.operatorsAreWhole(3)
+	labtest.Must(t, x.n, "systemctl", "is-active", "behind-tunnel.service")
 
 	x.kubectl("-n", "shop", "delete", "deployment", "kafka", "--cascade=foreground")
 	r := x.run(0, upgradeWithRestarts...)
 	if want := []belay.LeftOpen{{What: "operator", Name: "Deployment shop/broken"}}; !slices.Equal(r.Report.LeftOpen, want) {
 		t.Errorf("left open: %v", r.Report.LeftOpen)
 	}
-	x.operatorsAreWhole(1)
+	x.operatorsAreWhole(2)
 	x.tidy()
 }

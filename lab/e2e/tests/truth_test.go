@@ -14,6 +14,9 @@ import (
 func (x *box) sight() *oracle.Sight {
 	x.t.Helper()
 	s, err := oracle.Look(x.t.Context(), connect(x.t, x.n))
+	if err == nil {
+		err = x.addMachines(x.t.Context(), s.Bystanders)
+	}
 	if err != nil {
 		x.t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 // upgrades is the whole line: a client writes through it and loses nothing.
 func (x *box) upgrades(more ...string) {
 	t := x.t
+	x.runsDependentUnits()
 	x.witness()
 	before := x.sight()
 	r := x.run(0, append([]string{"upgrade", "--to", labtest.To, "--soak", "5s", "--yes"}, more...)...)

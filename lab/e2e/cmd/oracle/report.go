@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"belay.dev/lab/e2e/lab"
 	"belay.dev/lab/e2e/oracle"
 	"belay.dev/lab/e2e/oracle/advisory"
 )
@@ -17,7 +18,15 @@ func sight(ctx context.Context, a arguments) (*oracle.Sight, error) {
 	if err != nil {
 		return nil, err
 	}
-	return oracle.Look(ctx, c)
+	s, err := oracle.Look(ctx, c)
+	if err != nil || a.node == "" {
+		return s, err
+	}
+	n, err := lab.Find(a.node)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.AddMachine(ctx, n.Name, n.Must)
 }
 
 func look(ctx context.Context, a arguments) error {
