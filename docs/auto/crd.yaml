@@ -129,7 +129,7 @@ spec:
               restart:
                 description: |-
                   What to restart, to verify that it starts on the new version: none, operators, or Deployments as NAMESPACE/NAME in
-                  addition to the operators. Default: operators in a minor upgrade, none in a patch upgrade.
+                  addition to the operators. By default, a minor upgrade only starts copies of the operators.
                 items:
                   type: string
                 type: array
