@@ -4,6 +4,7 @@
 //! The helper groups the lines of logs, the coordinator reads the metrics, and the report compares. All of them use the same
 //! functions from here, so that a kind of error has the same name everywhere.
 
+mod blame;
 mod changes;
 mod counted;
 mod load;
@@ -18,6 +19,7 @@ mod prometheus;
 mod usual_errors;
 mod workloads;
 
+pub use blame::{Blame, Excuse, ExcuseKind, LastRun, PodState, RouteObjects, Snapshot, object_name};
 pub use changes::{Changes, Comparison, Figure, NewError, errors_after_return, new_errors};
 pub use counted::{Counted, Latency};
 pub use load::{Load, LoadMeter, LoadPoint, LoadTexts, Shortage};
@@ -29,4 +31,4 @@ pub use pod_activity::{PodActivity, Stuck, UnreadyPod, registry_answer};
 pub use pod_life::{PodLife, restarts_since};
 pub use progress::{ChartState, Rollout};
 pub use prometheus::{Sample, samples};
-pub use workloads::{find_gone, find_worse, full_name};
+pub use workloads::{SHORT_LIVED_KINDS, find_gone, find_worse, find_worse_by_release, full_name};

@@ -157,6 +157,12 @@ impl HealthBaseline {
         failed.map(|it| format!("{}: {}", it.name, it.says)).collect()
     }
 
+    /// Whether the object was healthy, and Git has changed it since.
+    #[must_use]
+    pub fn is_changed(&self, name: &str, now: &HealthReading) -> bool {
+        self.healthy.get(name).zip(now.objects.get(name)).is_some_and(|(source, now)| *source != now.source)
+    }
+
     /// Kubernetes' own API versions that the cluster no longer serves, such as `policy/v1beta1`. Each has an APIService.
     #[must_use]
     pub fn removed_apis(&self, now: &HealthReading) -> Vec<String> {

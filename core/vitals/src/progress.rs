@@ -24,6 +24,13 @@ pub struct ChartState {
     pub ended_job: Option<String>,
 }
 
+impl ChartState {
+    #[must_use]
+    pub const fn has_failed(&self) -> bool {
+        self.bad_record.is_some() || !self.failed_revisions.is_empty()
+    }
+}
+
 /// A workload that does not yet have all its pods from its present template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {

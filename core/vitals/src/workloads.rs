@@ -2,6 +2,11 @@
 
 use belay_facts::Workload;
 
+use crate::Blame;
+
+/// The owners of pods that are meant to end, and are not ready on their way there.
+pub const SHORT_LIVED_KINDS: [&str; 4] = ["Job", "Workflow", "TaskRun", "EphemeralRunner"];
+
 /// The kind, the namespace and the name.
 #[must_use]
 pub fn full_name(workload: &Workload) -> String {
@@ -25,13 +30,22 @@ pub fn find_gone<'a>(before: &'a [Workload], now: &[Workload]) -> impl Iterator<
 /// however, all pods may have moved to other nodes.
 #[must_use]
 pub fn find_worse(is_agent: bool, before: &[Workload], now: &[Workload]) -> Vec<String> {
+    find_worse_by_release(is_agent, before, now, &Blame::default())
+}
+
+/// The same, without those that `blame` excuses.
+#[must_use]
+pub fn find_worse_by_release(is_agent: bool, before: &[Workload], now: &[Workload], blame: &Blame) -> Vec<String> {
     if !is_agent && before.len() > 1 && find_gone(before, now).count() == before.len() {
         return vec![format!("all {} workloads that existed before are gone", before.len())];
     }
     let fewer = |was: &Workload| {
         let is = find_again(was, now)?;
         let wanted = was.ready.min(is.desired);
-        (is.ready < wanted).then(|| format!("{} has {} of {wanted} ready", full_name(was), is.ready))
+        let counts = is.ready < wanted
+            && !SHORT_LIVED_KINDS.contains(&was.kind.as_str())
+            && blame.excuse(&full_name(was)).is_none();
+        counts.then(|| format!("{} has {} of {wanted} ready", full_name(was), is.ready))
     };
     before.iter().filter_map(fewer).collect()
 }
@@ -82,6 +96,8 @@ mod tests {
     fn pods_that_moved_away_from_an_agent_are_not_lost() {
         let before = ["a", "b"].map(|name| workload(name, 2, 2));
         assert!(find_worse(true, &before, &[]).is_empty());
+        let job = |ready| [Workload { kind: "Job".to_owned(), ..workload("import", 1, ready) }];
+        assert!(find_worse(true, &job(1), &job(0)).is_empty(), "a Job is meant to end");
         assert_eq!(find_worse(true, &before, &[workload("a", 2, 1)]), ["Deployment shop/a has 1 of 2 ready"]);
         assert!(find_worse(true, &before, &[workload("a", 1, 1)]).is_empty(), "the other pod is elsewhere now");
     }
