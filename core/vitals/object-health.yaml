@@ -28,7 +28,7 @@
   resource: helmreleases
   versions: [v2, v2beta2, v2beta1]
   ready: Ready
-  signs: [chart requires kubeVersion, field not declared in schema]
+  signs: [field not declared in schema]
   source: [/metadata/generation, /status/lastAttemptedRevision, /status/lastAttemptedConfigDigest]
 
 - kind: GitRepository
@@ -63,6 +63,6 @@
   degraded: { /status/health/status: Degraded }
   # Argo CD compares objects by a built-in schema, which lacks the fields of later Kubernetes versions:
   # https://github.com/argoproj/argo-cd/issues/17548
-  signs: [field not declared in schema, chart requires kubeVersion]
+  signs: [field not declared in schema]
   # Its generation grows with every change of its status.
   source: [/spec, /status/sync/revision, /status/sync/revisions]

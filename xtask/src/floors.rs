@@ -49,6 +49,7 @@ const HOUSES: [House; 5] = [
             "gates",
             "since",
             "vanished",
+            "changed",
             "leftover_pods",
             "session",
             "restarts",

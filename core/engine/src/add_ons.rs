@@ -8,7 +8,7 @@ use std::time::Duration;
 use belay_facts::{AddOn, Chart, Facts, ImageName, Workload};
 use belay_plan::{AddOns, CHART_JOBS, DNS_DEPLOYMENT, Replaced};
 use belay_steps::{Evidence, LeftOpen, OpenKind, Unsettled};
-use belay_vitals::{Rollout, full_name};
+use belay_vitals::{Blame, Rollout, full_name};
 use serde_json::json;
 
 use crate::{Expectation, GateResult};
@@ -21,6 +21,7 @@ pub struct AddOnReading {
     pub workloads: Vec<Workload>,
     pub charts: Vec<Chart>,
     pub rollouts: Vec<Rollout>,
+    pub blame: Blame,
     /// Whether all servers have the expected version.
     pub is_last_server: bool,
 }
@@ -60,6 +61,7 @@ impl AddOnGate {
             rollout.namespace == "kube-system" || rollout.release.as_ref().is_some_and(is_of_chart)
         };
         let unfinished: Vec<String> = (reading.rollouts.iter().filter(is_add_on))
+            .filter(|rollout| !has_only_grown(rollout, before) && reading.blame.excuse(&rollout.workload).is_none())
             .filter(|rollout| counts(&rollout.workload, before, &reading.workloads, &expected.unsettled))
             .map(|it| {
                 format!("{} has not finished its rollout ({} of {} new pods ready)", it.workload, it.done, it.wanted)
@@ -125,6 +127,16 @@ fn tag_of(image: &str) -> &str {
     image.rsplit(':').next().unwrap_or_default()
 }
 
+/// A DaemonSet wants one more pod on a node that has joined, and that node may never become ready.
+fn has_only_grown(rollout: &Rollout, before: &[Workload]) -> bool {
+    let was = before.iter().find(|it| it.kind == "DaemonSet" && full_name(it) == rollout.workload);
+    was.is_some_and(|was| {
+        was.desired > 0
+            && i64::from(rollout.wanted) > was.desired.into()
+            && i64::from(rollout.done) >= was.desired.into()
+    })
+}
+
 /// Whether the release must finish the rollout of this workload. It need not heal one that lacked pods before the run, or
 /// that was stuck before the stop with the images of before the run.
 fn counts(workload: &str, before: &[Workload], now: &[Workload], unsettled: &Unsettled) -> bool {
@@ -182,6 +194,26 @@ mod tests {
         assert!(!counts(name, &[front(1, "a:1")], &[front(1, "a:1")], &stuck));
         assert!(counts(name, &[front(1, "a:1")], &[front(1, "a:2")], &stuck), "it began at the turn of another server");
         assert!(!counts(name, &[front(0, "a:1")], &[front(0, "a:2")], &calm), "it was broken before");
+    }
+
+    #[test]
+    fn a_daemon_set_need_not_be_ready_on_a_node_that_joined() {
+        let before = [Workload {
+            kind: "DaemonSet".into(),
+            namespace: "kube-system".into(),
+            name: "svclb".into(),
+            desired: 1,
+            ready: 1,
+            images: vec![],
+        }];
+        let rollout = |done| Rollout {
+            workload: full_name(&before[0]),
+            namespace: String::new(),
+            release: None,
+            done,
+            wanted: 2,
+        };
+        assert!(has_only_grown(&rollout(1), &before) && !has_only_grown(&rollout(0), &before));
     }
 
     #[test]

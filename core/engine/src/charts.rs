@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use belay_facts::{ChartJob, Facts, NodeFacts, shorten};
 use belay_steps::{Evidence, LeftOpen, OpenKind};
-use belay_vitals::ChartState;
+use belay_vitals::{Blame, ChartState};
 use serde_json::json;
 
 use self::progress::{INTERRUPTED, Progress};
@@ -43,6 +43,21 @@ impl ChartReading {
             |it: &ChartState| expected.unsettled.charts.contains(&it.name) && !(was_mixed && it.is_on_servers);
         charts.retain(|chart| knows_charts && !is_excused(chart));
         Self { charts, jobs, before, of_k3s, is_all: true }
+    }
+
+    /// Whether all charts are installed.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.jobs.is_empty()
+            && self.charts.iter().all(|it| !it.has_failed() && !it.has_old_job && it.unapplied.is_none())
+    }
+
+    /// Drops the charts that their owners have changed. Returns whether there was one.
+    pub fn drop_excused(&mut self, blame: &Blame) -> bool {
+        let count = self.charts.len() + self.jobs.len();
+        self.charts.retain(|chart| blame.excuse_chart_job(&chart.job).is_none());
+        self.jobs.retain(|job| blame.excuse_chart_job(&job.name).is_none());
+        self.charts.len() + self.jobs.len() < count
     }
 
     pub fn leave_own_charts_to_last_server(&mut self) {

@@ -1,6 +1,7 @@
 //! What the gates of a step compare the node with: from the plan, the facts from before the run, and the proofs so far.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use belay_facts::{Digest, Facts, K3sVersion, Span, Workload};
 use belay_plan::{ADD_ON_STAYS, GateName, Goal, NodePlan, OwnCheck, StepKind};
@@ -10,7 +11,7 @@ use belay_steps::{
     Baseline, BaselineProof, Drain, KnownSite, Reboot, Restart, RestartOperators, RestartOutcome, SparePods, Stage,
     StageProof, Start, StartProof, Unsettled,
 };
-use belay_vitals::{HealthBaseline, Owners, full_name};
+use belay_vitals::{HealthBaseline, Owners, Snapshot, full_name};
 
 use crate::{Record, RunState, done_at, first_intent};
 
@@ -44,6 +45,13 @@ pub struct Expectation {
     pub unsettled: Unsettled,
     /// The CRDs and Helm releases before the first stop of the run.
     pub owners: Option<Owners>,
+    /// The objects behind the applications at that time. Without it, every regression counts against the release.
+    pub snapshot: Option<Arc<Snapshot>>,
+    /// The nodes that must not leave the cluster.
+    pub required_nodes: Vec<String>,
+    /// The routes and network targets that responded at the first node of the run that tested any.
+    pub first_sites: Vec<KnownSite>,
+    pub first_reached: BTreeSet<String>,
     /// The sites that answered before the stop.
     pub sites: Vec<KnownSite>,
     /// The names of the addresses in the cluster that the node reached before the stop.
@@ -71,6 +79,10 @@ pub struct Proofs {
     workloads: Vec<Workload>,
     unsettled: Unsettled,
     owners: Option<Owners>,
+    snapshot: Option<Snapshot>,
+    participants: Vec<String>,
+    first_sites: Vec<KnownSite>,
+    first_reached: BTreeSet<String>,
     sites: Vec<KnownSite>,
     reached: BTreeSet<String>,
     posture: Reading,
@@ -111,10 +123,13 @@ impl Proofs {
             services = services.or(reading.and_then(|it| it.services));
             let health = baseline.evidence(GateName::ObjectHealth, |it| it.health);
             proofs.health.add_later(health.map_err(|why| unreadable_baseline(node, why))?.unwrap_or_default());
+            proofs.add_first_targets(&baseline);
+            proofs.snapshot = proofs.snapshot.or(baseline.snapshot);
             unsettled.extend(baseline.unsettled);
             proofs.owners = proofs.owners.or(baseline.owners);
             proofs.restarts.extend(state.proof::<RestartOperators>(node)?.into_iter().flat_map(|it| it.restarts));
         }
+        proofs.participants = all.iter().map(|(node, _)| (*node).to_owned()).collect();
         // What the release broke or opened at the turn of an earlier server is no excuse at this one.
         proofs.unsettled = Unsettled::of_all(unsettled.into_iter());
         proofs.posture.services = services.filter(|_| plan.has_api());
@@ -124,6 +139,20 @@ impl Proofs {
             proofs.unsettled.rollouts.insert(broken.workload.clone());
         }
         Ok(proofs)
+    }
+
+    /// They only add to what is left open, so a damaged part fails no health check.
+    fn add_first_targets(&mut self, baseline: &BaselineProof) {
+        if self.first_sites.is_empty()
+            && let Ok(Some(sites)) = baseline.evidence(GateName::Routes, |it| it.sites)
+        {
+            self.first_sites = sites;
+        }
+        if self.first_reached.is_empty()
+            && let Ok(Some(reached)) = baseline.evidence(GateName::Network, |it| it.reached)
+        {
+            self.first_reached.extend(reached);
+        }
     }
 
     fn of_baseline(plan: &NodePlan, baseline: BaselineProof) -> Result<Self, String> {
@@ -175,6 +204,11 @@ impl Expectation {
             workloads: proofs.workloads,
             unsettled: proofs.unsettled,
             owners: proofs.owners,
+            snapshot: proofs.snapshot.map(Arc::new),
+            // The rollback of this node cannot bring another one back.
+            required_nodes: if goes_back { vec![plan.node().to_owned()] } else { proofs.participants },
+            first_sites: proofs.first_sites,
+            first_reached: proofs.first_reached,
             sites: proofs.sites,
             reached: proofs.reached,
             own_checks: plan.checks.clone(),

@@ -1,4 +1,4 @@
-use belay_facts::Span;
+use belay_facts::{Span, UnhealthyObject};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,9 @@ pub struct FollowUp {
     /// The findings that only inform.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub noticed: Vec<String>,
+    /// What is unhealthy after its owner has changed it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changed: Vec<UnhealthyObject>,
 }
 
 impl FollowUps {
@@ -58,7 +61,13 @@ mod tests {
         assert_eq!(plan.due(ended, at(9)), None);
         assert_eq!(plan.due(ended, at(10)), Some(minutes(10)));
         let done = |plan: &mut FollowUps, after| {
-            plan.done.push(FollowUp { after: minutes(after), at: at(after), worse: Vec::new(), noticed: Vec::new() });
+            plan.done.push(FollowUp {
+                after: minutes(after),
+                at: at(after),
+                worse: Vec::new(),
+                noticed: Vec::new(),
+                changed: Vec::new(),
+            });
         };
         done(&mut plan, 10);
         assert_eq!(plan.due(ended, at(59)), None);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use belay_facts::shorten;
 use belay_steps::{LeftOpen, OpenKind};
-use belay_vitals::{Health, HealthBaseline, HealthKind, HealthReading};
+use belay_vitals::{Blame, Health, HealthBaseline, HealthKind, HealthReading};
 use serde_json::json;
 
 use crate::GateResult;
@@ -14,6 +14,8 @@ use crate::GateResult;
 /// What the health check has seen since K3s was started.
 #[derive(Debug, Default)]
 pub struct ObjectHealthGate {
+    /// Excuses an APIService whose backend its owner has changed.
+    pub blame: Blame,
     began: Option<Duration>,
     /// By the name of the object, or of the kind if it cannot be listed.
     failures: BTreeMap<String, Failure>,
@@ -78,7 +80,8 @@ impl ObjectHealthGate {
             match state.map(|state| (state, &state.health)) {
                 Some((state, Health::Unhealthy(why))) => {
                     let says = format!("{name} is no longer healthy: {}", shorten(why));
-                    self.failures.extend([failure(name, says, before.blames_upgrade(name, state, &removed_apis))]);
+                    let counts = before.blames_upgrade(name, state, &removed_apis) && self.blame.excuse(name).is_none();
+                    self.failures.extend([failure(name, says, counts)]);
                 }
                 Some((_, Health::Healthy)) => {}
                 None if !is_unknown => {}
@@ -169,12 +172,12 @@ mod tests {
 
     #[test]
     fn a_sign_never_passes_until_the_object_is_healthy_or_deleted() {
-        let failed = reading("False", "chart requires kubeVersion: <1.36");
+        let failed = reading("False", "field not declared in schema");
         let unread = HealthReading {
             unread: [("HelmRelease".to_owned(), "HTTP 500".to_owned())].into(),
             ..HealthReading::default()
         };
-        let fails = "HelmRelease shop/till is no longer healthy: chart requires kubeVersion: <1.36";
+        let fails = "HelmRelease shop/till is no longer healthy: field not declared in schema";
         assert_eq!(
             results(&[(0, failed), (500, reading("Unknown", "")), (600, unread), (700, HealthReading::default())]),
             [fails, fails, fails, "passes"]

@@ -48,7 +48,8 @@ impl ChannelFile {
             let has_got_worse = history.0.iter().any(|any| any.to == run.to && any.worse().next().is_some());
             let mut upgrades = history.0.iter().rev().filter(|any| any.goal == Goal::Upgrade && any.to == run.to);
             let lacks_add_on = upgrades.find_map(|any| any.has_add_ons) == Some(false);
-            if has_got_worse || lacks_add_on || is_undone(run, later, running) {
+            let is_unverified = history.0.iter().any(|any| any.to == run.to && any.changed().next().is_some());
+            if has_got_worse || is_unverified || lacks_add_on || is_undone(run, later, running) {
                 releases.remove(&run.to);
             } else if has_had_its_time(run, later, after, now) {
                 let binaries = binaries_of(history.0.get(..history.0.len() - later.len()).unwrap_or_default(), &run.to);

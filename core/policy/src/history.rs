@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_engine::{
     ClusterEnd, EndState, FaultKind, FollowUps, Halt, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
 };
-use belay_facts::{BackupReason, Digest, K3sVersion, Since};
+use belay_facts::{BackupReason, Digest, K3sVersion, Since, UnhealthyObject};
 use belay_plan::{Goal, Plan, Reached};
 use belay_steps::Soak;
 use jiff::Timestamp;
@@ -51,6 +51,8 @@ pub struct PastRun {
     pub has_add_ons: Option<bool>,
     /// The APIServices and GitOps objects that it has left unhealthy, in the form of a follow-up's finding.
     pub left_unhealthy: Option<String>,
+    /// What it has left unhealthy after a change by its owner.
+    pub left_changed: Vec<UnhealthyObject>,
     pub aftermath: Aftermath,
 }
 
@@ -87,6 +89,8 @@ impl PastRun {
             // A proof that cannot be read vouches for nothing.
             Err(_) => Some(false),
         });
+        let changed =
+            in_order.clone().rev().find_map(|node| states.get(node)?.proof::<Soak>(node).ok()??.impact.changed);
         let left_open = in_order.rev().find_map(|node| states.get(node)?.proof::<Soak>(node).ok()??.impact.left_open);
         let objects: Vec<String> =
             left_open.into_iter().flatten().filter(|it| it.what == OpenKind::Object).map(|it| it.says).collect();
@@ -107,6 +111,7 @@ impl PastRun {
             is_regular,
             has_add_ons,
             left_unhealthy,
+            left_changed: changed.unwrap_or_default(),
             aftermath,
         })
     }
@@ -120,6 +125,18 @@ impl PastRun {
         found
             .filter(|finding| !finding.starts_with(NEW_ERRORS))
             .filter(move |finding| self.aftermath.accepted.iter().all(|accepted| title(accepted) != title(finding)))
+    }
+
+    /// The names of what was unhealthy after a change by its owner when Belay last looked, and nobody has accepted. They delay
+    /// the publication of the release, but no upgrade of this cluster.
+    pub fn changed(&self) -> impl Iterator<Item = &str> {
+        self.last_changed().iter().filter(|it| !self.aftermath.accepted.contains(&it.name)).map(|it| it.name.as_str())
+    }
+
+    /// The same with the details, and with what was accepted.
+    #[must_use]
+    pub fn last_changed(&self) -> &[UnhealthyObject] {
+        self.aftermath.follow_ups.done.last().map_or(&self.left_changed, |done| &done.changed)
     }
 
     /// Whether a node has kept another K3s from it.

@@ -141,6 +141,17 @@ impl Comparison {
         self.worse.iter().filter(|change| change.effect == Effect::GoesBack)
     }
 
+    /// Keeps the release if an owner has exposed a Service. `cause` gets its name, such as `Service kube-system/traefik`.
+    pub fn excuse_services(&mut self, cause: impl Fn(&str) -> Option<String>) {
+        for change in self.worse.iter_mut().filter(|change| change.effect == Effect::GoesBack) {
+            let service = change.control.strip_prefix(crate::services::SERVICE);
+            if let Some(cause) = service.and_then(|name| cause(&format!("Service kube-system/{name}"))) {
+                change.effect = Effect::Shown;
+                change.says = format!("{} after {cause}", change.says);
+            }
+        }
+    }
+
     /// Why the release is taken back; `None` if it may stay.
     #[must_use]
     pub fn cause(&self) -> Option<String> {

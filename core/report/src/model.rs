@@ -124,6 +124,11 @@ impl Report {
         self.add_ons = left_open::add_ons(after);
         self.disturbed = disturbed::disturbed(before, after);
         self.facts = facts::compare(before, after);
+        if let Some(Facts { cluster: Some(before), .. }) = before
+            && let Some(Facts { cluster: Some(after), .. }) = after
+        {
+            self.add_new_nodes(before, after);
+        }
         if self.goal.is_on_clone() {
             self.exit_code = rehearsal.as_ref().map(|result| u8::from(result.outcome != RehearsalOutcome::Held));
             (self.verdict, self.next) = verdict_and_next(rehearsal.as_ref());

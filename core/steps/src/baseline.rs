@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_facts::{Span, Workload};
-use belay_vitals::{Counted, Owners, PodLife};
+use belay_vitals::{Counted, Owners, PodLife, Snapshot};
 use serde::{Deserialize, Serialize};
 
 use crate::{Applies, Declaration, Evidence, GateAnswer, GateName, Idempotence, Run};
@@ -38,6 +38,9 @@ pub struct BaselineProof {
     /// The CRDs and Helm releases. Only the first node of a run has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owners: Option<Owners>,
+    /// Who had written the objects behind the applications. Only the first node of a run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<Snapshot>,
     /// The pods of the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pods: Option<Vec<PodLife>>,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 macro_rules! with_gates {
     ($then:ident) => {
         $then! {
-            /// Is it the same cluster, by the UID of kube-system, the CA and the set of nodes? If not, Belay stops K3s at
+            /// Is it the same cluster, by the UID of kube-system, the CA and the nodes of the run? If not, Belay stops K3s at
             /// once.
             Identity "identity" identity [Baseline Gate Soak WayBack],
             /// Was K3s started exactly once, and is the staged binary the one that runs?

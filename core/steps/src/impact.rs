@@ -1,5 +1,6 @@
 //! What became of the applications after a start.
 
+use belay_facts::UnhealthyObject;
 use belay_posture::Comparison;
 use belay_vitals::Changes;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,9 @@ pub struct Impact {
     pub sites: Option<Vec<WatchedSite>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub left_open: Option<Vec<LeftOpen>>,
+    /// What its owner has changed since the run began, and is unhealthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed: Option<Vec<UnhealthyObject>>,
     /// The add-ons of an earlier version that did not get well.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<String>,

@@ -1,4 +1,4 @@
-use belay_facts::{ClusterFacts, K3sVersion, NodePod, Workload};
+use belay_facts::{ClusterFacts, K3sVersion, NodePod, UnhealthyObject, Workload};
 use belay_vitals::full_name;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,11 @@ pub enum OpenKind {
     Operator,
     /// An APIService or a GitOps object that has failed, or a kind of them that could not be read.
     Object,
+    /// Something that is unhealthy after its owner has changed it.
+    Changed,
     Node,
+    /// A node that joined during the run, and has another version.
+    NewNode,
     Control,
     /// A directory with audit logs or etcd snapshots that a rollback or restore could not keep in place.
     History,
@@ -42,10 +46,22 @@ impl LeftOpen {
     /// The name of the entry for workloads that Belay could not read.
     pub const ALL_WORKLOADS: &str = "workloads";
 
+    #[must_use]
+    pub fn changed(UnhealthyObject { name, says }: &UnhealthyObject) -> Self {
+        let object = name.split_once(' ').and_then(|(kind, rest)| Some((kind.to_lowercase(), rest.split_once('/')?)));
+        let next = match object {
+            Some((kind, (namespace, short))) => {
+                format!("check {name}: k3s kubectl -n {namespace} describe {kind} {short}")
+            }
+            None => format!("check {name}"),
+        };
+        Self { what: OpenKind::Changed, name: name.clone(), says: format!("{name} {says}"), next }
+    }
+
     /// Whether a health check has found it.
     #[must_use]
     pub const fn is_about_health(&self) -> bool {
-        !matches!(self.what, OpenKind::Node | OpenKind::History | OpenKind::Unit)
+        !matches!(self.what, OpenKind::Node | OpenKind::NewNode | OpenKind::History | OpenKind::Unit)
     }
 
     /// A pod without a Deployment, StatefulSet or DaemonSet is in no list of workloads, so its entry stays open.
@@ -77,6 +93,14 @@ impl LeftOpen {
             |cluster: &ClusterFacts| Some(cluster.chart_jobs.as_ref()?.iter().any(|job| job.name == self.name));
         match self.what {
             OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
+            OpenKind::NewNode => {
+                let own = now.nodes.iter().find(|node| node.name == self.name);
+                own.is_none_or(|own| {
+                    now.nodes.iter().filter(|node| node.is_server()).all(|server| server.kubelet == own.kubelet)
+                })
+            }
+            // The facts have neither routes nor the pods of other nodes, so only a follow-up can tell.
+            OpenKind::Changed => false,
             OpenKind::Control | OpenKind::History | OpenKind::Unit => false,
             OpenKind::Operator => self.has_new_pod(then, now) && self.is_workload_healthy(now),
             OpenKind::Object => {

@@ -1,6 +1,7 @@
 use std::fmt;
 
 use belay_facts::Span;
+use belay_vitals::RouteObjects;
 use serde::{Deserialize, Serialize};
 
 /// A site that an ingress controller publishes: one host and path at one port of its load balancer.
@@ -88,6 +89,9 @@ impl fmt::Display for SiteAnswer {
 pub struct KnownSite {
     pub site: Site,
     pub answer: SiteAnswer,
+    /// Empty in the journals of earlier versions.
+    #[serde(default, skip_serializing_if = "RouteObjects::is_empty")]
+    pub objects: RouteObjects,
 }
 
 impl KnownSite {

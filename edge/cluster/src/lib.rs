@@ -74,6 +74,7 @@ mod right;
 mod rollouts;
 mod second_pod;
 mod served;
+mod snapshot;
 mod spare_balancers;
 mod spare_dns;
 mod spare_pods;

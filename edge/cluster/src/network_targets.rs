@@ -28,6 +28,14 @@ pub struct NetworkTarget {
     pub first_pod: Option<String>,
 }
 
+impl NetworkTarget {
+    /// The Service in the name of a target. Baselines store only these names.
+    #[must_use]
+    pub fn service_in(name: &str) -> Option<&str> {
+        Some(name.trim_start_matches("what ").trim_end_matches(" leads to")).filter(|it| it.starts_with("Service "))
+    }
+}
+
 impl Api {
     /// The ready pods of each node, the services of `kube-system`, and what services without a selector lead to, such as an
     /// external database.

@@ -4,17 +4,15 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{NodePod, Workload};
-use belay_vitals::PodLife;
+use belay_vitals::{PodLife, SHORT_LIVED_KINDS};
 use k8s_openapi::api::core::v1::Pod;
 use kube::core::DynamicObject;
 
 use crate::pods::{has_ended, on_node, pod_facts};
 use crate::{Api, ClusterError, Read, canary_pod};
 
-/// Owners that say themselves how many pods are ready, and those whose pods end and are not ready on their way there.
-const NOT_OF_OPERATORS: [&str; 8] =
-    ["Deployment", "StatefulSet", "DaemonSet", "Pod", "Job", "Workflow", "TaskRun", "EphemeralRunner"];
-
+/// Owners that say themselves how many pods are ready, and pods without one.
+const NOT_OF_OPERATORS: [&str; 4] = ["Deployment", "StatefulSet", "DaemonSet", "Pod"];
 /// The kind of a volume of Longhorn among the workloads.
 pub const VOLUME: &str = "Volume";
 
@@ -35,7 +33,8 @@ impl Api {
     pub async fn operated_workloads(&self, node: &str) -> Result<Vec<Workload>, ClusterError> {
         let (mut workloads, volumes) =
             tokio::try_join!(self.node_workloads(node), self.custom_objects("longhorn.io", "v1beta2", VOLUME))?;
-        workloads.retain(|workload| !NOT_OF_OPERATORS.contains(&workload.kind.as_str()));
+        workloads
+            .retain(|workload| NOT_OF_OPERATORS.iter().chain(&SHORT_LIVED_KINDS).all(|kind| *kind != workload.kind));
         workloads.extend(volumes.iter().filter_map(volume_in_use));
         Ok(workloads)
     }

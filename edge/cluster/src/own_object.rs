@@ -52,7 +52,7 @@ impl Api {
     }
 
     /// The names of kinds in URLs are irregular, so the cluster has to tell them.
-    async fn find_kind(
+    pub(crate) async fn find_kind(
         &self,
         asking: &str,
         api_version: &str,

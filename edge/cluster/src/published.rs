@@ -9,8 +9,9 @@ mod traefik_rule;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use belay_vitals::RouteObjects;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::api::ListParams;
@@ -34,12 +35,28 @@ pub struct Published {
     pub endpoints: Vec<IngressEndpoint>,
     /// The rules that name no host literally, so that nobody can ask for them.
     patterns: Vec<String>,
+    objects: BTreeMap<Place, RouteObjects>,
 }
 
 impl Published {
     fn new(services: &[Service], routes: &Routes) -> Self {
-        let (places, patterns) = routes.places();
-        Self { places, endpoints: endpoints::endpoints(services, routes), patterns }
+        let (objects, patterns) = routes.places();
+        Self {
+            places: objects.keys().cloned().collect(),
+            objects,
+            endpoints: endpoints::endpoints(services, routes),
+            patterns,
+        }
+    }
+
+    /// The objects that serve a place at an endpoint. Empty if none does.
+    #[must_use]
+    pub fn objects_at(&self, endpoint: &IngressEndpoint, place: &Place) -> RouteObjects {
+        let routes =
+            if endpoint.is_controller { self.objects.get(place).cloned() } else { Some(RouteObjects::default()) };
+        let Some(mut objects) = routes else { return RouteObjects::default() };
+        objects.publishers.insert(endpoint.service.clone());
+        objects
     }
 
     /// The places to ask for at an endpoint.
@@ -50,6 +67,19 @@ impl Published {
         } else {
             vec![Place::root()]
         }
+    }
+
+    /// The objects that serve this URL now, at the Service that served it `then`.
+    #[must_use]
+    pub fn objects_now(&self, url: &str, address: &str, then: &RouteObjects) -> RouteObjects {
+        let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (ip, port) = address.rsplit_once(':').unwrap_or_default();
+        let host = authority.strip_suffix(&format!(":{port}")).unwrap_or(authority);
+        let place = Place { host: if host == ip { String::new() } else { host.to_owned() }, path: path.to_owned() };
+        let endpoint =
+            self.endpoints.iter().find(|it| then.publishers.contains(&it.service) && it.port.to_string() == port);
+        endpoint.map(|endpoint| self.objects_at(endpoint, &place)).unwrap_or_default()
     }
 
     /// Says what Belay cannot see as visitors do, a sentence for each cause. `of_nodes` are the addresses of all nodes.

@@ -56,9 +56,10 @@ pub struct Approved {
 pub fn accept_follow_ups(context: &Context, asked: &Approve) -> Result<Option<Accepted>, Error> {
     let history = read_history(context).unwrap_or_default();
     let run = history.0.iter().find(|run| asked.key.is_none() && run.id.eq_ignore_ascii_case(&asked.plan));
-    let Some(run) = run.filter(|run| run.worse().next().is_some()) else { return Ok(None) };
+    let Some(run) = run.filter(|run| run.worse().chain(run.changed()).next().is_some()) else { return Ok(None) };
     ensure_root_on_server(context.node())?;
-    let mut worse: Vec<String> = run.worse().map(str::to_owned).chain(run.aftermath.accepted.clone()).collect();
+    let mut worse: Vec<String> =
+        run.worse().chain(run.changed()).map(str::to_owned).chain(run.aftermath.accepted.clone()).collect();
     worse.sort();
     worse.dedup();
     let run = run.id.clone();

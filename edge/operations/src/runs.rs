@@ -4,6 +4,7 @@ pub mod after_boot;
 pub mod begin;
 pub mod channel_file;
 pub mod closing;
+pub mod follow_up;
 pub mod history;
 mod lost_objects;
 pub mod notify;

@@ -73,13 +73,22 @@ fn since_last_change(context: &Context, facts: &Facts) -> Option<(Vec<LeftOpen>,
     let run = context.state.runs().ok()?.into_iter().rfind(has_touched_k3s)?;
     let (mut report, then) = (read_report(&run).ok()?, run.facts("facts-after.json").and_then(|facts| facts.cluster));
     report.left_open.retain(|open| !open.is_over(then.as_ref(), now, &report.to));
+    if let Some(latest) = report.follow_ups.last() {
+        report.left_open.retain(|open| open.what != belay_engine::OpenKind::Changed);
+        report.left_open.extend(latest.changed.iter().map(LeftOpen::changed));
+    }
     if matches!(report.nodes.as_slice(), [only] if only.ssh.is_none()) {
         let is_gone = |directory: &str| matches!(std::fs::exists(directory), Ok(false));
         report.left_open.retain(|open| open.what != belay_engine::OpenKind::History || !is_gone(&open.name));
     }
     let mut worse = if has_committed(&run) { worse_than_before(&run, now) } else { Ok(Vec::new()) }
         .unwrap_or_else(|error| vec![format!("unknown: {error}")]);
-    worse.retain(|says| report.left_open.iter().all(|open| !says.starts_with(&format!("{}: ", open.name))));
+    worse.retain(|says| {
+        report
+            .left_open
+            .iter()
+            .all(|open| !says.strip_prefix(&open.name).is_some_and(|rest| rest.starts_with([':', ' '])))
+    });
     Some((report.left_open, worse))
 }
 

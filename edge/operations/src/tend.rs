@@ -1,21 +1,21 @@
 //! Makes the upgrade, the follow-up or the drill that is due, and tells people if nobody works on a run any
 //! more. `belay.timer` has that done by `belay tend`, and so does a node that has acted alone.
 
-use belay_checks::{Finding, Policy, Severity, Verdict};
 use belay_engine::FollowUp;
 use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
 use belay_policy::{PolicyStatus, State};
 use belay_report_model::{count, date_and_time, planned_duration};
 use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_worse, remove_leftover_pods};
 
-use crate::context::{Context, today};
+use crate::context::Context;
 use crate::error::Error;
 use crate::exit::Exit;
 use crate::request::Mode;
 use crate::root::ensure_root;
 use crate::runs::after_boot::continue_after_boot;
+use crate::runs::follow_up::{follow_up, recheck_changed};
 use crate::runs::notify::{reachable_recipients, show_failures};
-use crate::runs::since::{judge_since, nodes_of};
+use crate::runs::since::nodes_of;
 use crate::runs::tending::{Followed, followed_run, open_run, rest_if_done};
 use crate::unattended::{Watchdog, foresee_pass, make_pass};
 use crate::weekly::make_due_drill;
@@ -46,7 +46,10 @@ pub async fn tend(context: &Context, mode: Mode, show_pass: impl Fn(&PolicyStatu
     let continued = if is_dry_run { None } else { continue_after_boot(context).await? };
     // What it finds decides the pass. `look_after` meets an error of it again.
     let followed = match is_on && !is_dry_run && matches!(open_run(context), Ok(None)) {
-        true => make_due_follow_up(context, &reachable_recipients().0).await.ok().flatten(),
+        true => {
+            recheck_changed(context).await;
+            make_due_follow_up(context, &reachable_recipients().0).await.ok().flatten()
+        }
         false => None,
     };
     let (policy, exit) = match (is_dry_run, is_on) {
@@ -138,8 +141,7 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     let now = Clock::of_this_machine().wall();
     let Some(after) = follow_ups.due(ended, now) else { return Ok(None) };
     let nodes = nodes_of(context, &run.plan()?);
-    let (worse, noticed) = find_worse(context, &run).await;
-    let done = FollowUp { after, at: now, worse, noticed };
+    let done = follow_up(context, &run, after, now).await;
     follow_ups.done.push(done.clone());
     run.keep_follow_ups(&follow_ups)?;
     publish_worse(&run.id(), &nodes, u64::try_from(done.worse.len()).ok()).await;
@@ -212,56 +214,9 @@ async fn tell_of_left_run(context: &Context, recipients: &[Recipient], left: Lef
     Ok(Tended { exit, ..Tended::saying(left.says) })
 }
 
-/// What is worse than before the run, and what only informs. If Belay cannot find out, that is worse, too.
-async fn find_worse(context: &Context, run: &RunDir) -> (Vec<String>, Vec<String>) {
-    let policy = Policy { accepted: Vec::new(), today: today() };
-    let (gathered, findings) = match judge_since(context, run, &policy).await {
-        Ok(judged) => judged,
-        Err(error) => return (vec![format!("Belay could not look: {}", error.message)], Vec::new()),
-    };
-    let unread = gathered.facts.unread.iter().find(|it| it.fact == belay_facts::Since::UNREAD);
-    let silent = match gathered.facts.cluster {
-        None => Some("the API of K3s does not answer".to_owned()),
-        Some(_) => unread.map(|it| format!("Belay could not look: {}", it.why)),
-    };
-    // The timer may lack the SSH keys with which a user has upgraded the other nodes, so this only informs.
-    let has_nodes = gathered.facts.since.as_ref().is_some_and(|since| since.k3s_restarts.is_some());
-    let unread_nodes =
-        (!has_nodes).then(|| "Belay could not read the K3s restarts and errors on every node".to_owned());
-    let in_words = |informs| {
-        findings.iter().filter(move |it| (it.severity == Severity::Info) == informs).filter_map(worse_in_words)
-    };
-    (silent.into_iter().chain(in_words(false)).collect(), in_words(true).chain(unread_nodes).collect())
-}
-
-/// A shortage during the run is over, and its report has told of it. It must not hold a policy up.
-fn worse_in_words(finding: &Finding) -> Option<String> {
-    (finding.verdict == Verdict::Yes && finding.rule != "belay-since-shortage")
-        .then(|| format!("{} ({})", finding.title, finding.evidence.join(", ")))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_shortage_during_the_run_is_not_worse_since() {
-        let finding = |rule: &str| Finding {
-            rule: rule.to_owned(),
-            title: "It is bad".to_owned(),
-            severity: belay_checks::Severity::Warn,
-            verdict: Verdict::Yes,
-            node: None,
-            means: String::new(),
-            fix: String::new(),
-            evidence: vec!["n1".to_owned()],
-            cases: Vec::new(),
-            sources: Vec::new(),
-            accepted: None,
-        };
-        assert_eq!(worse_in_words(&finding("belay-since-slower")).unwrap(), "It is bad (n1)");
-        assert_eq!(worse_in_words(&finding("belay-since-shortage")), None);
-    }
 
     #[tokio::test]
     async fn a_damaged_list_of_drills_is_an_error_and_no_end_of_the_drills() {

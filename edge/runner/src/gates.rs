@@ -65,7 +65,7 @@ fn ask_once<'a>(
     let GateStates { canary_pod, checks, network, objects, peers, user_objects, since_start } = gate_states;
     let SinceStart { add_ons, canary_volume, charts, object_health, operators, routes, connections } = since_start;
     match gate {
-        GateName::Identity => Box::pin(identity::ask(helper, cluster, node)),
+        GateName::Identity => Box::pin(identity::ask(helper, cluster, node, expected)),
         GateName::Invocation => Box::pin(invocation::ask(helper, cluster, expected)),
         GateName::Readyz => Box::pin(readyz::ask(cluster)),
         GateName::Kubelet => Box::pin(kubelet::ask(helper, cluster, &node.name, clock, expected)),

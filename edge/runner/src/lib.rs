@@ -3,6 +3,7 @@
 //! This crate owns the directories of runs, the steps and the gates. It decides nothing about a run: the engine does.
 //! `xtask/src/floors.rs` has the order of its folders.
 
+mod changed;
 mod facts;
 mod gates;
 mod left_run;
@@ -50,7 +51,7 @@ pub use run::abandon::abandon;
 pub use run::runner::{Host, Hosts, Outcome, Runner};
 pub use run::shutdown::shuts_down;
 pub use session::ServerNode;
-pub use since::{gather_since, publish_worse, worse_than_before};
+pub use since::{changed_since, gather_since, publish_worse, worse_than_before};
 pub use sites::own_cluster::{add_unwatched, leads_into_cluster};
 pub use stored_copy::{Identities, StoredCopy, Unopened, encryptor, read_recipients};
 pub use vanished::{Compared, compare_objects};

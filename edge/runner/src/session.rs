@@ -20,6 +20,7 @@ use crate::records::error::RunError;
 use crate::session::helper::node_target;
 use crate::session::node_watch::NodeWatch;
 
+mod blame;
 mod cleanup;
 pub mod clone;
 mod cluster;

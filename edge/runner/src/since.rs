@@ -3,22 +3,22 @@
 //! The journal of the run has what its steps `baseline` and `soak` saw. This reads the same things again. It judges nothing: the
 //! rules do.
 
-use std::time::Duration;
-
-use belay_cluster::{Api, ClusterError};
+use belay_cluster::Api;
 use belay_engine::{Event, Record, RunState, done_at};
 use belay_facts::{
     ClusterFacts, Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Unread, Workload,
 };
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, NodePlan, StepKind};
-use belay_posture::{Reading, compare_services};
+use belay_posture::Reading;
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{Baseline, BaselineProof, K3sLife, KnownSite, Soak, SoakProof};
-use belay_vitals::{Counted, HealthBaseline, find_worse, new_errors, restarts_since};
+use belay_vitals::{Counted, HealthBaseline, find_worse, new_errors};
 use belay_wire::{Reply, Request};
 use jiff::Timestamp;
 
+use self::applications::add_applications;
+pub use self::applications::changed_since;
 use crate::facts::admin_api::open_api;
 use crate::facts::gather::Gathered;
 use crate::facts::retry::retry;
@@ -26,12 +26,11 @@ use crate::records::clock::Clock;
 use crate::records::error::RunError;
 use crate::records::run_dir::RunDir;
 use crate::session::ServerNode;
-use crate::sites::endpoints::{endpoints_of, site_client};
+
+mod applications;
 
 /// How long a node may take to tell the state of K3s.
 const OBSERVE: Span = Span::seconds(45);
-/// When a site that does not answer is asked again. It may have been a hiccup.
-const SECOND_LOOK: Duration = Duration::from_secs(5);
 
 /// What the journal of a run says about one node.
 struct Earlier {
@@ -41,6 +40,7 @@ struct Earlier {
     begun: Timestamp,
     soak: SoakProof,
     sites: Vec<KnownSite>,
+    reached: Vec<String>,
     posture: Option<Reading>,
     health: Option<HealthBaseline>,
 }
@@ -56,7 +56,8 @@ impl Earlier {
         let sites = baseline.evidence(GateName::Routes, |it| it.sites).map_err(unreadable)?.unwrap_or_default();
         let posture = baseline.evidence(GateName::Posture, |it| it.reading).map_err(unreadable)?;
         let health = baseline.evidence(GateName::ObjectHealth, |it| it.health).map_err(unreadable)?;
-        Ok(Some(Self { plan, baseline, begun, soak, sites, posture, health }))
+        let reached = baseline.evidence(GateName::Network, |it| it.reached).map_err(unreadable)?.unwrap_or_default();
+        Ok(Some(Self { plan, baseline, begun, soak, sites, reached, posture, health }))
     }
 
     /// In the order of their turns.
@@ -125,15 +126,8 @@ pub async fn gather_since(
     }
     let mut failed = Vec::new();
     match retry(|| open_api(&server.name, server.destination.as_ref())).await {
-        Ok((link, api)) => {
-            add_sites(&link, &earlier, &mut since).await;
-            let reads = [
-                add_workloads(&api, &earlier, &mut since).await,
-                add_objects(&api, &earlier, &mut since).await,
-                add_services(&api, &earlier, &mut since).await,
-                add_pods(&api, &earlier, passed, &mut since).await,
-            ];
-            failed.extend(reads.into_iter().filter_map(Result::err).map(|error| error.to_string()));
+        Ok((mut link, api)) => {
+            failed.extend(Box::pin(add_applications(&api, &mut link, &earlier, passed, &mut since)).await);
             add_latencies(&api, server, &earlier, &mut since).await;
         }
         Err(why) => failed.push(why.to_string()),
@@ -154,66 +148,6 @@ pub async fn publish_worse(run: &str, nodes: &[ServerNode], worse: Option<u64>) 
             let _ = link.call(&request, "publish the number of regressions", OBSERVE, |_| {}).await;
         }
     }
-}
-
-/// Asks for the sites that answered before the run.
-async fn add_sites(link: &Link, earlier: &[Earlier], since: &mut Since) {
-    let known = earlier.iter().map(|one| one.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
-    let mut lost = Vec::new();
-    if !known.is_empty() {
-        let Ok(client) = site_client(link, endpoints_of(&known)).await else { return };
-        for site in &known {
-            let mut answer = client.ask(&site.site).await;
-            if answer.as_ref().is_none_or(|answer| answer.is_worse_than(&site.answer)) {
-                tokio::time::sleep(SECOND_LOOK).await;
-                answer = client.ask(&site.site).await;
-            }
-            // Without an answer, the way to the load balancer was lost, which says nothing about the site.
-            let now = site.with_answer(answer, Span::ZERO);
-            lost.extend(now.is_worse().then(|| now.describe_change()));
-        }
-    }
-    since.lost_sites = Some(lost);
-}
-
-async fn add_workloads(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
-    if let Some(before) = workloads_before(earlier) {
-        since.lost_workloads = Some(find_worse(false, before, &retry(|| api.workloads()).await?));
-    }
-    Ok(())
-}
-
-async fn add_objects(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
-    // The run of an earlier version, or of agents alone, has found none healthy.
-    since.unhealthy_objects = Some(match health_before(earlier) {
-        Some(before) => before.failed_since(&retry(|| api.unhealthy_objects()).await?),
-        None => Vec::new(),
-    });
-    Ok(())
-}
-
-async fn add_services(api: &Api, earlier: &[Earlier], since: &mut Since) -> Result<(), ClusterError> {
-    let readings = earlier.iter().filter_map(|one| Some((one, one.posture.as_ref()?)));
-    let Some((first, before)) = readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(one, _)| one.begun)
-    else {
-        return Ok(());
-    };
-    let accepted: Vec<String> = first.plan.accepted.iter().map(|risk| risk.rule.clone()).collect();
-    let now = retry(|| api.add_on_services()).await?;
-    since.wider_services =
-        compare_services(before, Some(&now), &accepted).going_back().map(|it| it.says.clone()).collect();
-    Ok(())
-}
-
-async fn add_pods(api: &Api, earlier: &[Earlier], passed: Span, since: &mut Since) -> Result<(), ClusterError> {
-    let mut restarted = Vec::new();
-    for one in earlier {
-        let (Some(before), Some(after)) = (&one.baseline.pods, &one.soak.pods) else { continue };
-        let now = retry(|| api.pod_lives(one.plan.node())).await?;
-        restarted.extend(restarts_since((before, one.begun), after, (&now, passed)));
-    }
-    since.pod_restarts = Some(restarted);
-    Ok(())
 }
 
 async fn add_latencies(api: &Api, server: &ServerNode, earlier: &[Earlier], since: &mut Since) {

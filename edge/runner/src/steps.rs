@@ -17,6 +17,7 @@ mod absence;
 mod arm_guard;
 pub(crate) mod baseline;
 mod bring_backup;
+mod changed;
 mod copy_backup;
 mod disturbed;
 mod drain;

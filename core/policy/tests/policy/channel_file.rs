@@ -77,6 +77,25 @@ fn a_failed_gitops_object_holds_a_release_until_a_follow_up_finds_it_healthy() {
 }
 
 #[test]
+fn an_application_that_its_owner_broke_delays_the_publication_and_nothing_else() {
+    let web = belay_facts::UnhealthyObject { name: "Deployment shop/web".into(), says: String::new() };
+    let mut run = PastRun { left_changed: vec![web.clone()], ..upgrade("1.36.3", 1) };
+    assert_eq!(History(vec![run.clone()]).worse_since_upgrade(), None);
+    for changed in [vec![web], vec![]] {
+        assert_eq!(newest(std::slice::from_ref(&run), 20), None);
+        let at = jiff::Timestamp::UNIX_EPOCH;
+        run.aftermath.follow_ups.done.push(belay_engine::FollowUp {
+            after: belay_facts::Span::ZERO,
+            at,
+            worse: vec![],
+            noticed: vec![],
+            changed,
+        });
+    }
+    assert_eq!(newest(&[run], 20).unwrap(), "v1.36.3+k3s1");
+}
+
+#[test]
 fn a_cluster_that_is_down_withdraws_but_adds_nothing() {
     let (first, second) = (upgrade("1.36.2", 1), upgrade("1.36.3", 10));
     let (one, both) = (published(std::slice::from_ref(&first), 20), published(&[first.clone(), second.clone()], 20));

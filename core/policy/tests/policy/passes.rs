@@ -30,6 +30,7 @@ fn after_run(to: &str, target: &str, end: EndState) -> History {
         binaries: Default::default(),
         has_add_ons: Some(true),
         left_unhealthy: None,
+        left_changed: Vec::new(),
         is_regular: false,
         aftermath: Default::default(),
     }])

@@ -1,7 +1,9 @@
 //! What a run has left open, and which add-ons ran when it had ended.
 
+use std::collections::BTreeSet;
+
 use belay_engine::{EndState, LeftOpen, OpenKind, Record};
-use belay_facts::{AddOn, Facts};
+use belay_facts::{AddOn, ClusterFacts, Facts, K3sVersion, KubeNode};
 use belay_plan::Goal;
 use belay_steps::{Commit, PutBack, Release, Restore};
 use belay_vitals::full_name;
@@ -29,6 +31,14 @@ pub(super) fn add_ons(after: Option<&Facts>) -> Vec<AddOnReport> {
 /// When the health checks of a node last checked the add-ons, and the problems that remained.
 pub(super) fn last_look(records: &[Record]) -> Option<(jiff::Timestamp, Vec<LeftOpen>)> {
     records.iter().rev().find_map(|record| Some((record.at, record.impact()?.left_open?)))
+}
+
+/// The same for what its owners have changed.
+pub(super) fn last_changed(records: &[Record]) -> Option<(jiff::Timestamp, Vec<LeftOpen>)> {
+    records
+        .iter()
+        .rev()
+        .find_map(|record| Some((record.at, record.impact()?.changed?.iter().map(LeftOpen::changed).collect())))
 }
 
 impl NodeReport {
@@ -67,6 +77,37 @@ impl Report {
         self.headline = cluster_verdict::headline(self);
         self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
         self.next = with_left_open(cluster_verdict::next(self), &self.left_open);
+    }
+
+    /// Names the nodes that joined during an upgrade, unless they run the version with which it ended.
+    pub(super) fn add_new_nodes(&mut self, before: &ClusterFacts, after: &ClusterFacts) {
+        let version = match (self.goal, self.state()) {
+            (Goal::Upgrade, Some(EndState::Committed)) => self.to.clone(),
+            (Goal::Upgrade, Some(EndState::Restored)) => self.from.clone(),
+            _ => return,
+        };
+        let known: BTreeSet<&String> = before.nodes.iter().map(|node| &node.name).collect();
+        let login = self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
+        let mut open = Vec::new();
+        for KubeNode { name, kubelet, .. } in after.nodes.iter().filter(|node| !known.contains(&node.name)) {
+            let next = match kubelet.parse::<K3sVersion>() {
+                Ok(own) if own < version => {
+                    format!("upgrade the nodes that joined: belay upgrade --to {version}{login}")
+                }
+                Ok(own) if own > version => {
+                    format!("install {version} on {name}, which must not be newer than the servers")
+                }
+                _ => continue,
+            };
+            let says = format!("{name} joined during the run, and runs {kubelet}");
+            open.push(LeftOpen { what: OpenKind::NewNode, name: name.clone(), says, next });
+        }
+        if !open.is_empty() {
+            self.next = with_left_open(std::mem::take(&mut self.next), &open);
+            // The verdict names only the first few.
+            self.left_open.splice(..0, open);
+            self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
+        }
     }
 
     /// What is left open and not in the headline yet.
@@ -147,7 +188,8 @@ fn stopped_units(own: &NodeReport) -> Vec<LeftOpen> {
 
 fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {
     let last = nodes.iter().filter_map(|own| own.last_look.as_ref()).max_by_key(|(at, _)| at);
-    let mut open = last.map(|(_, open)| open.clone()).unwrap_or_default();
+    let changed = nodes.iter().filter_map(|own| own.last_changed.as_ref()).max_by_key(|(at, _)| at);
+    let mut open: Vec<LeftOpen> = last.into_iter().chain(changed).flat_map(|(_, open)| open.clone()).collect();
     for own in nodes.iter().filter(|own| own.state() == Some(EndState::Committed)) {
         for change in own.posture.iter().flat_map(|it| &it.comparison.worse) {
             if open.iter().all(|it| it.says != change.says) {

@@ -32,6 +32,7 @@ pub struct NodeReport {
     pub next: Vec<String>,
     pub left_open: Vec<LeftOpen>,
     pub last_look: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
+    pub last_changed: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
     pub started: Option<jiff::Timestamp>,
     pub took: Option<Span>,
     /// The steps of the plan, followed by those of the rollback if there was one.
@@ -104,6 +105,7 @@ impl NodeReport {
             next: Vec::new(),
             left_open: Vec::new(),
             last_look: left_open::last_look(records),
+            last_changed: left_open::last_changed(records),
             started: records.first().map(|record| record.at),
             took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
             api: api::api(records, turn_at, &steps),

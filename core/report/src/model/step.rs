@@ -219,6 +219,12 @@ pub(super) fn steps(plan: &NodePlan, records: &[Record], turn_at: Option<usize>)
                 let attempt = last_attempt(step_with_id(&mut steps, plan, step, back), record);
                 attempt.took = Some(*took);
                 attempt.proof = proof.clone();
+                // The snapshot of a baseline is large, and only the health checks need it.
+                if step.ends_with(".baseline")
+                    && let Some(fields) = attempt.proof.as_object_mut()
+                {
+                    fields.remove("snapshot");
+                }
                 attempt.fault = fault.clone();
                 attempt.state = match fault {
                     _ if *ok => StepOutcome::Done,

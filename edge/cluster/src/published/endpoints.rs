@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use kube::ResourceExt as _;
 
-use super::places::Routes;
+use super::places::{Routes, name_of};
 
 const WEB_NAMES: [&str; 5] = ["web", "websecure", "http", "https", "http2"];
 const WEB_NUMBERS: [i32; 4] = [80, 443, 8080, 8443];
@@ -23,6 +23,8 @@ pub struct IngressEndpoint {
     pub port: u16,
     /// It belongs to an ingress controller, so it serves all places. Any other endpoint leads to one application.
     pub is_controller: bool,
+    /// Such as `Service kube-system/traefik`.
+    pub service: String,
 }
 
 /// How an endpoint is exposed.
@@ -53,7 +55,12 @@ pub(super) fn endpoints(services: &[Service], routes: &Routes) -> Vec<IngressEnd
         let web = ports.filter(|port| is_web(port) || is_controller && is_named_by_route(port));
         endpoints.extend(web.filter_map(|port| {
             let (exposure, number) = exposure(service, spec, port)?;
-            Some(IngressEndpoint { exposure, port: u16::try_from(number).ok()?, is_controller })
+            Some(IngressEndpoint {
+                exposure,
+                port: u16::try_from(number).ok()?,
+                is_controller,
+                service: name_of("Service", service),
+            })
         }));
     }
     let (mut outside, mut inside): (Vec<IngressEndpoint>, Vec<IngressEndpoint>) =

@@ -1,8 +1,9 @@
 //! The hosts and paths of Ingresses, of Traefik's IngressRoutes and of HTTPRoutes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::networking::v1::Ingress;
+use belay_vitals::{RouteObjects, object_name};
+use k8s_openapi::api::networking::v1::{Ingress, IngressBackend};
 use kube::ResourceExt as _;
 use kube::core::DynamicObject;
 use serde_json::Value;
@@ -46,30 +47,38 @@ pub(super) struct Routes {
 }
 
 impl Routes {
-    /// All places in order, and the names of the IngressRoutes that have a pattern for a host.
-    pub fn places(&self) -> (Vec<Place>, Vec<String>) {
-        let mut places: BTreeSet<Place> = self.ingresses.iter().flat_map(places_of_ingress).collect();
-        places.extend(self.http_routes.iter().flat_map(|route| self.places_of_http_route(route)));
+    /// All places with the objects behind them, and the names of the IngressRoutes that have a pattern for a host.
+    pub fn places(&self) -> (BTreeMap<Place, RouteObjects>, Vec<String>) {
+        let mut places: BTreeMap<Place, RouteObjects> = BTreeMap::new();
+        let mut add = |route: String, (place, backends): (Place, Vec<String>)| {
+            let objects = places.entry(place).or_default();
+            objects.publishers.insert(route);
+            objects.backends.extend(backends);
+        };
+        for ingress in &self.ingresses {
+            places_of_ingress(ingress).into_iter().for_each(|it| add(name_of("Ingress", ingress), it));
+        }
+        for route in &self.http_routes {
+            self.places_of_http_route(route).into_iter().for_each(|it| add(name_of("HTTPRoute", route), it));
+        }
         let mut patterns = BTreeSet::new();
         for route in &self.of_traefik {
-            let rules = items(&route.data, "/spec/routes").filter_map(|route| route.get("match")?.as_str());
-            for one in rules.flat_map(alternatives) {
-                if one.has_host_pattern && one.host.is_none() {
-                    patterns.insert(format!(
-                        "IngressRoute {}/{}",
-                        route.namespace().unwrap_or_default(),
-                        route.name_any()
-                    ));
-                } else {
-                    places.insert(Place::new(one.host.unwrap_or_default(), one.path.unwrap_or_default()));
+            for rule in items(&route.data, "/spec/routes") {
+                for one in rule.get("match").and_then(Value::as_str).into_iter().flat_map(alternatives) {
+                    if one.has_host_pattern && one.host.is_none() {
+                        patterns.insert(name_of("IngressRoute", route));
+                    } else {
+                        let place = Place::new(one.host.unwrap_or_default(), one.path.unwrap_or_default());
+                        add(name_of("IngressRoute", route), (place, backends(route, rule, "/services")));
+                    }
                 }
             }
         }
-        (places.into_iter().collect(), patterns.into_iter().collect())
+        (places, patterns.into_iter().collect())
     }
 
     /// A route without hosts has those of its Gateways.
-    fn places_of_http_route(&self, route: &DynamicObject) -> Vec<Place> {
+    fn places_of_http_route(&self, route: &DynamicObject) -> Vec<(Place, Vec<String>)> {
         let mut hosts: Vec<&str> = items(&route.data, "/spec/hostnames").filter_map(Value::as_str).collect();
         if hosts.is_empty() {
             let is_parent = |gateway: &&DynamicObject| {
@@ -81,12 +90,17 @@ impl Routes {
         let mut paths = Vec::new();
         for rule in items(&route.data, "/spec/rules") {
             let before = paths.len();
-            paths.extend(items(rule, "/matches").map(|one| text(one, "/path/value")));
+            paths.extend(items(rule, "/matches").map(|one| (text(one, "/path/value"), rule)));
             if paths.len() == before {
-                paths.push("/");
+                paths.push(("/", rule));
             }
         }
-        hosts.iter().flat_map(|host| paths.iter().map(|path| Place::new(host, path))).collect()
+        hosts
+            .iter()
+            .flat_map(|host| {
+                paths.iter().map(|(path, rule)| (Place::new(host, path), backends(route, rule, "/backendRefs")))
+            })
+            .collect()
     }
 
     /// The names of Traefik's ports at which somebody publishes a site.
@@ -105,15 +119,34 @@ impl Routes {
     }
 }
 
-fn places_of_ingress(ingress: &Ingress) -> Vec<Place> {
-    let rules = ingress.spec.iter().flat_map(|spec| spec.rules.iter().flatten());
-    let of_rules = rules.flat_map(|rule| {
-        let paths = rule.http.iter().flat_map(|http| &http.paths);
-        paths.map(|path| Place::new(rule.host.as_deref().unwrap_or_default(), path.path.as_deref().unwrap_or_default()))
-    });
-    of_rules
-        .chain(ingress.spec.as_ref().and_then(|spec| spec.default_backend.as_ref()).map(|_| Place::root()))
-        .collect()
+/// Each place with its Service.
+fn places_of_ingress(ingress: &Ingress) -> Vec<(Place, Vec<String>)> {
+    let Some(spec) = &ingress.spec else { return Vec::new() };
+    let namespace = ingress.namespace().unwrap_or_default();
+    let service = |backend: &IngressBackend| {
+        Vec::from_iter(backend.service.iter().map(|it| object_name("Service", &namespace, &it.name)))
+    };
+    let mut places = Vec::from_iter(spec.default_backend.iter().map(|backend| (Place::root(), service(backend))));
+    for rule in spec.rules.iter().flatten() {
+        for path in rule.http.iter().flat_map(|http| &http.paths) {
+            let place = Place::new(rule.host.as_deref().unwrap_or_default(), path.path.as_deref().unwrap_or_default());
+            places.push((place, service(&path.backend)));
+        }
+    }
+    places
+}
+
+/// The Services in this list of a rule.
+fn backends(route: &DynamicObject, rule: &Value, list: &str) -> Vec<String> {
+    let own = route.namespace().unwrap_or_default();
+    let name = |it: &Value| {
+        object_name("Service", it.get("namespace").and_then(Value::as_str).unwrap_or(&own), text(it, "/name"))
+    };
+    items(rule, list).map(name).collect()
+}
+
+pub(super) fn name_of(kind: &str, object: &impl kube::ResourceExt) -> String {
+    object_name(kind, &object.namespace().unwrap_or_default(), &object.name_any())
 }
 
 fn web_listeners(gateway: &DynamicObject) -> impl Iterator<Item = &Value> {

@@ -13,7 +13,7 @@ fn traefik(rule: &str) -> Routes {
 }
 
 fn places(routes: &Routes) -> Vec<String> {
-    routes.places().0.iter().map(Place::to_string).collect()
+    routes.places().0.keys().map(Place::to_string).collect()
 }
 
 fn service(name: &str, ports: Value, balancer: Value) -> Service {
@@ -130,7 +130,7 @@ fn what_belay_cannot_watch_is_named() {
 proptest! {
     #[test]
     fn any_rule_is_read_to_its_end(rule in r"(Host|Path|\(|\)|`|a|,| |&&|\|\||!|é){0,60}") {
-        prop_assert!(traefik(&rule).places().0.iter().all(|place| place.path.starts_with('/')));
+        prop_assert!(traefik(&rule).places().0.keys().all(|place| place.path.starts_with('/')));
     }
 }
 
@@ -150,4 +150,19 @@ fn a_controller_of_any_name_is_found_by_the_address_of_its_ingress() {
         .map(|endpoint| (endpoint.port, endpoint.is_controller))
         .collect();
     assert_eq!(endpoints, [(80, true), (8080, false), (443, false)]);
+}
+
+#[test]
+fn a_route_is_found_again_by_its_url() {
+    let service: Service = serde_json::from_value(serde_json::json!({
+        "metadata": { "name": "traefik" }, "spec": { "externalIPs": ["2001:db8::1"], "ports": [{ "port": 8080 }] },
+    }))
+    .unwrap();
+    let published = Published::new(&[service], &traefik("Host(`shop.example`) || PathPrefix(`/a`)"));
+    let then = published.objects_at(&published.endpoints[0], &published.places[0]);
+    let publishers = |url| published.objects_now(url, "[2001:db8::1]:8080", &then).publishers.len();
+    assert_eq!(
+        ["http://shop.example:8080/", "http://[2001:db8::1]:8080/a", "http://farm.example:8080/"].map(publishers),
+        [2, 2, 0]
+    );
 }

@@ -43,6 +43,7 @@ fn damaged(error: &RunError) -> FollowUps {
         at: jiff::Timestamp::UNIX_EPOCH,
         worse: vec![error.to_string()],
         noticed: Vec::new(),
+        changed: Vec::new(),
     };
     FollowUps { after: Vec::new(), done: vec![lost] }
 }

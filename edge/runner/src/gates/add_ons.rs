@@ -4,6 +4,7 @@ use belay_cluster::ClusterError;
 use belay_engine::{AddOnGate, AddOnReading};
 use belay_plan::CHART_JOBS;
 use belay_steps::Evidence;
+use belay_vitals::Blame;
 
 use super::{Expectation, GateResult, charts, servers, unchecked};
 use crate::records::clock::Clock;
@@ -46,12 +47,16 @@ async fn judge(
     let api = cluster.api().await?;
     let has_jobs = node.add_ons.iter().flat_map(|it| &it.replaced).any(|add_on| add_on.workload == CHART_JOBS);
     // The images are read first. A rollout that begins between the two reads is then seen in the second.
-    let reading = AddOnReading {
+    let mut reading = AddOnReading {
+        blame: Blame::default(),
         workloads: api.workloads().await?,
         charts: if has_jobs { api.charts().await? } else { Vec::new() },
         rollouts: api.rollouts().await?,
         is_last_server: servers::all_have_version(cluster, node, expected).await?,
     };
+    if reading.rollouts.iter().any(|it| it.namespace == "kube-system" || it.release.is_some()) {
+        reading.blame = cluster.blame(expected).await;
+    }
     let (before, now) = (&cluster.before, clock.since_boot().duration());
     Ok(state.judge(&reading, before, node.add_ons.as_ref(), expected, now))
 }

@@ -58,6 +58,9 @@ async fn ask_cluster(
     {
         reading.leave_own_charts_to_last_server();
     }
+    if !reading.is_settled() {
+        reading.drop_excused(&cluster.blame(expected).await);
+    }
     let may_fail = node.add_ons.as_ref().is_some_and(|add_ons| add_ons.charts_may_fail);
     let verdict = state.gate.judge(&reading, clock.since_boot().duration());
     // The job before it may still be at work, and would make the next one end in the same way.
@@ -75,6 +78,12 @@ async fn ask_cluster(
     }
     let result = verdict.result(|add_on| may_fail || expected.lets_stay(add_on), &last_lines);
     state.to_repeat.take_if(|_| matches!(result, GateResult::No { .. }));
+    if let GateResult::No { says, .. } = &result
+        && reading.drop_excused(&cluster.current_blame(expected).await)
+    {
+        // The next attempt judges without that chart.
+        return Ok(GateResult::not_yet(says));
+    }
     Ok(result)
 }
 

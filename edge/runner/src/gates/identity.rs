@@ -1,12 +1,17 @@
 use belay_facts::EtcdFacts;
 use serde_json::json;
 
-use super::{GateResult, api_failure};
+use super::{Expectation, GateResult, api_failure};
 use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 
 /// Is it still the same cluster? This gate comes first: after an interrupted restore K3s starts an empty cluster, which
 /// is ready and healthy in every other way.
-pub async fn ask(helper: &mut NodeHelper, cluster: &mut ClusterAccess, node: &NodeInfo) -> GateResult {
+pub async fn ask(
+    helper: &mut NodeHelper,
+    cluster: &mut ClusterAccess,
+    node: &NodeInfo,
+    expected: &Expectation,
+) -> GateResult {
     let Some(before) = cluster.before.cluster.clone() else {
         return GateResult::not_yet(
             "The cluster's identity cannot be verified, because it was not recorded before the run",
@@ -63,9 +68,11 @@ pub async fn ask(helper: &mut NodeHelper, cluster: &mut ClusterAccess, node: &No
             format!("K3s is running a different cluster than before: the etcd cluster ID changed from {was} to {is}");
         return GateResult::No { says, evidence };
     }
-    if now.nodes != nodes_before {
-        let says = format!("The cluster's nodes changed from {nodes_before:?} to {:?}", now.nodes);
+    let is_missing = |name: &&String| nodes_before.binary_search(name).is_ok() && !now.nodes.contains(name);
+    let missing: Vec<&str> = expected.required_nodes.iter().filter(is_missing).map(String::as_str).collect();
+    if !missing.is_empty() {
+        let says = format!("The cluster no longer has these nodes of the run: {}", missing.join(", "));
         return GateResult::NotYet { says, evidence };
     }
-    GateResult::Yes { says: "The kube-system UID, the CA and the nodes are unchanged".to_owned(), evidence }
+    GateResult::Yes { says: "The kube-system UID and the CA are unchanged".to_owned(), evidence }
 }

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use self::kubelets::{ServerApis, reach_kubelets};
 use super::{Expectation, GateResult, unchecked};
+use crate::changed::excuse_target;
 use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 
 mod kubelets;
@@ -80,7 +81,7 @@ pub async fn ask(
             Err(why) => unchecked("Network connectivity", why),
         };
     }
-    let mut missing = match missing_targets(helper, cluster, schedule.due(&expected.reached)).await {
+    let mut missing = match missing_targets(helper, cluster, expected, schedule.due(&expected.reached)).await {
         Ok(missing) => missing,
         Err(why) => return unchecked("Network connectivity", why),
     };
@@ -101,7 +102,7 @@ pub async fn unreached(helper: &mut NodeHelper, cluster: &mut ClusterAccess, exp
     for pause in [0, 2, 4] {
         if !lost.is_empty() {
             tokio::time::sleep(Span::seconds(pause).duration()).await;
-            if missing_targets(helper, cluster, &mut lost).await.is_err() {
+            if missing_targets(helper, cluster, expected, &mut lost).await.is_err() {
                 // Nothing is excused, so the health check still requires all of them.
                 return Vec::new();
             }
@@ -110,16 +111,21 @@ pub async fn unreached(helper: &mut NodeHelper, cluster: &mut ClusterAccess, exp
     lost.into_iter().collect()
 }
 
-/// Removes the targets from `names` that answer, or are gone from the cluster. Returns the others, each with the reason.
+/// Removes the targets from `names` that answer, are gone, or were changed by their owners. Returns the others with the reason.
 async fn missing_targets(
     helper: &mut NodeHelper,
     cluster: &mut ClusterAccess,
+    expected: &Expectation,
     names: &mut BTreeSet<String>,
 ) -> Result<Vec<String>, String> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
-    let (_, missing) = reach(helper, cluster, Some(names)).await?;
+    let (_, mut missing) = reach(helper, cluster, Some(names)).await?;
+    if !missing.is_empty() {
+        let blame = cluster.blame(expected).await;
+        missing.retain(|(name, _)| excuse_target(&blame, name).is_none());
+    }
     *names = missing.iter().map(|(name, _)| name.clone()).collect();
     Ok(missing.into_iter().map(|(name, why)| format!("{name} ({why})")).collect())
 }

@@ -63,6 +63,9 @@ pub async fn ask(cluster: &mut ClusterAccess, clock: &Clock, state: &mut State, 
     let (now, grace) = (clock.since_boot().duration(), shortened_in_tests(GRACE).duration());
     let result = state.gate.judge(before, &cached.reading, now, grace);
     state.cached = Some(cached);
+    if matches!(result, GateResult::NotYet { .. }) {
+        state.gate.blame = cluster.blame(expected).await;
+    }
     result
 }
 

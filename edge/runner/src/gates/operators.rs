@@ -56,6 +56,7 @@ pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, exp
             }
         }
     }
+    excuse_failures(cluster, expected, &mut restarted.restarts).await;
     let evidence = json!({ "restarts": restarted.restarts });
     if let Some((workload, why)) = first_failure(&restarted.restarts) {
         let says = format!("{workload} starts on the previous version, but not on {}: {why}", expected.version);
@@ -113,7 +114,10 @@ pub(super) async fn restart(
             break Err(Fault::refused(format!("the soak was not finished: {why}")));
         } else if ended_invocation(helper, cluster, step, expected).await.is_some() {
             break Ok(false);
-        } else if !round.advance().await || first_failure(&round.done).is_some() {
+        }
+        let is_running = round.advance().await;
+        excuse_failures(cluster, expected, &mut round.done).await;
+        if !is_running || first_failure(&round.done).is_some() {
             break Ok(true);
         }
     };
@@ -162,6 +166,21 @@ async fn begin_round(
     let (new, old) =
         new.zip(behind.into_iter().find_map(endpoint)).ok_or("some API servers still run the previous version")?;
     Ok((Round::new(api, workloads, Method::PinnedCopy { new, old }, Version::New), true))
+}
+
+/// An operator that its owner has changed since the test on the previous version shows nothing about the release.
+async fn excuse_failures(cluster: &mut ClusterAccess, expected: &Expectation, restarts: &mut [Restart]) {
+    for restart in restarts {
+        if let RestartOutcome::Failed(why) = &restart.outcome
+            && let Some(excuse) = cluster.current_blame(expected).await.excuse(&restart.workload)
+        {
+            restart.outcome = if excuse.is_removal() {
+                RestartOutcome::Gone
+            } else {
+                RestartOutcome::Untested(format!("{}, and {why}", excuse.describe(&restart.workload)))
+            };
+        }
+    }
 }
 
 fn first_failure(restarts: &[Restart]) -> Option<(&str, &str)> {

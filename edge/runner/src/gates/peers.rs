@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::Peer;
-use belay_facts::EtcdFacts;
+use belay_facts::{EtcdFacts, KubeNode};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -125,7 +125,13 @@ async fn unheard_nodes(
     };
     let known = cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let others = known.filter(|node| node.ready && node.name != own && !silent.contains(&node.name.as_str()));
-    Ok(others.filter(|node| now.get(&node.name) == then.get(&node.name)).map(|node| node.name.clone()).collect())
+    let mut unheard: Vec<&KubeNode> = others.filter(|node| now.get(&node.name) == then.get(&node.name)).collect();
+    // An agent may have left the cluster. A missing server may mean that this one has another datastore.
+    if unheard.iter().any(|node| !node.is_server()) {
+        let present = api.kube_nodes().await.map_err(|error| error.to_string())?;
+        unheard.retain(|node| node.is_server() || present.iter().any(|it| it.name == node.name));
+    }
+    Ok(unheard.into_iter().map(|node| node.name.clone()).collect())
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use self::reading::read_posture;
 use super::{Expectation, GateResult, unchecked};
+use crate::changed::excuse_services;
 use crate::facts::retry::retry;
 use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 
@@ -32,7 +33,10 @@ pub async fn ask(
             let says = format!("Recorded {} security settings for comparison", now.values.len());
             return GateResult::Yes { says, evidence: json!(Evidence { reading: Some(now), ..Evidence::default() }) };
         };
-        let comparison = compare(before, &now, &expected.accepted);
+        let mut comparison = compare(before, &now, &expected.accepted);
+        if comparison.cause().is_some() {
+            excuse_services(&cluster.current_blame(expected).await, &mut comparison);
+        }
         let evidence = json!(Evidence { posture: Some(comparison.clone()), ..Evidence::default() });
         match comparison.cause() {
             None => return GateResult::Yes { says: format!("Security controls: {}", comparison.summary()), evidence },
@@ -62,5 +66,9 @@ pub(super) async fn wider_services(
     };
     let api = cluster.api().await?;
     let now = retry(|| api.add_on_services()).await?;
-    Ok(compare_services(before, Some(&now), &expected.accepted).going_back().cloned().collect())
+    let mut comparison = compare_services(before, Some(&now), &expected.accepted);
+    if comparison.cause().is_some() {
+        excuse_services(&cluster.blame(expected).await, &mut comparison);
+    }
+    Ok(comparison.going_back().cloned().collect())
 }

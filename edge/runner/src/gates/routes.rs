@@ -8,17 +8,20 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use belay_cluster::{IngressEndpoint, Place, Published};
+use belay_cluster::{Place, Published};
 use belay_engine::{Site, SiteAnswer, WatchedSite};
 use belay_facts::{Facts, KubeNode, Span};
 use belay_node::Link;
 use belay_steps::{Evidence, KnownSite};
+use belay_vitals::{Excuse, RouteObjects};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Expectation, GateResult, unchecked};
+use crate::changed::excuse_site;
 use crate::session::ClusterAccess;
 use crate::sites::endpoints::{nearest_addresses, site_client};
+use crate::sites::watch::SiteWatch;
 
 #[derive(Default)]
 pub struct State {
@@ -61,15 +64,39 @@ pub async fn ask(
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
-    let failing: Vec<WatchedSite> = reports.iter().filter(counts).filter(|site| site.is_worse()).cloned().collect();
+    let failing: Vec<WatchedSite> =
+        unexcused_failures(cluster, expected).await.iter().filter(counts).cloned().collect();
     if failing.is_empty() {
-        let tested = reports.iter().filter(counts).filter(|site| site.now.is_some() && !site.is_untested()).count();
+        let tested = reports
+            .iter()
+            .filter(counts)
+            .filter(|site| site.now.is_some() && !site.is_worse() && !site.is_untested())
+            .count();
         return GateResult::Yes { says: format!("{tested} Ingress routes respond as before"), evidence: json!({}) };
     }
     let changes = failing.iter().map(|site| site.describe_change()).collect::<Vec<_>>().join("; ");
     let routes = if failing.len() == 1 { "An Ingress route" } else { "Ingress routes" };
     let says = format!("{routes} stopped working: {changes}");
     GateResult::NotYet { says, evidence: json!(Evidence { lost: Some(failing), ..Evidence::default() }) }
+}
+
+/// The routes that are worse than before, unless their owners have caused that.
+async fn unexcused_failures(cluster: &mut ClusterAccess, expected: &Expectation) -> Vec<WatchedSite> {
+    let reports = cluster.sites.iter().flat_map(SiteWatch::report);
+    let mut failing: Vec<(usize, WatchedSite)> = reports.enumerate().filter(|(_, site)| site.is_worse()).collect();
+    if !failing.is_empty() && expected.snapshot.is_some() {
+        let blame = cluster.blame(expected).await;
+        if let Ok(published) = async { cluster.api().await?.published().await }.await
+            && let Some(watch) = &cluster.sites
+        {
+            failing.retain(|(index, _)| {
+                let excuse = watch.known().get(*index).and_then(|known| excuse_site(&blame, &published, known));
+                watch.set_removed(*index, excuse.as_ref().is_some_and(Excuse::is_removal));
+                excuse.is_none()
+            });
+        }
+    }
+    failing.into_iter().map(|(_, site)| site).collect()
 }
 
 /// The sites that answered at the baseline, and that keep failing for this long now.
@@ -89,12 +116,12 @@ pub async fn failing_sites(
         watch.probe_protected(begun);
     }
     loop {
-        let is_fresh = watch.has_answers_since(begun);
-        let failing: Vec<WatchedSite> = watch.report().into_iter().filter(WatchedSite::is_worse).collect();
+        let is_fresh = cluster.sites.iter().all(|watch| watch.has_answers_since(begun));
+        let failing = unexcused_failures(cluster, expected).await;
         if is_fresh && failing.is_empty() || begun.elapsed() >= patience.duration() {
             return Ok(failing);
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::sleep(Duration::from_millis(if failing.is_empty() { 200 } else { 1000 })).await;
     }
 }
 
@@ -161,19 +188,25 @@ fn node_addresses(before: &Facts, name: &str) -> Vec<IpAddr> {
 
 /// The places of every endpoint, at each of its addresses that this node asks.
 fn candidates(published: &Published, own: &[IpAddr]) -> Vec<Candidate> {
-    let at_endpoint = |endpoint: &IngressEndpoint| {
-        let places = published.places_at(endpoint);
-        let at = |endpoint: String| {
-            places.iter().map(move |place| Candidate { place: place.clone(), endpoint: endpoint.clone() })
-        };
-        nearest_addresses(endpoint, own).into_iter().flat_map(at).collect::<Vec<_>>()
-    };
-    published.endpoints.iter().flat_map(at_endpoint).collect()
+    let mut candidates = Vec::new();
+    for endpoint in &published.endpoints {
+        for address in nearest_addresses(endpoint, own) {
+            for place in published.places_at(endpoint) {
+                candidates.push(Candidate {
+                    objects: published.objects_at(endpoint, &place),
+                    place,
+                    endpoint: address.clone(),
+                });
+            }
+        }
+    }
+    candidates
 }
 
 #[derive(Clone, Debug)]
 struct Candidate {
     place: Place,
+    objects: RouteObjects,
     /// The host and the port.
     endpoint: String,
 }
@@ -227,10 +260,10 @@ async fn ask_twice(
     let second: Vec<_> =
         first.iter().map(|it| if is_refusal(it) { it.clone() } else { answers.next().flatten() }).collect();
     let (mut known, mut failing) = (Vec::new(), Vec::new());
-    for (site, answers) in sites.into_iter().zip(first.into_iter().zip(second)) {
+    for ((site, answers), candidate) in sites.into_iter().zip(first.into_iter().zip(second)).zip(candidates) {
         match answers {
             (Some(first), Some(answer)) if !first.is_worse_than(&answer) && !answer.is_worse_than(&first) => {
-                known.push(KnownSite { site, answer })
+                known.push(KnownSite { site, answer, objects: candidate.objects.clone() })
             }
             (first, second) => failing.extend(second.or(first).map(|answer| (site.url, answer))),
         }
@@ -247,9 +280,14 @@ mod tests {
         let at = |(host, port): (&str, u16)| Candidate {
             place: Place { host: host.to_owned(), path: "/".to_owned() },
             endpoint: format!("192.0.2.1:{port}"),
+            objects: RouteObjects::default(),
         };
         let candidates = [("farm", 80), ("farm", 443), ("old", 80), ("old", 443)].map(at);
-        let known = [KnownSite { site: candidates[0].site("http"), answer: SiteAnswer::default() }];
+        let known = [KnownSite {
+            site: candidates[0].site("http"),
+            answer: SiteAnswer::default(),
+            objects: RouteObjects::default(),
+        }];
         assert_eq!(describe_baseline(&candidates[..2], &known), "1 Ingress route responds");
         assert!(describe_baseline(&candidates, &known).ends_with("because they are not responding now: old/"));
     }
@@ -269,7 +307,7 @@ mod tests {
     fn a_site_has_the_address_that_users_type() {
         let url = |host: &str, endpoint: &str, scheme| {
             let place = Place { host: host.to_owned(), path: "/a".to_owned() };
-            Candidate { place, endpoint: endpoint.to_owned() }.site(scheme).url
+            Candidate { place, endpoint: endpoint.to_owned(), objects: RouteObjects::default() }.site(scheme).url
         };
         assert_eq!(url("shop.example", "192.0.2.1:443", "https"), "https://shop.example/a");
         assert_eq!(url("shop.example", "192.0.2.1:80", "https"), "https://shop.example:80/a");

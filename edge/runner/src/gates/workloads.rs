@@ -1,6 +1,6 @@
 use belay_cluster::{Api, ClusterError, Ending, VOLUME, workloads_of_pods};
 use belay_facts::{Facts, Workload};
-use belay_vitals::{find_gone, find_worse, full_name};
+use belay_vitals::{find_gone, find_worse, find_worse_by_release, full_name};
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
@@ -16,7 +16,11 @@ pub async fn ask(cluster: &mut ClusterAccess, node: &NodeInfo, expected: &Expect
     // A way back must not fail because a volume is still being rebuilt.
     let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
     let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
-    let worse = find_worse(node.lacks_api, &before, &now);
+    let mut worse = find_worse(node.lacks_api, &before, &now);
+    let unhealthy = worse.clone();
+    if !worse.is_empty() {
+        worse = find_worse_by_release(node.lacks_api, &before, &now, &cluster.blame(expected).await);
+    }
     if !worse.is_empty() {
         if !expected.restarts.is_empty() && !node.lacks_api {
             // A killed process may have left an old pod outside its ReplicaSet, where it does not count as ready.
@@ -29,6 +33,9 @@ pub async fn ask(cluster: &mut ClusterAccess, node: &NodeInfo, expected: &Expect
     }
     let gone: Vec<String> = find_gone(&expected.workloads, &now).map(full_name).collect();
     let mut says = match now.len() {
+        _ if !unhealthy.is_empty() => {
+            format!("no workload is less healthy because of this run; for other reasons, {}", unhealthy.join("; "))
+        }
         0 => "there are no workloads to compare".to_owned(),
         1 => "the only workload is as healthy as before".to_owned(),
         several => format!("{several} workloads are as healthy as before"),

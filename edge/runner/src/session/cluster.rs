@@ -5,6 +5,7 @@ use belay_wire::Credentials;
 use tokio::sync::watch;
 
 use super::NodeInfo;
+use super::blame::RecentSnapshot;
 use super::server_link::{ServerLink, ServerNode};
 use crate::facts::gather::{connect_as_admin, endpoint_of_route};
 use crate::records::error::RunError;
@@ -28,6 +29,7 @@ pub struct ClusterAccess {
     /// The sites that answered before the upgrade. `None` if there are none, or as long as no gate has asked for them.
     /// They are kept here because a reconnect must reopen their port forwards.
     pub sites: Option<SiteWatch>,
+    pub(super) recent_snapshot: Option<RecentSnapshot>,
 }
 
 impl ClusterAccess {
@@ -57,7 +59,17 @@ impl ClusterAccess {
     }
 
     fn new(before: Facts, credentials: Credentials, endpoint: Endpoint) -> Self {
-        Self { before, server: None, credentials, endpoint, api: None, prober: None, canary_image: None, sites: None }
+        Self {
+            before,
+            server: None,
+            credentials,
+            endpoint,
+            api: None,
+            prober: None,
+            canary_image: None,
+            sites: None,
+            recent_snapshot: None,
+        }
     }
 
     /// The API of the cluster's server.

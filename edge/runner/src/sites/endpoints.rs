@@ -61,7 +61,10 @@ mod tests {
     fn each_family_is_asked_at_the_node_s_own_address() {
         let addresses = |texts: &[&str]| texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<IpAddr>>();
         let asked = |exposure| {
-            nearest_addresses(&IngressEndpoint { exposure, port: 80, is_controller: true }, &addresses(&["192.0.2.2"]))
+            nearest_addresses(
+                &IngressEndpoint { exposure, port: 80, is_controller: true, service: String::new() },
+                &addresses(&["192.0.2.2"]),
+            )
         };
         let all = Exposure::Addresses(addresses(&["2001:db8::1", "192.0.2.1", "192.0.2.2"]));
         assert_eq!(asked(all), ["192.0.2.2:80", "[2001:db8::1]:80"]);

@@ -29,6 +29,8 @@ pub struct RouteHistory {
     downtime: Duration,
     times: Vec<Span>,
     is_rate_limited: bool,
+    /// Its owner has removed it, so its current outage is no downtime.
+    pub(super) is_removed: bool,
     /// A protected route gets one probe after this time.
     requested: Option<Instant>,
 }
@@ -41,6 +43,13 @@ impl RouteHistory {
         }
         let is_requested = self.requested.is_some_and(|since| !self.has_answer_since(since));
         !known.answer.is_refusal() || self.pending.is_empty() && (is_requested || self.down_since.is_some())
+    }
+
+    pub(super) fn set_removed(&mut self, is_removed: bool, now: Instant) {
+        self.is_removed = is_removed && self.down_since.is_some();
+        if self.is_removed {
+            self.down_since = Some(now);
+        }
     }
 
     pub(super) fn request_probe(&mut self, since: Instant) {
@@ -100,7 +109,9 @@ impl RouteHistory {
             self.down_since.get_or_insert(sent - unseen);
         } else {
             if let Some(since) = self.down_since.take() {
-                self.downtime += (before + unseen).duration_since(since);
+                if !std::mem::take(&mut self.is_removed) {
+                    self.downtime += (before + unseen).duration_since(since);
+                }
                 // What came before the outage says nothing about the version that serves now.
                 self.times.clear();
             }

@@ -64,7 +64,8 @@ mod tests {
         let mut published = Published::default();
         published.places = vec![Place { host: "ntfy.home".into(), path: "/".into() }];
         let exposure = Exposure::Addresses(vec!["192.0.2.10".parse().unwrap()]);
-        published.endpoints = vec![IngressEndpoint { exposure, port: 443, is_controller: true }];
+        published.endpoints =
+            vec![IngressEndpoint { exposure, port: 443, is_controller: true, service: String::new() }];
         let inside = |host: &str, address: &str| is_inside(host, &[address.parse().unwrap()], &published);
         assert!(inside("ntfy.home", "192.0.2.99") && inside("mail.home", "192.0.2.10"));
         assert!(inside("ntfy.tools.svc", "192.0.2.99") && !inside("ntfy.sh", "192.0.2.99"));

@@ -49,6 +49,20 @@ impl SiteWatch {
         !lock(&self.histories).iter().zip(&self.known).any(|(history, known)| history.is_awaited(known, since))
     }
 
+    /// Notes whether the owner has removed this failing route.
+    pub fn set_removed(&self, index: usize, is_removed: bool) {
+        if let Some(history) = lock(&self.histories).get_mut(index) {
+            history.set_removed(is_removed, Instant::now());
+        }
+    }
+
+    pub fn report_without_removed(&self) -> Vec<WatchedSite> {
+        let histories = lock(&self.histories);
+        let remaining = histories.iter().zip(&self.known).filter(|(history, _)| !history.is_removed);
+        remaining.map(|(history, known)| history.report(known, Instant::now())).collect()
+    }
+
+    /// In the order of [`Self::known`].
     pub fn report(&self) -> Vec<WatchedSite> {
         let now = Instant::now();
         lock(&self.histories).iter().zip(&self.known).map(|(history, known)| history.report(known, now)).collect()
@@ -106,7 +120,7 @@ mod tests {
 
     fn route(index: usize) -> KnownSite {
         let site = Site { url: format!("http://{index}.example/"), endpoint: "192.0.2.1:80".into() };
-        KnownSite { site, answer: answer(200, 9) }
+        KnownSite { site, answer: answer(200, 9), objects: Default::default() }
     }
 
     /// Probes for a minute. `serve` answers a request that is sent at this millisecond. Returns each route's downtime in

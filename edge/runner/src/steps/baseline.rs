@@ -2,6 +2,7 @@
 //! after the start can compare. If a gate says no, this step fails; `RunState::next` then releases the node, and the run
 //! ends unchanged.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use belay_cluster::ClusterError;
@@ -9,7 +10,8 @@ use belay_engine::{Expectation, Fault, FaultKind, GateResult, Patience};
 use belay_facts::Workload;
 use belay_plan::{GateName, NodePlan, Step, StepKind};
 use belay_steps::{Baseline, BaselineProof, Stage, StageProof, Unsettled};
-use belay_vitals::{Owners, find_worse};
+use belay_vitals::{Blame, Owners, Snapshot, find_worse, find_worse_by_release};
+use jiff::Timestamp;
 use tokio::task::JoinHandle;
 
 use crate::facts::retry::retry;
@@ -27,6 +29,8 @@ use crate::steps::{Take, vitals};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const ATTEMPTS: u32 = 5;
+/// Half of what a record of the journal can hold.
+const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
 type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
 
@@ -76,12 +80,16 @@ impl Take for Baseline {
             let _ = session.renew_credentials().await;
         }
         refuse_after_loss(session, gate_states, recorder.plan(), &expected).await?;
+        // It comes first, so that no change falls between a healthy result and the snapshot.
+        let snapshot =
+            if expected.snapshot.is_none() { read_snapshot(&mut session.cluster, recorder).await? } else { None };
         // List them while the gates are asked, because K3s' API server may take a second for a consistent list.
         let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
         let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
-        Ok(BaselineProof {
+        let mut proof = BaselineProof {
+            snapshot: None,
             answers: gates::ask_all(session, gate_states, step, &expected, recorder).await?,
-            workloads: Some(list_workloads(session, step, recorder, listing).await?),
+            workloads: Some(list_workloads(session, step, &expected, recorder, listing).await?),
             unsettled: if session.info.add_ons.is_some() {
                 Some(read_unsettled(&mut session.cluster).await?)
             } else {
@@ -95,8 +103,26 @@ impl Take for Baseline {
             pods: list_pods(&mut session.cluster, &session.info.name).await,
             known_errors: vitals::read_known_errors(session).await,
             counted: vitals::count(session).await,
-        })
+        };
+        let started = proof.counted.as_ref().and_then(|it| Timestamp::from_second(it.started.try_into().ok()?).ok());
+        proof.snapshot = snapshot.map(|it| it.into_baseline(started));
+        Ok(proof)
     }
+}
+
+/// Without it the run is only more cautious, so it continues.
+async fn read_snapshot(cluster: &mut ClusterAccess, recorder: &mut Recorder) -> Taken<Option<Snapshot>> {
+    let why = match cluster.read_snapshot().await.map(|it| it.into_baseline(None)) {
+        Ok(snapshot) if serde_json::to_vec(&snapshot).is_ok_and(|it| it.len() <= MAX_SNAPSHOT_BYTES) => {
+            return Ok(Some(snapshot));
+        }
+        Ok(_) => "the cluster has too many objects".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    recorder.note(format!(
+        "Belay cannot tell your changes from the release's, so any regression causes a rollback: {why}"
+    ))?;
+    Ok(None)
 }
 
 fn compares_objects(plan: &NodePlan) -> bool {
@@ -156,8 +182,7 @@ async fn list_unsettled(cluster: &mut ClusterAccess) -> Result<Unsettled, Cluste
     let (rollouts, charts, activity) = tokio::try_join!(api.rollouts(), api.chart_states(), api.pod_activity())?;
     // An earlier upgrade may have left one of K3s' own charts behind, and this one must bring it.
     let is_behind = |chart: &belay_vitals::ChartState| chart.unapplied.is_some() && !chart.is_on_servers;
-    let fails = |chart: &belay_vitals::ChartState| chart.bad_record.is_some() || !chart.failed_revisions.is_empty();
-    let charts = charts.into_iter().filter(|chart| chart.has_old_job || fails(chart) || is_behind(chart));
+    let charts = charts.into_iter().filter(|chart| chart.has_old_job || chart.has_failed() || is_behind(chart));
     Ok(Unsettled {
         rollouts: rollouts.into_iter().map(|rollout| rollout.workload).collect(),
         charts: charts.map(|chart| chart.name).collect(),
@@ -170,6 +195,7 @@ async fn list_unsettled(cluster: &mut ClusterAccess) -> Result<Unsettled, Cluste
 async fn list_workloads(
     session: &mut Session,
     step: &Step,
+    expected: &Expectation,
     recorder: &Recorder,
     mut listing: Option<Listing>,
 ) -> Result<Vec<Workload>, Fault> {
@@ -182,7 +208,7 @@ async fn list_workloads(
             Ok(workloads) => {
                 let ready = workloads.iter().map(|workload| u64::from(workload.ready)).sum();
                 patience.report_progress(now, "pods that are ready", ready);
-                find_worse(session.lacks_api(), &known, workloads).join("; ")
+                awaited(session, expected, &known, workloads).await.join("; ")
             }
             Err(error) => error.clone(),
         };
@@ -203,6 +229,21 @@ async fn list_workloads(
         tokio::time::sleep(RETRY_INTERVAL).await;
         session.renew_lease().await?;
     }
+}
+
+/// The workloads that are less ready than when the plan was created, unless their owners have changed them since.
+async fn awaited(session: &mut Session, expected: &Expectation, known: &[Workload], now: &[Workload]) -> Vec<String> {
+    let is_agent = session.lacks_api();
+    if find_worse(is_agent, known, now).is_empty() {
+        return Vec::new();
+    }
+    let cluster = &mut session.cluster;
+    let snapshot = cluster.recent_snapshot().await;
+    let since_plan = Blame::new(Arc::new(snapshot.estimate_at(cluster.before.taken_at)), snapshot);
+    let unchanged_in_run = find_worse_by_release(is_agent, known, now, &cluster.blame(expected).await);
+    let mut awaited = find_worse_by_release(is_agent, known, now, &since_plan);
+    awaited.retain(|it| unchanged_in_run.contains(it));
+    awaited
 }
 
 /// Waits for the list that was already requested, or requests a new one.

@@ -16,7 +16,7 @@ pub async fn add_disturbed(session: &mut Session, recorder: &Recorder, impact: &
         impact.disturbed =
             list_pods(&mut session.cluster, &session.info.name).await.map(|now| disturbed(&before, &now));
     }
-    impact.sites = session.cluster.sites.as_ref().map(SiteWatch::report);
+    impact.sites = session.cluster.sites.as_ref().map(SiteWatch::report_without_removed);
     Ok(())
 }
 

@@ -10,6 +10,7 @@ use crate::gates::{self, GateStates};
 use crate::records::recorder::Recorder;
 use crate::records::step_error::{StepError, Taken};
 use crate::session::{Session, link_fault};
+use crate::steps::changed::add_changed;
 use crate::steps::disturbed::add_disturbed;
 use crate::steps::drain::may_be_cordoned;
 use crate::steps::{Take, vitals};
@@ -38,6 +39,7 @@ impl Take for Gate {
         match &answers {
             Ok(_) if expected.goes_back => {
                 gates::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact).await?;
+                add_changed(session, &expected, &mut impact).await;
                 read_refused_log(session, recorder).await?;
             }
             // Without this, the node would take a good version back after a boot.
@@ -76,6 +78,7 @@ impl Take for Soak {
             vitals::add_changes(session, recorder, (counted, soaked), log.as_deref(), &mut proof).await?;
         }
         add_disturbed(session, recorder, &mut proof.impact).await?;
+        add_changed(session, &expected, &mut proof.impact).await;
         Ok(proof)
     }
 

@@ -1,0 +1,66 @@
+//! Reads who has changed the cluster since the run began. Health checks ask only when they find a regression.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use belay_cluster::ClusterError;
+use belay_engine::Expectation;
+use belay_vitals::{Blame, Snapshot};
+use tokio::time::Instant;
+
+use super::ClusterAccess;
+use crate::facts::retry::retry;
+use crate::records::clock::Clock;
+
+/// A snapshot lists many objects, and must not keep a small server busy.
+const IDLE_PER_READ: u32 = 10;
+const MIN_IDLE: Duration = Duration::from_secs(3);
+const MAX_IDLE: Duration = Duration::from_secs(30);
+/// The node's lease is not renewed meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) struct RecentSnapshot {
+    snapshot: Arc<Snapshot>,
+    valid_until: Instant,
+}
+
+impl ClusterAccess {
+    pub async fn read_snapshot(&mut self) -> Result<Snapshot, ClusterError> {
+        let api = self.api().await?;
+        let late = |_| ClusterError::Timeout {
+            asking: "listing the applications' objects".to_owned(),
+            within: TIMEOUT.into(),
+        };
+        Box::pin(tokio::time::timeout(TIMEOUT, retry(|| api.snapshot(Clock::of_this_machine().wall()))))
+            .await
+            .map_err(late)?
+    }
+
+    /// A snapshot that may be some seconds old. If it cannot be read, it has no kinds, and so excuses nothing.
+    pub async fn recent_snapshot(&mut self) -> Arc<Snapshot> {
+        let began = Instant::now();
+        if let Some(recent) = self.recent_snapshot.as_ref().filter(|it| began < it.valid_until) {
+            return Arc::clone(&recent.snapshot);
+        }
+        let snapshot = Arc::new(self.read_snapshot().await.unwrap_or_default());
+        let valid_until = Instant::now() + (began.elapsed() * IDLE_PER_READ).clamp(MIN_IDLE, MAX_IDLE);
+        self.recent_snapshot = Some(RecentSnapshot { snapshot: Arc::clone(&snapshot), valid_until });
+        snapshot
+    }
+
+    /// For a health check that will ask again.
+    pub async fn blame(&mut self, expected: &Expectation) -> Blame {
+        let Some(before) = expected.snapshot.clone() else { return Blame::default() };
+        Blame::new(before, self.recent_snapshot().await)
+    }
+
+    /// For a health check that is about to fail.
+    pub async fn current_blame(&mut self, expected: &Expectation) -> Blame {
+        self.recent_snapshot = None;
+        self.blame(expected).await
+    }
+
+    pub const fn has_asked_for_blame(&self) -> bool {
+        self.recent_snapshot.is_some()
+    }
+}

@@ -1,0 +1,181 @@
+//! Compares the applications with the time before a run, and separates what their owners have changed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use belay_cluster::{Api, ClusterError};
+use belay_facts::{Since, Span, UnhealthyObject};
+use belay_node::Link;
+use belay_posture::compare_services;
+use belay_steps::KnownSite;
+use belay_vitals::{Blame, HealthKind, find_worse_by_release, restarts_since};
+
+use super::{Earlier, health_before, workloads_before};
+use crate::changed::{changed_and_unhealthy, excuse_services, excuse_site};
+use crate::facts::admin_api::open_api;
+use crate::facts::retry::retry;
+use crate::records::clock::Clock;
+use crate::records::run_dir::RunDir;
+use crate::session::ServerNode;
+use crate::sites::endpoints::{endpoints_of, site_client};
+
+/// When a site that does not answer is asked again. It may have been a hiccup.
+const SECOND_LOOK: Duration = Duration::from_secs(5);
+
+/// Only [`Since::changed`]. Routes that nobody has changed get no request.
+///
+/// # Errors
+/// Why it is unknown.
+pub async fn changed_since(run: &RunDir, server: &ServerNode) -> Result<Vec<UnhealthyObject>, String> {
+    let earlier = Earlier::read_all(run).map_err(|error| error.to_string())?;
+    let (mut link, api) =
+        open_api(&server.name, server.destination.as_ref()).await.map_err(|error| error.to_string())?;
+    let blame = read_blame(&api, &earlier).await.map_err(|error| error.to_string())?;
+    let mut since =
+        Since { changed: Box::pin(find_changed(&api, &mut link, &earlier, &blame)).await?, ..Since::default() };
+    add_objects(&api, &earlier, &blame, &mut since).await?;
+    Ok(since.changed)
+}
+
+async fn read_blame(api: &Api, earlier: &[Earlier]) -> Result<Blame, ClusterError> {
+    let Some(before) = earlier.iter().find_map(|one| one.baseline.snapshot.clone()) else {
+        return Ok(Blame::default());
+    };
+    let now = retry(|| api.snapshot(Clock::of_this_machine().wall())).await?;
+    Ok(Blame::new(Arc::new(before), Arc::new(now)))
+}
+
+async fn find_changed(
+    api: &Api,
+    link: &mut Link,
+    earlier: &[Earlier],
+    blame: &Blame,
+) -> Result<Vec<UnhealthyObject>, String> {
+    let mut urls = BTreeSet::new();
+    let sites: Vec<KnownSite> =
+        earlier.iter().flat_map(|one| &one.sites).filter(|it| urls.insert(it.site.url.clone())).cloned().collect();
+    let reached = earlier.iter().flat_map(|one| one.reached.clone()).collect();
+    let mut changed = changed_and_unhealthy(api, link, blame, &sites, &reached).await?;
+    // An application that was first deployed after the run has nothing to do with it.
+    let left_open = || earlier.iter().flat_map(|one| one.soak.impact.changed.iter().flatten());
+    changed.retain(|it| !blame.is_new(&it.name) || left_open().any(|open| open.name == it.name));
+    Ok(changed)
+}
+
+/// Returns the errors of the reads that failed.
+pub(super) async fn add_applications(
+    api: &Api,
+    link: &mut Link,
+    earlier: &[Earlier],
+    passed: Span,
+    since: &mut Since,
+) -> Vec<String> {
+    let (blame, unread) = match read_blame(api, earlier).await {
+        Ok(blame) => (blame, None),
+        Err(error) => (Blame::default(), Some(error)),
+    };
+    let changed = find_changed(api, link, earlier, &blame).await.map(|changed| since.changed = changed);
+    let objects = add_objects(api, earlier, &blame, since).await;
+    let reads = [
+        add_sites(api, link, earlier, &blame, since).await,
+        add_workloads(api, earlier, &blame, since).await,
+        add_services(api, earlier, &blame, since).await,
+        add_pods(api, earlier, &blame, passed, since).await,
+    ];
+    let errors = unread.into_iter().chain(reads.into_iter().filter_map(Result::err));
+    errors.map(|error| error.to_string()).chain(changed.err()).chain(objects.err()).collect()
+}
+
+/// Asks for the sites that answered before the run.
+async fn add_sites(
+    api: &Api,
+    link: &Link,
+    earlier: &[Earlier],
+    blame: &Blame,
+    since: &mut Since,
+) -> Result<(), ClusterError> {
+    let known = earlier.iter().map(|one| one.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
+    let mut lost = Vec::new();
+    if !known.is_empty() {
+        let Ok(client) = site_client(link, endpoints_of(&known)).await else { return Ok(()) };
+        let published = retry(|| api.published()).await?;
+        for site in known.iter().filter(|site| excuse_site(blame, &published, site).is_none()) {
+            let mut answer = client.ask(&site.site).await;
+            if answer.as_ref().is_none_or(|answer| answer.is_worse_than(&site.answer)) {
+                tokio::time::sleep(SECOND_LOOK).await;
+                answer = client.ask(&site.site).await;
+            }
+            // Without an answer, the way to the load balancer was lost, which says nothing about the site.
+            let now = site.with_answer(answer, Span::ZERO);
+            lost.extend(now.is_worse().then(|| now.describe_change()));
+        }
+    }
+    since.lost_sites = Some(lost);
+    Ok(())
+}
+
+async fn add_workloads(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut Since) -> Result<(), ClusterError> {
+    if let Some(before) = workloads_before(earlier) {
+        since.lost_workloads = Some(find_worse_by_release(false, before, &retry(|| api.workloads()).await?, blame));
+    }
+    Ok(())
+}
+
+async fn add_objects(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut Since) -> Result<(), String> {
+    let mut failed = Vec::new();
+    // The run of an earlier version, or of agents alone, has found none healthy.
+    if let Some(before) = health_before(earlier) {
+        let read = || async {
+            let reading = api.object_health(HealthKind::all()).await;
+            reading.unread.values().next().cloned().map_or(Ok(reading), Err)
+        };
+        let now = retry(read).await?;
+        for object in now.unhealthy().into_iter().filter(|it| before.healthy.contains_key(&it.name)) {
+            let symptom = format!("is unhealthy ({})", object.says);
+            if let Some(excuse) = blame.excuse(&object.name) {
+                since.changed.extend(excuse.left_open(&object.name, &symptom));
+            } else if before.is_changed(&object.name, &now) {
+                since
+                    .changed
+                    .push(UnhealthyObject { says: format!("{symptom} after its spec or revision changed"), ..object });
+            } else {
+                failed.extend(before.failed_since(&[object]));
+            }
+        }
+    }
+    since.unhealthy_objects = Some(failed);
+    Ok(())
+}
+
+async fn add_services(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut Since) -> Result<(), ClusterError> {
+    let readings = earlier.iter().filter_map(|one| Some((one, one.posture.as_ref()?)));
+    let Some((first, before)) = readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(one, _)| one.begun)
+    else {
+        return Ok(());
+    };
+    let accepted: Vec<String> = first.plan.accepted.iter().map(|risk| risk.rule.clone()).collect();
+    let now = retry(|| api.add_on_services()).await?;
+    let mut comparison = compare_services(before, Some(&now), &accepted);
+    excuse_services(blame, &mut comparison);
+    since.wider_services = comparison.going_back().map(|it| it.says.clone()).collect();
+    Ok(())
+}
+
+async fn add_pods(
+    api: &Api,
+    earlier: &[Earlier],
+    blame: &Blame,
+    passed: Span,
+    since: &mut Since,
+) -> Result<(), ClusterError> {
+    let mut restarted = Vec::new();
+    for one in earlier {
+        let (Some(before), Some(after)) = (&one.baseline.pods, &one.soak.pods) else { continue };
+        let now = retry(|| api.pod_lives(one.plan.node())).await?;
+        restarted.extend(restarts_since((before, one.begun), after, (&now, passed)));
+    }
+    restarted.retain(|it| blame.excuse(&it.workload).is_none());
+    since.pod_restarts = Some(restarted);
+    Ok(())
+}

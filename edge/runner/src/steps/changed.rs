@@ -1,0 +1,34 @@
+//! Adds to the proof of a soak or a rollback what the health checks have excused.
+
+use std::sync::Arc;
+
+use belay_engine::{Expectation, LeftOpen};
+use belay_facts::UnhealthyObject;
+use belay_steps::Impact;
+use belay_vitals::Blame;
+
+use crate::changed::changed_and_unhealthy;
+use crate::session::Session;
+
+/// It covers the whole run so far, so the result of a later node replaces that of an earlier one.
+pub(super) async fn add_changed(session: &mut Session, expected: &Expectation, impact: &mut Impact) {
+    let Some(before) = expected.snapshot.clone() else { return };
+    // Hundreds of agents must not each list the whole cluster.
+    if session.lacks_api() && !session.cluster.has_asked_for_blame() {
+        return;
+    }
+    let is_own = |url: &String| expected.sites.iter().any(|own| own.site.url == *url);
+    let earlier = expected.first_sites.iter().filter(|known| !is_own(&known.site.url));
+    let sites: Vec<_> = expected.sites.iter().chain(earlier).cloned().collect();
+    let found = async {
+        let now = session.cluster.read_snapshot().await.map_err(|error| error.to_string())?;
+        let api = session.cluster.api().await.map_err(|error| error.to_string())?;
+        let reached = &expected.reached | &expected.first_reached;
+        changed_and_unhealthy(&api, &mut session.helper.link, &Blame::new(before, Arc::new(now)), &sites, &reached)
+            .await
+    };
+    impact.changed = Some(Box::pin(found).await.unwrap_or_else(|why| {
+        let says = format!("that were changed during the run could not be checked: {why}");
+        vec![UnhealthyObject { name: LeftOpen::ALL_WORKLOADS.to_owned(), says }]
+    }));
+}
