@@ -9,6 +9,7 @@ import (
 	"belay.dev/lab/e2e/belay"
 	"belay.dev/lab/e2e/k3s"
 	"belay.dev/lab/e2e/labtest"
+	"belay.dev/lab/e2e/neighbour"
 	"belay.dev/lab/e2e/oracle"
 )
 
@@ -33,7 +34,7 @@ func (x *box) addMachines(ctx context.Context, b oracle.Bystanders) error {
 	return nil
 }
 
-// bystanders is the part of a sight that oracle.Harm compares.
+// bystanders is the part of a sight that oracle.Harm compares. The neighbour deletes its own pods and objects.
 func (x *box) bystanders(withObjects bool) (*oracle.Sight, error) {
 	ctx, cancel := context.WithTimeout(x.t.Context(), 30*time.Second)
 	defer cancel()
@@ -51,6 +52,16 @@ func (x *box) bystanders(withObjects bool) (*oracle.Sight, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	for name := range s.Pods {
+		if strings.HasPrefix(name, neighbour.Namespace+"/") {
+			delete(s.Pods, name)
+		}
+	}
+	for key := range s.Objects {
+		if strings.Contains(key, " "+neighbour.Namespace+"/") {
+			delete(s.Objects, key)
+		}
 	}
 	return s, x.addMachines(ctx, s.Bystanders)
 }

@@ -10,6 +10,7 @@ import (
 	"belay.dev/lab/e2e/k3s"
 	"belay.dev/lab/e2e/lab"
 	"belay.dev/lab/e2e/labtest"
+	"belay.dev/lab/e2e/neighbour"
 	"belay.dev/lab/e2e/release"
 )
 
@@ -60,15 +61,16 @@ spec: {routes: [{match: "Host(` + "`farm.example`" + `) && PathPrefix(` + "`/cow
 // ingress stands in for Traefik on the node.
 type ingress struct {
 	// forgets is whether it answers 404 for shop.example.
-	forgets func() bool
-	asked   atomic.Int64
+	forgets   func() bool
+	asked     atomic.Int64
+	neighbour neighbour.Neighbour
 }
 
 func (i *ingress) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	i.asked.Add(1)
 	host, _, _ := strings.Cut(r.Host, ":")
 	switch {
-	case host == "shop.example" && !i.forgets():
+	case host == "shop.example" && !i.forgets(), i.neighbour.Serves(host):
 		w.WriteHeader(http.StatusOK)
 	case host == "farm.example" && r.URL.Path == "/cows":
 		w.WriteHeader(http.StatusUnauthorized) // it wants a login
@@ -101,7 +103,8 @@ func (x *box) publishes(i *ingress) {
 }
 
 // TestSitesThatAreForgotten: the new version runs well, and the ingress
-// controller answers 404 for a site that it served before.
+// controller answers 404 for a site that it served before. A busy neighbour neither
+// hides that, nor causes a rollback of the good release.
 func TestSitesThatAreForgotten(t *testing.T) {
 	t.Parallel()
 	x := newBox(t, lab.Options{})
@@ -109,11 +112,11 @@ func TestSitesThatAreForgotten(t *testing.T) {
 		now, err := x.n.Must(x.t.Context(), k3s.Binary, "--version")
 		return err == nil && strings.Contains(now, labtest.To)
 	}
-	web := &ingress{forgets: newRuns}
+	web := &ingress{forgets: newRuns, neighbour: neighbour.Neighbour{Shell: x.n.Must, Image: "busybox:lab", Logf: t.Logf}}
 	x.publishes(web)
 	x.hasShortDeadlines()
 
-	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	r := x.runBeside(&web.neighbour, 3, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	if r.Report.State() != "restored" {
 		t.Fatalf("it ended %s", r.Report.State())
 	}
@@ -133,7 +136,7 @@ func TestSitesThatAreForgotten(t *testing.T) {
 	web.forgets = func() bool { return false }
 	x.b.Env = nil
 	x.offer(release.Default())
-	r = x.run(0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
+	r = x.runBeside(&web.neighbour, 0, "upgrade", "--to", labtest.To, "--soak", "5s", "--yes")
 	if len(r.Report.Sites) != 2 {
 		t.Fatalf("the sites that answered before: %+v", r.Report.Sites)
 	}

@@ -238,7 +238,11 @@ fn long() -> Vec<Stage> {
         optimised("cluster-simulation", Tests, &clusters),
         of_rust("bugs-in-units", Tests, &unit_bugs).after(&["tests-with-bugs"]),
         optimised("model", Tests, &model),
-        of_rust("all-failed-reads", Tests, &failed_reads(&size("20", "all"))),
+        of_rust(
+            "all-failed-reads",
+            Tests,
+            &format!("BELAY_NEIGHBOUR_RUNS={} {}", size("15", "250"), failed_reads(&size("20", "all"))),
+        ),
         of_rust("many-power-cuts", Tests, &power_cuts(&size("8", "60"))),
     ];
     [stages, on_the_stand_in()].concat()

@@ -104,7 +104,9 @@ async fn respond(
     let query = query.replace("%3D", "=").replace("%2C", ",").replace("%2F", "/").replace("%21", "!");
     // A probe that fails is measured downtime, and no unknown value.
     let is_probe = head.headers.get("user-agent").is_some_and(|agent| agent == "belay-probe");
-    let failure = if is_probe { None } else { cluster.lock().reads.begin(name, &name_of_read(method, path, &query)) };
+    let is_for_blame = head.headers.get("user-agent").is_some_and(|agent| agent == "belay-changes");
+    let read = format!("{}{}", if is_for_blame { "changes " } else { "" }, name_of_read(method, path, &query));
+    let failure = if is_probe { None } else { cluster.lock().begin_read(name, &read) };
     let (status, text) = match failure {
         Some(Failure::Error) => failure_status(500),
         Some(Failure::Garbage) => (if is_anonymous { 502 } else { 200 }, "<html>a proxy's page".to_owned()),

@@ -8,7 +8,8 @@ use belay_steps::{LocalVolumes, Restorable};
 use serde_json::Value;
 
 use crate::crashes::Crashes;
-use crate::faults::Reads;
+use crate::faults::{Failure, Reads};
+use crate::neighbour::Neighbour;
 use crate::probes::Site;
 use crate::replica_sets::Restarts;
 
@@ -21,6 +22,8 @@ pub const ETCD_ID: &str = "a7f3c36c4b26e66f";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Defect {
     BreaksWorkload,
+    CrashesApplication,
+    ForgetsRoute,
     BreaksDns,
     OpensPort,
     ExposesService,
@@ -63,6 +66,11 @@ pub struct Cluster {
     /// Objects that the first start of `NEW` writes. `null` deletes one.
     pub writes_of_new_version: BTreeMap<(String, String, String), Value>,
     pub restarts: Restarts,
+    pub neighbour: Neighbour,
+    /// The number of writes to applications.
+    pub revision: u64,
+    /// Further fields in the container status of each application.
+    pub container_history: Option<Value>,
     /// These nodes ignore the request to stop K3s. Belay is killed when all others have stopped.
     pub hang_at_stop: Vec<String>,
     pub volumes: LocalVolumes,
@@ -123,6 +131,11 @@ impl Cluster {
 
     pub fn node(&mut self, name: &str) -> &mut Node {
         self.nodes.iter_mut().find(|node| node.name == name).unwrap()
+    }
+
+    pub fn begin_read(&mut self, node: &str, name: &str) -> Option<Failure> {
+        self.let_neighbour_act();
+        self.reads.begin(node, name)
     }
 
     pub fn lose(&mut self, name: &str) {

@@ -52,7 +52,7 @@ async fn serve(mut stream: DuplexStream, cluster: Shared, name: String) {
         if is_stop && cluster.lock().hang_at_stop.contains(&name) {
             continue;
         }
-        let failure = name_of_read(&request).and_then(|read| cluster.lock().reads.begin(&name, &read));
+        let failure = name_of_read(&request).and_then(|read| cluster.lock().begin_read(&name, &read));
         let frames = match failure {
             Some(Failure::Timeout) => continue,
             Some(Failure::Garbage) => vec![Frame::Json(b"{\"reply\":".to_vec())],

@@ -13,6 +13,8 @@
 )]
 
 mod api;
+mod applications;
+mod blame;
 mod bystanders;
 mod cluster;
 mod crashes;
@@ -20,6 +22,7 @@ mod dead_share;
 mod faults;
 mod helper;
 mod judged_objects;
+mod neighbour;
 mod object_health;
 mod objects;
 mod operations;

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use crate::applications::DOMAIN;
 use crate::cluster::{Cluster, NEW, Shared};
 use crate::objects::key_of;
 use crate::operations::{Operation, World, upgrade, upgrade_with_restarts};
@@ -21,8 +22,10 @@ pub async fn serve_site(cluster: Shared, site: Site) {
         let mut request = [0; 4096];
         if stream.read(&mut request).await.is_ok() && request.starts_with(b"GET") {
             cluster.lock().site_requests += 1;
-            let response =
-                format!("HTTP/1.1 {} -\r\ncontent-length: 0\r\nconnection: close\r\n\r\n", site(&cluster.lock()));
+            let request = String::from_utf8_lossy(&request);
+            let host = request.lines().find_map(|line| line.strip_prefix("host: ")).filter(|it| it.ends_with(DOMAIN));
+            let status = host.map_or_else(|| site(&cluster.lock()), |host| cluster.lock().route(host));
+            let response = format!("HTTP/1.1 {status} -\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
             let _ = stream.write_all(response.as_bytes()).await;
         }
     }

@@ -77,6 +77,7 @@ impl Cluster {
 
     /// Brings each ReplicaSet to one pod, and writes the status of its pods and its Deployment.
     pub fn reconcile(&mut self) {
+        self.reconcile_applications();
         for (name, start) in self.restarts.operators.clone() {
             let set = format!("{name}-5d9");
             let keys = |cluster: &Self, only_controlled: bool| -> Vec<_> {

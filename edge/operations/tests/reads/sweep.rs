@@ -37,6 +37,8 @@ const OPTIONAL: &[&str] = &[
     "login",
     // Signs of progress extend a deadline. Without them a health check fails earlier.
     "helper startup-work",
+    // Without them nothing is excused, so every regression counts against the release.
+    "changes *",
     // Without renewal the guard rolls back earlier.
     "helper renew",
     // The helper reads the same settings from the kubelet's files.

@@ -1,0 +1,126 @@
+//! The release is blamed only for what it did.
+
+use belay_operations::{Exit, Mode, Request};
+use serde_json::{Value, json};
+
+use crate::applications::{TYPO, with_image};
+use crate::cluster::{Defect, OLD};
+use crate::neighbour::{Change, world_with_applications};
+use crate::operations::{CONTEXT, Ending, Operation, upgrade};
+use crate::sandbox::in_sandbox;
+
+const MISTYPES: Change = |it| it.patch("kubectl-set", "deployments", "till", &with_image(TYPO));
+
+fn upgraded_while(servers: usize, change: Change) -> Ending {
+    let first_start = if servers == 1 { "n1.start" } else { "n2.start" };
+    let ending =
+        world_with_applications(servers).with(|it| it.neighbour.script.push((first_start, change))).run(&upgrade());
+    assert!(ending.world.cluster.neighbour.script.is_empty(), "{}", ending.output);
+    ending
+}
+
+#[track_caller]
+fn assert_ends(ending: &Ending, exit: Exit, texts: &[&str]) {
+    assert_eq!(ending.exit, Some(exit), "{}", ending.output);
+    for text in texts {
+        assert!(ending.output.contains(text), "{text:?} is not in: {}", ending.output);
+    }
+}
+
+fn stored(file: &str) -> Value {
+    CONTEXT.state.find(None).unwrap().read(file).unwrap().unwrap_or_default()
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_deleted_ingress_and_a_stopped_application_are_no_regression_and_no_downtime() {
+    in_sandbox(|| {
+        let ending = upgraded_while(1, |it| {
+            it.delete("ingresses", "till");
+            it.patch("kubectl", "deployments", "wiki", &json!({ "spec": { "replicas": 0 } }));
+        });
+        assert_ends(&ending, Exit::Done, &["succeeded"]);
+        let sites = stored("report.json")["sites"].take();
+        let downtimes: Value = sites.as_array().unwrap().iter().map(|it| json!([it["url"], it["away"]])).collect();
+        assert_eq!(downtimes, json!([["http://blog.apps.example/", "0s"], ["http://victim.apps.example/", "0s"]]));
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_mistyped_image_is_left_open_also_by_later_servers() {
+    in_sandbox(|| {
+        let says = "Deployment apps/till has 0 of 1 ready after kubectl-set changed it at ";
+        assert_ends(&upgraded_while(3, MISTYPES), Exit::Done, &[says, "http://till.apps.example/ returns 503"]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_policy_checks_a_changed_application_until_it_is_healthy() {
+    in_sandbox(|| {
+        let ending = upgraded_while(1, MISTYPES);
+        assert_ends(&ending, Exit::Done, &["Left open: Deployment apps/till"]);
+        let reconciliation = Operation::Policy(format!("{{version: {}}}", crate::cluster::NEW));
+        let still_broken = ending.world.run(&reconciliation);
+        assert_eq!(stored("follow-ups.json"), Value::Null, "{}", still_broken.output);
+        let fixed = ending.world.with(|it| it.deploy("kustomize-controller", "till")).run(&reconciliation);
+        assert_eq!(stored("follow-ups.json")["done"][0]["worse"], json!([]), "{}", fixed.output);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_resumed_run_knows_what_was_changed_while_it_was_interrupted() {
+    in_sandbox(|| {
+        let killed = upgraded_while(1, |it| it.restarts.kill_at = Some(0));
+        assert_eq!(killed.exit, None);
+        let world = killed.world.with(|it| it.restarts.kill_at = None).with(MISTYPES);
+        let resume = Request::Resume { run: Some(CONTEXT.state.find(None).unwrap().id()) };
+        assert_ends(&world.run(&Operation::Request(resume, Mode::Yes)), Exit::Done, &["after kubectl-set changed it"]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn an_agent_may_join_and_is_named() {
+    in_sandbox(|| {
+        let ending = upgraded_while(1, |it| it.join_agent("a1", OLD));
+        assert_ends(&ending, Exit::Done, &[&format!("a1 joined during the run, and runs {OLD}")]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn nodes_that_join_and_leave_do_not_fail_a_rollback() {
+    in_sandbox(|| {
+        let Operation::Request(Request::Upgrade(mut asked), mode) = upgrade() else { panic!("no upgrade") };
+        asked.nodes.without.push("a1".to_owned());
+        let world = world_with_applications(3).with(|cluster| {
+            cluster.join_agent("a1", OLD);
+            cluster.defect = Some(Defect::OpensPort);
+            cluster.neighbour.script.push(("n2.start", |it| it.remove_agent("a1")));
+            cluster.neighbour.script.push(("n2.start", |it| it.join_agent("a2", OLD)));
+        });
+        let ending = world.run(&Operation::Request(Request::Upgrade(asked), mode));
+        assert_ends(&ending, Exit::WentBack, &["weakens security"]);
+        assert!(ending.world.cluster.neighbour.script.is_empty());
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_workload_that_kept_restarting_causes_no_rollback() {
+    in_sandbox(|| {
+        let world = world_with_applications(1).with(|cluster| {
+            cluster.defect = Some(Defect::CrashesApplication);
+            cluster.neighbour.script.push(("n1.fence", |it| {
+                let ended =
+                    json!({ "exitCode": 1, "startedAt": crate::objects::now(), "finishedAt": crate::objects::now() });
+                it.container_history = Some(json!({ "restartCount": 40, "lastState": { "terminated": ended } }));
+                it.reconcile_applications();
+            }));
+        });
+        assert_ends(&world.run(&upgrade()), Exit::Done, &[]);
+    });
+}
