@@ -13,6 +13,7 @@ mod blocker;
 mod bootstrap;
 mod chat;
 mod cluster;
+mod consequence;
 mod coordinator;
 mod copy_kind;
 mod datastore_kind;
@@ -58,6 +59,7 @@ pub use cluster::{
     Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, DroppedValue, KubeNode, Readiness,
     RestartCandidate, StorageClassFacts, UnhealthyObject, UpgradeTool, Workload,
 };
+pub use consequence::Consequence;
 pub use coordinator::{Coordinator, Life};
 pub use copy_kind::CopyKind;
 pub use datastore_kind::{DatastoreKind, ExternalFacts};

@@ -7,6 +7,7 @@
 //! kind.
 
 mod author;
+mod footprint;
 mod kinds;
 mod message;
 mod meta;
@@ -23,6 +24,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use footprint::Footprint;
 pub use message::Message;
 pub use meta::{Manager, Meta, Owner};
 pub use newest::Newest;

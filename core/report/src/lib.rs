@@ -20,8 +20,9 @@ pub use data_impact::data_impact;
 pub use measured_run::measured_run;
 pub use model::{
     ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
-    JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, Receipt, Report,
-    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, Vanished, restore_effects,
+    JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, REJOIN_COMMAND,
+    Receipt, Report, ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, Vanished, describe_consequences,
+    rejoin_step, restore_effects,
 };
 pub use proof::{level_words, proof_summary};
 pub use quantity::{

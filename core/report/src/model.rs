@@ -10,6 +10,7 @@ use crate::rehearsal_verdict::{verdict_and_next, would_roll_back};
 mod api;
 mod client_gap;
 mod cluster;
+mod consequences;
 mod disturbed;
 mod dns;
 mod facts;
@@ -31,6 +32,7 @@ mod vanished;
 pub use api::{ApiGap, Direction, OutageReport};
 pub use belay_steps::Disturbed;
 pub use client_gap::ClientGap;
+pub use consequences::{REJOIN_COMMAND, describe_consequences, rejoin_step};
 pub use facts::{FactRow, FactsReport};
 pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};
@@ -124,6 +126,7 @@ impl Report {
         self.add_ons = left_open::add_ons(after);
         self.disturbed = disturbed::disturbed(before, after);
         self.facts = facts::compare(before, after);
+        self.add_dropped_nodes(after.and_then(|facts| facts.cluster.as_ref()));
         if let Some(Facts { cluster: Some(before), .. }) = before
             && let Some(Facts { cluster: Some(after), .. }) = after
         {
@@ -172,7 +175,8 @@ impl Report {
     /// Whether objects were lost, as a sentence.
     #[must_use]
     pub fn data_sentence(&self) -> String {
-        crate::wording::sentence(&format!("Data: {}", crate::data_impact(self)))
+        let effects = self.consequences().map(|all| format!(" Effects: {all}.")).unwrap_or_default();
+        crate::wording::sentence(&format!("Data: {}", crate::data_impact(self))) + &effects
     }
 
     /// The end state; `None` while the run is open.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Author, DataLink, Digest, Span};
+use belay_facts::{Author, Consequence, DataLink, Digest, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
@@ -94,6 +94,8 @@ pub struct LostObject {
     /// `None` if the object does not tell, and in the lists of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<Author>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consequence: Option<Consequence>,
 }
 
 impl LostObject {

@@ -231,7 +231,8 @@ impl LostWrites {
     /// The objects as a report has them.
     #[must_use]
     pub fn objects(&self) -> Vec<LostObject> {
-        let convert = |belay_node::LostObject { resource, namespace, name, change, key, by }| LostObject {
+        let convert = |belay_node::LostObject { resource, namespace, name, change, key, by, consequence }| LostObject {
+            consequence,
             by: by.or(Some(Author::by_name(&resource, &namespace, &name))),
             resource,
             namespace,

@@ -1,7 +1,7 @@
 //! The outcome of a run with its cause, downtime, data and next step.
 
 use belay_engine::EndState;
-use belay_report_model::{BEFORE_COMMAND, Report, capitalised, data_impact};
+use belay_report_model::{BEFORE_COMMAND, REJOIN_COMMAND, Report, capitalised, data_impact};
 
 use crate::{Mark, Style, advisories_text, count, impact_text};
 
@@ -18,6 +18,7 @@ pub(crate) fn summary_rows(report: &Report) -> Vec<(&'static str, String)> {
         ("Warning", invalid),
         ("Downtime", Some(impact_text::downtime(report))),
         ("Data", Some(data_impact(report))),
+        ("Effects", report.consequences()),
     ];
     rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
 }
@@ -51,6 +52,8 @@ pub(crate) fn outcome_mark(report: &Report) -> Mark {
 struct Block {
     label: &'static str,
     lines: Vec<String>,
+    /// It names a loss, or the command that repairs one. It stays whole, even if the summary gets too long.
+    is_kept: bool,
 }
 
 fn length(blocks: &[Block]) -> usize {
@@ -60,11 +63,12 @@ fn length(blocks: &[Block]) -> usize {
 fn next_blocks(report: &Report, style: Style) -> Vec<Block> {
     let block = |(index, step): (usize, &String)| {
         // A command that is broken over two lines cannot be copied.
-        let command = report.reapply_commands().find(|it| step.ends_with(it));
+        let command = report.reapply_commands().chain([REJOIN_COMMAND]).find(|it| step.ends_with(it));
+        let is_kept = command.is_some();
         let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
         let words = capitalised(step.trim_end_matches(command.unwrap_or("\n")));
         let lines: Vec<String> = wrapped(&words, style).into_iter().chain(command.map(|it| style.plain(it))).collect();
-        Block { label: if index == 0 { "Next" } else { "" }, lines }
+        Block { label: if index == 0 { "Next" } else { "" }, lines, is_kept }
     };
     report.next.iter().enumerate().map(block).collect()
 }
@@ -90,7 +94,7 @@ pub(crate) fn next_text(report: &Report, style: Style) -> String {
 /// `place` is the path of the HTML report. With `is_limited`, the text has at most ten lines, and refers to `belay report`
 /// for what does not fit.
 pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, is_limited: bool) -> String {
-    let block = |label, text: &str| Block { label, lines: wrapped(text, style) };
+    let block = |label, text: &str| Block { label, lines: wrapped(text, style), is_kept: label == "Effects" };
     let headline = style.paragraph(outcome_mark(report), &report.headline);
     let mut facts: Vec<Block> = summary_rows(report).iter().map(|(label, text)| block(label, text)).collect();
     let mut next = next_blocks(report, style);
@@ -104,7 +108,7 @@ pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, i
     } else {
         facts.extend(noticed);
         let place = place.filter(|_| length(&facts) + length(&next) < room);
-        next.extend(place.map(|place| Block { label: "Report", lines: vec![style.plain(place)] }));
+        next.extend(place.map(|place| Block { label: "Report", lines: vec![style.plain(place)], is_kept: false }));
     }
     let gap = if length(&facts) + length(&next) < room { "\n" } else { "" };
     format!("{headline}{gap}{}{}", print(&facts, style), print(&next, style))
@@ -114,13 +118,15 @@ pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, i
 /// and then all next steps but the first.
 fn shorten(facts: &mut [Block], next: &mut Vec<Block>, essential: usize, room: usize, style: Style) {
     let drop_steps = |facts: &[Block], next: &mut Vec<Block>, kept: usize| {
-        while next.len() > kept && length(facts) + length(next) > room {
-            next.pop();
+        while length(facts) + length(next) > room
+            && let Some(last) = next.iter().rposition(|it| !it.is_kept).filter(|last| *last >= kept)
+        {
+            next.remove(last);
         }
     };
     drop_steps(facts, next, essential);
     let mut excess = (length(facts) + length(next)).saturating_sub(room);
-    for block in facts.iter_mut().rev() {
+    for block in facts.iter_mut().rev().filter(|it| !it.is_kept) {
         let least = if block.label == "Cause" { 2 } else { 1 };
         let removed = block.lines.len().saturating_sub(least).min(excess);
         if removed > 0 {

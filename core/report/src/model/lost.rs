@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::EndState;
-use belay_facts::Author;
+use belay_facts::{Author, Consequence};
 use belay_plan::StepKind;
 use belay_steps::ExchangeRows;
 use serde::{Deserialize, Serialize};
@@ -59,6 +59,8 @@ pub struct LostObject {
     pub key: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<Author>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consequence: Option<Consequence>,
 }
 
 /// The file with the lost objects of the user.
@@ -276,6 +278,7 @@ mod tests {
             change: "changed".into(),
             key: format!("/registry/{resource}/{name}"),
             by: None,
+            consequence: None,
         };
         let mut objects: Vec<LostObject> =
             (0..20).map(|n| object("clusterroles", "", &format!("system:controller:{n}"))).collect();
@@ -305,6 +308,7 @@ mod tests {
             change: change.into(),
             key: String::new(),
             by: None,
+            consequence: None,
         });
         assert_eq!(
             restore_effects(&objects, 0, false),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use belay_facts::Author;
 use belay_wire::{Change, LostObject, LostValues};
 use serde::{Deserialize, Serialize};
 
@@ -102,7 +103,19 @@ impl Lost {
             Kind::Own => {}
             Kind::Counted(what) => *self.uncounted.entry(what.to_owned()).or_default() += 1,
             Kind::Object { resource, namespace, name } => {
-                self.objects.push(LostObject { resource, namespace, name, change, key: key.to_owned(), by: None });
+                // Neither datastore has the content of such a volume. Its claim is listed too, and tells the user's from Belay's canary.
+                let is_provisioned =
+                    change == Change::CameAndWent && resource == "persistentvolumes" && name.starts_with("pvc-");
+                let by = is_provisioned.then_some(Author::System);
+                self.objects.push(LostObject {
+                    resource,
+                    namespace,
+                    name,
+                    change,
+                    key: key.to_owned(),
+                    by,
+                    consequence: None,
+                });
             }
         }
     }
@@ -194,5 +207,21 @@ mod tests {
         ] {
             assert_eq!(told(key), expected, "{key}");
         }
+    }
+
+    #[test]
+    fn the_canary_volume_that_came_and_went_is_not_the_users() {
+        let mut lost = Lost::default();
+        for key in [
+            "persistentvolumes/pvc-1",
+            "persistentvolumeclaims/kube-system/belay-volume-r1-data",
+            "persistentvolumeclaims/shop/data",
+        ] {
+            lost.add(&format!("/registry/{key}"), Change::CameAndWent);
+        }
+        assert_eq!(
+            Vec::from_iter(lost.objects.iter().map(LostObject::author)),
+            [Author::System, Author::System, Author::User]
+        );
     }
 }

@@ -13,6 +13,7 @@ mod broken_disk;
 mod clone;
 mod config_export;
 mod confirmed;
+mod consequences;
 mod dependents;
 mod disaster;
 mod elsewhere;

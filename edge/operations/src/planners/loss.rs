@@ -2,8 +2,8 @@
 
 use belay_facts::{CopyKind, Destination, Span};
 use belay_node::{Difference, LinkError, Restorable};
-use belay_plan::{GoingBack, VolumeEffect};
-use belay_report_model::restore_effects;
+use belay_plan::GoingBack;
+use belay_report_model::{describe_consequences, rejoin_step, restore_effects};
 use jiff::Timestamp;
 
 use super::volumes::read_volume_effects;
@@ -16,10 +16,10 @@ use crate::request::{Mode, RollbackOptions};
 const COMPARE: Span = Span::seconds(300);
 /// After the user has decided, a broken datastore must not delay its own restore.
 const COMPARE_AGAIN: Span = Span::seconds(20);
-/// How many files, and how many volumes, get a line. JSON output has all of them.
+/// How many files, volumes and other effects each get a line. JSON output has all of them.
 const MAX_SHOWN: usize = 20;
 
-/// Warns of files and volumes. Lists the writes that would be lost, unless the user has given the time `since`. The error names
+/// Warns of files, volumes and other effects. Lists the writes that would be lost, unless the user has given the time `since`. The error names
 /// the command that continues.
 pub async fn ensure_loss_is_confirmed(
     context: &Context,
@@ -35,12 +35,12 @@ pub async fn ensure_loss_is_confirmed(
     let server = back.facts.asked_node().and_then(|node| back.ssh.get(&node.name));
     let lost = read_difference(server, copy, if needs_confirmation { COMPARE } else { COMPARE_AGAIN }).await;
     let volumes = read_volume_effects(context, back, &asked.nodes, &lost.volumes).await;
-    warn_of_files(&lost, &volumes);
+    let since = Timestamp::from_second(since.as_second()).unwrap_or(since);
+    let loss = LostWrites { earlier: copy.clone(), since, lost, volumes };
+    warn_of_effects(&loss);
     if !needs_confirmation {
         return Ok(());
     }
-    let since = Timestamp::from_second(since.as_second()).unwrap_or(since);
-    let loss = LostWrites { earlier: copy.clone(), since, lost, volumes };
     let (verb, moment, state) = match copy.what {
         CopyKind::Kept => ("rollback", "commit", format!("from before run {}", copy.run)),
         CopyKind::Backup => ("restore", "backup", format!("from the backup of {since}")),
@@ -75,15 +75,20 @@ async fn read_difference(server: Option<&Destination>, copy: &Restorable, within
     })
 }
 
-fn warn_of_files(lost: &Difference, volumes: &[VolumeEffect]) {
+fn warn_of_effects(loss: &LostWrites) {
+    let LostWrites { lost, volumes, .. } = loss;
+    let objects = loss.objects();
     let files = lost.reverted_files.iter().map(|path| format!("{path} is reverted to its earlier state"));
-    for (lines, what) in
-        [(files.collect(), "files"), (volumes.iter().map(ToString::to_string).collect::<Vec<_>>(), "volumes")]
-    {
+    for (lines, what) in [
+        (files.collect(), "files"),
+        (volumes.iter().map(ToString::to_string).collect::<Vec<_>>(), "volumes"),
+        (describe_consequences(&objects), "effects"),
+    ] {
         lines.iter().take(MAX_SHOWN).for_each(|line| log::warn!("{line}"));
         if lines.len() > MAX_SHOWN {
             log::warn!("and {} more {what}; --output json lists all", lines.len() - MAX_SHOWN);
         }
     }
+    rejoin_step(&objects).iter().for_each(|step| log::warn!("afterwards, {step}"));
     lost.notes.iter().for_each(|note| log::warn!("{note}"));
 }

@@ -36,6 +36,7 @@ fn the_report_reads_every_field_of_a_receipt() {
 fn the_report_reads_every_field_about_lost_writes() {
     let object = LostObject {
         by: None,
+        consequence: None,
         resource: "configmaps".into(),
         namespace: "default".into(),
         name: "a".into(),

@@ -18,6 +18,7 @@ pub(super) fn lost(report: &NodeReport) -> Markup {
                 @if lost.complete { p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the restart." } } }
             } @else {
                 @if !lost.given_up { p { (lost.counted()) "." } }
+                @for says in belay_report_model::describe_consequences(&lost.objects) { p.alarm { (says) } }
                 (objects(lost, Author::User))
                 @if lost.by(Author::System).next().is_some() {
                     details.more { summary { "Written by K3s, its controllers or Belay" } (objects(lost, Author::System)) }

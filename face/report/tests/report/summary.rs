@@ -92,3 +92,24 @@ fn an_interrupted_run_does_not_deny_what_the_watchdog_may_have_discarded() {
     );
     assert!(words(&summary(&story::open(), 120)).contains("Data Nothing was discarded"), "the new version has not run");
 }
+
+#[test]
+fn effects_and_the_commands_that_repair_them_are_never_cut_off() {
+    let mut report = story::kubelet_no().report();
+    for (resource, name, kind) in [("cronjobs", "bills", "runs-again"), ("nodes", "a1", "drops-out")] {
+        let object = serde_json::json!({ "resource": resource, "namespace": "shop", "name": name, "change": "changed", "key": "", "consequence": { "kind": kind } });
+        report.nodes[0].lost.as_mut().unwrap().objects.push(serde_json::from_value(object).unwrap());
+    }
+    // With something left open, the command comes last.
+    report.left_open.push(belay_engine::LeftOpen::changed(&belay_facts::UnhealthyObject {
+        name: "web".into(),
+        says: "fails".into(),
+    }));
+    let command = "k3s kubectl apply -f /var/lib/belay/lost/r.json";
+    let saved = belay_report_model::SavedObjects { objects: 1, command: command.to_owned(), ..Default::default() };
+    let report = report.with_facts(None, None, None).with_saved_objects(Some(saved));
+    let text = words(&outcome_text(&report, Style { width: 60, brief: true, ..Style::default() }, None));
+    for part in [command, "node a1 drops out", "CronJob shop/bills runs again", "systemctl restart k3s-agent"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}

@@ -7,8 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use belay_facts::Author;
 use belay_journal::durable;
-use belay_objects::Object;
-use belay_wire::{LostObject, LostValues};
+use belay_objects::{Footprint, Object};
+use belay_wire::{Change, LostObject, LostValues};
 
 use super::{LISTED, Lost};
 use crate::datastore::{Datastore, DatastoreError};
@@ -24,15 +24,22 @@ pub(super) fn add_content(lost: &mut Lost, kept: &Datastore, abandoned: &Datasto
         lost.objects.iter_mut().take(LISTED).map(|it| (it.key.clone(), it)).collect();
     let keys: Vec<String> = objects.keys().cloned().collect();
     let (mut before, mut room) = (BTreeMap::new(), MAX_VALUES);
+    let mut footprints = BTreeMap::new();
     kept.values(&keys, &mut |key, value| {
         if let (Some(listed), Ok(object)) = (objects.get_mut(key), Object::decode(value)) {
             listed.by = object.author();
+            let footprint = object.footprint();
+            if listed.change == Change::Deleted {
+                listed.consequence = Footprint::consequence(footprint.as_ref(), None);
+            }
+            footprints.extend(footprint.map(|it| (key.to_owned(), it)));
             before.extend(object.digest_without_status().map(|digest| (key.to_owned(), digest)));
         }
     })?;
     abandoned.values(&keys, &mut |key, value| {
         let Some(listed) = objects.get_mut(key) else { return };
         if let Ok(object) = Object::decode(value) {
+            listed.consequence = Footprint::consequence(footprints.get(key), object.footprint().as_ref());
             let has_only_new_status =
                 before.get(key).is_some_and(|digest| Some(*digest) == object.digest_without_status());
             listed.by = if has_only_new_status { Some(Author::System) } else { object.author() };
