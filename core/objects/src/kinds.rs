@@ -35,7 +35,7 @@ pub(crate) fn note(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
         }
         ("apps", "DaemonSet") => template(tally, body.at(&[SPEC, Field(2, "template"), SPEC]), object.kind, meta),
         ("batch", "CronJob") => {
-            let path = [SPEC, Field(7, "jobTemplate"), SPEC, Field(6, "template"), SPEC];
+            let path = [SPEC, Field(5, "jobTemplate"), SPEC, Field(6, "template"), SPEC];
             template(tally, body.at(&path), object.kind, meta);
         }
         ("policy", "PodDisruptionBudget") => budget(tally, body, meta),

@@ -377,3 +377,14 @@ fn the_seeds_of_the_fuzz_target_are_objects() {
         assert!(std::fs::read(&path).unwrap() == content, "{name} is stale: run this with BELAY_WRITE_SEEDS=1");
     }
 }
+
+#[test]
+fn the_node_selector_of_a_cron_job_is_found_in_protobuf() {
+    let pod = bytes(2, entry(7, "node-role.kubernetes.io/master", "true"));
+    let inventory =
+        one(stored("batch/v1", "CronJob", &[meta("shop", "bills", &[]), bytes(2, bytes(5, bytes(2, bytes(6, pod))))]));
+    assert_eq!(
+        Vec::from_iter(inventory.selected_labels.iter().map(|it| it.examples[0].as_str())),
+        ["CronJob shop/bills"]
+    );
+}
