@@ -42,7 +42,7 @@ impl ChartReading {
         let is_excused =
             |it: &ChartState| expected.unsettled.charts.contains(&it.name) && !(was_mixed && it.is_on_servers);
         charts.retain(|chart| knows_charts && !is_excused(chart));
-        Self { charts, jobs, before, of_k3s, is_all: true }
+        Self { charts, jobs, before, of_k3s, is_all: true, has_excused: false }
     }
 
     /// Whether all charts are installed.
@@ -57,7 +57,9 @@ impl ChartReading {
         let count = self.charts.len() + self.jobs.len();
         self.charts.retain(|chart| blame.excuse_chart_job(&chart.job).is_none());
         self.jobs.retain(|job| blame.excuse_chart_job(&job.name).is_none());
-        self.charts.len() + self.jobs.len() < count
+        let has_dropped = self.charts.len() + self.jobs.len() < count;
+        self.has_excused |= has_dropped;
+        has_dropped
     }
 
     pub fn leave_own_charts_to_last_server(&mut self) {
@@ -139,10 +141,10 @@ impl<'a> ChartVerdict<'a> {
             let next = format!("check the job's log: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
             open.push(LeftOpen { what, name: job.to_owned(), says, next });
         }
-        let says = if reading.is_all {
-            "no chart installation is pending"
-        } else {
-            "the charts packaged with K3s are checked after the last server"
+        let says = match (reading.is_all, reading.has_excused) {
+            (true, false) => "no chart installation is pending",
+            (true, true) => "only charts that you have changed may be pending",
+            (false, _) => "the charts packaged with K3s are checked after the last server",
         };
         waits.unwrap_or_else(|| GateResult::yes_except(says, &open))
     }

@@ -228,7 +228,7 @@ impl Blame {
         let is_lost =
             self.now.names_of_kind(kind_of(name)).next().is_none() && of_kind(&self.before).len() >= NAMESPACES_OF_LOSS;
         let is_by_helm_job = before.chart().is_some_and(|chart| self.author(chart, depth + 1).excuse().is_none());
-        if is_lost || is_by_helm_job || before.writers.iter().any(Writer::applies_manifests) {
+        if is_lost || is_by_helm_job || before.writers.iter().any(Writer::applies_packaged_manifest) {
             return Author::Release;
         }
         Author::Owner(Excuse::deleted(name))

@@ -33,6 +33,8 @@ pub struct ChartReading {
     pub of_k3s: Vec<String>,
     /// Whether those count already.
     pub is_all: bool,
+    /// A chart was dropped because its owner has changed it.
+    pub has_excused: bool,
 }
 
 /// What the gate remembers since K3s was last started. Times are those since the boot.

@@ -189,7 +189,12 @@ fn stopped_units(own: &NodeReport) -> Vec<LeftOpen> {
 fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {
     let last = nodes.iter().filter_map(|own| own.last_look.as_ref()).max_by_key(|(at, _)| at);
     let changed = nodes.iter().filter_map(|own| own.last_changed.as_ref()).max_by_key(|(at, _)| at);
-    let mut open: Vec<LeftOpen> = last.into_iter().chain(changed).flat_map(|(_, open)| open.clone()).collect();
+    let mut open = last.map(|(_, open)| open.clone()).unwrap_or_default();
+    for changed in changed.into_iter().flat_map(|(_, changed)| changed) {
+        if !open.iter().any(|it| it.what == OpenKind::Operator && it.name == changed.name) {
+            open.push(changed.clone());
+        }
+    }
     for own in nodes.iter().filter(|own| own.state() == Some(EndState::Committed)) {
         for change in own.posture.iter().flat_map(|it| &it.comparison.worse) {
             if open.iter().all(|it| it.says != change.says) {

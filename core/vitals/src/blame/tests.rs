@@ -8,6 +8,7 @@ use crate::Stuck;
 const WEB: &str = "Deployment shop/web";
 const EARLIER: &str = "2027-01-01T10:00:00Z";
 const LATER: &str = "2027-01-02T10:00:00Z";
+const PACKAGED: &str = "https://%{KUBERNETES_API}%/static/charts/web.tgz";
 const KINDS: [&str; 12] = [
     "Deployment",
     "DaemonSet",
@@ -84,13 +85,32 @@ fn only_a_known_writer_outside_k3s_excuses_a_change() {
     for manager in ["kubectl-set", "helm", "helm-controller", "argocd-controller"] {
         assert_eq!(cause(&[old_web()], &[web("web:2", manager, LATER)]), Some(format!("{manager} changed it")));
     }
-    for manager in
-        ["k3s", "deploy@n1", "helm-controller@n1", "kube-controller-manager", "unknown", "before-first-apply"]
-    {
+    for manager in ["k3s", "helm-controller@n1", "kube-controller-manager", "unknown", "before-first-apply"] {
         assert_eq!(cause(&[old_web()], &[web("web:2", manager, LATER)]), None, "{manager}");
     }
     assert_eq!(cause(&[old_web()], &[with(web("web:2", "", ""), "metadata.managedFields", Value::Null)]), None);
     assert_eq!(Blame::default().excuse(WEB), None);
+}
+
+#[test]
+fn the_manifests_directory_belongs_to_the_owner_except_for_what_k3s_packages() {
+    for (kind, namespace, chart, is_excused) in [
+        ("Deployment", "shop", "", true),
+        ("Deployment", "kube-system", "", false),
+        ("HelmChartConfig", "kube-system", "", true),
+        ("HelmChart", "kube-system", "wiki", true),
+        ("HelmChart", "kube-system", PACKAGED, false),
+    ] {
+        let applied = |version, time| {
+            let object = object(kind, &json!({ "chart": chart, "version": version }), "deploy@n1", time);
+            with(object, "metadata.namespace", json!(namespace))
+        };
+        let name = object_name(kind, namespace, "web");
+        for now in [vec![applied(2, LATER)], vec![]] {
+            assert_eq!(blame(&[applied(1, EARLIER)], &now).excuse(&name).is_some(), is_excused, "{name} {chart}");
+        }
+        assert_eq!(blame(&[applied(1, EARLIER)], &[applied(1, LATER)]).excuse(&name), None, "{name}");
+    }
 }
 
 #[test]
@@ -104,7 +124,8 @@ fn a_new_default_a_replica_count_and_a_new_manager_excuse_nothing() {
 fn a_helm_job_acts_for_the_owner_only_if_the_owner_changed_its_chart() {
     let release = json!({ "meta.helm.sh/release-namespace": "shop", "meta.helm.sh/release-name": "web" });
     let installed = |image, time| with(web(image, "helm", time), "metadata.annotations", release.clone());
-    let chart = |version, time| object("HelmChart", &json!({ "version": version }), "deploy@n1", time);
+    let chart =
+        |version, time| object("HelmChart", &json!({ "chart": PACKAGED, "version": version }), "deploy@n1", time);
     let config = || object("HelmChartConfig", &json!({ "valuesContent": "a: b" }), "kubectl", LATER);
     let before = [installed("web:1", EARLIER), chart(1, EARLIER)];
     assert_eq!(cause(&before, &[installed("web:2", LATER), chart(1, EARLIER)]), None);
@@ -154,7 +175,7 @@ fn a_route_follows_its_service_workload_secret_and_policy() {
     assert_eq!(kind(&[old_web()]), Some(ExcuseKind::Changed));
     assert_eq!(kind(&[secret(EARLIER)]), Some(ExcuseKind::Removed));
     assert_eq!(kind(&[with(old_web(), "spec.replicas", json!(0))]), Some(ExcuseKind::Removed));
-    assert_eq!(kind(&[with(web("web:1", "deploy@n1", LATER), "spec.replicas", json!(0))]), None);
+    assert_eq!(kind(&[with(web("web:1", "k3s", LATER), "spec.replicas", json!(0))]), None);
 }
 
 #[test]
@@ -198,7 +219,7 @@ fn an_edit_of_its_service_does_not_excuse_an_ingress_controller_that_the_release
         |port, time| object("Service", &json!({ "selector": { "app": "web" }, "port": port }), "kubectl", time);
     let route = RouteObjects { publishers: ["Service shop/web".to_owned()].into(), ..RouteObjects::default() };
     let excuse = |now| blame(&[service(1, EARLIER), old_web()], &[service(2, LATER), now]).excuse_route(&route, &route);
-    assert!(excuse(old_web()).is_some() && excuse(web("web:2", "deploy@n1", LATER)).is_none());
+    assert!(excuse(old_web()).is_some() && excuse(web("web:2", "k3s", LATER)).is_none());
 }
 
 #[test]

@@ -18,8 +18,10 @@ const WITHOUT_EFFECT: [(&str, &str); 4] = [
     ("/spec/template/metadata/annotations", "cattle.io/timestamp"),
     ("/spec/template/metadata/annotations", "kubectl.kubernetes.io/restartedAt"),
 ];
+/// The controller that applies the files in `server/manifests`.
+const DEPLOY: &str = "deploy";
 /// Kubernetes' controllers carry the name of their binary. K3s' own add `@NODE` (`GetUserAgent` in its `pkg/util/client.go`).
-const OF_RELEASE: [&str; 4] = ["deploy", "kube-apiserver", "kube-controller-manager", "kubelet"];
+const OF_RELEASE: [&str; 4] = [DEPLOY, "kube-apiserver", "kube-controller-manager", "kubelet"];
 /// The renewal of a certificate, Belay itself, and the names that the API server gives to writers that it does not know.
 const WITHOUT_INTENT: [&str; 6] =
     ["cert-manager-certificates-issuing", "", "belay", "unknown", "before-first-apply", "ancient-changes"];
@@ -36,6 +38,9 @@ pub(super) struct Writer {
     /// It also writes the status, so it is the object's controller.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     writes_status: bool,
+    /// It is K3s, which has applied one of the user's own files in `server/manifests`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    applies_for_user: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +57,9 @@ impl Writer {
         self.manager.split('@').next().unwrap_or_default()
     }
 
-    /// Whether it is the controller that applies the files in `server/manifests`.
-    pub fn applies_manifests(&self) -> bool {
-        self.program() == "deploy"
+    /// Whether it has applied one of the manifests that K3s packages.
+    pub fn applies_packaged_manifest(&self) -> bool {
+        self.program() == DEPLOY && !self.applies_for_user
     }
 
     pub fn role(&self, source: Option<&str>) -> WriterRole {
@@ -70,7 +75,7 @@ impl Writer {
             WriterRole::FollowsSource
         } else if self.writes_status && !is_person || WITHOUT_INTENT.contains(&self.manager.as_str()) {
             WriterRole::Unknown
-        } else if is_of_release {
+        } else if is_of_release && !self.applies_for_user {
             WriterRole::Release
         } else {
             WriterRole::Owner
@@ -101,10 +106,20 @@ pub(super) fn read_writes(kind: &str, object: &Value) -> (String, Vec<Writer>) {
         at,
         content: if values.is_empty() { String::new() } else { digest(&values) },
         writes_status: entries().filter(is_status).any(|entry| text(entry, "/manager") == manager),
+        applies_for_user: manager.split('@').next() == Some(DEPLOY) && !may_be_packaged(kind, object),
     };
     let mut writers: Vec<Writer> = managed.into_iter().map(writer).collect();
     writers.sort_by_key(|it| it.at);
     (digest(&content), writers)
+}
+
+/// K3s packages only objects in `kube-system` or without a namespace, no HelmChartConfig, and only charts that it serves itself.
+fn may_be_packaged(kind: &str, object: &Value) -> bool {
+    match kind {
+        "HelmChartConfig" => false,
+        "HelmChart" => text(object, "/spec/chart").contains("%{KUBERNETES_API}%"),
+        _ => ["", "kube-system"].contains(&text(object, "/metadata/namespace")),
+    }
 }
 
 fn digest(value: &impl Serialize) -> String {

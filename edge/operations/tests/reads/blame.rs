@@ -4,9 +4,12 @@ use belay_operations::{Exit, Mode, Request};
 use serde_json::{Value, json};
 
 use crate::applications::{TYPO, with_image};
-use crate::cluster::{Defect, OLD};
+use crate::cluster::{Cluster, Defect, OLD};
 use crate::neighbour::{Change, world_with_applications};
-use crate::operations::{CONTEXT, Ending, Operation, upgrade};
+use crate::objects::{key_of, now};
+use crate::operations::{CONTEXT, Ending, Operation, World, upgrade, upgrade_with_restarts};
+use crate::reinstalls::{add_chart, helm_record};
+use crate::replica_sets::{Start, merge};
 use crate::sandbox::in_sandbox;
 
 const MISTYPES: Change = |it| it.patch("kubectl-set", "deployments", "till", &with_image(TYPO));
@@ -25,6 +28,13 @@ fn assert_ends(ending: &Ending, exit: Exit, texts: &[&str]) {
     for text in texts {
         assert!(ending.output.contains(text), "{text:?} is not in: {}", ending.output);
     }
+}
+
+/// An owner's edit of an object outside the namespace `apps`.
+fn edit(cluster: &mut Cluster, (resource, namespace, name): (&str, &str, &str), spec: &Value) {
+    let object = cluster.objects.get_mut(&(resource.into(), namespace.into(), name.into())).unwrap();
+    let writers = json!([{ "manager": "kubectl-edit", "time": now(), "fieldsV1": { "f:spec": {} } }]);
+    merge(object, &json!({ "metadata": { "managedFields": writers }, "spec": spec }));
 }
 
 fn stored(file: &str) -> Value {
@@ -122,5 +132,74 @@ fn a_workload_that_kept_restarting_causes_no_rollback() {
             }));
         });
         assert_ends(&world.run(&upgrade()), Exit::Done, &[]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn an_edit_of_a_file_in_the_manifests_directory_causes_no_rollback() {
+    in_sandbox(|| {
+        let ending = upgraded_while(1, |it| it.patch("deploy@n1", "deployments", "till", &with_image(TYPO)));
+        assert_ends(&ending, Exit::Done, &["Deployment apps/till has 0 of 1 ready after deploy@n1 changed it at "]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn an_unreachable_service_counts_unless_its_owner_changed_it() {
+    in_sandbox(|| {
+        let metadata = json!({ "namespace": "kube-system", "name": "cache" });
+        let service = json!({ "metadata": metadata, "spec": { "clusterIP": "10.43.0.9", "ports": [{ "port": 80 }] } });
+        let world = World::new(Cluster::of_servers(1)).with(|cluster| {
+            cluster.objects.insert(key_of("services", &service), service);
+            cluster.neighbour.script.push(("n1.swap", |it| it.closed.push("10.43.0.9:80".to_owned())));
+        });
+        let recovers = world.clone().with(|it| it.neighbour.script.push(("n1.back.start", |it| it.closed.clear())));
+        assert_ends(&recovers.run(&upgrade()), Exit::WentBack, &["can no longer reach Service kube-system/cache"]);
+
+        let mistypes: Change =
+            |it| edit(it, ("services", "kube-system", "cache"), &json!({ "selector": { "app": TYPO } }));
+        let ending = world.with(|it| it.neighbour.script.push(("n1.swap", mistypes))).run(&upgrade());
+        assert_ends(&ending, Exit::Done, &["Service kube-system/cache is unreachable after kubectl-edit changed it"]);
+        let report = stored("report.json").to_string();
+        assert!(!report.contains("can reach everything") && report.contains("except Service kube-system/cache"));
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_chart_that_its_owner_broke_is_left_open() {
+    in_sandbox(|| {
+        let world = World::new(Cluster::of_servers(1)).with(|cluster| {
+            add_chart(cluster, "deployed", Some("abort"));
+            cluster.neighbour.script.push(("n1.start", |it| {
+                edit(it, ("helmcharts", "kube-system", "wiki"), &json!({ "version": TYPO }));
+                let status = json!({ "failed": 9, "conditions": [{ "type": "Failed", "status": "True" }] });
+                let job = json!({ "metadata": { "namespace": "kube-system", "name": "helm-install-wiki" }, "status": status });
+                for (resource, object) in [("jobs", job), ("secrets", helm_record("failed", "first"))] {
+                    it.objects.insert(key_of(resource, &object), object);
+                }
+            }));
+        });
+        let says = "HelmChart kube-system/wiki has not been applied after kubectl-edit changed it";
+        assert_ends(&world.run(&upgrade()), Exit::Done, &[says]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn an_operator_that_fails_after_an_edit_delays_the_publication() {
+    in_sandbox(|| {
+        let world = World::new(Cluster::of_servers(1)).with(|cluster| {
+            cluster.add_operator("kafka", Start::CrashesOnNewVersion);
+            let edits: Change = |it| edit(it, ("deployments", "ops", "kafka"), &json!({ "minReadySeconds": 5 }));
+            cluster.neighbour.script.push(("n1.start", edits));
+        });
+        let ending = world.run(&upgrade_with_restarts());
+        assert_ends(&ending, Exit::Done, &["Deployment ops/kafka was not shown to start", "kubectl-edit changed it"]);
+        let run = CONTEXT.state.find(None).unwrap();
+        let past = belay_policy::PastRun::new(&run.plan().unwrap(), &run.states().unwrap(), None, Default::default());
+        assert_eq!(Vec::from_iter(past.unwrap().changed()), ["Deployment ops/kafka"]);
+        assert_eq!(stored("report.json")["left-open"].as_array().unwrap().len(), 1);
     });
 }

@@ -80,6 +80,8 @@ pub struct Cluster {
     pub reads: Reads,
     pub site: Option<Site>,
     pub site_requests: usize,
+    /// Addresses that refuse connections.
+    pub closed: Vec<String>,
     /// The address of each connection that a helper has opened.
     pub connections: Vec<String>,
     /// The requests that changed something, such as `n1 stop`.

@@ -183,6 +183,7 @@ fn connect(cluster: &Cluster, target: &str) -> String {
     match cluster.nodes.iter().find(|node| target.starts_with(&format!("{}:", node.address))) {
         Some(node) if node.is_lost() => "No route to host (os error 113)".to_owned(),
         Some(node) if !node.is_running => "Connection refused (os error 111)".to_owned(),
+        _ if cluster.closed.iter().any(|it| it == target) => "Connection refused (os error 111)".to_owned(),
         _ => String::new(),
     }
 }

@@ -36,6 +36,8 @@ pub struct State {
 pub struct Schedule {
     /// `None` stands for all targets.
     pub(super) unanswered: Option<BTreeSet<String>>,
+    /// The targets that do not answer, and that their owners have changed.
+    excused: BTreeSet<String>,
     /// When the pods are due again, and the pause before that.
     pods_due: Option<(Instant, Duration)>,
 }
@@ -81,14 +83,21 @@ pub async fn ask(
             Err(why) => unchecked("Network connectivity", why),
         };
     }
-    let mut missing = match missing_targets(helper, cluster, expected, schedule.due(&expected.reached)).await {
-        Ok(missing) => missing,
-        Err(why) => return unchecked("Network connectivity", why),
-    };
+    let Missing { mut missing, excused } =
+        match missing_targets(helper, cluster, expected, schedule.due(&expected.reached)).await {
+            Ok(found) => found,
+            Err(why) => return unchecked("Network connectivity", why),
+        };
+    schedule.excused.extend(excused);
     let known = kubelets.into_iter().filter(|(name, _)| expected.reached.contains(name));
     missing.extend(known.filter_map(|(name, why)| Some(format!("{name} ({})", why?))));
     if missing.is_empty() {
-        let says = format!("{} can reach everything that it could reach before", node.name);
+        let says = if schedule.excused.is_empty() {
+            format!("{} can reach everything that it could reach before", node.name)
+        } else {
+            let excused = Vec::from_iter(schedule.excused.iter().cloned()).join(", ");
+            format!("{} can reach what it could reach before, except {excused}, which you have changed", node.name)
+        };
         return GateResult::Yes { says, evidence: json!({}) };
     }
     let says = format!("Node {} can no longer reach {}", node.name, missing.join(", "));
@@ -111,23 +120,32 @@ pub async fn unreached(helper: &mut NodeHelper, cluster: &mut ClusterAccess, exp
     lost.into_iter().collect()
 }
 
-/// Removes the targets from `names` that answer, are gone, or were changed by their owners. Returns the others with the reason.
+/// The targets that do not answer.
+#[derive(Default)]
+struct Missing {
+    /// Each with the reason.
+    missing: Vec<String>,
+    excused: Vec<String>,
+}
+
+/// Removes the targets from `names` that answer, are gone, or were changed by their owners.
 async fn missing_targets(
     helper: &mut NodeHelper,
     cluster: &mut ClusterAccess,
     expected: &Expectation,
     names: &mut BTreeSet<String>,
-) -> Result<Vec<String>, String> {
+) -> Result<Missing, String> {
     if names.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Missing::default());
     }
     let (_, mut missing) = reach(helper, cluster, Some(names)).await?;
+    let mut excused = Vec::new();
     if !missing.is_empty() {
         let blame = cluster.blame(expected).await;
-        missing.retain(|(name, _)| excuse_target(&blame, name).is_none());
+        excused.extend(missing.extract_if(.., |(name, _)| excuse_target(&blame, name).is_some()).map(|(name, _)| name));
     }
     *names = missing.iter().map(|(name, _)| name.clone()).collect();
-    Ok(missing.into_iter().map(|(name, why)| format!("{name} ({why})")).collect())
+    Ok(Missing { missing: missing.into_iter().map(|(name, why)| format!("{name} ({why})")).collect(), excused })
 }
 
 /// Has the node connect to these targets, or to all. Returns the names of the reached ones, and the others with the reason.

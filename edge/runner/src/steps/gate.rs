@@ -39,7 +39,7 @@ impl Take for Gate {
         match &answers {
             Ok(_) if expected.goes_back => {
                 gates::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact).await?;
-                add_changed(session, &expected, &mut impact).await;
+                add_changed(session, &expected, &[], &mut impact).await;
                 read_refused_log(session, recorder).await?;
             }
             // Without this, the node would take a good version back after a boot.
@@ -78,7 +78,7 @@ impl Take for Soak {
             vitals::add_changes(session, recorder, (counted, soaked), log.as_deref(), &mut proof).await?;
         }
         add_disturbed(session, recorder, &mut proof.impact).await?;
-        add_changed(session, &expected, &mut proof.impact).await;
+        add_changed(session, &expected, &proof.restarts, &mut proof.impact).await;
         Ok(proof)
     }
 

@@ -30,6 +30,7 @@ impl Gate {
             before: self.before.clone(),
             of_k3s,
             is_all: true,
+            has_excused: false,
         };
         let word = |(name, progress)| format!("{name} {progress:?}").split('(').next().unwrap().to_owned();
         self.memory.judge_charts(&reading, self.now).into_iter().map(word).collect::<Vec<_>>().join(", ")
