@@ -133,6 +133,12 @@ spec:
                 items:
                   type: string
                 type: array
+              rollbackMode:
+                description: |-
+                  How a single server is rolled back: binary-only keeps the data, and restore-datastore discards the writes since the
+                  restart. Default: binary-only where that is safe.
+                nullable: true
+                type: string
               soak:
                 description: "How long all health checks must keep passing before a run commits. Default: 60s."
                 nullable: true

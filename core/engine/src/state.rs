@@ -7,10 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{Mutant, WayClass, mutated};
-use belay_plan::{Goal, NodePlan, Reached, Step, StepKind};
+use belay_plan::{GateName, Goal, NodePlan, Reached, Step, StepKind};
 use belay_steps::Idempotence;
 
-use crate::{Command, EndState, Event, Fault, FaultKind, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause};
+use crate::{
+    Command, EndState, Event, Fault, FaultKind, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause, Verdict,
+};
 
 mod adopt;
 mod after_human;
@@ -31,6 +33,8 @@ pub struct RunState {
     tries: BTreeMap<String, u32>,
     /// All steps that were ever begun. They stay here when attempts are counted anew, because their effects remain.
     begun: BTreeSet<String>,
+    /// The health check that did not pass in the last attempt of each step.
+    failed_gates: BTreeMap<String, GateName>,
     turn: Option<(Reached, TurnCause)>,
     end: Option<EndState>,
     opened: bool,
@@ -139,6 +143,7 @@ impl RunState {
                     return Err("the step is already done");
                 }
                 self.begun.insert(step.clone());
+                self.failed_gates.remove(step);
                 if !mutated(Mutant::ReuseAttempt) || *attempt == 1 {
                     self.tries.insert(step.clone(), *attempt);
                 }
@@ -203,6 +208,9 @@ impl RunState {
             }
             Event::Superseded { says } => self.superseded = Some(says.clone()),
             Event::Measured { seen, .. } => self.seen = self.seen.max(*seen),
+            Event::Gate { step, answer } if answer.verdict != Verdict::Yes => {
+                self.failed_gates.insert(step.clone(), answer.name);
+            }
             Event::Gate { .. } | Event::Note { .. } | Event::Unknown(_) => {}
             Event::End { state, .. } => self.end = Some(*state),
         }

@@ -173,6 +173,29 @@ pub struct Chart {
     /// alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<String>,
+    /// K3s packages it, so each release brings its own version of it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub packaged: bool,
+    /// The user has a HelmChartConfig for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub configured: bool,
+}
+
+impl Chart {
+    /// The default failure policy. It uninstalls a failed release.
+    pub const REINSTALL: &str = "reinstall";
+
+    /// Whether K3s packages the HelmChart with this name, such as `kube-system/traefik`, and this `spec.chart`.
+    #[must_use]
+    pub fn is_packaged(name: &str, source: &str) -> bool {
+        ["kube-system/traefik", "kube-system/traefik-crd", "kube-system/gateway-api-crd"].contains(&name)
+            && source.contains("%{KUBERNETES_API}%/static/")
+    }
+
+    #[must_use]
+    pub fn reinstalls(&self) -> bool {
+        self.failure_policy.as_deref() == Some(Self::REINSTALL)
+    }
 }
 
 /// The values that users set for one chart. Only their names are kept, because the values may be secrets.

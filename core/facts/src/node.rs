@@ -146,6 +146,9 @@ pub struct ProcessFacts {
     /// Start time in clock ticks since boot (field 22 of `/proc/PID/stat`). Together with the pid it identifies the
     /// process.
     pub start_ticks: u64,
+    /// The time since it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub age: Option<Span>,
     pub resident: u64,
     /// Configuration files of K3s that were written after it started: `config.yaml`, its drop-ins, `registries.yaml`.
     /// They may make the next start differ from the last one. `None` if their times could not be compared.

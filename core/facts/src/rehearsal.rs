@@ -80,6 +80,9 @@ pub struct ComparedObjects {
     pub served: u64,
     /// The kinds with objects that it does not serve, each with the reason.
     pub unserved: Vec<String>,
+    /// The objects of those kinds. The list is limited to 200 objects.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unserved_objects: Vec<String>,
     /// Objects without an owner that it has deleted.
     pub deleted: Vec<String>,
     /// The versions of resources that it no longer serves.

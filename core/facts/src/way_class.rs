@@ -12,7 +12,7 @@ pub enum WayClass {
     /// acknowledged before the stop.
     #[default]
     Keep,
-    /// Put only the binary back and keep the data. If a gate then fails, `Keep` follows (ADR 0009).
+    /// Put only the binary back and keep the data. If the old version cannot serve it, `Keep` follows (ADR 0009).
     Binary,
     /// Put only the binary back. The node has no data that another version could change, because its datastore is
     /// elsewhere. Every agent has this class.

@@ -33,7 +33,8 @@ impl Object<'_> {
         let of_claim = |field| Some(claim?.get(field)?.raw());
         let place =
             of_claim(Field(2, "namespace")).zip(of_claim(Field(3, "name"))).unwrap_or((meta.namespace, meta.name));
-        let is_of_belay = place.0 == b"kube-system" && place.1.starts_with(b"belay-");
+        let is_of_belay = place.0 == b"kube-system"
+            && (place.1.starts_with(b"belay-") || meta.label("app.kubernetes.io/managed-by") == Some(b"belay"));
         let is_applied =
             meta.label(APPLIED_BY_K3S).is_some() && self.annotation("objectset.rio.cattle.io/owner-gvk").is_some();
         if meta.owner.is_some() || is_applied || self.is_of_packaged_chart() || is_of_belay || self.kind == "Node" {

@@ -1,5 +1,7 @@
 //! What an upgrade does to K3s' add-ons: which of them get another image, and which images a node needs for that.
 
+use std::collections::BTreeSet;
+
 use belay_facts::{AddOn, ClusterFacts, ImageName, NodeFacts, Workload};
 use belay_steps::{ImageArchive, StepKind};
 use serde::{Deserialize, Serialize};
@@ -198,18 +200,31 @@ impl AddOns {
 }
 
 impl Plan {
-    /// The same rollback, in which each server expects the images that ran before `upgrade`.
+    /// The same rollback, in which each server expects the images that ran before `upgrade`. If the data stays, it pulls them
+    /// first.
     #[must_use]
     pub fn with_add_ons_from_before(mut self, upgrade: &Self, date: jiff::civil::Date) -> Self {
         let back = |it: &Replaced| Replaced { workload: it.workload.clone(), from: it.to.clone(), to: it.from.clone() };
         for server in self.nodes.iter_mut().filter(|node| node.has_api()) {
-            let then = upgrade.node(server.node()).and_then(|node| node.add_ons.as_ref()).filter(|it| it.listed);
+            let upgraded = upgrade.node(server.node());
+            let then = upgraded.and_then(|node| node.add_ons.as_ref()).filter(|it| it.listed);
             server.add_ons = then.map(|then| AddOns {
                 listed: true,
                 replaced: then.replaced.iter().map(back).collect(),
                 deleted_at: then.deleted_at,
                 ..AddOns::default()
             });
+            // Without a baseline K3s is down, and so is its container runtime.
+            let can_pull = server.has_step(StepKind::Swap) && server.has_step(StepKind::Baseline);
+            let pull = upgraded.and_then(|node| node.steps().find(|step| step.kind == StepKind::Images));
+            if can_pull
+                && let Some((pull, add_ons)) = pull.zip(server.add_ons.as_mut())
+                && !add_ons.replaced.is_empty()
+            {
+                let images: BTreeSet<&String> = add_ons.replaced.iter().map(|it| &it.to).collect();
+                add_ons.images = images.into_iter().cloned().collect();
+                server.add_step(StepKind::Images, pull.deadline);
+            }
         }
         self.signed_again(date)
     }

@@ -6,7 +6,7 @@ use belay_facts::{Destination, Digest, Facts, K3sVersion, NodeFacts};
 
 use crate::{
     AddOns, Artifact, ClusterRef, Expect, FORMAT, Goal, LastDrill, NodePlan, NodePreconditions, NodeWork, OwnCheck,
-    Preconditions, Refusal, RestoreSource, Step, WayBack,
+    Preconditions, Refusal, RestoreSource, Step, WayBack, WayClass,
 };
 
 /// What differs between the plans of an upgrade, a backup and a restore.
@@ -49,6 +49,8 @@ impl Draft {
             artifacts: self.artifacts,
             restore: self.restore,
             add_ons: self.add_ons,
+            verifies_data: self.way_back.class == WayClass::Binary,
+            guarded_charts: Vec::new(),
             way_back: self.way_back,
             expect: self.expect,
             backup_to: self.backup_to,

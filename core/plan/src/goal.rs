@@ -44,6 +44,8 @@ impl Goal {
             Self::Upgrade | Self::Restore if way_back == WayClass::Swap => Run::BinaryOnly,
             Self::Upgrade | Self::Restore if way_back.is_of_member() => Run::Member,
             Self::Upgrade => Run::Upgrade,
+            // A rollback that keeps the data is an upgrade to the earlier binary.
+            Self::Restore if way_back == WayClass::Binary => Run::Upgrade,
             Self::Restore if way_back == WayClass::Aside => Run::RestoreAside,
             Self::Restore => Run::Restore,
             Self::Backup => Run::Backup,
@@ -52,6 +54,10 @@ impl Goal {
             Self::Reboot => Run::Reboot,
         };
         let mut kinds = run.steps(way_back, wanted);
+        if self == Self::Restore && way_back == WayClass::Binary && !wanted.contains(&StepKind::Baseline) {
+            // The newer K3s may not run at all.
+            kinds.retain(|kind| *kind != StepKind::Baseline);
+        }
         apply_mutants(&mut kinds);
         kinds
     }

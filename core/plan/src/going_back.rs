@@ -6,10 +6,13 @@ use belay_facts::{DatastoreKind, Destination, Facts, K3sVersion, KubeNode, NodeF
 use belay_steps::{Earlier, Restorable};
 
 use crate::cluster_planner::leads_etcd;
+use crate::member::way_class;
 use crate::present::{changed_address_note, ensure_database_takes, ensure_same_name_and_addresses};
+use crate::shared_data::{chart_obstacle, has_etcd, why_versions_differ};
 use crate::{
-    BinaryRestoreRequest, NodePlan, Part, Plan, Refusal, RestoreRequest, RestoreSource, Server, Unread,
-    binary_restore_plan, earlier_node, plan_rollback, restore_plan, why_unreadable, with_earlier_cluster,
+    BinaryRestoreRequest, NodePlan, Part, Plan, Refusal, RestoreRequest, RestoreSource, Server, StepKind, Unread,
+    binary_restore_plan, datastore_damage, earlier_node, plan_rollback, restore_plan, why_unreadable,
+    with_earlier_cluster,
 };
 
 /// The state of a server that is to come back.
@@ -30,7 +33,7 @@ pub struct GoingBack {
     pub facts: Facts,
     /// How Belay reaches the nodes that are not this machine.
     pub ssh: BTreeMap<String, Destination>,
-    /// The earlier binary of each node that gets nothing else back.
+    /// The earlier binary of each node that gets nothing else back. Without a path, it is in the cache of the coordinator.
     pub binaries: BTreeMap<String, Restorable>,
     pub backup_to: Option<String>,
     pub soak: Span,
@@ -76,7 +79,56 @@ pub fn nodes_to_roll_back<'a>(
     Ok(go_back.map(|plan| plan.node()).filter(|node| !without.contains(&node.to_lowercase())).collect())
 }
 
+/// The agents that were no part of the cluster during `run`, and are newer than the version before it.
+#[must_use]
+pub fn joined_agents<'a>(run: &Plan, now: &'a Facts, without: &[String]) -> Vec<&'a KubeNode> {
+    let Some(first) = run.nodes.iter().min_by_key(|plan| &plan.from).filter(|plan| plan.from < plan.to) else {
+        return Vec::new();
+    };
+    let has_joined = |node: &&KubeNode| {
+        !node.is_server()
+            && !first.preconditions.nodes.contains(&node.name)
+            && !without.contains(&node.name.to_lowercase())
+            && node.kubelet.parse::<K3sVersion>().is_ok_and(|version| version > first.from)
+    };
+    now.cluster.iter().flat_map(|cluster| &cluster.nodes).filter(has_joined).collect()
+}
+
+/// systemd also counts the restarts of long ago.
+fn runs_steadily(node: &NodeFacts) -> bool {
+    let has_lasted = node.process.as_ref().and_then(|process| process.age).is_some_and(|age| age >= Span::seconds(300));
+    node.unit.as_ref().is_some_and(|unit| unit.active_state == "active" && (unit.restarts == 0 || has_lasted))
+}
+
 impl GoingBack {
+    /// The risk of a reinstall that Belay cannot prevent, if the server keeps its data. `run` is its plan in the upgrade.
+    #[must_use]
+    pub fn chart_risk(&self, run: &NodePlan) -> Option<String> {
+        chart_obstacle(&self.facts, self.facts.asked_node()?, run.add_ons.as_ref())
+    }
+
+    /// Verifies that the only server can start its earlier binary on the current data. `run` is its plan in the run that is rolled
+    /// back, and `before` has the facts of that run.
+    ///
+    /// # Errors
+    /// Why it cannot.
+    pub fn ensure_data_can_stay(&self, run: &NodePlan, before: Option<&Facts>) -> Result<(), Refusal> {
+        let server = self.server()?;
+        let version = server.binary.as_ref().and_then(|binary| binary.version.as_ref());
+        let keeps_etcd = run.way_back.class == WayClass::Binary
+            || !has_etcd(server)
+            || before.is_some_and(|before| !Part::etcd_between(before, &self.facts, true).may_move());
+        let why = match version {
+            None => Some("the k3s binary is missing or does not start".to_owned()),
+            Some(_) if !run.has_step(StepKind::Swap) => Some("that run has replaced the datastore".to_owned()),
+            Some(version) if *version != run.to => Some(format!("{} now runs {version}", server.name)),
+            Some(_) if !keeps_etcd => Some("etcd may have migrated it to a new minor version".to_owned()),
+            Some(_) => why_versions_differ(&run.from, &run.to)
+                .or_else(|| datastore_damage(server).map(|damage| format!("the datastore {damage}"))),
+        };
+        why.map_or(Ok(()), |why| Err(Refusal::DataCannotStay { run: run.id.clone(), why }))
+    }
+
     /// Whether a rollback replaces the server's data. One that has its earlier version again keeps all that was written since.
     #[must_use]
     pub fn takes_data_back(&self, committed: &[&NodePlan]) -> bool {
@@ -91,12 +143,25 @@ impl GoingBack {
         }
     }
 
-    /// Plans a rollback that leaves all data as they are.
+    /// Plans a rollback that leaves all data as they are. If the API is down, the cluster is taken from `before`, the facts of
+    /// the run that is rolled back.
     ///
     /// # Errors
     /// If the facts of a node are incomplete.
-    pub fn plan_binaries(&self) -> Result<Plan, Refusal> {
-        let (servers, agents) = self.binary_plans()?.into_iter().partition(|plan| plan.way_back.class.is_of_member());
+    pub fn plan_binaries(&mut self, before: Option<Facts>) -> Result<Plan, Refusal> {
+        let server = self.server()?;
+        let is_stable = self.facts.cluster.is_some() && runs_steadily(server);
+        let is_only_server = way_class(&self.facts, server, WayClass::Binary) == WayClass::Binary;
+        if let Some(earlier) = self.binaries.get(&server.name).filter(|_| is_only_server) {
+            self.ensure_no_newer_agents(&server.name, &earlier.version)?;
+        }
+        self.facts.cluster = self.facts.cluster.take().or_else(|| before?.cluster);
+        let (mut servers, agents): (Vec<NodePlan>, _) =
+            self.binary_plans()?.into_iter().partition(|plan| plan.way_back.class != WayClass::Swap);
+        for server in servers.iter_mut().filter(|plan| plan.way_back.class == WayClass::Binary && !is_stable) {
+            server.drop_baseline();
+            server.sign(self.date);
+        }
         plan_rollback(self.servers(), servers, agents, 1, self.date)
     }
 

@@ -25,7 +25,7 @@ pub(crate) fn set_lease(steps: &mut [Step]) {
     let length = if mutated(Mutant::ShortLease) {
         Span::millis(shortest.as_millis() / 2)
     } else {
-        crate::planner::whole_seconds(shortest)
+        crate::measures::whole_seconds(shortest)
     };
     for step in steps.iter_mut().filter(|step| step.kind == StepKind::ArmGuard) {
         step.lease = Some(length);

@@ -65,6 +65,8 @@ impl NodePlan {
             (StepKind::LoadRows, exchanges_rows),
             (StepKind::Hold, datastore.is_sql_server()),
             (StepKind::ExchangeRows, exchanges_rows),
+            (StepKind::Baseline, has(StepKind::Baseline)),
+            (StepKind::GuardCharts, !self.guarded_charts.is_empty()),
             (StepKind::RestartOperators, has(StepKind::RestartOperators)),
             (StepKind::Stay, has(StepKind::Stay)),
         ];
@@ -94,7 +96,7 @@ impl NodePlan {
         if self.steps().next().is_none() {
             lints.push(Lint::NoSteps);
         }
-        if (self.goal == Goal::Restore) != self.restore.is_some() {
+        if self.goal != Goal::Rehearse && (self.goal == Goal::Restore) != self.restore.is_some() {
             lints.push(Lint::RestoresNothing);
         }
         let same_minor = self.from.minor_name() == self.to.minor_name();
@@ -106,6 +108,7 @@ impl NodePlan {
             WayClass::Keep | WayClass::Swap | WayClass::Member | WayClass::LastMember | WayClass::External => {
                 self.goal != Goal::Backup
             }
+            WayClass::Binary if self.verifies_data => self.goal != Goal::Backup,
             WayClass::Binary => self.goal == Goal::Upgrade && same_minor,
             WayClass::Untouched => self.goal == Goal::Backup,
             WayClass::Aside => self.goal == Goal::Restore,

@@ -2,7 +2,7 @@
 
 use belay_facts::{DatastoreKind, Facts, K3sVersion, KubeNode, NodeFacts, NodeRole, Span, WayClass};
 
-use crate::planner::{Measures, USUAL_GATES_TIME, whole_seconds};
+use crate::measures::{Measures, USUAL_GATES_TIME, whole_seconds};
 use crate::{Expect, Part, StepKind, WayBack};
 
 fn kube_nodes(facts: &Facts) -> impl Iterator<Item = &KubeNode> {

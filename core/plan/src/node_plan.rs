@@ -2,6 +2,7 @@
 
 use belay_checks::{Acceptance, Finding};
 use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion, Span};
+use belay_steps::Asked;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -27,13 +28,20 @@ pub struct NodePlan {
     pub from: K3sVersion,
     pub to: K3sVersion,
     pub artifacts: Vec<Artifact>,
-    /// The state to restore. Exactly the plans with the goal `restore` have one.
+    /// The state to restore. Each plan with the goal `restore` has one, and so does the rehearsal of a rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSource>,
     /// What an upgrade or its rollback does to K3s' add-ons. `None` in other plans, and in those of early versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_ons: Option<AddOns>,
     pub way_back: WayBack,
+    /// In class `binary`: the node examines the data first, and only a problem with the data leads to the rollback copy. In the
+    /// plans of earlier versions, any failed health check does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub verifies_data: bool,
+    /// The charts that must not be reinstalled during the run, such as `kube-system/traefik-crd`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guarded_charts: Vec<String>,
     pub expect: Expect,
     /// The directory on the coordinator for a copy of the backup, so that it is not lost with the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -146,6 +154,15 @@ impl NodePlan {
         self.work.steps.insert(place, Step::new(&self.work.node, "", kind, deadline));
     }
 
+    /// Removes the baseline, and the health checks that compare with it.
+    pub(crate) fn drop_baseline(&mut self) {
+        self.work.steps.retain(|step| step.kind != StepKind::Baseline);
+        for step in &mut self.work.steps {
+            let dropped: Vec<GateName> = step.gates.extract_if(.., |gate| gate.is(Asked::AgainstBaseline)).collect();
+            step.not_asked.extend(dropped);
+        }
+    }
+
     /// Adds a health check to each step that runs it.
     pub(crate) fn add_gate(&mut self, gate: GateName) {
         for step in self.work.steps.iter_mut().filter(|step| step.can_ask(gate)) {
@@ -173,10 +190,15 @@ impl NodePlan {
         self.way_back.class.is_of_member() && !self.has_api()
     }
 
+    #[must_use]
+    pub fn has_step(&self, kind: StepKind) -> bool {
+        self.steps().any(|step| step.kind == kind)
+    }
+
     /// Whether the run makes a backup on the node.
     #[must_use]
     pub fn backs_up(&self) -> bool {
-        self.steps().any(|step| step.kind == StepKind::Backup)
+        self.has_step(StepKind::Backup)
     }
 
     /// Why the run makes that backup.

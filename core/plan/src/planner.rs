@@ -1,17 +1,15 @@
 //! Makes the plans of upgrades and backups from facts and a request. Plans of restores come from `restore_planner.rs`.
 //!
-//! Owns the decision whether there can be a plan at all, the gates of each step, and the sizes and times from which
-//! deadlines and estimates follow. Which steps a plan has is decided in `goal.rs`, and `belay-steps` declares each of
-//! them. The planner does no I/O and has no clock: the same input gives a byte-identical plan.
+//! Owns the decision whether there can be a plan at all, and the gates of each step. Which steps a plan has is decided in
+//! `goal.rs`, and `belay-steps` declares each of them. The planner does no I/O and has no clock: the same input gives a byte-identical plan.
 
 use std::collections::BTreeMap;
 
 use belay_checks::{Acceptance, Finding};
-use belay_facts::{BackupReason, DatastoreKind, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
-use belay_steps::Sizes;
+use belay_facts::{BackupReason, Destination, Facts, K3sVersion, NodeFacts, NodeRole, Span};
 
 use crate::draft::{Draft, only_node};
-use crate::lease::set_lease;
+use crate::measures::{Measures, whole_seconds};
 use crate::member::{backup_steps, keeps_api, members_with, servers_with, way_class};
 use crate::refusal::{Refusal, ensure_clone_can_start};
 use crate::{
@@ -30,7 +28,7 @@ pub struct PlanRequest {
     pub accepted: Vec<Acceptance>,
     /// How Belay reaches the node; `None` for this machine.
     pub ssh: Option<Destination>,
-    /// The class of the way back: `keep`, or `binary` if the user asked for it.
+    /// The class of the way back: `keep` or `binary`.
     pub class: WayClass,
     /// The user accepted that charts may fail to install.
     pub charts_may_fail: bool,
@@ -94,7 +92,7 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
             WayClass::Swap => measures.way_back_of_agent(),
             WayClass::External => measures.way_back_of_external(node, &from, &request.to),
             class if class.is_of_member() => measures.way_back_of_member(class, members_with(node), &request.parts),
-            _ => measures.way_back(&from, request, node)?,
+            _ => measures.way_back(facts, &from, request, node)?,
         },
         expect: match class {
             WayClass::Swap => measures.expect_of_agent(),
@@ -213,180 +211,4 @@ pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
         GateName::Charts => cluster.is_some_and(|cluster| cluster.chart_jobs.is_some()),
         _ => true,
     })
-}
-
-/// Sizes and times of one node, from which deadlines and estimates follow.
-pub(crate) struct Measures(Sizes, AvailableMemory);
-
-/// In bytes, if it is known.
-struct AvailableMemory(Option<u64>);
-
-/// A usual disk of a small server. For estimates; deadlines assume a slow disk (`Sizes::slow_write_time`).
-const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
-/// If the page cache holds both the datastore and its copy.
-const COMPARED_BYTES_PER_SECOND: u64 = 1_000_000_000;
-/// How long the gates usually take. The kubelet renews its lease every 10 s, and a gate waits for the first renewal
-/// after the start.
-pub(crate) const USUAL_GATES_TIME: Span = Span::seconds(12);
-
-impl Measures {
-    pub(crate) fn of(node: &NodeFacts, binary: u64, soak: Span) -> Self {
-        Self(
-            Sizes {
-                binary,
-                datastore: node.datastore.as_ref().map_or(0, belay_facts::DatastoreFacts::size_of_copy),
-                timeout_stop: node.unit.as_ref().map_or(Span::seconds(90), |unit| unit.timeout_stop),
-                last_start: last_start(node).unwrap_or(Span::seconds(30)),
-                soak,
-            },
-            AvailableMemory(node.memory.as_ref().map(|memory| memory.available)),
-        )
-    }
-
-    pub(crate) const fn last_start(&self) -> Span {
-        self.0.last_start
-    }
-
-    pub(crate) const fn size_of_backup(&self) -> u64 {
-        self.0.binary.saturating_add(self.0.datastore)
-    }
-
-    /// How long a usual disk needs to write this many bytes.
-    pub(crate) fn usual_write_time(bytes: u64) -> Span {
-        Span::millis(bytes.saturating_mul(1000) / USUAL_BYTES_PER_SECOND)
-    }
-
-    /// How long a step may take on this node.
-    pub(crate) fn deadline(&self, kind: StepKind) -> Span {
-        (kind.declaration().lasts)(&self.0)
-    }
-
-    /// The steps of an upgrade or a restore, each with its deadline and its gates.
-    pub(crate) fn steps(
-        &self,
-        node: &str,
-        (goal, way_back): (Goal, WayClass),
-        (gates, not_asked): (&[GateName], &[GateName]),
-        wanted: &[StepKind],
-    ) -> Vec<Step> {
-        let mut steps: Vec<Step> = goal
-            .steps(way_back, wanted)
-            .into_iter()
-            .map(|kind| {
-                let mut step = Step::new(node, "", kind, self.deadline(kind));
-                step.gates = gates.iter().copied().filter(|gate| step.can_ask(*gate)).collect();
-                if matches!(kind, StepKind::Baseline | StepKind::Gate) {
-                    step.not_asked = not_asked.to_vec();
-                }
-                step.length = (kind == StepKind::Soak).then_some(self.0.soak);
-                step
-            })
-            .collect();
-        set_lease(&mut steps);
-        steps
-    }
-
-    /// How long the API will not answer: K3s stops (measured: about 3 s), `keep` compares the datastore with its
-    /// pre-copy, K3s starts.
-    pub(crate) fn api_gap(&self) -> Span {
-        let both = self.0.datastore.saturating_mul(2);
-        let comparison = match self.1 {
-            AvailableMemory(Some(available)) if available < both => Self::usual_write_time(both),
-            _ => Span::millis(self.0.datastore.saturating_mul(1000) / COMPARED_BYTES_PER_SECOND),
-        };
-        Span::seconds(3) + self.0.last_start + comparison
-    }
-
-    /// The same for a rollback, which reads both datastores to list the lost objects, and for a clone, which has no pre-copy.
-    pub(crate) fn api_gap_without_pre_copy(&self) -> Span {
-        Span::seconds(3) + self.0.last_start + Self::usual_write_time(self.0.datastore)
-    }
-
-    pub(crate) fn expect(&self) -> Expect {
-        let preparation = Self::usual_write_time(self.0.binary.saturating_mul(6))
-            + Self::usual_write_time(self.0.datastore.saturating_mul(4))
-            + Span::seconds(8);
-        Expect {
-            api_gap: whole_seconds(self.api_gap()),
-            duration: whole_seconds(preparation + self.api_gap() + USUAL_GATES_TIME + self.0.soak),
-            disk: Mebibytes::of_bytes(self.disk()),
-        }
-    }
-
-    /// An agent has no API that could be away, and nothing to back up.
-    pub(crate) fn expect_of_agent(&self) -> Expect {
-        let restart = Span::seconds(3) + self.0.last_start;
-        let duration = Self::usual_write_time(self.0.binary.saturating_mul(5)) + restart + USUAL_GATES_TIME;
-        Expect {
-            api_gap: Span::ZERO,
-            duration: whole_seconds(duration + self.0.soak),
-            disk: Mebibytes::of_bytes(self.0.binary.saturating_mul(5)),
-        }
-    }
-
-    pub(crate) fn way_back_of_agent(&self) -> WayBack {
-        WayBack {
-            class: WayClass::Swap,
-            estimate: whole_seconds(Span::seconds(3) + self.0.last_start + USUAL_GATES_TIME),
-            point_of_no_return: None,
-            why: "an agent has no data of its own that another version could change".to_owned(),
-            loses: "nothing".to_owned(),
-        }
-    }
-
-    /// The disk space for the staged binary, the old binary in the backup, the extracted programs (about 2.8 × the
-    /// binary), and two copies of the datastore, plus 20 %.
-    fn disk(&self) -> u64 {
-        let bytes = self.0.binary.saturating_mul(5).saturating_add(self.0.datastore.saturating_mul(2));
-        bytes.saturating_add(bytes / 5)
-    }
-
-    fn way_back(&self, from: &K3sVersion, request: &PlanRequest, node: &NodeFacts) -> Result<WayBack, Refusal> {
-        let to = &request.to;
-        if request.class == WayClass::Binary {
-            let back = Span::seconds(3) + self.0.last_start + USUAL_GATES_TIME;
-            return WayBack::binary(from, to, &request.parts, whole_seconds(back));
-        }
-        let why = if from.minor == to.minor {
-            "single server: the rollback copy is taken while K3s is stopped, so it is exact whatever the new version \
-             writes"
-                .to_owned()
-        } else {
-            format!(
-                "single server: the rollback copy is taken while K3s is stopped, so it is exact, and {} may store \
-                 objects that {} cannot read",
-                to.minor_name(),
-                from.minor_name()
-            )
-        };
-        let has_etcd = node.datastore.as_ref().is_some_and(|datastore| datastore.kind == DatastoreKind::Etcd);
-        let etcd = request.parts.iter().find(|part| has_etcd && part.name == "etcd").and_then(Part::moved);
-        let why = match etcd {
-            Some((old, new)) => format!(
-                "{why}. etcd changes from {old} to {new}: its data is migrated within seconds and the old etcd then \
-                 rejects it, so without the copy a rollback would need a snapshot"
-            ),
-            None => why,
-        };
-        Ok(WayBack {
-            class: WayClass::Keep,
-            estimate: whole_seconds(self.api_gap_without_pre_copy() + USUAL_GATES_TIME),
-            point_of_no_return: None,
-            why,
-            loses: "all changes to objects since the restart, including yours; the report lists them".to_owned(),
-        })
-    }
-}
-
-/// How long the last start took. systemd can measure this only with `Type=notify`. With the option `log`, K3s reports
-/// READY as soon as its process starts, so Belay uses the time until the API answered.
-fn last_start(node: &NodeFacts) -> Option<Span> {
-    let unit = node.unit.as_ref()?;
-    let own_log = node.config.last("log").is_some_and(|file| !file.is_empty());
-    if unit.kind == "notify" && !own_log { unit.last_start } else { unit.up_after }
-}
-
-/// Rounds up to whole seconds, because milliseconds would make an estimate look exact.
-pub(crate) fn whole_seconds(span: Span) -> Span {
-    Span::seconds(span.as_millis().div_ceil(1000))
 }

@@ -10,8 +10,9 @@ use crate::absence::{Absence, RebootSurvey, database_on};
 use crate::cluster_planner::leads_etcd;
 use crate::draft::{Draft, only_node};
 use crate::host_work::hooks_of;
+use crate::measures::Measures;
 use crate::member::{backup_steps, keeps_api, way_class};
-use crate::planner::{Measures, askable_gates};
+use crate::planner::askable_gates;
 use crate::{
     DrainRequest, Expect, GateName, Goal, Group, Mebibytes, NodePlan, OwnCheck, Plan, Preconditions, Refusal, Server,
     StepKind, WayBack,

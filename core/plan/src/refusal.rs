@@ -32,6 +32,8 @@ pub enum Refusal {
     Servers(usize),
     #[error("rollback mode `binary-only` is not possible for an upgrade from {from} to {to}: {}", .against.join("; "))]
     Binary { from: K3sVersion, to: K3sVersion, against: Vec<String> },
+    #[error("run {run} cannot be rolled back with the current data: {why}")]
+    DataCannotStay { run: String, why: String },
     #[error(
         "the datastore type of {node} differs from the one in the {} of run {run}",
         if *.what == belay_facts::CopyKind::Kept { "rollback copy" } else { "backup" }
@@ -126,6 +128,11 @@ impl Refusal {
             }
             Self::NoExec(_) => "see how to allow it: belay explain belay-state-no-exec".to_owned(),
             Self::NothingToDo { .. } => "list the releases: belay versions".to_owned(),
+            Self::DataCannotStay { run, .. } => {
+                format!(
+                    "see what a rollback of the datastore would discard: belay rollback {run} --rollback-mode restore-datastore"
+                )
+            }
             Self::Binary { to, .. } => {
                 format!(
                     "omit `--rollback-mode binary-only`, so that a rollback restores the datastore: \

@@ -3,7 +3,7 @@
 use belay_facts::{Destination, Facts, K3sVersion, Span};
 
 use crate::draft::{Draft, only_node};
-use crate::planner::{Measures, whole_seconds};
+use crate::measures::{Measures, whole_seconds};
 use crate::refusal::ensure_clone_can_start;
 use crate::{
     Artifact, Expect, GateName, Goal, Mebibytes, NodePlan, NodePreconditions, OwnCheck, Preconditions, Refusal, Step,
@@ -16,6 +16,9 @@ pub const CLONE: &str = "clone";
 /// The gates that need no kubelet.
 const GATES: [GateName; 5] =
     [GateName::Identity, GateName::Invocation, GateName::Readyz, GateName::Datastore, GateName::Objects];
+
+/// Long enough for K3s to apply its manifests.
+const ROLLBACK_SOAK: Span = Span::seconds(10);
 
 /// What the user wants to try on a clone.
 #[derive(Clone, Debug)]
@@ -89,6 +92,31 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodeP
         steps,
     };
     let mut plan = NodePlan { clone_from, ..draft.into_plan(&facts, preconditions, date)? };
+    plan.sign(date);
+    Ok((plan, facts))
+}
+
+/// Makes the plan that tries a server's rollback on a clone of its current data. `facts` are those of that server.
+///
+/// # Errors
+/// The refusal says why there can be no clone.
+pub fn rollback_rehearsal_plan(
+    facts: &Facts,
+    rollback: &NodePlan,
+    date: jiff::civil::Date,
+) -> Result<(NodePlan, Facts), Refusal> {
+    let binary = rollback.artifacts.first().cloned().ok_or(Refusal::Facts)?;
+    let request = RehearsalRequest {
+        target: Some((rollback.to.clone(), binary)),
+        copy: None,
+        ssh: rollback.ssh.clone(),
+        soak: ROLLBACK_SOAK,
+        stays: false,
+        own_checks: Default::default(),
+        date,
+    };
+    let (mut plan, facts) = rehearsal_plan(facts, request)?;
+    plan.restore.clone_from(&rollback.restore);
     plan.sign(date);
     Ok((plan, facts))
 }

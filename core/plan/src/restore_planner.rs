@@ -5,8 +5,9 @@ use belay_facts::{CopyKind, DatastoreKind, Destination, Facts, K3sVersion, NodeF
 use belay_steps::Together;
 
 use crate::draft::{Draft, only_node};
+use crate::measures::{Measures, USUAL_GATES_TIME, whole_seconds};
 use crate::member::{backup_steps, keeps_api, members_with, way_class};
-use crate::planner::{Measures, USUAL_GATES_TIME, askable_gates, whole_seconds};
+use crate::planner::askable_gates;
 use crate::present::takes_part;
 use crate::{
     Artifact, GateName, Goal, NodePlan, NodePreconditions, Preconditions, Refusal, RestoreSource, StepKind, WayBack,
@@ -115,8 +116,7 @@ pub struct BinaryRestoreRequest {
     pub date: jiff::civil::Date,
 }
 
-/// Makes the plan that gives an agent, or one of several servers, its earlier binary back. No data go back with it: an agent
-/// has none, and those of a server are those of all servers.
+/// Makes the plan that gives a node its earlier binary back, and keeps the data.
 ///
 /// # Errors
 /// The refusal says what prevents the plan.
@@ -126,15 +126,31 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
     let (node, touched) = only_node(facts, &preconditions)?;
     let measures = Measures::of(node, source.binary_size, soak);
     let (mut gates, not_asked) = askable_gates(facts);
+    let mut wanted = backup_steps(node);
     // The soak waits for the old charts all the same, but one that fails must not bring the unwanted version back.
     gates.retain(|gate| *gate != GateName::Charts);
     let of_server = measures.expect_of_member(keeps_api(facts, node));
-    let (way_back, expect) = match way_class(facts, node, WayClass::Keep) {
+    let (way_back, expect) = match way_class(facts, node, WayClass::Binary) {
         WayClass::Swap => (measures.way_back_of_agent(), measures.expect_of_agent()),
         WayClass::External => (measures.way_back_of_external(node, &touched.version, &to), of_server),
         WayClass::Member => (measures.way_back_of_member(WayClass::Member, members_with(node), &[]), of_server),
+        WayClass::Binary => {
+            // A chart's downgrade may delete a CRD. The rollback copy of this run still has its objects.
+            gates.push(GateName::UserObjects);
+            gates.sort();
+            wanted.push(StepKind::Baseline);
+            let why = format!("{} has written this data", touched.version);
+            (WayBack::with_fallback(why, measures.restart_with_gates()), measures.expect())
+        }
         _ => return Err(Refusal::Facts),
     };
+    let mut steps = measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &wanted);
+    if way_back.class == WayClass::Binary {
+        // An unhealthy cluster is the usual reason for a rollback, so the baseline only records what works.
+        for baseline in steps.iter_mut().filter(|step| step.kind == StepKind::Baseline) {
+            baseline.gates.retain(|gate| matches!(gate, GateName::Identity | GateName::Network | GateName::Routes));
+        }
+    }
     let draft = Draft {
         add_ons: None,
         goal: Goal::Restore,
@@ -143,7 +159,7 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
         artifacts: vec![binary_of(&source, node)],
         expect,
         group: "restore",
-        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &backup_steps(node)),
+        steps,
         way_back,
         restore: Some(source),
         backup_to: None,

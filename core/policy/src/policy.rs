@@ -1,7 +1,7 @@
 //! Checks what users wrote, in the same way for the file and for the object.
 
 use belay_checks::{Freeze, PASS_PERIOD, Schedule, Wanted, Window};
-use belay_facts::{Retention, Span};
+use belay_facts::{Retention, Span, WayClass};
 use belay_plan::{AtOnce, RestartChoice};
 use jiff::civil::{Date, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
@@ -30,6 +30,7 @@ pub struct UpgradePolicy {
     pub soak: Option<Span>,
     pub drain: Option<Span>,
     pub restart: RestartChoice,
+    pub rollback_mode: Option<WayClass>,
     pub canaries: Vec<String>,
     pub at_once: Option<AtOnce>,
     pub rehearse: bool,
@@ -104,6 +105,7 @@ impl UpgradePolicy {
             soak: duration("soak", spec.soak.as_deref())?,
             drain: drain.map_err(|_| Field::Spec("drain").wrong(DRAIN_FORM))?.filter(|time| *time != Span::ZERO),
             restart: RestartChoice::read(&spec.restart).map_err(|why| Field::Spec("restart").wrong(why))?,
+            rollback_mode: spec.rollback_mode.as_deref().map(read_rollback_mode).transpose()?,
             canaries: spec.canary.clone(),
             at_once: at_once.map_err(|why| Field::Spec("atOnce").wrong(why))?,
             rehearse: spec.rehearse.unwrap_or(false),
@@ -142,6 +144,7 @@ impl UpgradePolicy {
             .chain(self.soak.map(|soak| format!("--soak={soak}")))
             .chain(self.drain.map(|time| format!("--drain={time}")))
             .chain(self.restart.option().map(|choice| format!("--restart={choice}")))
+            .chain(self.rollback_mode.map(|mode| format!("--rollback-mode={mode}")))
             .chain(self.canaries.iter().map(|canary| format!("--canary={canary}")))
             .chain(self.at_once.map(|at_once| format!("--at-once={at_once}")))
             .chain(self.backup_to.iter().map(|path| format!("--backup-to={path}")))
@@ -152,6 +155,14 @@ impl UpgradePolicy {
 /// Without brackets, `sat, sun` is one text.
 fn each_of(texts: &[String]) -> impl Iterator<Item = &str> {
     texts.iter().flat_map(|text| text.split(',')).map(str::trim)
+}
+
+fn read_rollback_mode(text: &str) -> Result<WayClass, WrongField> {
+    match text.trim().to_lowercase().replace(['-', '_', ' '], "").as_str() {
+        "binaryonly" | "binary" => Ok(WayClass::Binary),
+        "restoredatastore" | "keep" => Ok(WayClass::Keep),
+        _ => Err(Field::Spec("rollbackMode").wrong("specify binary-only or restore-datastore, or omit the key")),
+    }
 }
 
 fn read_wanted(spec: &PolicySpec) -> Result<Wanted, WrongField> {

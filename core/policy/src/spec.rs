@@ -48,6 +48,10 @@ pub struct PolicySpec {
     /// addition to the operators. By default, a minor upgrade only starts copies of the operators.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "texts")]
     pub restart: Vec<String>,
+    /// How a single server is rolled back: binary-only keeps the data, and restore-datastore discards the writes since the
+    /// restart. Default: binary-only where that is safe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback_mode: Option<String>,
     /// Agents to upgrade first: names, or label selectors such as site=office. Default: one per architecture and OS.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "texts")]
     pub canary: Vec<String>,

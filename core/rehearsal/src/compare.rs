@@ -35,6 +35,7 @@ pub fn compare(old: &Census, new: &Census, revisions: Revisions, webhooks: &[Web
         stored: (served + counts.iter().sum::<usize>()) as u64,
         served: served as u64,
         unserved,
+        unserved_objects: unserved_objects(old, new).take(NAMED).collect(),
         deleted: deleted(old, new).take(NAMED).collect(),
         gone: gone_apis(old, new),
         written: writes.iter().take(NAMED).map(ToString::to_string).collect(),
@@ -68,6 +69,16 @@ fn unserved<'a>(old: &'a Census, now: &'a Census) -> impl Iterator<Item = (usize
         };
         (count > 0).then(|| (count, format!("{resource} ({count} stored): {why}")))
     })
+}
+
+fn unserved_objects<'a>(old: &'a Census, now: &'a Census) -> impl Iterator<Item = String> + 'a {
+    let is_unserved = |resource: &Resource| match now.kinds.get(resource) {
+        Some(kind) => kind.objects.is_err(),
+        None => !resource.is_transient(),
+    };
+    old.objects()
+        .filter(move |(resource, ..)| is_unserved(resource))
+        .map(|(resource, name, _)| format!("{resource} {name}"))
 }
 
 /// The objects that are gone, although no controller had a reason to delete them.

@@ -116,7 +116,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
             vec![format!("nothing.{}", back.unwrap_or_default())]
         }
         // Only `belay rollback` itself can tell whether several servers can still be rolled back.
-        EndState::Committed if report.left_open.is_empty() && matches!(report.way_back.class, WayClass::Keep | WayClass::Binary) => {
+        EndState::Committed if report.left_open.is_empty() && (report.way_back.class == WayClass::Keep || report.way_back.class == WayClass::Binary && report.goal == Goal::Upgrade) => {
             vec![format!("nothing. To preview a rollback: `belay rollback {run}`")]
         }
         EndState::Committed => vec!["nothing.".to_owned()],

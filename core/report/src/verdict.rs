@@ -1,6 +1,6 @@
 //! The outcome of a run on one node, and its cause.
 
-use belay_engine::{EndState, Verdict};
+use belay_engine::{EndState, FaultKind, Verdict};
 use belay_facts::CopyKind;
 use belay_plan::{GateName, Goal, Reached, StepKind, WayClass};
 use belay_steps::{Impact, Stop};
@@ -158,9 +158,18 @@ pub(crate) fn cause(report: &NodeReport) -> Option<String> {
             Some(sentence(&capitalised(report.why())))
         }
         (_, first) if report.fall.is_some() && report.state() == Some(EndState::Restored) => {
-            first.map(|first| format!("{first} The binary-only rollback failed, so the datastore was restored."))
+            first.map(|first| format!("{first} {}", cause_of_fallback(report)))
         }
         (_, first) => first,
+    }
+}
+
+fn cause_of_fallback(report: &NodeReport) -> String {
+    match report.fall.as_ref().and_then(|fall| fall.fault.as_ref()) {
+        Some(fault) if fault.kind == FaultKind::Refused => {
+            sentence(&format!("The rollback copy was restored, because {}", fault.message))
+        }
+        _ => "The binary-only rollback failed, so the datastore was restored.".to_owned(),
     }
 }
 

@@ -57,6 +57,7 @@ steps! {
     Kured "kured" kured: Summary [coordinator],
     Storage "storage" storage: Summary [coordinator],
     Baseline "baseline" baseline: BaselineProof [coordinator],
+    GuardCharts "guard-charts" guard_charts: Summary [coordinator],
     RestartOperators "restart-operators" restart_operators: RestartsProof [coordinator],
     PreCopy "pre-copy" pre_copy: PreCopyProof => PreCopied(PreCopyProof) "pre-copied",
     SparePods "spare-pods" spare_pods: MoveProof [coordinator],

@@ -22,6 +22,9 @@ pub struct NodeTarget {
     /// The class of the way back in the plan; `keep` in older journals.
     #[serde(default)]
     pub way_back: WayClass,
+    /// Whether the node examines the datastore before an earlier version starts on it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub verifies_data: bool,
     /// SQLite's file, if `datastore-endpoint` names another one than `server/db/state.db`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,

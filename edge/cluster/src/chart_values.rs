@@ -23,8 +23,15 @@ struct ValuesSecret {
 }
 
 impl Api {
-    /// None if K3s' Helm controller has never run.
+    /// The users' HelmChartConfigs. Belay's own are temporary, so no decision may rest on them.
     pub(crate) async fn chart_configs(&self) -> Result<Vec<DynamicObject>, ClusterError> {
+        let mut configs = self.all_chart_configs().await?;
+        configs.retain(|config| !crate::chart_guard::is_guard(config));
+        Ok(configs)
+    }
+
+    /// None if K3s' Helm controller has never run.
+    pub(crate) async fn all_chart_configs(&self) -> Result<Vec<DynamicObject>, ClusterError> {
         if self.definition(Read::ChartConfigDefinition, "helmchartconfigs.helm.cattle.io").await?.is_none() {
             return Ok(Vec::new());
         }

@@ -36,6 +36,8 @@ impl Api {
                 .and_then(|it| it.image.clone()),
             release: is_managed(chart).then(|| format!("{}/{}", target_namespace(chart), chart.name_any())),
             failure_policy: is_managed(chart).then(|| failure_policy(chart, &configs).to_owned()),
+            packaged: Chart::is_packaged(&full_name(chart), spec(chart, "chart")),
+            configured: configs.iter().any(|config| full_name(config) == full_name(chart)),
         };
         let mut found: Vec<Chart> = charts.iter().map(facts).collect();
         found.sort_by(|a, b| a.name.cmp(&b.name));
@@ -105,8 +107,7 @@ fn state(chart: &DynamicObject, job: Option<&Job>, newest: Option<&Revision>) ->
     let (namespace, name, source) = (chart.namespace().unwrap_or_default(), chart.name_any(), spec(chart, "chart"));
 
     let is_done = job.is_some_and(|job| has_condition(job, "Complete"));
-    let mut variables = container(job).into_iter().flat_map(|it| it.env.iter().flatten());
-    let of_job = variables.find(|it| it.name == "CHART").and_then(|it| it.value.as_deref());
+    let of_job = variable(job, "CHART");
     ChartState {
         name: full_name(chart),
         job: format!("{namespace}/{INSTALL_PREFIX}{name}"),
@@ -162,9 +163,13 @@ pub(crate) fn full_name(chart: &DynamicObject) -> String {
     format!("{}/{}", chart.namespace().unwrap_or_default(), chart.name_any())
 }
 
-fn job_of<'a>(chart: &DynamicObject, jobs: &'a [Job]) -> Option<&'a Job> {
+pub(crate) fn job_of<'a>(chart: &DynamicObject, jobs: &'a [Job]) -> Option<&'a Job> {
     let name = format!("{INSTALL_PREFIX}{}", chart.name_any());
     jobs.iter().find(|job| job.namespace() == chart.namespace() && job.name_any() == name)
+}
+
+pub(crate) fn variable<'a>(job: Option<&'a Job>, name: &str) -> Option<&'a str> {
+    container(job)?.env.iter().flatten().find(|it| it.name == name)?.value.as_deref()
 }
 
 fn container(job: Option<&Job>) -> Option<&Container> {

@@ -1,14 +1,12 @@
 //! Finds the Helm releases that the next job of their chart would uninstall, with their CRDs and claims.
 
-use belay_facts::HelmRelease;
+use belay_facts::{Chart, HelmRelease};
 use kube::ResourceExt as _;
 use kube::core::DynamicObject;
 
 use crate::charts::{full_name, is_managed, spec, target_namespace};
 use crate::helm_records::Revision;
 use crate::{Api, ClusterError};
-
-const REINSTALL: &str = "reinstall";
 
 /// A failed release whose chart has the failure policy `reinstall`.
 #[derive(Debug)]
@@ -33,7 +31,7 @@ impl Api {
             .filter(|(_, newest)| HelmRelease::counts_as_failed(&newest.status))
             .collect();
         let configs = if failed.is_empty() { Vec::new() } else { self.chart_configs().await? };
-        let at_risk = failed.into_iter().filter(|(chart, _)| failure_policy(chart, &configs) == REINSTALL);
+        let at_risk = failed.into_iter().filter(|(chart, _)| failure_policy(chart, &configs) == Chart::REINSTALL);
         Ok(at_risk
             .map(|(chart, newest)| Reinstall {
                 chart: full_name(chart),
@@ -48,7 +46,7 @@ impl Api {
 pub(crate) fn failure_policy<'a>(chart: &'a DynamicObject, configs: &'a [DynamicObject]) -> &'a str {
     let config = configs.iter().find(|config| full_name(config) == full_name(chart));
     let mut policies = config.into_iter().chain([chart]).map(|it| spec(it, "failurePolicy"));
-    policies.find(|policy| !policy.is_empty()).unwrap_or(REINSTALL)
+    policies.find(|policy| !policy.is_empty()).unwrap_or(Chart::REINSTALL)
 }
 
 #[cfg(test)]

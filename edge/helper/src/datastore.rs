@@ -2,10 +2,12 @@
 //! one of these.
 
 pub(crate) mod bootstrap;
+pub(crate) mod damage;
 pub(crate) mod etcd;
 pub(crate) mod external;
 pub(crate) mod facts;
 pub(crate) mod growth;
+pub(crate) mod helm;
 pub(crate) mod home;
 pub(crate) mod live;
 pub(crate) mod lost;

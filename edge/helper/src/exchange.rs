@@ -3,6 +3,7 @@
 
 pub(crate) mod binary;
 pub(crate) mod carry;
+pub(crate) mod data_check;
 pub(crate) mod down;
 pub(crate) mod history;
 pub(crate) mod lay_down;

@@ -14,10 +14,12 @@ mod close;
 mod confirm;
 mod etcd_rollback;
 mod later_hops;
+mod rollback_rehearsal;
 
 use close::close;
 use confirm::confirm;
 use later_hops::LaterHops;
+use rollback_rehearsal::rehearse_rollback;
 
 /// Planning changes nothing, so after a failed read Belay repeats all of it.
 const PLANNING_ATTEMPTS: u32 = 3;
@@ -44,6 +46,7 @@ pub async fn operate(context: &Context, request: &Request, mode: Mode) -> Result
         }
         prepared => prepared?,
     };
+    Box::pin(rehearse_rollback(context, request, &prepared, mode)).await?;
     if matches!(mode, Mode::Plan | Mode::DryRun) {
         return Ok(Outcome::Planned(Box::new(prepared)));
     }

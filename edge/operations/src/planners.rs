@@ -11,6 +11,8 @@ use crate::runs::closing::last_that_owes;
 mod apply;
 mod backup;
 mod clone;
+mod committed_rollback;
+mod joined_agents;
 mod loss;
 mod reboot;
 pub mod restore;

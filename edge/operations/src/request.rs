@@ -97,7 +97,8 @@ pub struct Upgrade {
     pub allows_hops: bool,
     pub plan_file: Option<PathBuf>,
     pub soak: Span,
-    pub way_back: WayClass,
+    /// `None`: keep the data where that is safe.
+    pub way_back: Option<WayClass>,
     pub objects: Option<Objects>,
     pub restart: RestartChoice,
     pub nodes: Nodes,
@@ -153,9 +154,34 @@ pub struct Check {
 pub struct RollbackOptions {
     /// The time by which the user confirms that later writes are lost.
     pub discard_writes_since: Option<Timestamp>,
+    pub data: RollbackData,
+    pub accept: Vec<RollbackRisk>,
     pub soak: Span,
     pub nodes: Nodes,
     pub encrypt_to: Vec<String>,
+}
+
+/// What a rollback after the commit does with the data of a single server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RollbackData {
+    /// Belay only lists the writes that it would discard, until the user confirms that.
+    #[default]
+    Unspecified,
+    /// Belay asks whether to keep it, if that is possible.
+    Offer,
+    Keep,
+    Restore,
+}
+
+/// What the user must accept before a rollback to an earlier minor version keeps the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+pub enum RollbackRisk {
+    #[display("unserved-objects")]
+    UnservedObjects,
+    #[display("disabled-features")]
+    DisabledFeatures,
+    #[display("failed-rehearsal")]
+    FailedRehearsal,
 }
 
 #[derive(Clone, Debug, PartialEq)]

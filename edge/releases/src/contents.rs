@@ -40,7 +40,7 @@ impl Release {
 }
 
 /// The components of any K3s binary on this machine, if it has this digest and tells them.
-pub async fn components_of(binary: &Path, digest: Digest) -> Option<Components> {
+async fn components_of(binary: &Path, digest: Digest) -> Option<Components> {
     let binary = binary.to_owned();
     let read = move || {
         digest_of(&binary).ok().filter(|(found, _)| *found == digest)?;

@@ -130,6 +130,7 @@ impl Session {
             is_restored_together: plan.restore.as_ref().is_some_and(|source| source.together.is_some()),
             is_clone: plan.goal.is_on_clone(),
             add_ons: plan.add_ons.clone(),
+            guarded_charts: plan.guarded_charts.clone(),
         };
         let helper = NodeHelper {
             link,

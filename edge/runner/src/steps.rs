@@ -24,6 +24,7 @@ mod drain;
 mod encrypt_backup;
 mod exchange_pods;
 mod gate;
+mod guard_charts;
 mod helm;
 mod hooks;
 mod images;
@@ -122,7 +123,7 @@ macro_rules! coordinator_steps {
 // They clean up in this order. CoreDNS may have no other node to return to, so the cordon ends first. kured may reboot a
 // node as soon as it has its lock, so that comes last.
 coordinator_steps! {
-    Drain RestartOperators SparePods ArmGuard Hooks
+    Drain RestartOperators SparePods GuardCharts ArmGuard Hooks
     ReceiveBackup Stage Images ProveBackup BootBackup CopyBackup Storage Baseline Update Quorum Stop Start Reboot Gate Soak Stay
     Kured
 }

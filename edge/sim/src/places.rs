@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use belay_plan::Goal;
-
 use crate::Platter;
 use crate::platter::Inode;
 
@@ -53,7 +51,7 @@ fn file(platter: &mut Platter, path: &str, bytes: &[u8]) {
 }
 
 /// Sets up a node with K3s. Returns the inode of `server`.
-pub fn furnish(node: &mut Platter, goal: Goal) -> Inode {
+pub fn furnish(node: &mut Platter, has_earlier_state: bool) -> Inode {
     for path in ["/bin", "/etc", "/data", SERVER] {
         dir(node, path);
     }
@@ -61,7 +59,7 @@ pub fn furnish(node: &mut Platter, goal: Goal) -> Inode {
     file(node, LINK, b"old");
     file(node, &format!("{SERVER}/db"), b"kube-system\nput 1\nput 2\nput 3\nrev 100\n");
     file(node, SERVER_LOG, b"put 4\nput 5\n");
-    if goal == Goal::Restore {
+    if has_earlier_state {
         dir(node, EARLIER);
         file(node, &format!("{EARLIER}/db"), b"kube-system\nput 1\nput 2\nschema 2\nrev 50\n");
         file(node, &format!("{EARLIER}/wal"), b"put 3\n");

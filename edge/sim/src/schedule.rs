@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use belay_engine::{EndState, Event, StepState};
 use belay_facts::{Mutant, mutated};
-use belay_plan::{Goal, StepKind};
+use belay_plan::{Reached, StepKind};
 
 use crate::coordinator::{Coordinator, Left};
 use crate::world::{Planned, Release, Version};
@@ -45,6 +45,7 @@ pub fn live(seed: u64, shapes: &[Rc<Shape>], points: &[(Station, FaultKind)], wi
     world.release = if dice.once_in(2) { Release::Good } else { dice.pick(&bad).unwrap_or(Release::NeverWell) };
     world.holds = !dice.once_in(3);
     if let Some((station, fault)) = first {
+        let undo = if world.is_binary() { StepKind::SwapBack } else { StepKind::PutBack };
         let mut plan = |station, fault| {
             // Without a coordinator the node does a complete way back at once, so its faults can happen at many more
             // calls.
@@ -53,12 +54,11 @@ pub fn live(seed: u64, shapes: &[Rc<Shape>], points: &[(Station, FaultKind)], wi
         };
         plan(station, fault);
         // Choose what leads to the station of the first fault.
-        let at =
-            Station::Forward(if world.shape.plan.goal == Goal::Restore { StepKind::Restore } else { StepKind::Swap });
+        let at = Station::Forward(if world.shape.restores_data() { StepKind::Restore } else { StepKind::Swap });
         match station {
             Station::Probe => plan(at, FaultKind::AnswerLost),
             Station::Resume => plan(at, FaultKind::Coordinator(DiskFault::Kill)),
-            Station::Alone => plan(Station::Back(StepKind::PutBack), FaultKind::Helper(DiskFault::PowerCut)),
+            Station::Alone => plan(Station::Back(undo), FaultKind::Helper(DiskFault::PowerCut)),
             _ => {}
         }
         match station {
@@ -348,9 +348,13 @@ fn losses(world: &mut World, coordinator: &Coordinator, state: EndState) {
     let objects = world.datastore(places::SERVER).map(|data| data.objects).unwrap_or_default();
     let missing: BTreeSet<u32> =
         world.acknowledged.iter().map(|write| write.object).filter(|o| !objects.contains(o)).collect();
-    let restores = world.shape.plan.goal == Goal::Restore;
+    let restores = world.shape.restores_data();
     let reported: BTreeSet<u32> =
         coordinator.lost(if state == EndState::Committed { StepKind::Restore } else { StepKind::PutBack });
+    let has_fallen = matches!(coordinator.state.turn(), Some((Reached::SwappedBack, _)));
+    if world.is_binary() && !has_fallen && !missing.is_empty() {
+        return world.violate(Invariant::NothingLost, format!("{state} without a fallback, and {missing:?} are gone"));
+    }
     let protected = |write: &&crate::world::Acknowledged| {
         write.server != world.original || !(write.after_new || restores && state == EndState::Committed)
     };

@@ -1,6 +1,7 @@
 use belay_facts::{CopyKind, DatastoreKind, Digest, Facts, Span};
 use belay_plan::{
-    AddOns, Artifact, NodePlan, Part, PlanRequest, RestoreRequest, RestoreSource, WayClass, plan, restore_plan,
+    AddOns, Artifact, BinaryRestoreRequest, NodePlan, Part, PlanRequest, RestoreRequest, RestoreSource, StepKind,
+    WayClass, binary_restore_plan, plan, restore_plan,
 };
 
 /// One kind of run: a plan of the real planner, and the place of its coordinator.
@@ -61,8 +62,8 @@ fn upgrade(facts: &Facts, to: &str, class: WayClass, copies: bool) -> Option<Nod
     plan(facts, &[], &request).ok()
 }
 
-fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<NodePlan> {
-    let source = RestoreSource {
+fn source(what: CopyKind) -> RestoreSource {
+    RestoreSource {
         what,
         run: "2026-11-22-aaaa".into(),
         taken_at: jiff::Timestamp::UNIX_EPOCH,
@@ -73,12 +74,15 @@ fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<No
         binary_size: 1,
         copy_of: None,
         together: None,
-    };
+    }
+}
+
+fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<NodePlan> {
     let date = jiff::civil::Date::constant(2026, 11, 24);
     let request = RestoreRequest {
         to: "v1.34.1+k3s1".parse().ok()?,
         datastore,
-        source,
+        source: source(what),
         ssh: None,
         backup_to: None,
         soak: Span::seconds(20),
@@ -89,7 +93,24 @@ fn restore(facts: &Facts, datastore: DatastoreKind, what: CopyKind) -> Option<No
     restore_plan(facts, request).ok()
 }
 
+fn binary_rollback(facts: &Facts) -> Option<NodePlan> {
+    let request = BinaryRestoreRequest {
+        to: "v1.35.3+k3s1".parse().ok()?,
+        source: source(CopyKind::Kept),
+        ssh: None,
+        soak: Span::seconds(20),
+        date: jiff::civil::Date::constant(2026, 11, 24),
+    };
+    binary_restore_plan(facts, request).ok()
+}
+
 impl Shape {
+    /// Whether the run replaces the data on its way forward.
+    #[must_use]
+    pub fn restores_data(&self) -> bool {
+        self.plan.has_step(StepKind::Restore)
+    }
+
     /// All shapes, made from generated facts. They differ in datastore, class, goal, copies and the place of the
     /// coordinator.
     #[must_use]
@@ -101,6 +122,8 @@ impl Shape {
                 ("upgrade", upgrade(&facts, "v1.36.3+k3s1", WayClass::Keep, false), true),
                 ("upgrade with a copy", upgrade(&facts, "v1.36.3+k3s1", WayClass::Keep, true), true),
                 ("upgrade of class binary", upgrade(&facts, "v1.35.5+k3s1", WayClass::Binary, false), false),
+                ("upgrade that damages the data", upgrade(&facts, "v1.36.3+k3s1", WayClass::Binary, false), true),
+                ("rollback that keeps the data", binary_rollback(&facts), false),
                 ("rollback after the commit", restore(&facts, datastore, CopyKind::Kept), true),
                 ("restore of a backup", restore(&facts, datastore, CopyKind::Backup), true),
             ];

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use belay_plan::{Reached, StepKind, WayClass};
+use belay_plan::{Reached, StepKind};
 
 use crate::{DiskFault, Shape};
 
@@ -130,7 +130,7 @@ impl Station {
             Self::Forward(kind) => shape.plan.steps().any(|step| step.kind == kind),
             Self::Back(kind) => [Reached::Stopped, Reached::Started].into_iter().any(|from| back(from).contains(&kind)),
             Self::Fall(kind) => back(Reached::SwappedBack).contains(&kind),
-            Self::Alone => shape.plan.way_back.class == WayClass::Keep,
+            Self::Alone => shape.plan.way_back.class.keeps_copy(),
             Self::Probe | Self::Turn | Self::Resume | Self::End => true,
         }
     }

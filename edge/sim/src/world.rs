@@ -143,7 +143,7 @@ impl World {
         let armed = shape.plan.steps().skip_while(|step| step.kind != StepKind::ArmGuard);
         let silent = |step: &Step| step.deadline.as_millis().saturating_sub(step.length.map_or(0, Span::as_millis));
         let longest = armed.map(silent).max().unwrap_or(0);
-        let original = places::furnish(&mut node.borrow_mut(), shape.plan.goal);
+        let original = places::furnish(&mut node.borrow_mut(), shape.restores_data());
         let lease_length = shape.plan.steps().find_map(|step| step.lease).map_or(0, Span::as_millis);
         let mut world = Self {
             dice,

@@ -68,7 +68,7 @@ fn an_undisturbed_run_has_the_records_of_the_real_runner() {
 
 #[test]
 fn there_are_points_for_every_step_and_plans_of_every_kind() {
-    assert_eq!(Shape::all().len(), 20);
+    assert_eq!(Shape::all().len(), 28);
     assert!(Station::points().len() > 500, "{}", Station::points().len());
     for station in Station::all() {
         assert!(Shape::all().iter().any(|shape| station.is_in(shape)), "{station}");

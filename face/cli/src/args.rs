@@ -140,7 +140,7 @@ pub enum Command {
     Backup(BackupArgs),
     /// Roll back to the version that was installed before a run
     ///
-    /// If the run has committed, Belay first lists the writes that the rollback would discard.
+    /// If the run has committed, --rollback-mode binary-only keeps the data. Before Belay discards writes, it lists them.
     Rollback(RollbackArgs),
     /// Restore a backup, with the K3s version that created it
     ///

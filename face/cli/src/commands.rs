@@ -58,7 +58,7 @@ pub async fn run(args: Args) -> Result<Exit, Error> {
         Command::Reboot(args) => args.request(),
         Command::Backup(args) => args.request(),
         Command::Resume(args) => args.request(),
-        Command::Rollback(args) => args.request(),
+        Command::Rollback(args) => args.request(std::io::IsTerminal::is_terminal(&std::io::stdin()))?,
         Command::Rehearse(args) => args.request()?,
         Command::Restore(args) if args.run.is_some() || args.backup.is_some() => args.request(),
         Command::Restore(_) => return restore::list_backups(context).await,

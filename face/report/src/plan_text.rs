@@ -62,6 +62,13 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
     for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows).chain(restarts).chain(host_rows(plan)) {
         sheet.row(label, &text);
     }
+    if !plan.guarded_charts.is_empty() {
+        let charts = Vec::from_iter(plan.guarded_charts.iter().filter_map(|chart| chart.rsplit('/').next())).join(", ");
+        sheet.row(
+            "charts",
+            &format!("a temporary HelmChartConfig keeps K3s from uninstalling {charts}; their jobs run again"),
+        );
+    }
     if let Some(kured) = &plan.host.kured {
         sheet.row("kured", &format!("Belay holds the lock of {kured} from the first node until the end of the run"));
         plan.host.kured_held.iter().for_each(|held| sheet.row("  waits", held));
@@ -186,7 +193,7 @@ impl Sheet {
 }
 
 fn is_binary_only(plan: &NodePlan) -> bool {
-    matches!(plan.way_back.class, WayClass::Swap | WayClass::Member | WayClass::External)
+    plan.has_step(StepKind::Swap)
 }
 
 fn steps(plan: &NodePlan, style: Style) -> String {
@@ -217,6 +224,8 @@ fn rollback(plan: &NodePlan, style: Style) -> String {
     };
     let method = if plan.goal == Goal::Restore && plan.way_back.class == WayClass::Keep {
         "returns to the current state"
+    } else if plan.goal == Goal::Restore && plan.way_back.class == WayClass::Binary {
+        "returns to the current version, and keeps the data"
     } else {
         method
     };

@@ -52,6 +52,8 @@ pub struct ChartGate {
     bad_records: BTreeMap<String, Duration>,
     /// The UIDs of the jobs that Belay has deleted, for each chart.
     repeated: BTreeMap<String, Vec<String>>,
+    /// How often a rollback has retried the failed release of each job.
+    retries: BTreeMap<String, usize>,
 }
 
 /// How far a chart is that is not installed.
@@ -193,6 +195,20 @@ impl ChartGate {
 
     fn waited_for_charts(&mut self, now: Duration) -> Duration {
         now.saturating_sub(*self.charts_asked.get_or_insert(now))
+    }
+
+    pub fn note_retry(&mut self, job: &str, now: Duration) {
+        *self.retries.entry(job.to_owned()).or_default() += 1;
+        self.failures.insert(job.to_owned(), 0);
+        self.bad_records.remove(job);
+        self.charts_asked = Some(now);
+    }
+
+    /// Whether a rollback may delete the failed revisions of this job's release, and run the job once more. The first job of the
+    /// earlier K3s may still get the newer chart, so one failure says nothing about the downgrade.
+    #[must_use]
+    pub fn may_retry(&self, job: &str) -> bool {
+        self.retries.get(job).is_none_or(|retries| *retries < REPEATS)
     }
 
     /// The new job gets the whole time, and all of its failures count.

@@ -1,6 +1,6 @@
 //! The way back: which steps are taken again, and when the stopped copy is put back after the binary alone did not help.
 
-use belay_plan::{NodePlan, Reached, Step, StepKind};
+use belay_plan::{GateName, NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
 use super::{RunState, StepState};
@@ -65,14 +65,41 @@ impl RunState {
     pub(super) fn failed_back(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
         let why = format!("{}: {}", step.id, fault.message);
         let again = fault.kind.is_worth_retrying() && self.tries(&step.id) < MAX_TRIES;
-        // A gate that says no has evidence. If there is a second way back, asking again would only prolong the outage.
         if fault.kind.is_worth_retrying()
-            && (!again || fault.kind == FaultKind::GateNo)
+            && (!again || self.is_final(plan, &step, fault))
             && let Some(turn) = self.turn_to_stopped_copy(plan, &step, &why, Some(fault))
         {
             return turn;
         }
         if again { self.begin_step(plan, step) } else { Command::End { state: EndState::NeedsHuman, why } }
+    }
+
+    /// Whether another attempt would only prolong the outage.
+    fn is_final(&self, plan: &NodePlan, step: &Step, fault: &Fault) -> bool {
+        match (step.kind, fault.kind) {
+            (StepKind::SwapBack, FaultKind::Refused) => plan.verifies_data,
+            // K3s may exit once on a busy node, and then stay up.
+            (_, FaultKind::GateNo) => {
+                !plan.verifies_data || self.failed_gates.get(&step.id) != Some(&GateName::Invocation)
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether this failure suggests that the old version cannot serve the data. Only then is it worth discarding writes.
+    fn may_be_about_data(&self, plan: &NodePlan, step: &Step, fault: Option<&Fault>) -> bool {
+        let is_no = fault.is_some_and(|fault| fault.kind == FaultKind::GateNo);
+        match (step.kind, self.failed_gates.get(&step.id)) {
+            (StepKind::SwapBack, _) => true,
+            // That version did not run steadily before this manual rollback either.
+            _ if !plan.has_step(StepKind::Baseline) => false,
+            (StepKind::Start, _) => true,
+            (StepKind::Gate, None | Some(GateName::Datastore)) => is_no,
+            (StepKind::Gate, Some(gate)) => {
+                matches!(gate, GateName::Identity | GateName::Invocation | GateName::Readyz)
+            }
+            _ => false,
+        }
     }
 
     /// The turn to the second way back: `put-back` follows if `swap-back` did not help. `None` if the plan has no second way back, or if
@@ -86,6 +113,9 @@ impl RunState {
     ) -> Option<Command> {
         let (reached, turned) = self.turn.as_ref()?;
         if !plan.has_second_way_back_from(*reached) || step.kind == StepKind::Release {
+            return None;
+        }
+        if plan.verifies_data && !self.may_be_about_data(plan, step, fault) {
             return None;
         }
         let cause =

@@ -1,7 +1,7 @@
 use belay_facts::{NodeFacts, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::planner::Measures;
+use crate::measures::Measures;
 use crate::{MeasuredRun, NodePlan, StepKind};
 
 /// How long the API will be away, how long the run will take, and how Belay knows.

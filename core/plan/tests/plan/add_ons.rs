@@ -41,6 +41,8 @@ fn a_node_gets_the_images_that_change_and_from_an_archive_all_that_run() {
         job_image: Some("rancher/klipper-helm:v1".into()),
         release: None,
         failure_policy: None,
+        packaged: false,
+        configured: false,
     };
     facts.cluster.as_mut().unwrap().charts = Some(vec![chart.clone(), chart]);
     let found = add_ons(&facts, 0);

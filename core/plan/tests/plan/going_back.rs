@@ -29,7 +29,7 @@ fn restore(change: impl FnOnce(&mut GoingBack), without: &[&str]) -> Result<(Pla
 
 #[test]
 fn a_rollback_takes_the_agents_first_and_the_leader_of_etcd_last() {
-    let plan = going_back(3, &["n1", "n2", "n3", "a1", "a2"]).plan_binaries().unwrap();
+    let plan = going_back(3, &["n1", "n2", "n3", "a1", "a2"]).plan_binaries(None).unwrap();
     assert_eq!((order(&plan), plan.lint()), (vec!["a1", "a2", "n1", "n3", "n2"], vec![]));
 }
 

@@ -225,19 +225,36 @@ fn class_binary_has_a_second_way_back_with_other_step_ids() {
 }
 
 #[test]
-fn a_refusal_of_class_binary_names_every_part_that_differs_or_is_unknown() {
-    let refused = |request: PlanRequest| match plan(&facts(), &[], &request) {
-        Err(Refusal::Binary { against, .. }) => against.join("; "),
-        other => panic!("{other:?}"),
-    };
-    let minors = refused(PlanRequest { to: "v1.36.3+k3s1".parse().unwrap(), ..binary() });
-    assert_eq!(minors, "Kubernetes changes from 1.35 to 1.36");
-    let parts = vec![part("etcd", Some("3.5"), Some("3.6")), part("kine", None, Some("0.16"))];
-    assert_eq!(
-        refused(PlanRequest { parts, ..binary() }),
-        "etcd changes from 3.5 to 3.6; the kine version in v1.35.4+k3s1 is unknown; \
-         the containerd versions in v1.35.4+k3s1 and v1.35.5+k3s1 are unknown"
-    );
+fn the_data_stays_by_default_unless_the_earlier_version_may_be_unable_to_read_it() {
+    let etcd =
+        |from, to| vec![part("etcd", from, to), part("kine", None, None), part("containerd", Some("2.2"), Some("2.3"))];
+    let (same, moves) = (etcd(Some("3.6"), Some("3.6")), etcd(Some("3.5"), Some("3.6")));
+    for (datastore, from, to, parts, obstacle) in [
+        (DatastoreKind::Sqlite, "v1.35.4", "v1.35.5", &moves, ""),
+        (DatastoreKind::Etcd, "v1.35.4", "v1.36.3", &same, ""),
+        (DatastoreKind::Sqlite, "v1.34.4", "v1.35.5", &same, "Kubernetes 1.34 has not been tested on the data of 1.35"),
+        (DatastoreKind::Etcd, "v1.35.4", "v1.35.5", &moves, "etcd changes from 3.5 to 3.6"),
+        (
+            DatastoreKind::Etcd,
+            "v1.35.4",
+            "v1.35.5",
+            &etcd(None, Some("3.6")),
+            "the etcd version of one of the releases is unknown",
+        ),
+    ] {
+        let mut facts = facts();
+        facts.nodes[0].datastore.as_mut().unwrap().kind = datastore;
+        facts.nodes[0].binary.as_mut().unwrap().version = format!("{from}+k3s1").parse().ok();
+        let request = PlanRequest { to: format!("{to}+k3s1").parse().unwrap(), parts: parts.clone(), ..binary() };
+        let found = match plan(&facts, &[], &request) {
+            Err(Refusal::Binary { against, .. }) => against.join("; "),
+            other => other.unwrap().lint().iter().map(ToString::to_string).collect(),
+        };
+        assert_eq!(found, obstacle);
+        let class = belay_plan::default_class(&facts, &request);
+        assert_eq!(class == WayClass::Binary, obstacle.is_empty());
+        assert!(plan(&facts, &[], &PlanRequest { class, ..request }).unwrap().way_back.why.contains(obstacle));
+    }
 }
 
 #[test]

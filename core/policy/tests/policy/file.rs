@@ -23,6 +23,7 @@ fn an_error_has_its_line_and_its_cure() {
         (with("soak: -5s"), 5, "such as 90s"),
         (with("drain: true"), 5, "specify a drain timeout"),
         (with("restart: all"), 5, "specify none, operators, or Deployments"),
+        (with("rollbackMode: never"), 5, "specify binary-only or restore-datastore"),
         (with("atOnce: 120%"), 5, "from 1% to 100%"),
         (with("publishAfter: 3"), 5, "such as 90s"),
         (with("version: v1.36.5+k3s1"), 5, "remove one"),

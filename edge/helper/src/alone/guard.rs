@@ -8,7 +8,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use belay_facts::{Mutant, Span, WayClass, mutated};
+use belay_facts::{Mutant, Span, mutated};
 use belay_steps::{Release, Start};
 use belay_wire::{Fault, FaultKind};
 
@@ -154,9 +154,13 @@ fn go_back_and_start(alone: &mut Alone<'_>, silent: Span, lease: Span) -> Result
         let class = alone.target.way_back;
         alone.record(NodeEvent::Turned { seen: 0, class, why })?;
     }
-    let (did, state) = match alone.go_back().and_then(|did| Ok((did, start_and_wait(alone, lease)?))) {
-        Err(fault) if fault.kind != FaultKind::Human && alone.run.leaves_data() => {
-            fall_back_to_copy(alone, lease, &fault)?
+    let exchanged = alone.go_back();
+    // A manual rollback returns to a version that can read the data, but may have been unable to start before.
+    let target = &alone.target;
+    let may_be_about_data = !target.verifies_data || exchanged.is_ok() && target.old_version <= target.new_version;
+    let (did, state) = match exchanged.and_then(|did| Ok((did, start_and_wait(alone, lease)?))) {
+        Err(fault) if fault.kind != FaultKind::Human && alone.run.leaves_data() && may_be_about_data => {
+            fall_back_to_copy(alone, lease, fault)?
         }
         result => result?,
     };
@@ -170,12 +174,8 @@ fn go_back_and_start(alone: &mut Alone<'_>, silent: Span, lease: Span) -> Result
 
 /// The old version does not start on the data that the new one has written. So the stopped copy is put back as well
 /// (ADR 0009).
-fn fall_back_to_copy(alone: &mut Alone<'_>, lease: Span, fault: &Fault) -> Result<Done, Fault> {
-    alone.reload_run()?;
-    if alone.run.fell_back_to_copy() || alone.run.kept.is_none() {
-        return Err(fault.clone());
-    }
-    alone.record(NodeEvent::Turned { seen: 0, class: WayClass::Keep, why: fault.message.clone() })?;
+fn fall_back_to_copy(alone: &mut Alone<'_>, lease: Span, fault: Fault) -> Result<Done, Fault> {
+    alone.turn_to_copy(fault)?;
     let did = alone.go_back()?;
     Ok((did, start_and_wait(alone, lease)?))
 }

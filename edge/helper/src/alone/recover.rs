@@ -72,7 +72,7 @@ fn finish_run(places: &Places, run: NodeRun) -> Result<&'static str, Fault> {
             None => "left unchanged; to continue, run: belay resume",
         });
     }
-    let alone = Alone::take_over(places, run, target, Who::BootUnit)?;
+    let mut alone = Alone::take_over(places, run, target, Who::BootUnit)?;
     let done = if restores {
         alone.finish_restore()?;
         "restored; `belay resume` runs the health checks"

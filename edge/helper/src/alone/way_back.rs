@@ -8,7 +8,7 @@ use std::time::Instant;
 use belay_facts::{Mutant, Span, WayClass, mutated};
 use belay_journal::durable;
 use belay_steps::{PutBack, Restore, Stop, SwapBack};
-use belay_wire::{Fault, Mutation, NodeTarget, Op, Way};
+use belay_wire::{Fault, FaultKind, Mutation, NodeTarget, Op, Way};
 
 use crate::exchange::stopped_copy::{new_version_ran, too_late};
 use crate::facts::unit::Unit;
@@ -171,7 +171,27 @@ impl<'a> Alone<'a> {
 
     /// Goes back by the way-back class that was decided, but does not start K3s. Stops K3s only if there is something
     /// to exchange. Returns what was done, in words.
-    pub(crate) fn go_back(&self) -> Result<&'static str, Fault> {
+    pub(crate) fn go_back(&mut self) -> Result<&'static str, Fault> {
+        match self.exchange() {
+            // `swap-back` has found that the old version must not start on this data.
+            Err(fault) if fault.kind == FaultKind::Refused && self.target.verifies_data => {
+                self.turn_to_copy(fault)?;
+                self.exchange()
+            }
+            result => result,
+        }
+    }
+
+    /// Records that the rollback copy must be restored because of this fault. Returns the fault if that cannot help.
+    pub(crate) fn turn_to_copy(&mut self, fault: Fault) -> Result<(), Fault> {
+        self.reload_run()?;
+        if self.run.fell_back_to_copy() || self.run.kept.is_none() {
+            return Err(fault);
+        }
+        self.record(NodeEvent::Turned { seen: 0, class: WayClass::Keep, why: fault.message })
+    }
+
+    fn exchange(&self) -> Result<&'static str, Fault> {
         let run = &self.run;
         let seen = run.seen_at_turn.unwrap_or(0);
         let stop_deadline = self.stop_deadline();

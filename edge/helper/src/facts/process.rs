@@ -5,10 +5,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use belay_facts::ProcessFacts;
+use belay_facts::{ProcessFacts, Span};
 use belay_wire::{CLONE_UNIT, Fault};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::files::clock::Now;
 use crate::files::fault::Attempt as _;
 use crate::files::places::Places;
 
@@ -110,12 +111,14 @@ pub fn process_facts(places: &Places, pid: u32) -> Option<ProcessFacts> {
     let exe = fs::read_link(dir.join("exe")).ok()?.to_string_lossy().into_owned();
     let stat = fs::read_to_string(dir.join("stat")).ok()?;
     // The command in parentheses may itself contain blanks and parentheses, so count the fields after the last one.
-    let start_ticks = stat.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()?;
+    let start_ticks: u64 = stat.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()?;
     let status = fs::read_to_string(dir.join("status")).ok()?;
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let resident = resident.and_then(kilobytes).unwrap_or_default();
     let data_hash = data_root(&exe).map(|(_, hash)| hash);
-    Some(ProcessFacts { pid, exe, data_hash, start_ticks, resident, newer_files: None })
+    // `/proc` counts 100 ticks per second on all supported architectures.
+    let age = Now::read(places).uptime.as_millis().checked_sub(start_ticks.saturating_mul(10)).map(Span::millis);
+    Some(ProcessFacts { pid, exe, data_hash, start_ticks, age, resident, newer_files: None })
 }
 
 /// Converts a size as the kernel writes it, such as `  460000 kB`, to bytes.

@@ -159,6 +159,7 @@ fn target_of_backup(places: &Places, backup: &Path, proven: &BackupReceipt) -> R
         new_version: version,
         timeout_stop: Span::seconds(90),
         way_back: WayClass::Aside,
+        verifies_data: false,
         database: crate::datastore::live::other_file(&found),
         program_dir: found.program_dir(places).map(|dir| dir.to_string_lossy().into_owned()),
         lacked: Vec::new(),

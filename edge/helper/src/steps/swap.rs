@@ -6,6 +6,7 @@ use belay_steps::Swap;
 use belay_wire::{Fault, SwapProof};
 
 use crate::exchange::binary::{binary_proof, exchange_with_slot, sync_binary};
+use crate::exchange::data_check::refuse_reinstall;
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
 use crate::exchange::packaged::Leaving;
@@ -54,6 +55,7 @@ impl Effect for Swap {
             return Ok(before);
         }
         check_way_back(step)?;
+        refuse_reinstall(step)?;
         // This is the digest of the very file that will be executed. If the file is unchanged since then, it was
         // computed before the stop.
         if slot != Some(target.new) && !mutated(Mutant::SwapUnverified) {
@@ -114,7 +116,7 @@ fn check_way_back(step: &Step<'_>) -> Result<(), Fault> {
 fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
     raise_marker(step, &step.binary(), &step.slot())?;
     check_way_back(step)?;
-    // The rollback of one of several servers is a swap to the earlier version.
+    // A manual rollback that keeps the data is a swap to the earlier version.
     if step.target().new_version < step.target().old_version {
         Leaving::old_version(step).set_manifests_aside(step, false);
     }

@@ -9,6 +9,7 @@ use belay_steps::SwapBack;
 use belay_wire::{Fault, SwapProof};
 
 use crate::exchange::binary::{binary_proof, exchange_with_slot, sync_binary};
+use crate::exchange::data_check::refuse_damaged_data;
 use crate::exchange::down::Down;
 use crate::exchange::marker::{drop_marker, raise_marker};
 use crate::exchange::packaged::Leaving;
@@ -66,6 +67,10 @@ impl Effect for SwapBack {
                     format!("the previous binary is not at {}", step.slot().display()),
                     "restore the previous binary manually, from the backup if there is one, then run: belay resume",
                 ));
+            }
+            if untouched == Some(false) {
+                step.channel.progress("examining the datastore", 0, 0);
+                refuse_damaged_data(step)?;
             }
         } else if digest != target.old {
             return Err(human(

@@ -14,6 +14,7 @@ mod clone;
 mod config_export;
 mod confirmed;
 mod consequences;
+mod data_check;
 mod dependents;
 mod disaster;
 mod elsewhere;

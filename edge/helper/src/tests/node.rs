@@ -143,6 +143,7 @@ impl Node {
             new_version: NEW.parse().unwrap(),
             timeout_stop: Span::seconds(90),
             way_back: WayClass::Keep,
+            verifies_data: false,
             database: None,
             program_dir: None,
             lacked: Vec::new(),

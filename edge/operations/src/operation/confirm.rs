@@ -7,7 +7,7 @@ use belay_plan::{Goal, StepKind};
 use crate::context::Context;
 use crate::error::Error;
 use crate::prepared::{Begin, Prepared};
-use crate::request::{Mode, Request};
+use crate::request::{Mode, Request, RollbackData};
 use crate::runs::closing::open_rollback;
 
 /// An upgrade and a reboot ask. Any other run that stops K3s counts down, because it may be an emergency.
@@ -20,10 +20,21 @@ pub fn confirm(context: &Context, request: &Request, prepared: &Prepared, mode: 
                 context.screen.ask(&question(prepared))?;
             }
         }
+        (Mode::Ask, Request::Rollback { back, .. }) if back.data == RollbackData::Offer && is_offered(prepared) => {
+            context.screen.show_plan(prepared);
+            context.screen.ask(&format!("Roll back to {}, and keep the data?", prepared.plan.to)).map_err(|error| {
+                error.with_hint("to restore the datastore too: belay rollback --rollback-mode restore-datastore")
+            })?;
+        }
         (Mode::Ask, _) if stops_k3s(context, prepared) => context.screen.count_down(prepared),
         _ => {}
     }
     Ok(())
+}
+
+/// Whether this plan of a single server takes the place of a preview.
+fn is_offered(prepared: &Prepared) -> bool {
+    matches!(prepared.begin, Begin::New(_)) && prepared.plan.nodes.iter().any(|node| node.verifies_data)
 }
 
 /// Whether the run will stop a K3s that is running. If K3s may be down already, a countdown would prolong that.

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::exit::Exit;
 use crate::prepared::{Begin, Prepared};
-use crate::request::{Mode, Nodes, Request, RollbackOptions};
+use crate::request::{Mode, Nodes, Request, RollbackData, RollbackOptions};
 use crate::runs::closing::{is_rollback_paused, open_rollback};
 
 /// Does what `belay rollback` would. Returns `None` if a pause of the policy postpones it.
@@ -19,7 +19,14 @@ pub async fn roll_back_etcd(context: &Context, upgrade: &Plan) -> Result<Option<
     let soak = upgrade.nodes.iter().flat_map(NodePlan::steps).find_map(|step| step.length).unwrap_or_default();
     let encrypt_to = upgrade.nodes.iter().map(|node| node.encrypt_to.clone()).max().unwrap_or_default();
     let nodes = Nodes { without: upgrade.without.clone(), ..Nodes::default() };
-    let back = RollbackOptions { discard_writes_since: None, soak, nodes, encrypt_to };
+    let back = RollbackOptions {
+        discard_writes_since: None,
+        data: RollbackData::Unspecified,
+        accept: Vec::new(),
+        soak,
+        nodes,
+        encrypt_to,
+    };
     let prepared = prepare(context, &Request::Rollback { run: Some(upgrade.id.clone()), back }, Mode::Yes).await?;
     // After a kill, somebody may have finished the upgrade by hand, or from another machine.
     let has_release = |node: &KubeNode| node.kubelet == upgrade.to.tag() && node.has_api();

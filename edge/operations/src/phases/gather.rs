@@ -21,7 +21,7 @@ mod check;
 mod clone_source;
 
 pub use check::{CheckFacts, Reached, gather_check};
-pub use clone_source::{CloneSource, gather_clone_source};
+pub use clone_source::{CloneSource, ensure_unit_is_loaded, gather_clone_source};
 
 /// The facts of the API, and of every node that takes part.
 pub struct GatheredFacts {

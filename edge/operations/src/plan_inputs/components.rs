@@ -1,15 +1,12 @@
 //! Finds out what the tables do not say about releases: from the channel server, the nodes, and the binaries.
 
-use std::path::Path;
-
 use belay_checks::{Components, Knowledge, ReleaseGraph, Standing};
 use belay_facts::{DatastoreKind, Facts, K3sVersion};
-use belay_plan::{Part, WayClass};
-use belay_releases::{Release, cached_path, components_of, kept_components, resolve_channel};
+use belay_plan::Part;
+use belay_releases::{Release, cached_path, kept_components, resolve_channel};
 
 use crate::context::Context;
 use crate::plan_inputs::advisories::{learn_cached_contents, learn_contents};
-use crate::plan_inputs::download::download_binary;
 use crate::request::Upgrade;
 
 /// Learns what an earlier plan has read in the binary of the target. This downloads nothing.
@@ -41,12 +38,11 @@ pub async fn learn_from_binaries(
     target: &Release,
     knowledge: &mut Knowledge,
 ) {
-    let needs_all = request.way_back == WayClass::Binary;
     let has_etcd =
         facts.nodes.iter().filter_map(|node| node.datastore.as_ref()).any(|it| it.kind == DatastoreKind::Etcd);
     let lacks = |knowledge: &Knowledge, tag: &K3sVersion| {
         let minors = knowledge.releases.look_up(tag).minors();
-        minors.iter().any(|(name, minor)| minor.is_none() && (needs_all || has_etcd && *name == "etcd"))
+        minors.iter().any(|(name, minor)| minor.is_none() && has_etcd && *name == "etcd")
     };
     if (!knowledge.releases.exists(&target.tag) || lacks(knowledge, &target.tag))
         && let Some(components) = target.components().await
@@ -58,33 +54,6 @@ pub async fn learn_from_binaries(
     learn_contents(target, request.source.is_pinned_or_signed(), knowledge).await;
     let Some(from) = facts.oldest_version() else { return };
     knowledge.learn(&from, Components::running(facts, &from));
-    if needs_all
-        && lacks(knowledge, &from)
-        && let Some(components) = read_running_binary(context, request, facts, &from).await
-    {
-        knowledge.learn(&from, components);
-    }
-}
-
-/// Only the binary tells its kine. If the node is another machine, the same file comes from the cache or the mirror.
-async fn read_running_binary(
-    context: &Context,
-    request: &Upgrade,
-    facts: &Facts,
-    tag: &K3sVersion,
-) -> Option<Components> {
-    let mut binaries = facts.nodes.iter().filter_map(|node| Some((&node.arch, node.binary.as_ref()?)));
-    let (arch, binary) = binaries.find(|(_, binary)| binary.version.as_ref() == Some(tag))?;
-    if let Some(components) = components_of(Path::new(&binary.resolved), binary.digest).await {
-        return Some(components);
-    }
-    match download_binary(context, tag, arch, &request.source.mirror, &[binary.digest]).await {
-        Ok(release) => release.components().await,
-        Err(error) => {
-            log::info!("Belay could not download the {tag} binary to inspect it: {}", error.message);
-            None
-        }
-    }
 }
 
 /// The minor versions of the components that write to disk, in the running release and in `to`. A lower bound does not

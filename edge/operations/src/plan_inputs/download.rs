@@ -1,6 +1,6 @@
 //! Brings a release into the cache.
 
-use belay_facts::{Digest, K3sVersion};
+use belay_facts::K3sVersion;
 use belay_releases::{Origin, Release, Trust, fetch};
 
 use crate::context::Context;
@@ -36,17 +36,6 @@ pub async fn download_trusted(
     let trust = read_trust(&source.trust_sources, &source.sha256)?;
     source.mirror.ensure_trustworthy(!trust.pins.is_empty() || trust.key.is_some(), source.allow_plain_http)?;
     download_with(context, tag, arch, &source.mirror, &trust).await
-}
-
-/// A binary whose digest is known already.
-pub async fn download_binary(
-    context: &Context,
-    tag: &K3sVersion,
-    arch: &str,
-    origin: &Origin,
-    pins: &[Digest],
-) -> Result<Release, Error> {
-    download_with(context, tag, arch, origin, &Trust::pinned(pins)).await
 }
 
 pub async fn download_with(

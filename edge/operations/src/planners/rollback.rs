@@ -1,21 +1,17 @@
 //! Plans a rollback. An open run turns around and undoes its steps. For a run that has committed, Belay starts a new run that
 //! restores the earlier state, since by now there is a present to which that run can return (ADR 0008).
 
-use belay_engine::{EndState, RunState};
-use belay_facts::CopyKind;
-use belay_plan::{Goal, GoingBack, NodePlan, Plan, StepKind, nodes_to_roll_back};
+use belay_engine::EndState;
+use belay_plan::{Goal, NodePlan, Plan, StepKind, WayClass};
 use belay_runner::{RunDir, RunError};
 
-use super::loss::ensure_loss_is_confirmed;
-use super::restore::{hint_for_other_rollback, read_cluster, read_earlier};
+use super::committed_rollback::prepare_committed;
+use super::restore::hint_for_other_rollback;
 use crate::context::Context;
 use crate::error::Error;
-use crate::logins::facts::add_other_nodes;
 use crate::logins::link::open_link;
-use crate::logins::options::NodeOptions;
 use crate::prepared::{Begin, Prepared};
-use crate::readers::stored_copy::add_binaries;
-use crate::request::{Mode, RollbackOptions};
+use crate::request::{Mode, RollbackData, RollbackOptions};
 use crate::runs::closing::owed_tasks;
 use crate::runs::run::find_run;
 use crate::runs::since::commit_time;
@@ -57,11 +53,12 @@ pub async fn prepare(
     }
     if asked.discard_writes_since.is_some() {
         return Err(Error::usage(format!(
-            "run {id} was not committed, so --discard-writes-since is not needed. Writes made since K3s was stopped \
-             are discarded; a copy is kept on the node, and the report lists them"
+            "run {id} was not committed, so --discard-writes-since is not needed. If its plan restores the \
+             datastore, a copy of the discarded writes is kept on the node, and the report lists them"
         ))
         .with_hint(format!("run: belay rollback {id}")));
     }
+    ensure_mode_fits(&dir.plan()?, asked.data)?;
     let mut prepared = prepare_open_run(context, Some(&id), true);
     if let (Err(error), Ok(Some(_))) = (&mut prepared, dir.end())
         && let Ok(mut link) = open_link(node.as_ref()).await
@@ -98,53 +95,14 @@ pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Res
     Ok(Prepared::of(plan, Begin::Resume { back }))
 }
 
-async fn prepare_committed(
-    context: &Context,
-    dir: &RunDir,
-    committed_at: jiff::Timestamp,
-    asked: &RollbackOptions,
-    mode: Mode,
-) -> Result<Prepared, Error> {
-    let (run, states) = (dir.plan()?, dir.states()?);
-    let server = context.server_of(&run);
-    let mut back = read_cluster(server.as_ref(), asked, None).await?;
-    back.fill_unread_from(dir.facts("facts.json"));
-    let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
-    let committed: Vec<&NodePlan> = run.nodes.iter().filter(is_committed).collect();
-    if !run.is_single_server() {
-        let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
-        add_nodes_of_run(&mut back, (dir, &run, &committed), options, server.as_ref()).await?;
-        let data_go_back = back.takes_data_back(&committed);
-        if !data_go_back && back.binaries.is_empty() {
-            return Err(Error::refused(format!("no node has a version from run {} that can be rolled back", run.id))
-                .with_hint(format!("see what the run did: belay report {}", run.id)));
-        } else if !data_go_back {
-            return Ok(Prepared::new(back.plan_binaries()?.with_add_ons_from_before(&run, back.date), back.facts));
-        }
-    }
-    let mut link = open_link(server.as_ref()).await?;
-    let earlier = read_earlier(context, &mut link, CopyKind::Kept, &run.id).await?;
-    let plan = back.plan_server(&earlier)?.with_add_ons_from_before(&run, back.date);
-    ensure_loss_is_confirmed(context, &back, (&earlier.copy, committed_at), asked, mode).await?;
-    Ok(Prepared::new(plan, back.facts))
-}
-
-/// Logs in to the nodes that get only their binary back, and finds that.
-async fn add_nodes_of_run(
-    back: &mut GoingBack,
-    (dir, run, committed): (&RunDir, &Plan, &[&NodePlan]),
-    options: NodeOptions,
-    server: Option<&belay_facts::Destination>,
-) -> Result<(), Error> {
-    let nodes = nodes_to_roll_back(committed, dir.facts("facts.json").as_ref(), &back.facts, &options.left_out())?;
-    let Some(cluster) = back.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
-        let next = format!("Roll back the agents afterwards: belay rollback {}", run.id);
-        back.warnings.push(format!("the API is not responding, so only the server is rolled back. {next}"));
-        return Ok(());
+/// The plan has fixed how an open run is rolled back.
+fn ensure_mode_fits(plan: &Plan, data: RollbackData) -> Result<(), Error> {
+    let restores = plan.nodes.iter().any(|node| node.way_back.class == WayClass::Keep);
+    let planned = match data {
+        RollbackData::Keep if restores => "restores the datastore",
+        RollbackData::Restore if !restores => "keeps the data",
+        _ => return Ok(()),
     };
-    options.ensure_in_cluster(&cluster)?;
-    let known = back.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
-    let options = options.for_nodes(&[nodes.as_slice(), &[&known]].concat(), run, &cluster);
-    back.ssh = add_other_nodes(&options, &mut back.facts, server).await?;
-    add_binaries(back, &nodes, &run.id).await
+    Err(Error::usage(format!("run {} was not committed, and the rollback in its plan {planned}", plan.id))
+        .with_hint(format!("omit --rollback-mode: belay rollback {}", plan.id)))
 }

@@ -2,7 +2,7 @@
 
 use belay_checks::{Edge, Finding, InstalledSoftware, add_later_hops};
 use belay_facts::NodeRole;
-use belay_plan::{ClusterRequest, Plan, PlanRequest, plan_cluster};
+use belay_plan::{ClusterRequest, Plan, PlanRequest, WayClass, default_class, plan_cluster};
 
 use crate::context::{Context, today};
 use crate::error::Error;
@@ -50,6 +50,7 @@ fn make_plan(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> Result<Plan, Error
     let facts = upgrade.cluster.facts();
     let plan = plan_cluster(facts, &upgrade.findings, &cluster_request(asked, upgrade))?
         .with_host_work(facts, upgrade.drain.as_ref(), today())?
+        .with_chart_guard(facts, today())
         .with_canary_volume(facts, today())
         .with_restarts(facts, &asked.restart, today())?;
     Ok(plan)
@@ -58,10 +59,10 @@ fn make_plan(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> Result<Plan, Error
 fn cluster_request(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterRequest {
     let DownloadedUpgrade { options, path, cluster, releases, knowledge, .. } = upgrade;
     let accepted = options.accepted.accepted.clone();
-    let each = PlanRequest {
+    let mut each = PlanRequest {
         charts_may_fail: accepted.iter().any(|risk| knowledge.rule(&risk.rule).is_some_and(|rule| rule.fails_charts)),
         parts: component_minors(cluster.facts(), &path.first, knowledge),
-        class: asked.way_back,
+        class: WayClass::Keep,
         to: path.first.clone(),
         artifacts: releases.iter().map(artifact).collect(),
         add_ons: add_ons_of_nodes(cluster.facts(), releases),
@@ -72,6 +73,7 @@ fn cluster_request(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterReque
         ssh: None,
         date: today(),
     };
+    each.class = asked.way_back.unwrap_or_else(|| default_class(cluster.facts(), &each));
     let agents = cluster.participants().nodes.iter().filter(|node| node.role == NodeRole::Agent).count();
     ClusterRequest {
         each,

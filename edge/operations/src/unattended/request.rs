@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use belay_facts::{K3sVersion, WayClass};
+use belay_facts::K3sVersion;
 use belay_plan::{AtOnce, RestartChoice};
 use belay_policy::UpgradePolicy;
 use belay_releases::{CHANNELS, GITHUB};
@@ -18,6 +18,7 @@ pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgr
     let usual = upgrade_by_settings(to, &|name| std::env::var(name).ok())?;
     Ok(Upgrade {
         soak: policy.soak.unwrap_or(usual.soak),
+        way_back: policy.rollback_mode,
         drain: policy.drain,
         restart: policy.restart.clone(),
         canaries: policy.canaries.clone(),
@@ -44,7 +45,7 @@ pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<Str
         allows_hops: false,
         plan_file: None,
         soak: read("the soak", SOAK)?,
-        way_back: WayClass::Keep,
+        way_back: None,
         objects: None,
         nodes: Nodes { inventory: setting("BELAY_INVENTORY").map(Into::into), ..Nodes::default() },
         canaries: Vec::new(),

@@ -160,6 +160,7 @@ fn failure_status(code: u16) -> (u16, String) {
 fn answer(cluster: &mut Cluster, at: &Node, (method, path, query): (&str, &str, &str), body: &[u8]) -> Option<String> {
     match path {
         "/version" => return Some(json!({ "gitVersion": at.version }).to_string()),
+        "/readyz" if cluster.has_defect(at, Defect::DamagesData) => return None,
         "/readyz" => return Some("[+]ping ok\n[+]etcd ok\n".to_owned()),
         "/metrics" => return Some("process_start_time_seconds 1\n".to_owned()),
         "/apis/authorization.k8s.io/v1" => return Some(json!({ "resources": ["subjectaccessreviews"] }).to_string()),
@@ -217,6 +218,5 @@ fn create(cluster: &mut Cluster, (resource, namespace): (&str, Option<&str>), mu
         let ready = json!([{ "type": "PodScheduled", "status": "True" }, { "type": "Ready", "status": "True" }]);
         object["status"] = json!({ "phase": "Running", "conditions": ready });
     }
-    cluster.objects.insert(key_of(resource, &object), object.clone());
-    object
+    cluster.objects.entry(key_of(resource, &object)).or_insert(object).clone()
 }

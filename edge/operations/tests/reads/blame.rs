@@ -22,14 +22,6 @@ fn upgraded_while(servers: usize, change: Change) -> Ending {
     ending
 }
 
-#[track_caller]
-fn assert_ends(ending: &Ending, exit: Exit, texts: &[&str]) {
-    assert_eq!(ending.exit, Some(exit), "{}", ending.output);
-    for text in texts {
-        assert!(ending.output.contains(text), "{text:?} is not in: {}", ending.output);
-    }
-}
-
 /// An owner's edit of an object outside the namespace `apps`.
 fn edit(cluster: &mut Cluster, (resource, namespace, name): (&str, &str, &str), spec: &Value) {
     let object = cluster.objects.get_mut(&(resource.into(), namespace.into(), name.into())).unwrap();
@@ -49,7 +41,7 @@ fn a_deleted_ingress_and_a_stopped_application_are_no_regression_and_no_downtime
             it.delete("ingresses", "till");
             it.patch("kubectl", "deployments", "wiki", &json!({ "spec": { "replicas": 0 } }));
         });
-        assert_ends(&ending, Exit::Done, &["succeeded"]);
+        ending.assert_ends(Exit::Done, &["succeeded"]);
         let sites = stored("report.json")["sites"].take();
         let downtimes: Value = sites.as_array().unwrap().iter().map(|it| json!([it["url"], it["away"]])).collect();
         assert_eq!(downtimes, json!([["http://blog.apps.example/", "0s"], ["http://victim.apps.example/", "0s"]]));
@@ -61,7 +53,7 @@ fn a_deleted_ingress_and_a_stopped_application_are_no_regression_and_no_downtime
 fn a_mistyped_image_is_left_open_also_by_later_servers() {
     in_sandbox(|| {
         let says = "Deployment apps/till has 0 of 1 ready after kubectl-set changed it at ";
-        assert_ends(&upgraded_while(3, MISTYPES), Exit::Done, &[says, "http://till.apps.example/ returns 503"]);
+        upgraded_while(3, MISTYPES).assert_ends(Exit::Done, &[says, "http://till.apps.example/ returns 503"]);
     });
 }
 
@@ -70,7 +62,7 @@ fn a_mistyped_image_is_left_open_also_by_later_servers() {
 fn a_policy_checks_a_changed_application_until_it_is_healthy() {
     in_sandbox(|| {
         let ending = upgraded_while(1, MISTYPES);
-        assert_ends(&ending, Exit::Done, &["Left open: Deployment apps/till"]);
+        ending.assert_ends(Exit::Done, &["Left open: Deployment apps/till"]);
         let reconciliation = Operation::Policy(format!("{{version: {}}}", crate::cluster::NEW));
         let still_broken = ending.world.run(&reconciliation);
         assert_eq!(stored("follow-ups.json"), Value::Null, "{}", still_broken.output);
@@ -87,7 +79,7 @@ fn a_resumed_run_knows_what_was_changed_while_it_was_interrupted() {
         assert_eq!(killed.exit, None);
         let world = killed.world.with(|it| it.restarts.kill_at = None).with(MISTYPES);
         let resume = Request::Resume { run: Some(CONTEXT.state.find(None).unwrap().id()) };
-        assert_ends(&world.run(&Operation::Request(resume, Mode::Yes)), Exit::Done, &["after kubectl-set changed it"]);
+        world.run(&Operation::Request(resume, Mode::Yes)).assert_ends(Exit::Done, &["after kubectl-set changed it"]);
     });
 }
 
@@ -96,7 +88,7 @@ fn a_resumed_run_knows_what_was_changed_while_it_was_interrupted() {
 fn an_agent_may_join_and_is_named() {
     in_sandbox(|| {
         let ending = upgraded_while(1, |it| it.join_agent("a1", OLD));
-        assert_ends(&ending, Exit::Done, &[&format!("a1 joined during the run, and runs {OLD}")]);
+        ending.assert_ends(Exit::Done, &[&format!("a1 joined during the run, and runs {OLD}")]);
     });
 }
 
@@ -113,7 +105,7 @@ fn nodes_that_join_and_leave_do_not_fail_a_rollback() {
             cluster.neighbour.script.push(("n2.start", |it| it.join_agent("a2", OLD)));
         });
         let ending = world.run(&Operation::Request(Request::Upgrade(asked), mode));
-        assert_ends(&ending, Exit::WentBack, &["weakens security"]);
+        ending.assert_ends(Exit::WentBack, &["weakens security"]);
         assert!(ending.world.cluster.neighbour.script.is_empty());
     });
 }
@@ -131,7 +123,7 @@ fn a_workload_that_kept_restarting_causes_no_rollback() {
                 it.reconcile_applications();
             }));
         });
-        assert_ends(&world.run(&upgrade()), Exit::Done, &[]);
+        world.run(&upgrade()).assert_ends(Exit::Done, &[]);
     });
 }
 
@@ -140,7 +132,7 @@ fn a_workload_that_kept_restarting_causes_no_rollback() {
 fn an_edit_of_a_file_in_the_manifests_directory_causes_no_rollback() {
     in_sandbox(|| {
         let ending = upgraded_while(1, |it| it.patch("deploy@n1", "deployments", "till", &with_image(TYPO)));
-        assert_ends(&ending, Exit::Done, &["Deployment apps/till has 0 of 1 ready after deploy@n1 changed it at "]);
+        ending.assert_ends(Exit::Done, &["Deployment apps/till has 0 of 1 ready after deploy@n1 changed it at "]);
     });
 }
 
@@ -155,12 +147,12 @@ fn an_unreachable_service_counts_unless_its_owner_changed_it() {
             cluster.neighbour.script.push(("n1.swap", |it| it.closed.push("10.43.0.9:80".to_owned())));
         });
         let recovers = world.clone().with(|it| it.neighbour.script.push(("n1.back.start", |it| it.closed.clear())));
-        assert_ends(&recovers.run(&upgrade()), Exit::WentBack, &["can no longer reach Service kube-system/cache"]);
+        recovers.run(&upgrade()).assert_ends(Exit::WentBack, &["can no longer reach Service kube-system/cache"]);
 
         let mistypes: Change =
             |it| edit(it, ("services", "kube-system", "cache"), &json!({ "selector": { "app": TYPO } }));
         let ending = world.with(|it| it.neighbour.script.push(("n1.swap", mistypes))).run(&upgrade());
-        assert_ends(&ending, Exit::Done, &["Service kube-system/cache is unreachable after kubectl-edit changed it"]);
+        ending.assert_ends(Exit::Done, &["Service kube-system/cache is unreachable after kubectl-edit changed it"]);
         let report = stored("report.json").to_string();
         assert!(!report.contains("can reach everything") && report.contains("except Service kube-system/cache"));
     });
@@ -175,14 +167,16 @@ fn a_chart_that_its_owner_broke_is_left_open() {
             cluster.neighbour.script.push(("n1.start", |it| {
                 edit(it, ("helmcharts", "kube-system", "wiki"), &json!({ "version": TYPO }));
                 let status = json!({ "failed": 9, "conditions": [{ "type": "Failed", "status": "True" }] });
-                let job = json!({ "metadata": { "namespace": "kube-system", "name": "helm-install-wiki" }, "status": status });
+                let labels = json!({ "helmcharts.helm.cattle.io/chart": "wiki" });
+                let metadata = json!({ "namespace": "kube-system", "name": "helm-install-wiki", "labels": labels });
+                let job = json!({ "metadata": metadata, "status": status });
                 for (resource, object) in [("jobs", job), ("secrets", helm_record("failed", "first"))] {
                     it.objects.insert(key_of(resource, &object), object);
                 }
             }));
         });
         let says = "HelmChart kube-system/wiki has not been applied after kubectl-edit changed it";
-        assert_ends(&world.run(&upgrade()), Exit::Done, &[says]);
+        world.run(&upgrade()).assert_ends(Exit::Done, &[says]);
     });
 }
 
@@ -196,7 +190,7 @@ fn an_operator_that_fails_after_an_edit_delays_the_publication() {
             cluster.neighbour.script.push(("n1.start", edits));
         });
         let ending = world.run(&upgrade_with_restarts());
-        assert_ends(&ending, Exit::Done, &["Deployment ops/kafka was not shown to start", "kubectl-edit changed it"]);
+        ending.assert_ends(Exit::Done, &["Deployment ops/kafka was not shown to start", "kubectl-edit changed it"]);
         let run = CONTEXT.state.find(None).unwrap();
         let past = belay_policy::PastRun::new(&run.plan().unwrap(), &run.states().unwrap(), None, Default::default());
         assert_eq!(Vec::from_iter(past.unwrap().changed()), ["Deployment ops/kafka"]);

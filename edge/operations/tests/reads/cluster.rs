@@ -29,6 +29,8 @@ pub enum Defect {
     ExposesService,
     AllowsAnonymous,
     StartsOtherEtcd,
+    /// It is not ready, and the node refuses to start the earlier version on its data.
+    DamagesData,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -59,6 +61,8 @@ pub struct Cluster {
     pub defect: Option<Defect>,
     /// Objects besides those that every mock cluster has, by resource, namespace and name.
     pub objects: BTreeMap<(String, String, String), Value>,
+    /// The objects in the rollback copy.
+    pub kept_objects: BTreeMap<(String, String, String), Value>,
     /// Objects that a restore brings back.
     pub restored_objects: BTreeMap<(String, String, String), Value>,
     /// Objects that replace those with the same name while a server runs `NEW`. `null` hides one.

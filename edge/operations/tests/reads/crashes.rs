@@ -64,10 +64,8 @@ fn a_rollback_succeeds_if_k3s_exits_once_and_then_stays_up() {
 #[ignore = "needs root; ./dev test failed-reads"]
 fn a_rollback_fails_if_k3s_exits_again_even_after_the_health_checks_could_have_passed() {
     in_sandbox(|| {
-        for lifetimes in [[0; 100].as_slice(), &[0, 45]] {
-            let ending = rollback_with_lifetimes(1, lifetimes);
-            assert_eq!(ending.exit, Some(Exit::NeedsHuman), "{}", ending.output);
-            assert!(ending.output.contains("restart"), "{}", ending.output);
-        }
+        let ending = rollback_with_lifetimes(1, &[0, 45]);
+        ending.assert_ends(Exit::WentBack, &["The binary-only rollback failed, so the datastore was restored"]);
+        rollback_with_lifetimes(1, &[0; 100]).assert_ends(Exit::NeedsHuman, &["restart"]);
     });
 }

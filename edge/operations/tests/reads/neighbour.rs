@@ -66,8 +66,10 @@ const ACTIONS: [(&str, Action); 18] = [
 #[derive(Clone, Debug, Default)]
 pub struct Neighbour {
     seed: Option<u64>,
-    /// Each of these happens once, before the first read after that step.
+    /// Each of these happens once, right after that step.
     pub script: Vec<(&'static str, Change)>,
+    /// This happens before every read.
+    pub always: Option<Change>,
     log: Vec<String>,
 }
 
@@ -80,10 +82,16 @@ fn draw(seed: impl Hash, below: usize) -> usize {
 }
 
 impl Cluster {
-    /// Called before each request to the API or a helper, so that the neighbour can act between any two of them.
-    pub fn let_neighbour_act(&mut self) {
+    pub fn run_script(&mut self) {
         while let Some(index) = self.neighbour.script.iter().position(|(after, _)| *after == self.reads.after) {
             self.neighbour.script.remove(index).1(self);
+        }
+    }
+
+    /// Called before each request to the API or a helper, so that the neighbour can act between any two of them.
+    pub fn let_neighbour_act(&mut self) {
+        if let Some(change) = self.neighbour.always {
+            change(self);
         }
         let Some(seed) = self.neighbour.seed else { return };
         let read = self.reads.seen.len();

@@ -7,7 +7,7 @@ use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use belay_facts::{K3sVersion, Span};
-use belay_operations::request::{Checks, Nodes, Reboot, RollbackOptions, Upgrade};
+use belay_operations::request::{Checks, Nodes, Reboot, RollbackData, RollbackOptions, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
 use belay_plan::{Plan, RestartChoice};
 use belay_report_model::Report;
@@ -95,6 +95,16 @@ pub struct Ending {
     pub error: Option<Error>,
     /// The steps of all its plans, each with its health checks.
     pub steps: Vec<String>,
+}
+
+impl Ending {
+    #[track_caller]
+    pub fn assert_ends(&self, exit: Exit, texts: &[&str]) {
+        assert_eq!(self.exit, Some(exit), "{}", self.output);
+        for text in texts {
+            assert!(self.output.contains(text), "{text:?} is not in: {}", self.output);
+        }
+    }
 }
 
 impl World {
@@ -258,11 +268,23 @@ pub fn policy() -> Operation {
 }
 
 fn go_back(nodes: Nodes) -> RollbackOptions {
-    RollbackOptions { discard_writes_since: None, soak: SOAK, nodes, encrypt_to: Vec::new() }
+    RollbackOptions {
+        discard_writes_since: None,
+        data: RollbackData::Unspecified,
+        accept: Vec::new(),
+        soak: SOAK,
+        nodes,
+        encrypt_to: Vec::new(),
+    }
 }
 
 pub fn rollback(world: &World) -> Operation {
     Operation::Request(Request::Rollback { run: Some(world.first_run()), back: go_back(Nodes::default()) }, Mode::Yes)
+}
+
+pub fn rollback_with(world: &World, data: RollbackData, mode: Mode) -> Operation {
+    let back = RollbackOptions { data, ..go_back(Nodes::default()) };
+    Operation::Request(Request::Rollback { run: Some(world.first_run()), back }, mode)
 }
 
 /// A restore of the first run's backup that leaves these nodes out.

@@ -89,7 +89,7 @@ fn the_same_cluster_gets_the_same_plan() {
     in_sandbox(|| {
         let with_operator = World::new(Cluster::of_servers(1)).with(|it| it.add_operator("issuer", Start::Works));
         let cases = [
-            (with_operator, upgrade_with_restarts(), "912edfec4ec197bb"),
+            (with_operator, upgrade_with_restarts(), "0362d6cf8d02c8d1"),
             (World::new(Cluster::of_servers(3)), upgrade(), "58933be614c3585c"),
             (World::new(Cluster::of_servers(3)), reboot(), "f109505df7c8c269"),
         ];

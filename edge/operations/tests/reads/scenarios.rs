@@ -1,12 +1,14 @@
 //! The operations and cluster states that the sweep covers.
 
-use belay_operations::Exit;
+use belay_operations::request::RollbackData;
+use belay_operations::{Exit, Mode};
 use serde_json::json;
 
 use crate::cluster::{Cluster, Defect, NEW};
 use crate::objects::key_of;
 use crate::operations::{
-    INVENTORY, Operation, World, confirmed_restore, policy, reboot, restore, rollback, upgrade, upgrade_with_restarts,
+    INVENTORY, Operation, World, confirmed_restore, policy, reboot, restore, rollback, rollback_with, upgrade,
+    upgrade_with_restarts,
 };
 use crate::replica_sets::Start;
 
@@ -80,6 +82,7 @@ pub fn upgrades(servers: usize) -> Vec<Scenario> {
             Defect::ExposesService,
             Defect::AllowsAnonymous,
             Defect::StartsOtherEtcd,
+            Defect::DamagesData,
         ]
     } else {
         all.push(scenario(
@@ -113,11 +116,14 @@ pub fn rollbacks(servers: usize) -> Vec<Scenario> {
             Expected::Waits,
         ),
     };
-    vec![
+    let keeps_data = rollback_with(&world, RollbackData::Keep, Mode::Yes);
+    let mut all = vec![
         scenario("rollback", &world, confirmed.clone(), Expected::Commits),
         scenario("rollback beside an open run", &with_open_run(&world), confirmed, Expected::Refuses),
         refused,
-    ]
+    ];
+    all.extend((servers == 1).then(|| scenario("rollback that keeps the data", &world, keeps_data, Expected::Commits)));
+    all
 }
 
 pub fn restores(servers: usize) -> Vec<Scenario> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belay_cluster::ClusterError;
+use belay_cluster::{ClusterError, FailedRelease};
 use belay_engine::{AddOnGate, ChartGate, ChartReading, describe_skipped};
 use belay_vitals::ChartState;
 
@@ -20,6 +20,8 @@ pub struct State {
     gate: ChartGate,
     /// The chart whose job must run again.
     to_repeat: Option<ChartState>,
+    /// The protected release that has failed, and that a rollback tries again.
+    to_retry: Option<FailedRelease>,
 }
 
 /// Also tells the health check `add-ons` whether a chart is still being installed.
@@ -51,6 +53,22 @@ async fn ask_cluster(
     let api = cluster.api().await?;
     // A job that the controller replaces between the two reads is seen as unfinished in the second.
     let (charts, jobs) = (api.chart_states().await?, api.chart_jobs().await?);
+    let is_worth_retrying = |chart: &&ChartState| {
+        node.guarded_charts.contains(&chart.name)
+            && chart.has_failed()
+            && !chart.has_old_job
+            && state.gate.may_retry(&chart.job)
+    };
+    if expected.is_earlier
+        && let Some(chart) = charts.iter().find(is_worth_retrying)
+        && let Some(release) =
+            api.failed_releases(&node.guarded_charts).await?.into_iter().find(|it| it.chart == chart.name)
+    {
+        if !api.has_working_helm_pod(clock.wall()).await? {
+            state.to_retry = Some(release);
+        }
+        return Ok(GateResult::Working { says: format!("Helm has not applied the chart {}", chart.name), late: false });
+    }
     let was_mixed = servers::one_had_version(&cluster.before, expected);
     let mut reading = ChartReading::new((charts, jobs), &cluster.before, node.add_ons.is_some(), expected, was_mixed);
     // K3s never removes a chart's archive, so every server has the earlier one.
@@ -95,6 +113,9 @@ pub(super) async fn repeat_skipped_job(
     state: &mut State,
     recorder: &mut Recorder,
 ) {
+    if let Some(release) = state.to_retry.take() {
+        return retry_release(cluster, clock, &mut state.gate, &release, recorder).await;
+    }
     let Some(chart) = state.to_repeat.take() else { return };
     let says = format!("{}. Belay deletes the job so that K3s runs it again", describe_skipped(&chart));
     if recorder.note(says).is_err() || recorder.journal_error().is_some() {
@@ -103,6 +124,24 @@ pub(super) async fn repeat_skipped_job(
     state.gate.note_repeat(&chart, clock.since_boot().duration());
     if let Err(error) = async { cluster.api().await?.delete_ended_job(&chart).await }.await {
         // An error of the journal comes again with the next record.
+        let _ = recorder.note(error.to_string());
+    }
+}
+
+async fn retry_release(
+    cluster: &mut ClusterAccess,
+    clock: &Clock,
+    gate: &mut ChartGate,
+    release: &FailedRelease,
+    recorder: &mut Recorder,
+) {
+    gate.note_retry(&release.job, clock.since_boot().duration());
+    let says =
+        format!("the chart {} has failed. Belay deletes its failed revisions and its job, to try again", release.chart);
+    if recorder.note(says).is_err() || recorder.journal_error().is_some() {
+        return;
+    }
+    if let Err(error) = async { cluster.api().await?.retry_release(release).await }.await {
         let _ = recorder.note(error.to_string());
     }
 }

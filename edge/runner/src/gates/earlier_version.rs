@@ -25,8 +25,9 @@ pub async fn wait_for_applications(
 ) -> Taken<()> {
     let plan = recorder.plan();
     let is_planned = |gate| plan.steps().any(|step| step.gates.contains(&gate));
-    let has_add_ons = is_planned(GateName::AddOns) || plan.goal == Goal::Restore && plan.has_api();
-    let has_restored = !expected.goes_back && plan.has_api() && plan.steps().any(|step| step.kind == StepKind::Restore);
+    let has_add_ons =
+        is_planned(GateName::AddOns) || !plan.guarded_charts.is_empty() || plan.goal == Goal::Restore && plan.has_api();
+    let lacks_baseline = !expected.goes_back && plan.has_api() && !plan.has_step(StepKind::Baseline);
     let gates =
         [(GateName::AddOns, has_add_ons), (GateName::Routes, expected.goes_back && is_planned(GateName::Routes))];
     let (mut waiting, mut open) = (Waiting::begin(&session.clock, PROGRESS_LIMIT), Vec::new());
@@ -48,8 +49,11 @@ pub async fn wait_for_applications(
             recorder.note(format!("the previous version is running again, but a problem remains: {}", answer.says))?;
         }
     }
+    for entry in &mut open {
+        add_guard_advice(entry, &session.info.guarded_charts);
+    }
     open.extend(exposed_services(&mut session.cluster, expected).await);
-    if has_restored {
+    if lacks_baseline {
         open.extend(
             unstarted_workloads(&mut session.helper, &mut session.cluster, &session.info.name, recorder).await?,
         );
@@ -59,6 +63,18 @@ pub async fn wait_for_applications(
     }
     proof.left_open = has_add_ons.then_some(open).or(proof.left_open.take());
     Ok(())
+}
+
+/// The usual reflex, to delete the job or edit the chart, is safe only while Belay's HelmChartConfig exists.
+fn add_guard_advice(entry: &mut LeftOpen, guarded: &[String]) {
+    let chart = entry.name.replacen("/helm-install-", "/", 1);
+    if let Some((namespace, name)) = chart.split_once('/').filter(|_| guarded.contains(&chart)) {
+        entry.next = format!(
+            "keep the HelmChartConfig {name}, which stops K3s from uninstalling the chart. Fix the cause, then retry: \
+             `k3s kubectl -n {namespace} delete secret -l 'owner=helm,name={name},status=failed'; \
+             k3s kubectl -n {namespace} delete job helm-install-{name}`"
+        );
+    }
 }
 
 async fn exposed_services(cluster: &mut ClusterAccess, expected: &Expectation) -> Vec<LeftOpen> {

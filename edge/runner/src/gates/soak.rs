@@ -73,6 +73,7 @@ pub async fn soak(
                     if expected.is_earlier {
                         super::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact)
                             .await?;
+                        compare_objects(session, gate_states, step, &expected, recorder).await?;
                     }
                     impact.posture = compare_posture(session, gate_states, step, &expected, recorder).await?;
                     let restarts =
@@ -114,6 +115,21 @@ async fn ask_rare_probes(
     let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);
     for gate in [GateName::Network, GateName::Routes].into_iter().filter(|gate| step.gates.contains(gate)) {
         ask_until_yes(session, gate_states, (step, gate), expected, recorder, &mut waiting).await?;
+    }
+    Ok(())
+}
+
+/// In a rollback, the rounds do not wait for the charts, whose downgrade may delete a CRD.
+async fn compare_objects(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    expected: &Expectation,
+    recorder: &mut Recorder,
+) -> Taken<()> {
+    if step.gates.contains(&GateName::UserObjects) {
+        let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);
+        ask_until_yes(session, gate_states, (step, GateName::UserObjects), expected, recorder, &mut waiting).await?;
     }
     Ok(())
 }

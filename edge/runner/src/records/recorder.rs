@@ -285,6 +285,10 @@ impl Recorder {
         self.shared_states.has_any_done(kind)
     }
 
+    pub fn has_any_node_begun(&self, kind: StepKind) -> bool {
+        self.shared_states.has_any_begun(kind)
+    }
+
     /// How the run of this node is about to end, and why.
     pub fn coming_end(&self) -> Option<(EndState, String)> {
         if let Command::End { state, why } = self.state.next(&self.plan) { Some((state, why)) } else { None }

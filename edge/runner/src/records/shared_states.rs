@@ -108,6 +108,10 @@ impl SharedStates {
         self.lock().iter().any(|(node, state)| state.is_done(&format!("{node}.{kind}")))
     }
 
+    pub(crate) fn has_any_begun(&self, kind: StepKind) -> bool {
+        self.lock().iter().any(|(node, state)| state.has_begun(&format!("{node}.{kind}")))
+    }
+
     pub(crate) fn do_all_end_well(&self) -> bool {
         let states = self.lock();
         let mut next = self.plan.nodes.iter().filter_map(|plan| Some(states.get(plan.node())?.next(plan)));

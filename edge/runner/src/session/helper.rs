@@ -107,6 +107,7 @@ pub(super) fn node_target(plan: &NodePlan, before: &Facts) -> Result<(NodeTarget
         new_version: plan.to.clone(),
         timeout_stop: node.timeout_stop,
         way_back: plan.way_back.class,
+        verifies_data: plan.verifies_data,
         database: node.database.clone(),
         program_dir: node_facts.and_then(|facts| facts.program_dir.clone()),
         lacked: node_facts

@@ -18,6 +18,8 @@ pub struct NodeInfo {
     pub is_clone: bool,
     /// What the upgrade does to K3s' add-ons.
     pub add_ons: Option<AddOns>,
+    /// The charts that the run protects from a reinstall.
+    pub guarded_charts: Vec<String>,
 }
 
 impl NodeInfo {

@@ -13,6 +13,7 @@ use crate::session::{Session, link_fault};
 use crate::steps::changed::add_changed;
 use crate::steps::disturbed::add_disturbed;
 use crate::steps::drain::may_be_cordoned;
+use crate::steps::guard_charts::guard_after_start;
 use crate::steps::{Take, vitals};
 
 impl Take for Gate {
@@ -26,6 +27,7 @@ impl Take for Gate {
         if recorder.plan().goal != Goal::Reboot {
             watch_dns(session, recorder).await;
         }
+        guard_after_start(session, recorder).await?;
         session.must_lift_cordon = may_be_cordoned(recorder);
         let mut expected = match recorder.proofs_for_gates() {
             Err(unreadable) if recorder.state().turn().is_some() => {

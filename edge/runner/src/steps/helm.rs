@@ -6,13 +6,14 @@ use std::time::Duration;
 use belay_cluster::{ClusterError, Reinstall};
 use belay_engine::Fault;
 use belay_facts::Span;
-use belay_plan::{Goal, WayClass};
+use belay_plan::Goal;
 use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
 use crate::session::Session;
 use crate::session::short_deadlines::shortened_in_tests;
 use crate::steps::drain::is_going_down;
+use crate::steps::guard_charts::keeps_data_in_rollback;
 use crate::steps::wait::{GaveUp, Wait};
 
 const MAX_WAIT: Span = Span::seconds(10 * 60);
@@ -28,7 +29,7 @@ const POLL: Duration = Duration::from_millis(500);
 pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result<(), Fault> {
     let (plan, cluster) = (recorder.plan(), session.cluster.before.cluster.as_ref());
     let goes_back = recorder.state().turn().is_some() || plan.goal == Goal::Restore;
-    let drops_data = goes_back && matches!(plan.way_back.class, WayClass::Keep | WayClass::Aside);
+    let drops_data = goes_back && !keeps_data_in_rollback(recorder);
     if session.lacks_api() || drops_data || cluster.and_then(|it| it.charts.as_ref()).is_none_or(Vec::is_empty) {
         return Ok(());
     }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use belay_engine::Fault;
 use belay_node::LinkError;
-use belay_plan::{Step, StepKind};
+use belay_plan::{Goal, Step, StepKind};
 use belay_steps::{Images, ImagesProof, Op};
 use belay_wire::{Progress, Reply, StepProbe, Way};
 
 use crate::gates::GateStates;
 use crate::records::recorder::Recorder;
-use crate::records::step_error::Taken;
+use crate::records::step_error::{StepError, Taken};
 use crate::session::{Session, link_fault};
 use crate::steps::Take;
 use crate::steps::on_node::read_answer;
@@ -26,7 +26,18 @@ impl Take for Images {
         step: &Step,
         recorder: &mut Recorder,
     ) -> Taken<ImagesProof> {
-        add_images(session, step, recorder).await
+        match add_images(session, step, recorder).await {
+            // A registry must not hold up a rollback.
+            Err(StepError::Failed(fault))
+                if recorder.plan().goal == Goal::Restore
+                    && fault.kind.is_worth_retrying()
+                    && !fault.kind.leaves_outcome_unknown() =>
+            {
+                let left = wanted_images(session).map(|images| images.wanted).unwrap_or_default();
+                Ok(ImagesProof { added: Vec::new(), left, says: fault.message })
+            }
+            result => result,
+        }
     }
 }
 
@@ -54,6 +65,7 @@ async fn add_images(session: &mut Session, step: &Step, recorder: &mut Recorder)
 /// Repeats `images`, because a node may have waited long for its turn. An archive without a list has nothing to look for.
 pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> Taken<()> {
     let step = recorder.plan().steps().find(|step| step.kind == StepKind::Images).cloned();
+    let step = step.filter(|_| recorder.plan().goal != Goal::Restore);
     let Some(step) = step.filter(|_| wanted_images(session).is_some_and(|images| !images.wanted.is_empty())) else {
         return Ok(());
     };

@@ -51,7 +51,7 @@ pub(super) fn node_request(session: &Session, step: &Step, seen: u64) -> Option<
         plan: session.plan,
         reserve: reserved_bytes(session),
         artifact: artifact.map(|artifact| ArtifactSpec { tag, digest: artifact.sha256, size: artifact.size }),
-        artifact_on_node: restore.map(|restore| restore.binary.clone()),
+        artifact_on_node: restore.map(|restore| restore.binary.clone()).filter(|path| !path.is_empty()),
         images: wanted_images(session),
         lease: step.lease,
         reason: session.backup_reason,

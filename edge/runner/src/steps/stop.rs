@@ -9,6 +9,7 @@ use crate::records::step_error::Taken;
 use crate::session::Session;
 use crate::steps::Take;
 use crate::steps::drain::ensure_still_drained;
+use crate::steps::guard_charts::delete_failed_revisions;
 use crate::steps::helm::wait_for_helm;
 use crate::steps::on_node::take_on_node;
 use crate::steps::quorum::ensure_fresh_quorum;
@@ -18,6 +19,7 @@ impl Take for Stop {
         ensure_still_drained(session, step, recorder).await?;
         // A job may have begun again since `baseline`.
         wait_for_helm(session, recorder).await?;
+        delete_failed_revisions(session, recorder).await?;
         if session.is_member() {
             ensure_fresh_quorum(session, step, recorder).await?;
         }

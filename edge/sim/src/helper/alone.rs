@@ -146,6 +146,24 @@ impl<'w> Alone<'w> {
     }
 
     fn go_back(&mut self) -> Result<(), Fault> {
+        match self.exchange() {
+            Err(fault) if fault.kind == FaultKind::Refused && self.world.shape.plan.verifies_data => {
+                self.turn_to_copy(fault)?;
+                self.exchange()
+            }
+            result => result,
+        }
+    }
+
+    fn turn_to_copy(&mut self, cause: Fault) -> Result<(), Fault> {
+        self.run = remember(self.world).map_err(|_| fault(FaultKind::Failed, "the node's journal is gone"))?;
+        if self.run.fell(true) || self.run.kept.is_none() {
+            return Err(cause);
+        }
+        self.note(NodeEvent::Turned { seen: 0, class: WayClass::Keep })
+    }
+
+    fn exchange(&mut self) -> Result<(), Fault> {
         let seen = self.run.turned.unwrap_or(0);
         let binary = self.world.is_binary();
         if self.run.swap_intended && self.run.put_back_plan.is_none() && self.run.restore_plan.is_none() {
@@ -186,15 +204,13 @@ impl<'w> Alone<'w> {
             let class = self.world.shape.plan.way_back.class;
             self.note(NodeEvent::Turned { seen: 0, class })?;
         }
-        let mut done = self.go_back().and_then(|()| self.bring_up());
-        if done.as_ref().is_err_and(|fault| fault.kind != FaultKind::Human) && binary {
-            self.run = remember(self.world).map_err(|_| fault(FaultKind::Failed, "the node's journal is gone"))?;
-            if !self.run.fell(binary) && self.run.kept.is_some() {
-                self.note(NodeEvent::Turned { seen: 0, class: WayClass::Keep })?;
-                done = self.go_back().and_then(|()| self.bring_up());
+        match self.go_back().and_then(|()| self.bring_up()) {
+            Err(fault) if fault.kind != FaultKind::Human && binary => {
+                self.turn_to_copy(fault)?;
+                self.go_back().and_then(|()| self.bring_up())?;
             }
+            result => result?,
         }
-        done?;
         self.note(NodeEvent::GuardDone)
     }
 

@@ -7,6 +7,7 @@ use belay_facts::{Mutant, mutated};
 use belay_journal::{Disk as _, DiskFile as _, Durable};
 
 use super::{Found, Helper, fault, on_disk};
+use crate::datastore::Schema;
 use crate::node_run::{Before, Exchange, Kept, Proof};
 use crate::places;
 use crate::world::{Hand, Version};
@@ -66,6 +67,11 @@ impl Helper<'_> {
             }
             Some(at) => {
                 let untouched = (at == Version::New).then(|| self.world.is_binary() && !self.has_lived());
+                let is_damaged =
+                    self.world.datastore(places::SERVER).is_some_and(|data| data.schema == Schema::Migrated);
+                if untouched == Some(false) && self.world.shape.plan.verifies_data && is_damaged {
+                    return Err(fault(FaultKind::Refused, "the new version has damaged the data"));
+                }
                 Ok(Before::Ran { new_ran, untouched })
             }
             None => Err(fault(FaultKind::Human, "the binary is neither of the two")),

@@ -33,7 +33,7 @@ impl World {
         if marked {
             self.violate(Invariant::NoHalfRestored, "K3s started while the marker was set");
         }
-        let restores = self.shape.plan.goal == Goal::Restore;
+        let restores = self.shape.restores_data();
         let fits = match (version, data.schema) {
             (Version::Old, Schema::Before) => true,
             (Version::New, Schema::Earlier) => restores,

@@ -143,7 +143,7 @@ impl Scenario {
                 let committed: Vec<&NodePlan> = run.nodes.iter().collect();
                 let (before, now) = (given::facts(servers, OLD), given::facts(servers, NEW));
                 let nodes = nodes_to_roll_back(&committed, Some(&before), &now, &[]).unwrap();
-                Some(given::going_back(servers, &nodes).plan_binaries().unwrap())
+                Some(given::going_back(servers, &nodes).plan_binaries(None).unwrap())
             }
             Task::RestoreRows => {
                 let (mut back, backup) = given::database_and_backup(servers);

@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 
 use belay_facts::Span;
-use belay_operations::request::RollbackOptions;
-use belay_operations::{Mode, Request};
+use belay_operations::request::{RollbackData, RollbackOptions, RollbackRisk};
+use belay_operations::{Error, Mode, Request};
 
 use super::shared::{BackupTo, ConsentArgs, EncryptArgs, IdentityArgs, NodesArgs};
+use super::upgrade::RollbackMode;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RollbackOptionArgs {
@@ -32,6 +33,8 @@ impl RollbackOptionArgs {
         (
             request(RollbackOptions {
                 discard_writes_since,
+                data: RollbackData::Unspecified,
+                accept: Vec::new(),
                 soak,
                 nodes: nodes.into(),
                 encrypt_to: encrypt.encrypt_to,
@@ -54,13 +57,54 @@ fn parse_discard_time(text: &str) -> Result<jiff::Timestamp, String> {
 pub struct RollbackArgs {
     /// The run, such as 2026-11-23-3fa9 [default: the last one that can be rolled back]
     run: Option<String>,
+    /// How to roll back a single server after the commit. binary-only keeps the data. restore-datastore lists the writes
+    /// that it would discard, and needs --discard-writes-since [default: a terminal offers binary-only; a script only
+    /// gets that list]
+    #[arg(long, value_enum, value_name = "MODE")]
+    rollback_mode: Option<RollbackMode>,
+    /// Accept this risk of keeping the data across a minor version; repeatable
+    #[arg(long, value_enum, value_name = "RISK", value_delimiter = ',')]
+    accept: Vec<Risk>,
     #[command(flatten)]
     pub back: RollbackOptionArgs,
 }
 
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Risk {
+    UnservedObjects,
+    DisabledFeatures,
+    FailedRehearsal,
+}
+
+impl From<Risk> for RollbackRisk {
+    fn from(risk: Risk) -> Self {
+        match risk {
+            Risk::UnservedObjects => Self::UnservedObjects,
+            Risk::DisabledFeatures => Self::DisabledFeatures,
+            Risk::FailedRehearsal => Self::FailedRehearsal,
+        }
+    }
+}
+
 impl RollbackArgs {
-    pub fn request(self) -> (Request, Mode) {
-        self.back.request(|back| Request::Rollback { run: self.run, back })
+    pub fn request(self, is_terminal: bool) -> Result<(Request, Mode), Error> {
+        let discards = self.back.discard_writes_since.is_some();
+        let data = match self.rollback_mode {
+            Some(RollbackMode::BinaryOnly) if discards => {
+                return Err(Error::usage(
+                    "--rollback-mode binary-only keeps the data, and --discard-writes-since discards it",
+                )
+                .with_hint("omit one of them"));
+            }
+            Some(RollbackMode::BinaryOnly) => RollbackData::Keep,
+            Some(RollbackMode::RestoreDatastore) => RollbackData::Restore,
+            None if is_terminal && !discards && !self.back.consent.yes => RollbackData::Offer,
+            None => RollbackData::Unspecified,
+        };
+        let accept = self.accept.into_iter().map(Into::into).collect();
+        Ok(self
+            .back
+            .request(|back| Request::Rollback { run: self.run, back: RollbackOptions { data, accept, ..back } }))
     }
 }
 

@@ -18,7 +18,7 @@ fn request(line: &str) -> (Request, Mode) {
         Command::Apply(args) => args.request(),
         Command::Backup(args) => args.request(),
         Command::Resume(args) => args.request(),
-        Command::Rollback(args) => args.request(),
+        Command::Rollback(args) => args.request(false).unwrap(),
         Command::Restore(args) => args.request(),
         Command::Rehearse(args) => args.request().unwrap(),
         other => panic!("{other:?}"),
@@ -68,11 +68,11 @@ fn the_options_of_an_upgrade_reach_its_request() {
     let usual = upgrade("stable");
     assert_eq!(
         (usual.soak, usual.way_back, usual.at_once, usual.follow_ups.len()),
-        (Span::seconds(60), WayClass::Keep, belay_plan::AtOnce::Nodes(1), 4)
+        (Span::seconds(60), None, belay_plan::AtOnce::Nodes(1), 4)
     );
     let mut wanted = Upgrade {
         at_once: belay_plan::AtOnce::Nodes(3),
-        way_back: WayClass::Binary,
+        way_back: Some(WayClass::Binary),
         objects: Some(Objects::Latest),
         ..usual
     };
@@ -88,6 +88,28 @@ fn the_options_of_an_upgrade_reach_its_request() {
 }
 
 #[test]
+fn only_a_terminal_is_offered_a_rollback_that_it_has_not_asked_for() {
+    use belay_operations::request::RollbackData::{Keep, Offer, Restore, Unspecified};
+    let discards = "--discard-writes-since 2026-11-23T16:40:02Z";
+    for (options, is_terminal, data) in [
+        ("", false, Some(Unspecified)),
+        ("", true, Some(Offer)),
+        ("--yes", true, Some(Unspecified)),
+        (discards, true, Some(Unspecified)),
+        ("--rollback-mode binary-only", false, Some(Keep)),
+        ("--rollback-mode restore-datastore", true, Some(Restore)),
+        (&format!("--rollback-mode binary-only {discards}"), false, None),
+    ] {
+        let Command::Rollback(args) = parse(&format!("belay rollback {options}")).unwrap().command else { panic!() };
+        let found = match args.request(is_terminal) {
+            Ok((Request::Rollback { back, .. }, _)) => Some(back.data),
+            _ => None,
+        };
+        assert_eq!(found, data, "{options}");
+    }
+}
+
+#[test]
 fn the_rollback_mode_accepts_the_released_flag_and_values_in_any_combination() {
     for flag in ["--rollback-mode", "--way-back"] {
         for (value, class) in [
@@ -97,10 +119,10 @@ fn the_rollback_mode_accepts_the_released_flag_and_values_in_any_combination() {
             ("binary", WayClass::Binary),
         ] {
             let options = format!("stable {flag} {value}");
-            assert_eq!(upgrade(&options).way_back, class, "{options}");
+            assert_eq!(upgrade(&options).way_back, Some(class), "{options}");
             let command = parse(&format!("belay plan {options}")).unwrap().command;
             let Command::Plan(plan) = command else { panic!("no plan") };
-            assert_eq!(plan.make.request().unwrap().way_back, class, "{options}");
+            assert_eq!(plan.make.request().unwrap().way_back, Some(class), "{options}");
         }
         assert!(parse(&format!("belay upgrade --to stable {flag} untouched")).is_err());
     }
@@ -114,10 +136,10 @@ fn the_help_has_only_the_current_rollback_modes_and_what_they_do_with_writes() {
         let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
         for words in [
             "--rollback-mode <MODE>",
-            "[default: restore-datastore]",
+            "[default: binary-only where it is safe; the plan says which]",
             "[possible values: restore-datastore, binary-only]",
             "discards all writes made since K3s was stopped (the report lists them, and a copy is kept)",
-            "binary-only restores only the previous binary and keeps those writes",
+            "binary-only restores the previous binary and keeps the data",
         ] {
             assert!(help.contains(words), "{words}: {help}");
         }

@@ -73,13 +73,12 @@ pub struct PlanArgs {
     /// How long all health checks must keep passing before the run commits
     #[arg(long, value_name = "TIME", default_value = SOAK)]
     pub soak: Span,
-    /// How to roll back a single server after the new version has run. restore-datastore restores the previous binary
-    /// and the datastore: it discards all writes made since K3s was stopped (the report lists them, and a copy is
-    /// kept). binary-only restores only the previous binary and keeps those writes; if a health check then fails, Belay
-    /// falls back to restore-datastore. binary-only requires that Kubernetes, etcd, kine and containerd stay on their
-    /// minor versions
-    #[arg(long, alias = "way-back", value_enum, value_name = "MODE", default_value_t = RollbackMode::RestoreDatastore)]
-    pub rollback_mode: RollbackMode,
+    /// How to roll back a single server after the new version has run. binary-only restores the previous binary and keeps
+    /// the data, unless that is damaged or cannot be served. restore-datastore also restores the datastore: it discards
+    /// all writes made since K3s was stopped (the report lists them, and a copy is kept) [default: binary-only where it
+    /// is safe; the plan says which]
+    #[arg(long, alias = "way-back", value_enum, value_name = "MODE")]
+    pub rollback_mode: Option<RollbackMode>,
     /// Where to read the cluster's objects. latest: from the newest backup or snapshot of the last 24 hours. Without this
     /// option, and with now: from the live datastore
     #[arg(long, value_enum, value_name = "WHICH", num_args = 0..=1, require_equals = true,
@@ -122,7 +121,7 @@ impl PlanArgs {
             allows_hops: false,
             plan_file: self.out,
             soak: self.soak,
-            way_back: self.rollback_mode.into(),
+            way_back: self.rollback_mode.map(Into::into),
             objects: self.objects.map(Into::into),
             restart: RestartChoice::read(&self.restart).map_err(|why| Error::usage(format!("--restart: {why}")))?,
             nodes: self.nodes.into(),

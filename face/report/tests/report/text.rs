@@ -196,8 +196,8 @@ fn the_plan_of_class_binary_explains_its_way_back() {
     let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "restores only the previous binary, and keeps the data (about 20 s).",
-        "both releases have Kubernetes 1.35, etcd 1.2, kine 1.2, containerd 1.2",
-        "A rollback copy is still taken, and is restored if a health check fails after the binary was rolled back",
+        "both releases have Kubernetes 1.35",
+        "Belay then restores the rollback copy",
         "discards nothing, unless",
         "possible until the commit",
     ] {

@@ -1,7 +1,7 @@
 //! Tests the order of the ways back, and what happens if a user asks to go back.
 
 use belay_engine::{Command, EndState, Event, FaultKind, RunState, TurnCause};
-use belay_plan::Reached;
+use belay_plan::{GateName, NodePlan, Reached};
 
 use super::model::{Binary, Fate, Life, binary, fault, live, live_on, made, turns};
 
@@ -43,6 +43,32 @@ fn the_kept_copy_is_put_back_if_a_gate_says_no_after_a_swap_back() {
     fates.extend([Fate::Fails; 3]);
     let (_, end, records) = live_on(&plan, (false, false), &fates);
     assert_eq!((end, turns(&records).len()), (EndState::NeedsHuman, 2), "{:?}", records.last());
+}
+
+/// A plan of an earlier Belay restores the copy after any failed health check.
+#[test]
+fn only_a_health_check_of_k3s_itself_leads_to_the_copy() {
+    let (_, _, records) = live_on(&binary(), (false, false), &[]);
+    let failed = records
+        .iter()
+        .rposition(|r| matches!(&r.event, Event::Outcome { step, .. } if step == "n1.back.gate"))
+        .unwrap();
+    for (name, verifies_data, restores) in [
+        (GateName::Readyz, true, true),
+        (GateName::Datastore, true, true),
+        (GateName::Workloads, true, false),
+        (GateName::Workloads, false, true),
+    ] {
+        let plan = NodePlan { verifies_data, ..binary() };
+        let mut state = RunState::replay(&plan, &records[..failed]).unwrap();
+        let answer = serde_json::json!({ "name": name, "verdict": "no", "says": "test", "after": "1s" });
+        let mut gate = records[failed].clone();
+        gate.event = Event::Gate { step: "n1.back.gate".into(), answer: serde_json::from_value(answer).unwrap() };
+        for record in [&gate, &records[failed]] {
+            state.apply(&plan, record).unwrap();
+        }
+        assert_eq!(matches!(state.next(&plan), Command::Turn { .. }), restores, "{name}");
+    }
 }
 
 /// Only class `binary` has a second way back, and only after the new version was started.

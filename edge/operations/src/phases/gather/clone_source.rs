@@ -70,7 +70,7 @@ async fn read_server(context: &Context) -> Result<Facts, Error> {
 
 /// A clone makes systemd read all units again. That would put an untried edit of K3s' unit into effect, and hide it from the
 /// rule that blocks an upgrade because of it.
-fn ensure_unit_is_loaded(facts: &Facts) -> Result<(), Error> {
+pub fn ensure_unit_is_loaded(facts: &Facts) -> Result<(), Error> {
     let mut units = facts.nodes.iter().filter_map(|node| node.unit.as_ref());
     let Some(unit) = units.find(|unit| unit.needs_reload == Some(true)) else { return Ok(()) };
     Err(Error::refused(format!("{} was edited, and systemd has not reloaded it yet", unit.name))

@@ -7,7 +7,7 @@ use belay_wire::{FaultKind, Mutation, Reply, StepProbe, Way};
 use serde_json::{Value, json};
 
 use super::{BACKUPS, boot_id, fault};
-use crate::cluster::{Cluster, binary};
+use crate::cluster::{Cluster, Defect, binary};
 
 /// Each file of a mock backup contains its own name.
 pub fn backup_files(cluster: &Cluster) -> [&'static str; 3] {
@@ -30,12 +30,19 @@ pub fn answer(cluster: &mut Cluster, name: &str, mutation: &Mutation) -> Reply {
     if let Some(proof) = node.proofs.get(&key) {
         return Reply::Done { step, proof: proof.clone() };
     }
+    if matches!(mutation.op, Op::SwapBack(_))
+        && mutation.target.verifies_data
+        && cluster.defect == Some(Defect::DamagesData)
+    {
+        return fault(FaultKind::Refused, "the datastore is corrupt");
+    }
     let had_quorum = cluster.old_cluster_has_quorum();
     let proof = take(cluster, name, mutation);
     cluster.reconcile();
     cluster.node(name).proofs.insert(key, proof.clone());
     cluster.changes.push(format!("{name} {step}"));
     cluster.reads.after.clone_from(&mutation.step);
+    cluster.run_script();
     if matches!(mutation.op, Op::Restore(_)) && cluster.has_etcd && cluster.old_cluster_has_quorum() {
         cluster.violations.push(format!("split brain: {name} was restored while the old cluster has its quorum"));
     }
@@ -69,8 +76,11 @@ fn take(cluster: &mut Cluster, name: &str, mutation: &Mutation) -> Value {
         of: Some(Box::new(target.clone())),
         about: AboutBackup::default(),
     };
-    if matches!(mutation.op, Op::Restore(_)) {
-        cluster.objects.extend(cluster.restored_objects.clone());
+    match mutation.op {
+        Op::Restore(_) => cluster.objects.extend(cluster.restored_objects.clone()),
+        Op::Keep(_) => cluster.kept_objects = cluster.objects.clone(),
+        Op::PutBack(_) => cluster.objects = cluster.kept_objects.clone(),
+        _ => {}
     }
     let node = cluster.node(name);
     let (ending_boot, mut digest) = (boot_id(node), target.new);

@@ -1,0 +1,45 @@
+//! Examines the stopped datastore before an earlier version starts on it. It needs no API, so it also serves the rollback
+//! watchdog, and a K3s that no longer starts (ADR 0052).
+
+use belay_wire::Fault;
+
+use crate::backups::confirmed::why_copy_is_short;
+use crate::datastore::Datastore;
+use crate::datastore::damage::{Keys, find_damage};
+use crate::datastore::helm::find_reinstall;
+use crate::datastore::home::Home;
+use crate::files::fault::{Attempt as _, refused, with_hint};
+use crate::node::step::Step;
+
+/// The refusal leads to the rollback copy. If that cannot be used, the live data is the better chance.
+pub(crate) fn refuse_damaged_data(step: &Step<'_>) -> Result<(), Fault> {
+    let (run, kind) = (step.run(), step.target().datastore);
+    let Some(kept) = run.kept.as_ref().filter(|_| step.target().verifies_data && why_copy_is_short(run).is_none())
+    else {
+        return Ok(());
+    };
+    let Ok(copy) = Datastore::of_home(&Home::copied(&kept.path, kept.apart.as_ref()), kind) else { return Ok(()) };
+    let Ok(copy) = Keys::read(&copy) else { return Ok(()) };
+    let found = Datastore::of_home(&step.home(), kind).and_then(|live| {
+        let live = Keys::read(&live)?;
+        match find_damage(&copy, &live)? {
+            None => find_reinstall(Some(&copy), &live),
+            damage => Ok(damage),
+        }
+    });
+    let why = found.unwrap_or_else(|error| Some(format!("the datastore cannot be read: {error}")));
+    why.map_or(Ok(()), |why| Err(refused(why)))
+}
+
+/// For a manual rollback, whose coordinator had no API to delete the failed revisions.
+pub(crate) fn refuse_reinstall(step: &Step<'_>) -> Result<(), Fault> {
+    let target = step.target();
+    if !target.verifies_data || target.new_version >= target.old_version {
+        return Ok(());
+    }
+    let found =
+        Datastore::of_home(&step.home(), target.datastore).and_then(|live| find_reinstall(None, &Keys::read(&live)?));
+    let hint = "restore the datastore instead. If this run is still open, end it with `belay abandon`. Then specify the \
+                upgrade's run: belay rollback RUN --rollback-mode restore-datastore";
+    found.attempt(|| "the Helm releases could not be read")?.map_or(Ok(()), |why| Err(with_hint(refused(why), hint)))
+}

@@ -1,0 +1,128 @@
+//! Plans the rollback of a run that has committed, as a new run (ADR 0008).
+
+use belay_engine::{EndState, RunState};
+use belay_facts::{CopyKind, Destination, Facts};
+use belay_plan::{GoingBack, NodePlan, Plan, joined_agents, nodes_to_roll_back};
+use belay_runner::RunDir;
+
+use super::joined_agents::add_binaries_of_joined;
+use super::loss::ensure_loss_is_confirmed;
+use super::restore::{read_cluster, read_earlier};
+use crate::context::Context;
+use crate::error::Error;
+use crate::logins::facts::add_other_nodes;
+use crate::logins::link::open_link;
+use crate::logins::options::NodeOptions;
+use crate::prepared::Prepared;
+use crate::readers::stored_copy::add_binaries;
+use crate::request::{Mode, RollbackData, RollbackOptions};
+
+/// The run that is rolled back.
+struct Committed<'a> {
+    plan: &'a Plan,
+    /// The plans of the nodes on which it has committed.
+    nodes: Vec<&'a NodePlan>,
+    facts: Option<Facts>,
+    server: Option<Destination>,
+}
+
+pub async fn prepare_committed(
+    context: &Context,
+    dir: &RunDir,
+    committed_at: jiff::Timestamp,
+    asked: &RollbackOptions,
+    mode: Mode,
+) -> Result<Prepared, Error> {
+    let (plan, states) = (dir.plan()?, dir.states()?);
+    let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
+    let nodes = plan.nodes.iter().filter(is_committed).collect();
+    let run = Committed { plan: &plan, nodes, facts: dir.facts("facts.json"), server: context.server_of(&plan) };
+    let mut back = read_cluster(run.server.as_ref(), asked, None).await?;
+    back.fill_unread_from(run.facts.clone());
+
+    let only_server = run.nodes.iter().find(|node| node.way_back.class.keeps_copy());
+    if only_server.is_none() && asked.data == RollbackData::Restore {
+        return Err(Error::usage(format!(
+            "run {} has no rollback copy of the datastore, so its rollback keeps the data",
+            plan.id
+        ))
+        .with_hint(format!("to restore the datastore from its backup: belay restore {}", plan.id)));
+    }
+    let changed_server = only_server.filter(|_| back.takes_data_back(&run.nodes));
+    let obstacle = changed_server.and_then(|server| back.ensure_data_can_stay(server, run.facts.as_ref()).err());
+    let chart_risk = run.nodes.iter().find(|node| node.has_api()).and_then(|server| back.chart_risk(server));
+    let can_keep_data = changed_server.is_some() && obstacle.is_none() && chart_risk.is_none();
+    let keeps_data = match asked.data {
+        RollbackData::Keep => obstacle.map_or(Ok(true), Err)?,
+        RollbackData::Offer if changed_server.is_some() => can_keep_data,
+        _ => changed_server.is_none() && !plan.is_single_server(),
+    };
+    if keeps_data || !plan.is_single_server() {
+        add_agents_and_members(context, &mut back, &run, asked, keeps_data).await?;
+    }
+    if keeps_data {
+        back.warnings.extend(chart_risk.filter(|_| changed_server.is_some() || only_server.is_none()));
+        add_binaries(&mut back, changed_server.map(|server| server.node()).as_slice(), &plan.id).await?;
+        return plan_binaries(back, run);
+    }
+    let earlier = read_earlier(context, &mut open_link(run.server.as_ref()).await?, CopyKind::Kept, &plan.id).await?;
+    let rollback = back.plan_server(&earlier)?.with_add_ons_from_before(&plan, back.date);
+    ensure_loss_is_confirmed(context, &back, (&earlier.copy, committed_at), asked, mode).await.map_err(
+        |mut error| {
+            if can_keep_data {
+                let keep = format!(
+                    "to keep the data instead (recommended): belay rollback {} --rollback-mode binary-only",
+                    plan.id
+                );
+                // Scripts take the command that confirms the loss from the first hint.
+                error.hints.push(keep);
+            }
+            error
+        },
+    )?;
+    Ok(Prepared::new(rollback, back.facts))
+}
+
+fn plan_binaries(mut back: GoingBack, run: Committed<'_>) -> Result<Prepared, Error> {
+    let id = &run.plan.id;
+    if back.binaries.is_empty() {
+        return Err(Error::refused(format!("no node has a version from run {id} that can be rolled back"))
+            .with_hint(format!("see what the run did: belay report {id}")));
+    }
+    back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    let plan = back.plan_binaries(run.facts)?.with_add_ons_from_before(run.plan, back.date);
+    Ok(Prepared::new(plan.with_chart_guard(&back.facts, back.date), back.facts))
+}
+
+/// Logs in to the nodes that have no rollback copy, and finds their earlier binaries.
+async fn add_agents_and_members(
+    context: &Context,
+    back: &mut GoingBack,
+    run: &Committed<'_>,
+    asked: &RollbackOptions,
+    keeps_data: bool,
+) -> Result<(), Error> {
+    let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
+    let nodes = nodes_to_roll_back(&run.nodes, run.facts.as_ref(), &back.facts, &options.left_out())?;
+    let Some(cluster) = back.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
+        if !run.plan.is_single_server() {
+            let next = format!("Roll back the agents afterwards: belay rollback {}", run.plan.id);
+            back.warnings.push(format!("the API is not responding, so only the server is rolled back. {next}"));
+        }
+        return Ok(());
+    };
+    options.ensure_in_cluster(&cluster)?;
+    // A newer patch on an agent is harmless, so a plain rollback needs no login there.
+    let changes_minor = run.nodes.iter().any(|node| node.from.minor != node.to.minor);
+    let includes_joined =
+        keeps_data && (changes_minor || matches!(asked.data, RollbackData::Keep | RollbackData::Offer));
+    let joined = if includes_joined { joined_agents(run.plan, &back.facts, &options.left_out()) } else { Vec::new() };
+    let joined: Vec<String> = joined.into_iter().map(|node| node.name.clone()).collect();
+    let known = back.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
+    let wanted: Vec<&str> =
+        nodes.iter().copied().chain(joined.iter().map(String::as_str)).chain([known.as_str()]).collect();
+    back.ssh =
+        add_other_nodes(&options.for_nodes(&wanted, run.plan, &cluster), &mut back.facts, run.server.as_ref()).await?;
+    add_binaries(back, &nodes, &run.plan.id).await?;
+    add_binaries_of_joined(context, back, &joined, run.plan).await
+}
