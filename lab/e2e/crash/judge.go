@@ -239,12 +239,14 @@ func (g *game) audited() {
 func (g *game) dropped() string {
 	goal := g.s.Goal
 	switch {
+	case goal.Data && !g.putBack():
+		return ""
 	case goal.Before != nil && g.r.End == "committed":
 		return goal.To.Tag
 	case goal.Before != nil && g.r.End == "restored":
 		// A rollback that was taken back: what the old version wrote once it was live again.
 		return Old.Tag
-	case goal.Before == nil && g.r.End == "restored" && (!goal.Data || g.putBack()):
+	case goal.Before == nil && g.r.End == "restored":
 		return goal.To.Tag
 	}
 	return ""

@@ -53,6 +53,8 @@ type badRelease struct {
 	green bool
 	// leaves is a command in the node that shows that the fault was there.
 	leaves string
+	// discards: the rollback copy is restored.
+	discards bool
 }
 
 // lost shows, after the way back, what the bad release had put below its
@@ -79,14 +81,13 @@ var badReleases = []badRelease{
 	// The box's own config.yaml has a key that the target knows no longer.
 	{spec: bad.Spec{Kind: bad.RefusesKey, Key: "disable-helm-controller"}, step: "n1.start", words: "-disable-helm-controller"},
 	// Green in everything; only who the cluster is gives it away.
-	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "UID of kube-system", leaves: lost("db.lost")},
-	// The old release cannot read what the new one wrote: a way back that left
-	// the data in place would leave K3s down.
+	{spec: bad.Spec{Kind: bad.EmptyDatastore}, step: "n1.gate", gate: "identity", words: "UID of kube-system", leaves: lost("db.lost"), discards: true},
+	// The old release cannot read what the new one wrote, so the rollback falls back to the copy.
 	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled, Newer: true}, before: bad.RefusesNewer,
-		step: "n1.soak", gate: "invocation", words: crashed, leaves: lost("db/lab-newer")},
+		step: "n1.soak", gate: "invocation", words: crashed, leaves: lost("db/lab-newer"), discards: true},
 	// The datastore lies on another disk, and comes back there.
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Linked, step: "n1.soak", gate: "invocation", words: crashed},
-	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Mounted, step: "n1.soak", gate: "invocation", words: crashed},
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Linked, step: "n1.soak", gate: "invocation", words: crashed, discards: true},
+	{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, over: layout.Mounted, step: "n1.soak", gate: "invocation", words: crashed, discards: true},
 }
 
 func (row badRelease) name() string {
@@ -140,6 +141,9 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	if row.green {
 		x.wereGreen(look.stop(), noByGate(t, r.Report, row.gate, row.words).At)
 	}
+	if restored := r.Report.Lost != nil; restored != row.discards {
+		t.Errorf("the rollback copy was restored: %v, wanted %v", restored, row.discards)
+	}
 	x.servesFrom(old, from)
 	x.tidy()
 	x.judge(cutOf(x.journal()), r.Report, false)
@@ -150,7 +154,7 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	if row.leaves != "" {
 		labtest.Must(t, x.n, "sh", "-ec", row.leaves)
 	}
-	if written != nil && p.link == local {
+	if written != nil && row.discards && p.link == local {
 		x.getsLateWorkBack(r.Report)
 	}
 }
@@ -162,7 +166,11 @@ func (row badRelease) failsOn(x *box, to string) (r belay.Result, written []stri
 	if row.spec.After != whenKilled {
 		return x.run(3, "upgrade", "--to", to, "--soak", "5s", "--yes"), nil
 	}
-	x.soakingTo(to)
+	if row.over == layout.Plain {
+		x.soakingTo(to)
+	} else {
+		x.soakingTo(to, restoresDatastore)
+	}
 	written = x.writesLateWork()
 	x.followed()
 	labtest.Must(x.t, x.n, "systemctl", "kill", "--signal=KILL", "--kill-whom=main", "k3s")

@@ -13,7 +13,7 @@ import (
 	"belay.dev/lab/e2e/oracle"
 )
 
-// Two releases of one minor, with the same minors of etcd, kine and containerd.
+// Two releases of one minor.
 const (
 	patchFrom = "v1.36.3+k3s1"
 	patchTo   = "v1.36.3+k3s2"
@@ -49,14 +49,14 @@ func TestWayBackBinary(t *testing.T) {
 	need(t, patchFrom, patchTo)
 	inPlaces(t, []place{sqliteLocal, etcdLocal}, func(t *testing.T, p place) {
 		ways := labtest.Some(1, []func(*box){(*box).rolledBackByBinary, (*box).swapsBackAtTheBoot})
-		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).inTurn(append(ways, (*box).swapsBackByItself, (*box).losesObjectWithItsCRD)...)
+		newBoxOf(t, patchFrom, lab.Options{Datastore: p.datastore}, p.link).inTurn(append(ways, (*box).swapsBackByItself, (*box).rollsBackAfterTheCommit, (*box).losesObjectWithItsCRD)...)
 	})
 }
 
 func (x *box) rolledBackByBinary() {
 	t := x.t
 	x.witness()
-	p := x.soakingTo(patchTo, "--rollback-mode", "binary-only")
+	p := x.soakingTo(patchTo)
 	x.followed()
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func (x *box) swapsBackByItself() {
 	x.offerBad(bad.Spec{Kind: bad.NeverReady, Tag: patchTo})
 	x.hasShortDeadlines()
 	x.witness()
-	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "5s", "--yes", "--rollback-mode", "binary-only")
+	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "5s", "--yes")
 	x.wentBackBy(r.Report, "binary", "started")
 	x.serves(patchFrom)
 	x.tidy()
@@ -97,7 +97,7 @@ func (x *box) swapsBackAtTheBoot() {
 	t := x.t
 	x.needCrash()
 	x.witness()
-	p := x.soakingTo(patchTo, "--rollback-mode", "binary-only")
+	p := x.soakingTo(patchTo)
 	x.followed()
 	if err := p.Kill(t.Context()); err != nil {
 		t.Fatal(err)
@@ -123,38 +123,15 @@ func (x *box) swapsBackAtTheBoot() {
 	x.judge(oracle.Cut{}, r.Report, false)
 }
 
-// TestKeepFollowsBinary: the old release refuses the data that the new one
-// left. The stopped copy follows in the same run, and the report lists what
-// that lost.
-func TestKeepFollowsBinary(t *testing.T) {
-	t.Parallel()
-	need(t, patchFrom, patchTo)
-	x := newBoxOf(t, patchFrom, lab.Options{}, "")
-	old := badReleaseOf(t, bad.Spec{Kind: bad.RefusesNewer, Tag: patchFrom})
-	swap(t.Context(), t, x.n, old, patchFrom)
-	if err := k3s.Wait(t.Context(), x.n); err != nil {
-		t.Fatal(err)
-	}
-	x.settle()
-	x.offerBad(bad.Spec{Kind: bad.DiesAfter, After: 12 * time.Second, Newer: true, Tag: patchTo})
+// rollsBackAfterTheCommit: every write since the upgrade stays.
+func (x *box) rollsBackAfterTheCommit() {
 	x.witness()
-	r := x.run(3, "upgrade", "--to", patchTo, "--soak", "60s", "--yes", "--rollback-mode", "binary-only")
-	x.wentBackBy(r.Report, "keep", "started", "swapped-back")
-	if fall := r.Report.Fall; fall == nil || fall.Step == nil || *fall.Step != "n1.back.start" {
-		t.Errorf("why the stopped copy followed: %+v", fall)
-	}
-	t.Logf("verdict: %s API gap %s", r.Report.Verdict, r.Report.API.Sentence())
-	x.servesFrom(old, patchFrom)
+	x.run(0, "upgrade", "--to", patchTo, "--soak", "1s", "--yes")
+	x.followed()
+	before := x.sight()
+	r := x.run(0, "rollback", "--rollback-mode", "binary-only", "--soak", "1s")
+	x.serves(patchFrom)
 	x.tidy()
-	if v := x.judge(cutOf(x.journal()), r.Report, false); v.Lost == 0 {
-		t.Error("the oracle saw no write of the abandoned version")
-	}
-}
-
-// refusedBinary: another minor is no way back of class binary, and nothing is
-// touched. On real releases nothing else can be seen of the class.
-func (x *box) refusedBinary() {
-	next := "belay plan --to " + labtest.To
-	x.says(1, "Kubernetes changes from", next, "plan", "--to", labtest.To, "--rollback-mode", "binary-only")
-	x.says(1, "`binary-only` is not possible", next, "upgrade", "--to", labtest.To, "--yes", "--rollback-mode", "binary-only")
+	x.judgeReport(r.Report, oracle.Truth{Before: before})
+	x.judge(oracle.Cut{}, r.Report, false)
 }

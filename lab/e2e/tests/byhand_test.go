@@ -21,7 +21,7 @@ func TestK3sStartedByHandBetweenKeepAndSwap(t *testing.T) {
 	x.needCrash()
 	script, _ := x.scripts()
 	x.witness()
-	x.diesAfter(script.at(t, "outcome n1.keep"), "outcome n1.keep", "upgrade", "--to", labtest.To, "--soak", "10m", "--yes")
+	x.diesAfter(script.at(t, "outcome n1.keep"), "outcome n1.keep", "upgrade", "--to", labtest.To, "--soak", "10m", "--yes", restoresDatastore)
 	stale := x.journal()
 	if err := k3s.Start(t.Context(), x.n); err != nil {
 		t.Fatal(err)

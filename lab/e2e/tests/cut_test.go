@@ -1,6 +1,9 @@
 package tests
 
 import (
+	"slices"
+	"strings"
+
 	"belay.dev/lab/e2e/belay"
 	"belay.dev/lab/e2e/oracle"
 )
@@ -11,6 +14,9 @@ func cutOf(j belay.Journal) oracle.Cut {
 	var cut oracle.Cut
 	if j.Count("intent", "n1.start") == 0 {
 		return cut // the new version never ran: nothing may be missing
+	}
+	if hasKeptData(j) {
+		return cut
 	}
 	if r, ok := j.Find("intent", "n1.stop"); ok {
 		cut.Stop = r.At
@@ -31,4 +37,12 @@ func cutOf(j belay.Journal) oracle.Cut {
 		}
 	}
 	return cut
+}
+
+// hasKeptData says whether a rollback has replaced only the binary.
+func hasKeptData(j belay.Journal) bool {
+	has := func(step string) bool {
+		return slices.ContainsFunc(j, func(r belay.Record) bool { return strings.HasSuffix(r.Step, step) })
+	}
+	return has(".swap-back") && !has(".put-back")
 }

@@ -3,8 +3,6 @@ package tests
 import (
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -46,7 +44,7 @@ func TestCoordinatorPausedForLongerThanItsLease(t *testing.T) {
 	}
 	x.soonServes(labtest.To)
 	x.followed()
-	back := x.guarded(run)
+	x.guarded(run)
 	x.soonServes(labtest.From)
 
 	if err := p.Continue(t.Context()); err != nil {
@@ -67,9 +65,7 @@ func TestCoordinatorPausedForLongerThanItsLease(t *testing.T) {
 	}
 	x.tellsOfTheGuard(r)
 	x.tidy()
-	cut := cutOf(x.journal())
-	cut.Back = back
-	x.judge(cut, r.Report, false)
+	x.judge(oracle.Cut{}, r.Report, false)
 }
 
 // TestCoordinatorGoneForGood: kill -9 after `swap`, and nobody resumes. K3s is
@@ -109,11 +105,6 @@ func (x *box) tellsOfTheGuard(r belay.Result) {
 	}
 }
 
-var (
-	guardStarted = regexp.MustCompile(`"step":"guard","op":\{"op":"start"`)
-	wallOf       = regexp.MustCompile(`"wall":(\d+)`)
-)
-
 func isGuardDone(n *node.Node) bool {
 	return strings.Contains(textOf(n, belay.NodeState+"/runs/*/journal"), `"guard-done"`)
 }
@@ -142,32 +133,21 @@ func shortenLease(t *testing.T, nodes ...*node.Node) (restore func()) {
 }
 
 // guarded is waitForWatchdog with a short lease.
-func (x *box) guarded(run string) time.Time {
+func (x *box) guarded(run string) {
 	x.t.Helper()
 	defer shortenLease(x.t, x.n)()
-	return x.waitForWatchdog(run)
+	x.waitForWatchdog(run)
 }
 
-// waitForWatchdog waits until the guard of the node says that it is done, and gives the
-// time from which the old version could take writes.
-func (x *box) waitForWatchdog(run string) time.Time {
+// waitForWatchdog waits until the guard of the node says that it is done, and demands that it has started K3s.
+func (x *box) waitForWatchdog(run string) {
 	x.t.Helper()
 	var text string
 	labtest.Until(x.t, leaseIsOver, "the guard", func() bool {
 		text = textOf(x.n, belay.NodeState+"/runs/"+run+"/journal")
 		return strings.Contains(text, `"guard-done"`)
 	})
-	for line := range strings.Lines(text) {
-		if !guardStarted.MatchString(line) {
-			continue
-		}
-		if m := wallOf.FindStringSubmatch(line); m != nil {
-			wall, err := strconv.ParseInt(m[1], 10, 64)
-			if err == nil {
-				return time.UnixMilli(wall)
-			}
-		}
+	if !strings.Contains(text, `"step":"guard","op":{"op":"start"`) {
+		x.t.Errorf("the guard started nothing:\n%s", clip(text, 6000))
 	}
-	x.t.Errorf("the guard started nothing:\n%s", clip(text, 6000))
-	return time.Time{}
 }

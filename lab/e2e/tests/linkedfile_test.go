@@ -43,7 +43,7 @@ func TestALinkedDatabaseFileKeepsItsWrites(t *testing.T) {
 	}
 	x.offer(releases)
 	x.witness()
-	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes")
+	r := x.run(3, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes", restoresDatastore)
 	if r.Report == nil || r.Report.Lost == nil {
 		t.Fatalf("the stopped copy was not put back: %s", r)
 	}

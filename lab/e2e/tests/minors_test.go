@@ -144,7 +144,7 @@ func (x *box) etcdIs(minor string) {
 // files, which the old one refuses, and dies. The old one is back on its own.
 func TestBadReleaseOverAnotherMinorOfEtcd(t *testing.T) {
 	t.Parallel()
-	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: crashed}
+	dies := badRelease{spec: bad.Spec{Kind: bad.DiesAfter, After: whenKilled}, step: "n1.soak", gate: "invocation", words: crashed, discards: true}
 	keepsEtcd := func(h hop) bool { return h.from.etcd == h.to.etcd }
 	for _, h := range labtest.Some(1, slices.DeleteFunc(hopsOfTheWay(), keepsEtcd)) {
 		t.Run(h.from.etcd+" to "+h.to.etcd, func(t *testing.T) {

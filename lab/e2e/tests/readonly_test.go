@@ -8,6 +8,7 @@ import (
 	"belay.dev/lab/e2e/k3s"
 	"belay.dev/lab/e2e/lab"
 	"belay.dev/lab/e2e/labtest"
+	"belay.dev/lab/e2e/oracle"
 )
 
 // newBoxLikeFlatcar has its programs in /opt/bin. /usr/local has none, and is read-only, also after a boot.
@@ -44,14 +45,12 @@ func TestReadOnlyUsrLocal(t *testing.T) {
 	x.boot()
 	x.types("test ! -w /usr/local")
 	x.soonServes(labtest.To)
-	back := x.guarded(run)
+	x.guarded(run)
 	x.soonServes(labtest.From)
 	r := x.run(3, "resume")
 	x.tellsOfTheGuard(r)
 	x.tidy()
-	cut := cutOf(x.journal())
-	cut.Back = back
-	x.judge(cut, r.Report, false)
+	x.judge(oracle.Cut{}, r.Report, false)
 
 	x.run(0, upgrade...)
 	x.serves(labtest.To)

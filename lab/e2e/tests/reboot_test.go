@@ -125,13 +125,11 @@ func (x *box) decidedAlone(row reboot, run string) {
 		x.judge(oracle.Cut{}, nil, true)
 		return
 	}
-	back := x.guarded(run)
+	x.guarded(run)
 	x.soonServes(labtest.From)
 	r := x.run(3, "resume")
 	x.tellsOfTheGuard(r)
-	cut := cutOf(x.journal())
-	cut.Back = back
-	x.judge(cut, r.Report, false)
+	x.judge(oracle.Cut{}, r.Report, false)
 }
 
 // TestCommandsInTheFirstMinuteAfterABoot: each gives the answer that it would

@@ -10,11 +10,13 @@ import (
 	"belay.dev/lab/e2e/oracle"
 )
 
-// soaking begins an upgrade and returns in its soak, with the old version
-// stopped and the new one serving for a while.
+// restoresDatastore is for the tests of the rollback copy. By default a rollback keeps the data.
+const restoresDatastore = "--rollback-mode=restore-datastore"
+
+// soaking begins an upgrade whose rollback restores the datastore, and returns in its soak.
 func (x *box) soaking() *belay.Process {
 	x.t.Helper()
-	return x.soakingTo(labtest.To)
+	return x.soakingTo(labtest.To, restoresDatastore)
 }
 
 // soakingTo is soaking for another release, and with more arguments.

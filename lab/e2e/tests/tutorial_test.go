@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"cmp"
 	"os"
 	"regexp"
 	"strings"
@@ -24,28 +25,23 @@ func TestTutorial(t *testing.T) {
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		for line := range strings.Lines(block[1]) {
 			line = strings.Replace(strings.TrimSpace(line), " stable", " "+labtest.To, 1)
-			verb, exit := strings.Fields(line)[1], "0"
-			if line == "belay rollback" {
-				exit = "1" // it only lists what would be lost
-			} else if verb == "rollback" {
-				line = regexp.MustCompile(`belay rollback \S+ --discard-writes-since \S+`).FindString(printed[verb])
-			}
+			verb := strings.Fields(line)[1]
 			if verb == "upgrade" || verb == "rehearse" || verb == "rollback" {
 				line += " --soak 2s"
 			}
-			// `script` gives the command a terminal. Only an upgrade gets an answer there.
-			answer := map[bool]string{true: "echo yes", false: "true"}[verb == "upgrade"]
+			// `script` gives the command a terminal. A rollback across a minor version asks twice.
+			answer := cmp.Or(map[string]string{"upgrade": "echo yes", "rollback": "echo yes; echo yes"}[verb], "true")
 			typed := "(" + answer + "; until [ -e exit ]; do sleep 0.2; done) | TERM=dumb script -qc '" + line + "; echo $? >exit' /dev/null"
 			printed[verb] = x.types("rm -f exit", typed, "echo exit $(cat exit)")
 			t.Logf("%s\n%s", line, printed[verb])
-			expectWords(t, printed[verb], "exit "+exit)
+			expectWords(t, printed[verb], "exit 0")
 			if lines := strings.Count(printed[verb], "\n"); (verb == "status" || verb == "check") && lines > 25 {
 				t.Errorf("%s prints %d lines", line, lines)
 			}
 		}
 	}
 	expectWords(t, printed["upgrade"], "The plan is ready", "Enter yes")
-	expectWords(t, printed["rollback"], "Press Ctrl-C", "1 …")
+	expectWords(t, printed["rollback"], "and keep the data?")
 	expectWords(t, printed["status"], "All nodes are ready", labtest.From)
 	x.serves(labtest.From)
 }

@@ -1,7 +1,6 @@
 package tests
 
 import (
-	"strings"
 	"time"
 
 	"belay.dev/lab/e2e/labtest"
@@ -25,22 +24,16 @@ spec:
 	})
 }
 
-// losesObjectWithItsCRD does what a reinstall of a chart does. The rollback keeps the datastore, as that of one of several
-// servers does, so only the printed command brings the object back.
+// losesObjectWithItsCRD does what a reinstall of a chart does. That is damage, so the rollback copy brings the object back.
 func (x *box) losesObjectWithItsCRD() {
 	x.definesRoutes()
 	x.applies("{apiVersion: shop.example/v1, kind: Route, metadata: {name: wiki, namespace: shop}, spec: {host: wiki.test}}\n")
-	x.soakingTo(patchTo, "--rollback-mode", "binary-only")
+	x.soakingTo(patchTo)
 	x.kubectl("delete", "crd", "routes.shop.example", "--wait=false")
 	r := x.end(5 * time.Minute)
 	x.check(r, 3, "upgrade", "(a CRD is deleted)")
 	expectWords(x.t, causeOf(r), "Route shop/wiki")
-	_, command, found := strings.Cut(r.Report.Next[0], "from the run's backup: ")
-	if !found {
-		x.t.Fatalf("the report does not begin with the command: %q", r.Report.Next)
-	}
-	x.definesRoutes()
-	x.types(command)
+	x.wentBackBy(r.Report, "keep", "started", "swapped-back")
 	if host := x.kubectl("get", "routes.shop.example", "wiki", "-n", "shop", "-o", "jsonpath={.spec.host}"); host != "wiki.test" {
 		x.t.Errorf("the route is back with the host %q", host)
 	}

@@ -53,7 +53,9 @@ func TestVirtualMachine(t *testing.T) {
 	s.part("snapshot", func() { s.returnsToASnapshot(bad) })
 }
 
-func upgrade(to k3s.Release) string { return typed + "upgrade " + to.Tag + " --soak 0s --yes" }
+func upgrade(to k3s.Release) string {
+	return typed + "upgrade " + to.Tag + " --soak 0s --yes --rollback-mode restore-datastore"
+}
 
 func (s *server) hasHooks(names string) {
 	s.shell("cd /usr/share/belay/hooks; install -D -t /etc/belay/hooks.d " + names +
