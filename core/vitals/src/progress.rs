@@ -22,6 +22,8 @@ pub struct ChartState {
     pub unapplied: Option<String>,
     /// The UID of its job, if that has ended well.
     pub ended_job: Option<String>,
+    /// Its job had not completed when it was read, so Helm's record was not judged.
+    pub has_unfinished_job: bool,
 }
 
 impl ChartState {

@@ -116,6 +116,7 @@ fn state(chart: &DynamicObject, job: Option<&Job>, newest: Option<&Revision>) ->
         has_old_job: of_job.is_some_and(|of_job| !of_job.ends_with(source)),
         bad_record: newest.filter(|it| is_done && it.status != DEPLOYED).map(|it| it.status.clone()),
         ended_job: job.filter(|_| is_done).and_then(|job| job.uid()),
+        has_unfinished_job: job.is_some() && !is_done,
         ..ChartState::default()
     }
 }

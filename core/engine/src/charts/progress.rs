@@ -211,6 +211,13 @@ impl ChartGate {
         self.retries.get(job).is_none_or(|retries| *retries < REPEATS)
     }
 
+    /// Whether the job of a retry has yet to appear. Until then, the last deployed revision looks like a success.
+    pub fn awaits_retry(&mut self, chart: &ChartState, now: Duration) -> bool {
+        let has_job = chart.has_unfinished_job || chart.ended_job.is_some();
+        self.retries.contains_key(&chart.job)
+            && self.waited_for_charts(now) < if has_job { GONE_WITHIN } else { JOB_PATIENCE }
+    }
+
     /// The new job gets the whole time, and all of its failures count.
     pub fn note_repeat(&mut self, chart: &ChartState, now: Duration) {
         self.repeated.entry(chart.job.clone()).or_default().extend(chart.ended_job.clone());

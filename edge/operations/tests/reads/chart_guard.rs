@@ -135,3 +135,50 @@ fn a_release_that_keeps_failing_in_the_downgrade_stays_protected_and_is_named() 
         assert_eq!(ending.world.cluster.nodes[0].version, OLD);
     });
 }
+
+/// With `abort`, the job of a failed release completes.
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_job_that_completes_between_two_reads_does_not_hide_its_failed_release() {
+    in_sandbox(|| {
+        const COMPLETES_AFTER_A_READ: Change = |it| {
+            add_revision(it, 2, "failed");
+            let job = it.objects.get(&key("jobs", &format!("helm-install-{CHART}")));
+            let is_running = job.is_some_and(|job| job["status"]["conditions"][0]["type"] == "Running");
+            let was_read = matches!(it.reads.seen.as_slice(), [.., jobs, records]
+                if jobs.name.contains("/jobs") && records.name.contains("/secrets"));
+            if !is_running || was_read {
+                end_job(it, "Complete");
+            }
+        };
+        let upgraded = world(1).run(&upgrade()).world.with(|cluster| {
+            cluster.neighbour.script.push(("n1.start", |it| end_job(it, "Running")));
+            cluster.neighbour.script.push(("n1.start", |it| it.neighbour.always = Some(COMPLETES_AFTER_A_READ)));
+        });
+        let ending = upgraded.run(&rollback_with(&upgraded, RollbackData::Keep, Mode::Yes));
+        ending.assert_ends(Exit::Done, &["the release status is failed", "keep the HelmChartConfig traefik-crd"]);
+    });
+}
+
+#[test]
+#[ignore = "needs root; ./dev test failed-reads"]
+fn a_rollback_waits_for_the_job_of_its_retry() {
+    in_sandbox(|| {
+        const FAILS_AGAIN: Change = |it| {
+            add_revision(it, 2, "failed");
+            end_job(it, "Complete");
+        };
+        const REPLACES_THE_JOB_LATE: Change = |it| {
+            it.revision += u64::from(!it.objects.contains_key(&key("jobs", &format!("helm-install-{CHART}"))));
+            if it.revision == 100 {
+                it.revision = 0;
+                FAILS_AGAIN(it);
+            }
+        };
+        let world = world(1).with(|cluster| {
+            cluster.neighbour.script.extend([("n1.start", FAILS), ("n1.back.start", FAILS_AGAIN)]);
+            cluster.neighbour.always = Some(REPLACES_THE_JOB_LATE);
+        });
+        world.run(&upgrade()).assert_ends(Exit::WentBack, &["not healthy yet", "keep the HelmChartConfig traefik-crd"]);
+    });
+}

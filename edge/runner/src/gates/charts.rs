@@ -53,6 +53,12 @@ async fn ask_cluster(
     let api = cluster.api().await?;
     // A job that the controller replaces between the two reads is seen as unfinished in the second.
     let (charts, jobs) = (api.chart_states().await?, api.chart_jobs().await?);
+    // Neither read has the result of a job that completes between them.
+    let has_just_ended = |chart: &ChartState| chart.has_unfinished_job && jobs.iter().all(|job| job.name != chart.job);
+    let now = clock.since_boot().duration();
+    if let Some(chart) = charts.iter().find(|it| has_just_ended(it) || state.gate.awaits_retry(it, now)) {
+        return Ok(GateResult::Working { says: format!("Helm job {} has not finished", chart.job), late: false });
+    }
     let is_worth_retrying = |chart: &&ChartState| {
         node.guarded_charts.contains(&chart.name)
             && chart.has_failed()

@@ -71,7 +71,7 @@ fn add_guard_advice(entry: &mut LeftOpen, guarded: &[String]) {
     if let Some((namespace, name)) = chart.split_once('/').filter(|_| guarded.contains(&chart)) {
         entry.next = format!(
             "keep the HelmChartConfig {name}, which stops K3s from uninstalling the chart. Fix the cause, then retry: \
-             `k3s kubectl -n {namespace} delete secret -l 'owner=helm,name={name},status=failed'; \
+             `k3s kubectl -n {namespace} delete secret -l 'owner=helm,name={name},status!=deployed,status!=superseded'; \
              k3s kubectl -n {namespace} delete job helm-install-{name}`"
         );
     }
