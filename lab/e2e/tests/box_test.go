@@ -249,6 +249,8 @@ func (x *box) judge(cut oracle.Cut, report *belay.Report, upgraded bool) oracle.
 	if err := x.follower.Settle(x.t.Context(), 90*time.Second); err != nil {
 		x.t.Error(err)
 	}
+	// A rollback that keeps the data also keeps the roles and other defaults that the new version has added.
+	upgraded = upgraded || report != nil && report.WentBackBy != nil && *report.WentBackBy == "binary"
 	e := oracle.Evidence{Attempts: x.story, Cut: cut, Before: x.before, After: take(x.t, x.c), Upgraded: upgraded}
 	if report != nil && report.Lost != nil {
 		e.Losses = report.Lost.Objects
