@@ -3,23 +3,56 @@
 /// The prefixes of the message that a Go binary prints when it fails fatally.
 const FATAL: [&str; 4] = ["panic: ", "fatal error: ", "Error: ", "SIG"];
 
-/// Returns the last fatal error of K3s since its last requested start. Falls back to its last other error, and then to its last
-/// line. `lines` come from `journalctl -o short-iso` or from K3s' log file. The result includes neither time nor host.
+/// How systemd reports the end of K3s' process. `killed, status=9/KILL` or `exited, status=1/FAILURE` follows.
+const PROCESS_EXITED: &str = "Main process exited, code=";
+
+/// Returns the last fatal error of K3s since its last requested start. Falls back to its last other error before it exited, and then
+/// to its last line. `lines` come from `journalctl -o short-iso` or from K3s' log file. The result includes neither time nor host.
 #[must_use]
 pub fn last_error(lines: &[String]) -> Option<String> {
     let (journal, file): (Vec<_>, Vec<_>) =
         lines.iter().map(|line| source_and_text(line)).partition(|(source, _)| source.is_some());
-    let own = since_last_version(&file).iter().chain(since_requested_start(&journal));
-    let own: Vec<&str> = own
-        .filter(|(source, text)| *source != Some("systemd") && !text.trim().is_empty())
-        .map(|(_, text)| *text)
-        .collect();
+    let file = since_last_version(&file);
+    let journal = since_requested_start(&journal);
+    if let Some(fatal) = lines_of_k3s(file, journal).into_iter().rfind(|text| is_fatal(text)) {
+        return Some(without_fields(fatal));
+    }
+    let journal = until_last_exit(journal);
+    // A healthy K3s logs errors too, and none of them explains a signal.
+    if let Some(signal) = unexpected_signal(journal) {
+        return Some(format!("no fatal error before SIG{signal}"));
+    }
+    let own = lines_of_k3s(file, journal);
     // K3s logs every error response that it sends, for example to a client that connects too early. Ignore those.
-    let is_error = |text: &&&str| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/");
+    if let Some(error) = own.iter().rfind(|text| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/"))
+    {
+        return Some(without_fields(error));
+    }
     // The last line of a stack trace does not explain the failure.
-    let last = own.last().filter(|_| !own.iter().any(|text| text.starts_with("goroutine ")));
-    let line = own.iter().rfind(|text| is_fatal(text)).or_else(|| own.iter().rfind(is_error)).or(last)?;
-    Some(without_fields(line))
+    if own.iter().any(|text| text.starts_with("goroutine ")) {
+        return None;
+    }
+    own.last().map(|text| without_fields(text))
+}
+
+fn lines_of_k3s<'a>(file: &[Line<'a>], journal: &[Line<'a>]) -> Vec<&'a str> {
+    let own = file.iter().chain(journal).filter(|(source, _)| *source != Some("systemd"));
+    own.map(|(_, text)| *text).filter(|text| !text.trim().is_empty()).collect()
+}
+
+fn until_last_exit<'a>(journal: &'a [Line<'a>]) -> &'a [Line<'a>] {
+    let exit = journal.iter().rposition(|(source, text)| *source == Some("systemd") && text.contains(PROCESS_EXITED));
+    exit.and_then(|index| journal.get(..=index)).unwrap_or(journal)
+}
+
+/// The signal that the last line reports, such as `KILL`, unless systemd sent it after a timeout.
+fn unexpected_signal<'a>(journal: &[Line<'a>]) -> Option<&'a str> {
+    if journal.iter().any(|(source, text)| *source == Some("systemd") && text.contains("timed out")) {
+        return None;
+    }
+    let (_, exit) = journal.last()?.1.split_once(PROCESS_EXITED)?;
+    let status = exit.strip_prefix("killed").or_else(|| exit.strip_prefix("dumped"))?;
+    Some(status.split_once('/')?.1)
 }
 
 /// The source of a line, if it is from the journal, and its text.
@@ -144,5 +177,25 @@ mod tests {
     fn an_answer_to_a_client_is_no_cause() {
         let lines = ["level=error database is locked", r#"level=error msg="Sending HTTP/1.1 502 response""#];
         assert_eq!(last_error(&lines.map(str::to_owned)).unwrap(), lines[0]);
+    }
+
+    #[test]
+    fn an_ordinary_error_is_not_the_cause_of_a_kill() {
+        let killed = "systemd k3s.service: Main process exited, code=killed, status=9/KILL";
+        let unrelated = "level=error watch ended";
+        assert_eq!(last(&[unrelated, killed, REMAINS]).unwrap(), "no fatal error before SIGKILL");
+        assert_eq!(last(&["listening", killed, "loading"]).unwrap(), "no fatal error before SIGKILL");
+        assert_eq!(last(&["panic: nil map", killed]).unwrap(), "panic: nil map");
+        let timeout = "systemd k3s.service: start operation timed out. Terminating.";
+        assert_eq!(last(&["level=error no quorum", timeout, killed]).unwrap(), "level=error no quorum");
+    }
+
+    #[test]
+    fn an_error_after_the_automatic_restart_is_not_the_cause_of_the_exit() {
+        let exited = "systemd k3s.service: Main process exited, code=exited, status=1/FAILURE";
+        assert_eq!(
+            last(&["level=error lease lost", exited, "level=error not ready"]).unwrap(),
+            "level=error lease lost"
+        );
     }
 }
