@@ -132,7 +132,8 @@ fn remaining_problem(report: &NodeReport) -> Option<String> {
         });
     }
     let back = report.steps.iter().filter(|step| step.back);
-    let unfinished = back.filter_map(|step| Impact::deserialize(step.proof()?).ok()?.unfinished).next_back();
+    let impacts = back.filter_map(|step| Impact::deserialize(step.proof()?).ok());
+    let unfinished = impacts.filter_map(|impact| impact.unfinished.or(impact.routes_problem)).next_back();
     unfinished.or_else(|| Some(report.left_open.iter().find(|it| it.is_about_health())?.says.clone()))
 }
 

@@ -23,11 +23,25 @@ pub struct Impact {
     /// The add-ons of an earlier version that did not recover.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<String>,
+    /// Why the Ingress routes did not pass their health check on an earlier version. `sites` is empty if Belay could not probe them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routes_problem: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub posture: Option<Comparison>,
     /// What the new version does differently.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes: Option<Changes>,
+}
+
+impl Impact {
+    /// Whether something was unhealthy or unverified, although the step succeeded.
+    #[must_use]
+    pub fn has_problem(&self) -> bool {
+        self.unfinished.is_some()
+            || self.routes_problem.is_some()
+            || self.left_open.as_ref().is_some_and(|open| !open.is_empty())
+            || self.changed.as_ref().is_some_and(|changed| !changed.is_empty())
+    }
 }
 
 /// What happened to the pods that ran before, so that it can be compared with the preview.

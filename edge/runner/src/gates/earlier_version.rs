@@ -48,6 +48,7 @@ pub async fn wait_for_applications(
             open.push(LeftOpen { what: OpenKind::AddOn, name: LeftOpen::ROLLOUTS.to_owned(), says: answer.says, next });
         } else {
             recorder.note(format!("the previous version is running again, but a problem remains: {}", answer.says))?;
+            proof.routes_problem = Some(answer.says);
         }
     }
     for entry in &mut open {

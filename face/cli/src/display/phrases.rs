@@ -1,6 +1,6 @@
 //! The wording and symbols for individual fields of a record.
 
-use belay_engine::{EndState, Fault, GateAnswer, ProbeState, Unknown, Verdict};
+use belay_engine::{EndState, Fault, GateAnswer, ProbeState, Record, Unknown, Verdict};
 use belay_report::{Mark, duration};
 
 pub(super) fn with_detail(head: &str, detail: &str) -> String {
@@ -44,6 +44,15 @@ pub(super) const fn probe_result(state: ProbeState) -> (Mark, &'static str) {
         ProbeState::NotDone => (Mark::Unsure, "was not done"),
         ProbeState::Partial => (Mark::Unsure, "was partly done"),
     }
+}
+
+/// Whether this is the outcome of a step that succeeded, although the cluster is not completely healthy.
+pub(super) fn leaves_problem(record: &Record) -> bool {
+    record.impact().is_some_and(|impact| impact.has_problem())
+}
+
+pub(super) fn done_mark(record: &Record) -> Mark {
+    if leaves_problem(record) { Mark::Unsure } else { Mark::Yes }
 }
 
 pub(super) const fn end_mark(state: EndState) -> Mark {

@@ -99,6 +99,30 @@ fn only_the_log_of_a_single_server_says_why_its_guard_went_back() {
 }
 
 #[test]
+fn a_soak_that_leaves_a_problem_is_not_shown_as_healthy() {
+    assert!(plain(&story::committed(), brief()).contains("✓ Stayed healthy in the soak"));
+    let chart = serde_json::json!({ "what": "add-on", "name": "traefik", "says": "its job fails", "next": "fix it" });
+    for problem in [
+        serde_json::json!({ "left-open": [chart] }),
+        serde_json::json!({ "unfinished": "CoreDNS is not ready" }),
+        serde_json::json!({ "routes-problem": "Ingress routes could not be checked" }),
+    ] {
+        let mut story = story::committed();
+        for record in &mut story.records {
+            if let Event::Outcome { step, proof, .. } = &mut record.event
+                && step == "n1.soak"
+            {
+                *proof = problem.clone();
+            }
+        }
+        for shown in [plain(&story, brief()), live(&story, brief()), plain(&story, Style::default())] {
+            let line = shown.lines().find(|line| line.contains("a problem remains")).expect(&shown);
+            assert!(line.contains("soak") && !line.contains('✓') && !shown.contains("Stayed healthy"), "{shown}");
+        }
+    }
+}
+
+#[test]
 fn every_screen_says_that_a_step_is_repeated() {
     let mut story = story::committed();
     for record in &mut story.records {

@@ -16,7 +16,8 @@ use belay_steps::Declaration;
 
 use super::current::current_step_line;
 use super::phrases::{
-    end_mark, failed_check_text, fault_text, gate_text, probe_result, unknown_record_text, verdict, with_detail,
+    done_mark, end_mark, failed_check_text, fault_text, gate_text, leaves_problem, probe_result, unknown_record_text,
+    verdict, with_detail,
 };
 
 /// The width of the column for step names, which fits the longest.
@@ -132,8 +133,8 @@ impl RecordLines {
             Event::Gate { answer, .. } if answer.verdict == Verdict::Yes => None,
             Event::Gate { answer, .. } => Some((verdict(answer.verdict).0, failed_check_text(answer))),
             Event::Outcome { step, ok: true, took, .. } => {
-                let done = with_detail(self.done_title(step), &self.step_result(record, step));
-                Some((Mark::Yes, format!("{done} ({})", duration(*took))))
+                let done = with_detail(self.done_title(record, step), &self.step_result(record, step));
+                Some((done_mark(record), format!("{done} ({})", duration(*took))))
             }
             Event::Outcome { fault, .. } if self.has_failed_check() => Some(self.added_to_check(fault.as_ref()))
                 .filter(|added| !added.is_empty())
@@ -174,8 +175,12 @@ impl RecordLines {
         self.steps.get(id).map_or(id, |(kind, _)| kind.declaration().title)
     }
 
-    fn done_title<'a>(&self, id: &'a str) -> &'a str {
-        self.steps.get(id).map_or(id, |(kind, _)| kind.declaration().done)
+    fn done_title<'a>(&self, record: &Record, id: &'a str) -> &'a str {
+        match self.steps.get(id) {
+            Some((StepKind::Soak, _)) if leaves_problem(record) => "Finished the soak",
+            Some((kind, _)) => kind.declaration().done,
+            None => id,
+        }
     }
 
     /// The record as a log line with its time.
@@ -195,9 +200,10 @@ impl RecordLines {
                     .map_or_else(String::new, |(_, limit)| format!(" (at most {}{again})", planned_duration(*limit)));
                 (Mark::Plain, format!("{step} … {}{limit}", self.step_title(step)))
             }
-            Event::Outcome { step, ok: true, took, .. } => {
-                (Mark::Yes, with_detail(&format!("{step} {}", duration(*took)), &self.step_result(record, step)))
-            }
+            Event::Outcome { step, ok: true, took, .. } => (
+                done_mark(record),
+                with_detail(&format!("{step} {}", duration(*took)), &self.step_result(record, step)),
+            ),
             Event::Outcome { step, fault, took, .. } => {
                 (Mark::No, with_detail(&format!("{step} {}", duration(*took)), &fault_text(fault.as_ref())))
             }
@@ -257,8 +263,8 @@ impl RecordLines {
             }
             Event::Outcome { step, ok: true, took, .. } => {
                 vec![self.finished_step(
-                    Mark::Yes,
-                    &self.label(step, self.done_title(step)),
+                    done_mark(record),
+                    &self.label(step, self.done_title(record, step)),
                     Some(*took),
                     &self.step_result(record, step),
                 )]
@@ -363,6 +369,9 @@ impl RecordLines {
     /// The result of a successful step: a summary of its `proof`, or else the number of health checks that passed.
     fn step_result(&self, record: &Record, step: &str) -> String {
         let Event::Outcome { proof, .. } = &record.event else { return String::new() };
+        if leaves_problem(record) {
+            return "a problem remains".to_owned();
+        }
         let summary =
             self.steps.get(step).map_or_else(String::new, |(kind, _)| proof_summary(*kind, proof, !self.style.brief));
         let yes = self.gates.values().filter(|verdict| **verdict == Verdict::Yes).count();
