@@ -39,7 +39,7 @@ fn renew(table: &mut String, listed: &[Release], stable: &K3sVersion) -> Vec<Str
     let finished = listed.iter().filter(|it| !it.prerelease && !it.tag_name.contains('-'));
     let mut new: Vec<(K3sVersion, &Release)> =
         finished.filter_map(|it| Some((it.tag_name.parse().ok()?, it))).collect();
-    new.retain(|(tag, _)| latest_of(table, tag).is_none_or(|latest| latest < *tag));
+    new.retain(|(tag, _)| latest_of(table, tag).is_none_or(|latest| latest < *tag) || lacks_contents(table, tag));
     new.sort_by(|a, b| a.0.cmp(&b.0));
     let mut notes = Vec::new();
     for (tag, release) in new {
@@ -70,11 +70,21 @@ fn latest_of(table: &str, tag: &K3sVersion) -> Option<K3sVersion> {
     value(entry_of(table, tag)?, "latest")?.trim_matches('"').parse().ok()
 }
 
+/// Whether the table lists this release as the latest of its minor, without the row that earlier ones have in `[contents]`.
+fn lacks_contents(table: &str, tag: &K3sVersion) -> bool {
+    latest_of(table, tag).as_ref() == Some(tag)
+        && table.contains(&format!("\n\"v1.{}.", tag.minor))
+        && !table.contains(&format!("\n\"{tag}\""))
+}
+
 fn with_patch(table: &str, tag: &K3sVersion, release: &Release) -> Option<String> {
     let (entry, day) = (entry_of(table, tag)?, release.published_at.as_ref()?.get(..10)?);
     let versions: Option<Vec<&str>> = COMPONENTS.iter().map(|name| version_in(release.body.as_ref()?, name)).collect();
-    let renewed = with_value(&with_value(entry, "latest", &format!("\"{tag}\""))?, "latest_on", day)?;
-    let table = table.replacen(entry, &renewed.replacen("\n]", &format!("\n    \"{tag}\",\n]"), 1), 1);
+    let mut renewed = with_value(&with_value(entry, "latest", &format!("\"{tag}\""))?, "latest_on", day)?;
+    if !lacks_contents(table, tag) {
+        renewed = renewed.replacen("\n]", &format!("\n    \"{tag}\",\n]"), 1);
+    }
+    let table = table.replacen(entry, &renewed, 1);
     let table = with_value(&table, "as_of", value(&table, "as_of")?.max(day))?;
     Some(format!("{table}\"{tag}\" = \"{}\"\n", versions?.join("  ")))
 }
@@ -130,5 +140,9 @@ mod tests {
         let once = text.clone();
         renew(&mut text, &listed, &"v1.99.0+k3s1".parse().unwrap());
         assert_eq!(text, once);
+
+        text.truncate(text.rfind("\"v1.36.90+k3s1\" = ").unwrap());
+        renew(&mut text, &listed, &"v1.36.90+k3s1".parse().unwrap());
+        assert_eq!(text, once, "a listed release gets its missing row");
     }
 }

@@ -78,8 +78,8 @@ fn row(line: &MinorLine, style: Style, mirror: bool) -> String {
         None => "?       ",
     };
     let hazards: Vec<&str> = line.hazards.iter().map(|hazard| hazard.id.as_str()).collect();
-    let hazards = if !line.known {
-        "unknown: newer than this build's tables".to_owned()
+    let hazards = if !line.known && hazards.is_empty() {
+        "unknown: not in this build's tables".to_owned()
     } else if hazards.is_empty() {
         String::new()
     } else if has_ended(line) {

@@ -48,6 +48,16 @@ struct Minor {
     /// All its releases, in order. Empty if the tables do not list them.
     #[serde(default)]
     builds: Vec<K3sVersion>,
+    /// Its newest release with a row in `contents`. The rows come from the release notes, so the notes of later releases were not read.
+    #[serde(skip)]
+    last_with_contents: Option<K3sVersion>,
+}
+
+impl Minor {
+    /// The newest release whose components and hazards the tables know. Of later ones, they know only that they exist.
+    fn last_known(&self) -> &K3sVersion {
+        self.last_with_contents.as_ref().unwrap_or(&self.latest)
+    }
 }
 
 /// One version of one component, over a range of tags.
@@ -108,7 +118,7 @@ fn any() -> String {
 /// What the tables say about one tag. `None` means that it is not known.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Release {
-    /// Whether the tables cover this tag. They never cover pre-releases and development builds.
+    /// Whether the tables know the components and hazards of this tag. They never cover pre-releases and development builds.
     pub known: bool,
     /// The version of etcd, such as `3.6.7`.
     pub etcd: Option<String>,
@@ -156,9 +166,11 @@ impl Releases {
     }
 
     /// Returns the tables if they are consistent.
-    pub(crate) fn validated(self) -> Result<Self, KnowledgeError> {
+    pub(crate) fn validated(mut self) -> Result<Self, KnowledgeError> {
         let file = "releases.toml";
-        for minor in &self.minor {
+        for minor in &mut self.minor {
+            minor.last_with_contents =
+                self.contents.keys().rfind(|tag| tag.minor == minor.minor && **tag <= minor.latest).cloned();
             let ends = minor.builds.first().zip(minor.builds.last());
             let is_complete = ends.is_none_or(|ends| ends == (&minor.first, &minor.latest)) && minor.builds.is_sorted();
             if !is_complete {
@@ -180,7 +192,7 @@ impl Releases {
             return Some("it has no range".to_owned());
         }
         hazard.ranges.iter().find_map(|range| {
-            let is_unknown = !self.knows(&range.from);
+            let is_unknown = !self.lists(&range.from);
             let unknown = || is_unknown.then(|| format!("{} is not in the release tables", range.from));
             self.range_error(range).or_else(unknown)
         })
@@ -200,17 +212,21 @@ impl Releases {
     }
 
     fn knows(&self, tag: &K3sVersion) -> bool {
+        self.lists(tag) && !self.may_be_newer(tag)
+    }
+
+    fn lists(&self, tag: &K3sVersion) -> bool {
         let covered = |minor: &Minor| minor.first <= *tag && *tag <= minor.latest;
         tag.pre.is_none() && tag.k3s.is_some() && self.minor_of(tag).is_some_and(covered)
     }
 
     fn covers(&self, range: &Range, tag: &K3sVersion) -> bool {
         let before = range.before.as_ref().is_none_or(|before| tag < before);
-        self.knows(tag) && tag.minor == range.from.minor && range.from <= *tag && before
+        self.lists(tag) && tag.minor == range.from.minor && range.from <= *tag && before
     }
 
     fn component(&self, name: ComponentName, tag: &K3sVersion) -> Option<&str> {
-        let found = self.component.iter().find(|c| c.name == name && self.covers(&c.range(), tag));
+        let found = self.component.iter().find(|c| c.name == name && self.knows(tag) && self.covers(&c.range(), tag));
         found.map(|component| component.version.as_str()).or_else(|| {
             let learned = self.learned.get(tag)?;
             match name {
@@ -272,7 +288,7 @@ impl Releases {
     #[must_use]
     pub fn exists(&self, tag: &K3sVersion) -> bool {
         let listed = |minor: &Minor| minor.builds.is_empty() || minor.builds.contains(tag);
-        self.knows(tag) && self.minor_of(tag).is_some_and(listed)
+        self.lists(tag) && self.minor_of(tag).is_some_and(listed)
     }
 
     /// Returns the known releases just before and just after `tag`.
@@ -284,12 +300,12 @@ impl Releases {
         below.into_iter().chain(above).copied().collect()
     }
 
-    /// Whether `tag` may be a release that is newer than the tables: a later patch of a minor that they have, or of a later
+    /// Whether `tag` may be a release that is newer than those that the tables know: a later patch of a minor that they have, or of a later
     /// minor.
     #[must_use]
     pub fn may_be_newer(&self, tag: &K3sVersion) -> bool {
         match self.minor_of(tag) {
-            Some(minor) => minor.latest < *tag,
+            Some(minor) => minor.last_known() < tag,
             None => tag.major == 1 && self.is_later_minor(tag.minor),
         }
     }

@@ -35,7 +35,7 @@ pub struct MinorLine {
     pub newest: K3sVersion,
     /// The date of `newest`. `None` if the tables do not have it.
     pub newest_on: Option<Date>,
-    /// Whether the tables list `newest`. If it is newer than the tables, its problems are unknown.
+    /// Whether the tables know the problems of `newest`.
     pub known: bool,
     pub support: Support,
     pub end_of_life: Option<Date>,
@@ -79,7 +79,7 @@ impl Survey {
             };
             MinorLine {
                 minor: newest.minor_name(),
-                newest_on: found.latest_on.filter(|_| found.known),
+                newest_on: if releases.exists(&newest) { found.latest_on } else { None },
                 known: found.known,
                 support,
                 end_of_life: found.end_of_life,

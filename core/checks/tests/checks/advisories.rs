@@ -153,11 +153,9 @@ fn a_flaw_counts_once_under_all_its_names_and_in_all_its_components() {
 }
 
 #[test]
-fn every_release_since_1_31_has_its_contents_with_the_etcd_of_the_other_table() {
+fn every_known_release_since_1_31_has_its_contents_with_the_etcd_of_the_other_table() {
     let releases = &knowledge().releases;
-    // The table says why these have no row.
-    let without_row = ["v1.34.13+k3s1", "v1.35.10+k3s1", "v1.36.6+k3s1", "v1.37.2+k3s1"];
-    for tag in releases.builds().into_iter().filter(|tag| tag.minor >= 31 && !without_row.contains(&&*tag.tag())) {
+    for tag in releases.builds().into_iter().filter(|tag| tag.minor >= 31 && releases.look_up(tag).known) {
         let edge = json!({"from": tag, "to": tag});
         let balance = balance(json!({"edge": edge, "node": {"datastore": {"kind": "etcd"}}}));
         assert!(releases.contents(tag).is_complete(), "{tag}");

@@ -46,7 +46,8 @@ fn components_are_looked_up_by_the_full_tag() {
 fn only_tags_in_the_tables_are_known() {
     for (tag, known) in [
         ("v1.24.0+k3s1", true),
-        ("v1.36.6+k3s1", true),
+        ("v1.36.5+k3s1", true),
+        ("v1.36.6+k3s1", false),
         ("v1.36.6+k3s2", false),
         ("v1.36.7+k3s1", false),
         ("v1.34.0+k3s1", false),

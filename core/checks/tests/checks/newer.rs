@@ -52,6 +52,16 @@ fn a_release_that_the_tables_lack_gets_one_warning_and_no_block() {
 }
 
 #[test]
+fn a_listed_release_whose_notes_were_not_read_is_not_called_known() {
+    let releases = &knowledge().releases;
+    for (from, to) in [("1.35.9", "1.35.10"), ("1.36.5", "1.36.6"), ("1.36.5", "1.37.2")] {
+        assert!(releases.exists(&tag(to)), "{to}");
+        assert_eq!(releases.look_up(&tag(to)).etcd, None, "{to}");
+        assert_eq!(alarms(&server(from, "3.6.14", to), knowledge()), [UNKNOWN], "{to}");
+    }
+}
+
+#[test]
 fn the_running_etcd_and_the_lower_bound_of_the_target_still_block_a_bad_step() {
     for from in ["1.36.1", "1.36.7"] {
         let finding = server(from, "3.6.7", "1.37.3").finding(ETCD_37).unwrap();
@@ -62,11 +72,11 @@ fn the_running_etcd_and_the_lower_bound_of_the_target_still_block_a_bad_step() {
 #[test]
 fn the_binary_of_the_target_overrules_its_lower_bound_but_not_the_tables() {
     let mut learned = knowledge().clone();
-    for to in ["1.36.6", "1.36.7"] {
+    for to in ["1.36.5", "1.36.7"] {
         learned.learn(&tag(to), Components { etcd: Some("3.7.2".into()), ..Components::default() });
     }
     assert_eq!(alarms(&server("1.35.4", "3.6.7", "1.36.7"), &learned), [ETCD_37, UNKNOWN]);
-    assert_eq!(learned.releases.look_up(&tag("1.36.6")).etcd.as_deref(), Some("3.6.14"));
+    assert_eq!(learned.releases.look_up(&tag("1.36.5")).etcd.as_deref(), Some("3.6.14"));
     assert_eq!(upgrade_path(&learned.releases, "1.35.4", None, "1.36.7").unwrap(), ["1.36.6", "1.36.7"].map(tag));
 }
 
@@ -79,7 +89,7 @@ fn a_flag_that_the_tables_lack_blocks_only_where_they_know_the_running_release()
         fixture.finding("belay-config-key-unknown-to-target")
     };
     assert_eq!(finding("1.36.7", "1.36.8"), None);
-    assert!(finding("1.36.6", "1.36.8").is_some());
+    assert!(finding("1.36.5", "1.36.8").is_some());
 }
 
 #[test]

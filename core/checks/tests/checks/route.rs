@@ -126,7 +126,7 @@ fn every_upgrade_path_obeys_all_rules_and_every_answer_has_a_reason() {
     let releases = &knowledge().releases;
     let builds: Vec<K3sVersion> = releases.builds().into_iter().cloned().collect();
     assert!(builds.len() > 90, "{}", builds.len());
-    let known: BTreeMap<&K3sVersion, Release> = builds.iter().map(|tag| (tag, releases.look_up(tag))).collect();
+    let known: BTreeMap<&K3sVersion, Release> = builds.iter().map(|tag| (tag, releases.at_least(tag))).collect();
     let etcd_of = |tag: &K3sVersion| {
         let etcd = known[tag].etcd.as_ref()?;
         Some(etcd.split('.').map(|part| part.parse().unwrap()).collect::<Vec<u32>>())
@@ -169,7 +169,8 @@ fn every_upgrade_path_obeys_all_rules_and_every_answer_has_a_reason() {
                     assert!(!hop.why.is_empty(), "{case}");
                     assert!(hop.avoided.iter().all(|a| !a.why.is_empty() && a.tag != hop.tag), "{case}");
                     let release = &known[&hop.tag];
-                    assert!(release.known && releases.exists(&hop.tag), "{case}: {} is not known", hop.tag);
+                    assert!(releases.exists(&hop.tag), "{case}: {} is not listed", hop.tag);
+                    assert_eq!(release.known, !hop.why.contains("hazards are unknown"), "{case}");
                     let bad = |h: &&belay_checks::Hazard| h.severity == Severity::Block;
                     assert_eq!(release.hazards.iter().find(bad), None, "{case}");
                     if datastore != Some(DatastoreKind::Sqlite) {

@@ -45,7 +45,9 @@ pub async fn learn_from_binaries(
         let minors = knowledge.releases.look_up(tag).minors();
         minors.iter().any(|(name, minor)| minor.is_none() && has_etcd && *name == "etcd")
     };
-    if (!knowledge.releases.exists(&target.tag) || lacks(knowledge, &target.tag))
+    if (!knowledge.releases.exists(&target.tag)
+        || knowledge.releases.may_be_newer(&target.tag)
+        || lacks(knowledge, &target.tag))
         && let Some(components) = target.components().await
     {
         log::info!("The {} binary contains {components}.\n", target.tag);

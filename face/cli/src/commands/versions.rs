@@ -66,7 +66,7 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Er
 /// Prints the known problems of a release.
 fn print_hazards(tag: &K3sVersion, knowledge: &Knowledge) -> Result<Exit, Error> {
     let release = knowledge.releases.look_up(tag);
-    if !release.known {
+    if !release.known && release.hazards.is_empty() {
         return Err(Error::refused(format!(
             "{tag} is not in this build's release data (as of {}), so its known issues cannot be listed",
             knowledge.releases.as_of

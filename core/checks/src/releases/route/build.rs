@@ -43,7 +43,11 @@ impl Build {
         };
         let hazards = release.hazards.into_iter().filter(affects_datastore);
         let (blocking, problems): (Vec<_>, Vec<_>) = hazards.partition(|hazard| hazard.severity == Severity::Block);
-        let bad = if is_newer {
+        let bad = if let Some(hazard) = blocking.first()
+            && releases.exists(tag)
+        {
+            Some(format!("{tag} is known to be bad: {} (fixed in: {})", hazard.problem, hazard.fixed))
+        } else if is_newer {
             None
         } else if !release.known {
             let newest =
@@ -53,8 +57,7 @@ impl Build {
         } else if !releases.exists(tag) {
             Some(format!("there is no release {tag}"))
         } else {
-            let first = blocking.first();
-            first.map(|hazard| format!("{tag} is known to be bad: {} (fixed in: {})", hazard.problem, hazard.fixed))
+            None
         };
         let etcd = release.etcd.as_deref().and_then(Etcd::parse);
         let is_etcd_inherited = release.etcd != releases.look_up(tag).etcd;

@@ -42,7 +42,7 @@ impl Hop {
             why.push_str(&format!("; its etcd {etcd} can be upgraded to {next}, but the previous etcd cannot"));
         }
         if build.is_newer {
-            why.push_str("; it is newer than Belay's tables, so its hazards are unknown");
+            why.push_str("; Belay's tables lack its release notes, so its hazards are unknown");
         }
         Self {
             tag: build.tag.clone(),
