@@ -187,6 +187,10 @@ spec:
             description: The state of the policy, as last observed by Belay.
             nullable: true
             properties:
+              code:
+                description: The error code, while the policy is stalled.
+                nullable: true
+                type: string
               conditions:
                 description: >-
                   Ready, also while Belay is waiting; Reconciling during a run; Stalled if a run

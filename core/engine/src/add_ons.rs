@@ -60,23 +60,26 @@ impl AddOnGate {
                 |release: &String| charts.iter().any(|chart| chart.name.ends_with(&format!("/{release}")));
             rollout.namespace == "kube-system" || rollout.release.as_ref().is_some_and(is_of_chart)
         };
-        let unfinished: Vec<String> = (reading.rollouts.iter().filter(is_add_on))
+        let unfinished: Vec<&Rollout> = (reading.rollouts.iter().filter(is_add_on))
             .filter(|rollout| !has_only_grown(rollout, before) && reading.blame.excuse(&rollout.workload).is_none())
             .filter(|rollout| counts(&rollout.workload, before, &reading.workloads, &expected.unsettled))
-            .map(|it| {
-                format!("{} has not finished its rollout ({} of {} new pods ready)", it.workload, it.done, it.wanted)
-            })
             .collect();
         if !unfinished.is_empty() {
-            return GateResult::NotYet {
-                says: unfinished.join("; "),
-                evidence: json!({ "unfinished": unfinished.len() }),
-            };
+            let states = unfinished.iter().map(|rollout| {
+                format!(
+                    "{} has not finished its rollout ({} of {} new pods ready)",
+                    rollout.workload, rollout.done, rollout.wanted
+                )
+            });
+            let subjects = unfinished.iter().map(|rollout| rollout.workload.clone()).collect();
+            let evidence =
+                Evidence { subjects, details: json!({ "unfinished": unfinished.len() }), ..Evidence::default() };
+            return GateResult::NotYet { says: states.collect::<Vec<_>>().join("; "), evidence: json!(evidence) };
         }
         // Helm may be about to begin a rollout.
         if let Some(says) = self.chart_work.clone() {
             self.waits_since = None;
-            return GateResult::Working { says, late: false };
+            return GateResult::Working { says };
         }
         let is_late = now.saturating_sub(*self.waits_since.get_or_insert(now)) >= BEGINS_WITHIN;
         let charts_may_fail = planned.is_some_and(|add_ons| add_ons.charts_may_fail);
@@ -95,12 +98,16 @@ fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: 
     let stays = |it: &&Missing| it.runs.tag() == tag_of(&it.add_on.from) && !may_stay(it.add_on.name());
     // A server on the other version reapplies its own manifests whenever it starts, so the check can fail only on the last server.
     if let Some(it) = due().filter(runs).find(stays).filter(|_| is_last) {
-        let evidence = Evidence { add_on: Some(it.add_on.name().to_owned()), ..Evidence::default() };
+        let evidence = Evidence {
+            add_on: Some(it.add_on.name().to_owned()),
+            subjects: vec![it.add_on.workload.clone()],
+            ..Evidence::default()
+        };
         let says = format!("K3s did not update an add-on: {}", it.left_open(is_last).says);
         return GateResult::NotYet { says, evidence: json!(evidence) };
     }
     if let Some(it) = due().next().filter(|_| !is_late) {
-        return GateResult::Working { says: format!("waiting for K3s to update {}", it.add_on.workload), late: false };
+        return GateResult::Working { says: format!("waiting for K3s to update {}", it.add_on.workload) };
     }
     let open: Vec<LeftOpen> = missing.iter().filter(runs).map(|it| it.left_open(is_last)).collect();
     GateResult::yes_except("all add-on rollouts have finished", &open)
@@ -255,10 +262,7 @@ mod tests {
         assert!(
             matches!(judge_missing(&traefik("t:1"), |_| false, true, true), GateResult::NotYet { evidence, .. } if evidence["add-on"] == "traefik")
         );
-        assert!(matches!(
-            judge_missing(&traefik("t:1"), |_| true, true, false),
-            GateResult::Working { late: false, .. }
-        ));
+        assert!(matches!(judge_missing(&traefik("t:1"), |_| true, true, false), GateResult::Working { .. }));
         assert_eq!(
             open(judge_missing(&traefik("t:1"), |name| name == "traefik", true, true)),
             "traefik runs version 1 instead of 2"

@@ -104,16 +104,18 @@ impl<'a> ChartVerdict<'a> {
         for (job, progress) in self.by_job {
             let (says, is_fault) = match progress {
                 Progress::Works(says) => {
-                    waits.get_or_insert(GateResult::Working { says, late: false });
+                    waits.get_or_insert(GateResult::Working { says });
                     continue;
                 }
                 Progress::Skipped(chart) => {
                     let says = format!("Helm has not applied the chart {}", chart.name);
-                    waits.get_or_insert(GateResult::Working { says, late: false });
+                    waits.get_or_insert(GateResult::Working { says });
                     continue;
                 }
                 Progress::Stuck(says) if !may_stay(add_on_of(job)) => {
-                    waits = Some(GateResult::NotYet { says, evidence: json!({ "now": reading.jobs }) });
+                    let details = json!({ "now": reading.jobs });
+                    let evidence = Evidence { subjects: vec![job.to_owned()], details, ..Evidence::default() };
+                    waits = Some(GateResult::NotYet { says, evidence: json!(evidence) });
                     continue;
                 }
                 Progress::Stuck(says) | Progress::Late(says) => (says, false),
@@ -134,7 +136,12 @@ impl<'a> ChartVerdict<'a> {
             };
             if is_fault && !may_stay(add_on_of(job)) {
                 let details = json!({ "before": reading.before, "now": reading.jobs });
-                let evidence = Evidence { add_on: Some(add_on_of(job).to_owned()), details, ..Evidence::default() };
+                let evidence = Evidence {
+                    add_on: Some(add_on_of(job).to_owned()),
+                    subjects: vec![job.to_owned()],
+                    details,
+                    ..Evidence::default()
+                };
                 return GateResult::No { says, evidence: json!(evidence) };
             }
             let what = if reading.is_of_k3s(job) { OpenKind::AddOn } else { OpenKind::Chart };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_facts::{Mutant, mutated};
 use belay_plan::{Goal, NodePlan, Plan, Reached, RollbackMode, StepKind};
 
-use crate::{EndState, RunState};
+use crate::{EndState, Halt, RunState};
 
 /// What the run of one node may do now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Permit {
     Wait,
     /// K3s on this node has not been touched, and stays unchanged because of what happened on another node.
     GoBack {
-        why: String,
+        why: Halt,
     },
 }
 
@@ -263,20 +263,20 @@ pub fn end_of_all(ends: impl Iterator<Item = Option<EndState>>) -> Option<Cluste
 }
 
 /// Why no other node may start after this one: it rolled back, or it did not get the new version.
-fn why_stopped(plan: &NodePlan, state: &RunState) -> Option<String> {
+fn why_stopped(plan: &NodePlan, state: &RunState) -> Option<Halt> {
     let node = plan.node();
-    match (state.end(), state.turn()) {
-        (Some(EndState::Committed), _) | (None, None) => None,
+    let (summary, cause) = match (state.end(), state.turn()) {
+        (Some(EndState::Committed), _) | (None, None) => return None,
         (None | Some(EndState::Unchanged), Some((_, cause))) if plan.goal == Goal::Reboot => {
-            Some(format!("{node} was not rebooted: {}", cause.why))
+            (format!("{node} was not rebooted"), Some(cause))
         }
         // The other nodes ask as soon as this node starts to roll back, so the result of the rollback is not known yet.
-        (_, Some((_, cause))) if cause.step.is_some() => {
-            Some(format!("{node} did not complete the change to {}: {}", plan.to, cause.why))
+        (_, Some((_, cause))) => {
+            (format!("{node} did not complete the change to {}", plan.to), cause.step.is_some().then_some(cause))
         }
-        (_, Some(_)) => Some(format!("{node} did not complete the change to {}", plan.to)),
-        (Some(end), None) => Some(format!("the run on {node} ended with the result {end}")),
-    }
+        (Some(end), None) => (format!("the run on {node} ended with the result {end}"), None),
+    };
+    Some(Halt::OtherNode { summary, cause: cause.cloned().map(Box::new) })
 }
 
 /// Whether everything is done that does not touch K3s: the node is fenced, and holds a verified binary.

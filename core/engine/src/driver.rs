@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use self::adoption::Adoption;
 use crate::cluster::may_wait_before;
-use crate::{Command, EndState, Event, Fault, FaultKind, ProbeState, RunState, TurnCause};
+use crate::{Command, EndState, Event, Fault, FaultKind, Halt, ProbeState, RunState, TurnCause};
 
 pub use self::act::{Act, Answer, Circumstances, Finding};
 
@@ -152,15 +152,16 @@ impl Driver {
         if self.adoption.is_some() {
             return self.continue_adoption(plan, state, now);
         }
-        if let Some(why) = now.halt {
-            if let Some(turn) = self.turn_on_request(plan, state, why) {
+        if let Some(halt) = now.halt {
+            if let Some(turn) = self.turn_on_request(plan, state, halt) {
                 return turn;
             }
             if !std::mem::replace(&mut self.halt_noted, true) && state.end().is_none() {
-                let is_cause_of_turn = state.turn().is_some_and(|(_, cause)| cause.why == why);
+                let is_cause_of_turn =
+                    state.turn().is_some_and(|(_, cause)| cause.step.is_none() && cause.code == halt.code());
                 if !is_cause_of_turn {
                     let says =
-                        format!("{why}: Belay first finishes the work in progress, to leave the node in a safe state");
+                        format!("{halt}: Belay first finishes the work in progress, to leave the node in a safe state");
                     return Act::Journal(Event::Note { says });
                 }
             }
@@ -170,7 +171,7 @@ impl Driver {
             if !state.may_be_down(plan) {
                 return Act::LeaveWithoutJournal;
             }
-            if let Some(turn) = self.turn_on_request(plan, state, "the run's journal could not be written") {
+            if let Some(turn) = self.turn_on_request(plan, state, &Halt::JournalFailed) {
                 return turn;
             }
         }
@@ -185,8 +186,8 @@ impl Driver {
     }
 
     /// Starts a rollback, if one is still possible.
-    fn turn_on_request(&mut self, plan: &NodePlan, state: &RunState, why: &str) -> Option<Act> {
-        match state.ask_back(plan, why) {
+    fn turn_on_request(&mut self, plan: &NodePlan, state: &RunState, halt: &Halt) -> Option<Act> {
+        match state.ask_back(plan, halt) {
             Some(Command::Turn { reached, cause }) => {
                 let cause = TurnCause { asked: state.asked(), ..cause };
                 Some(self.announce(Command::Turn { reached, cause }))

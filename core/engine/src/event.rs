@@ -4,7 +4,7 @@ use belay_steps::Impact;
 use belay_vitals::Load;
 use serde::{Deserialize, Serialize};
 
-use crate::{EndState, Fault, GateAnswer, NodeProbe, Outage, Unknown};
+use crate::{EndState, Fault, GateAnswer, NodeProbe, Outage, TurnCause, Unknown};
 
 /// One record of the journal: an event, with when and where it was written. Progress output and reports are built only from records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -108,19 +108,6 @@ pub enum ProbeState {
     NotDone,
     /// Partly done. Taking the step again finishes it.
     Partial,
-}
-
-/// Why a run rolls back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TurnCause {
-    /// The step that caused the rollback.
-    pub step: Option<String>,
-    /// Whether a user asked for it.
-    pub asked: bool,
-    /// The reason, in one sentence.
-    pub why: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault: Option<Fault>,
 }
 
 impl Record {

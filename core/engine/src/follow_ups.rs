@@ -1,4 +1,5 @@
 use belay_facts::{Span, UnhealthyObject};
+use belay_steps::legacy;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -20,12 +21,43 @@ pub struct FollowUp {
     pub at: Timestamp,
     /// What is worse than before the run, one text for each finding. Empty if nothing is.
     pub worse: Vec<String>,
+    /// The ID of each entry of `worse`. Earlier versions did not store them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub worse_ids: Vec<String>,
     /// The informational findings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub noticed: Vec<String>,
     /// The objects that became unhealthy after their owners changed them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<UnhealthyObject>,
+}
+
+/// One thing that is worse than before a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Regression<'a> {
+    /// The rule that found it, or an error code if the follow-up could not run.
+    pub id: &'a str,
+    pub says: &'a str,
+}
+
+impl FollowUp {
+    /// A follow-up that has found nothing yet.
+    #[must_use]
+    pub const fn new(after: Span, at: Timestamp) -> Self {
+        Self { after, at, worse: Vec::new(), worse_ids: Vec::new(), noticed: Vec::new(), changed: Vec::new() }
+    }
+
+    pub fn add_regression(&mut self, id: impl ToString, says: String) {
+        self.worse_ids.push(id.to_string());
+        self.worse.push(says);
+    }
+
+    pub fn regressions(&self) -> impl Iterator<Item = Regression<'_>> {
+        self.worse.iter().enumerate().map(|(index, says)| {
+            let id = self.worse_ids.get(index).map_or_else(|| legacy::regression_id(says), String::as_str);
+            Regression { id, says }
+        })
+    }
 }
 
 impl FollowUps {
@@ -67,6 +99,7 @@ mod tests {
                 worse: Vec::new(),
                 noticed: Vec::new(),
                 changed: Vec::new(),
+                worse_ids: Vec::new(),
             });
         };
         done(&mut plan, 10);

@@ -15,10 +15,9 @@ pub enum GateResult {
         says: String,
         evidence: Value,
     },
-    /// Something is still in progress, which is no reason to roll back. `late` means that the run no longer waits for it.
+    /// Something is still in progress, which is no reason to roll back.
     Working {
         says: String,
-        late: bool,
     },
 }
 

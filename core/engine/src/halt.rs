@@ -1,35 +1,65 @@
-/// A request to halt a run. Every cause that results from the request ends with its text, so that a report can tell that nothing
-/// failed.
+//! The reasons to stop a node's run, other than a failure of its own steps.
+
+use belay_facts::ErrorCode;
+
+use crate::{Fault, TurnCause};
+
+/// Why a node must not continue its run.
 #[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Halt {
     /// Ctrl-C in the terminal of the run, or SIGTERM.
-    #[display("{}", CTRL_C)]
+    #[display("interrupted by Ctrl-C")]
     CtrlC,
     /// The command `belay halt`, with the user who ran it.
-    #[display("{HALTED_BY}{by}{WITH_COMMAND}")]
+    #[display("halted by {by} with `belay halt`")]
     Command { by: String },
-    /// The policy that started the run no longer allows it to stop K3s.
-    #[display("{}", OUTSIDE_WINDOW)]
+    #[display("halted because the policy does not let it stop K3s any more")]
     OutsideWindow,
+    #[display("belay rollback")]
+    ManualRollback,
+    #[display("the run's journal could not be written")]
+    JournalFailed,
+    #[display("another node is no longer reachable")]
+    OtherNodeUnreachable,
+    #[display("another server is not being restored")]
+    OtherServerNotRestored,
+    /// Another node did not complete its run. `summary` names it.
+    #[display("{summary}{}", cause.as_ref().map(|cause| format!(": {}", cause.why)).unwrap_or_default())]
+    OtherNode { summary: String, cause: Option<Box<TurnCause>> },
 }
 
-const CTRL_C: &str = "interrupted by Ctrl-C";
-const OUTSIDE_WINDOW: &str = "halted because the policy does not let it stop K3s any more";
-const HALTED_BY: &str = "halted by ";
-const WITH_COMMAND: &str = " with `belay halt`";
-
 impl Halt {
-    /// Parses the request from the end of a cause such as `n1.gate: the soak was not finished: interrupted by Ctrl-C`.
     #[must_use]
-    pub fn from_cause(why: &str) -> Option<Self> {
-        if why.ends_with(CTRL_C) {
-            return Some(Self::CtrlC);
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::CtrlC | Self::Command { .. } => ErrorCode::Halted,
+            Self::OutsideWindow => ErrorCode::WindowClosed,
+            Self::ManualRollback => ErrorCode::RolledBack,
+            Self::JournalFailed => ErrorCode::IoError,
+            Self::OtherNodeUnreachable => ErrorCode::NodeUnreachable,
+            Self::OtherNode { cause: Some(cause), .. } if cause.code.is_halt() => cause.code,
+            Self::OtherNode { .. } | Self::OtherServerNotRestored => ErrorCode::OtherNodeFailed,
         }
-        if why.ends_with(OUTSIDE_WINDOW) {
-            return Some(Self::OutsideWindow);
+    }
+
+    /// Says which user or policy requested the halt, if one did.
+    pub(crate) fn describe_request(&self) -> Option<String> {
+        match self {
+            Self::OtherNode { cause, .. } => cause.as_ref()?.halted.clone(),
+            _ => self.code().is_halt().then(|| self.to_string()),
         }
-        let (_, by) = why.strip_suffix(WITH_COMMAND)?.rsplit_once(HALTED_BY)?;
-        Some(Self::Command { by: by.to_owned() })
+    }
+
+    /// The fault of a step that this halt has ended. `unfinished` says what the step did not do.
+    #[must_use]
+    pub fn fault(&self, unfinished: &str) -> Fault {
+        self.as_cause_of(Fault::refused(format!("{unfinished}: {self}")))
+    }
+
+    /// Marks a fault, whose message already mentions this halt, as caused by it.
+    #[must_use]
+    pub fn as_cause_of(&self, fault: Fault) -> Fault {
+        Fault { code: self.code(), halted: self.describe_request(), ..fault }
     }
 }
 
@@ -38,15 +68,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_to_halt_is_recognised_at_the_end_of_a_cause() {
-        for halt in
-            [Halt::CtrlC, Halt::OutsideWindow, Halt::Command { by: "root for anna on n1 (process 4711)".to_owned() }]
-        {
-            assert_eq!(Halt::from_cause(&halt.to_string()), Some(halt.clone()));
-            let gate = format!("n1.gate: gate readyz was not waited for: {halt}");
-            assert_eq!(Halt::from_cause(&gate), Some(halt.clone()));
-            assert_eq!(Halt::from_cause(&format!("{halt}, and more")), None);
-        }
-        assert_eq!(Halt::from_cause("n1.gate: kubelet: its lease was not renewed"), None);
+    fn a_node_that_follows_a_halted_node_has_not_failed_either() {
+        let following = |fault: Fault| {
+            let cause = Some(Box::new(TurnCause::of_fault("n1.soak", &fault)));
+            TurnCause::of_halt(&Halt::OtherNode { summary: "n1 stopped".to_owned(), cause })
+        };
+        let halted = following(Halt::CtrlC.fault("the soak was not finished"));
+        assert_eq!((halted.code, halted.halted), (ErrorCode::Halted, Some(Halt::CtrlC.to_string())));
+
+        let failed = following(Fault::failed(format!("a hook printed: {}", Halt::CtrlC)));
+        assert_eq!((failed.code, failed.halted), (ErrorCode::OtherNodeFailed, None));
     }
 }

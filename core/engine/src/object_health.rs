@@ -48,7 +48,7 @@ impl ObjectHealthGate {
         // With a busy repository, some object may always have failed a moment ago.
         let is_recent = |it: &&Failure| now < it.since.min(began + grace) + grace;
         if let Some(recent) = self.failures.values().find(is_recent) {
-            return GateResult::Working { says: recent.says.clone(), late: false };
+            return GateResult::Working { says: recent.says.clone() };
         }
         let unknown = before.unread.iter().map(|(kind, why)| left_open(kind, unread(kind, why)));
         let open: Vec<LeftOpen> =

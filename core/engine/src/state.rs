@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_facts::{Mutant, RollbackMode, mutated};
+use belay_facts::{ErrorCode, Mutant, RollbackMode, mutated};
 use belay_plan::{GateName, Goal, NodePlan, Reached, Step, StepKind};
 use belay_steps::Idempotence;
 
 use crate::{
-    Command, EndState, Event, Fault, FaultKind, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause, Verdict,
+    Command, EndState, Event, Fault, FaultKind, Halt, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause, Verdict,
 };
 
 mod adopt;
@@ -36,6 +36,8 @@ pub struct RunState {
     /// The health check that did not pass in the last attempt of each step.
     failed_gates: BTreeMap<String, GateName>,
     turn: Option<(Reached, TurnCause)>,
+    /// The code of the first rollback. A second one replaces `turn`.
+    first_code: Option<ErrorCode>,
     end: Option<EndState>,
     opened: bool,
     resumes: u32,
@@ -200,6 +202,7 @@ impl RunState {
                     }
                     _ => self.turn = Some((*reached, cause.clone())),
                 }
+                self.first_code.get_or_insert(cause.code);
             }
             Event::Resumed { back, .. } => {
                 self.resumes += u32::from(!mutated(Mutant::ForgetBudget));
@@ -231,7 +234,9 @@ impl RunState {
             let why = format!("it was resumed {} times; the limit is {MAX_RESUMES}", self.resumes);
             return Command::End { state: EndState::NeedsHuman, why };
         }
-        if let Some(turn) = self.ask_back(plan, "belay rollback").filter(|_| self.back_requested) {
+        if self.back_requested
+            && let Some(turn) = self.ask_back(plan, &Halt::ManualRollback)
+        {
             return turn;
         }
         let steps: Vec<Step> = match back {
@@ -257,7 +262,9 @@ impl RunState {
                 StepState::Failed { fault } if !plan.can_go_back_from(self.reached(plan)) => {
                     return self.failed_onward(plan, step, fault);
                 }
-                StepState::Failed { fault } => return self.turn_because_of(plan, &step, fault),
+                StepState::Failed { fault } => {
+                    return Command::Turn { reached: self.reached(plan), cause: TurnCause::of_fault(&step.id, fault) };
+                }
             }
         }
         match back {
@@ -284,14 +291,14 @@ impl RunState {
     /// The command that starts a rollback at a user's request. `None` if the run has ended, is already rolling back, or cannot roll
     /// back. A run that has started to commit cannot, because the commit removes what a rollback needs.
     #[must_use]
-    pub fn ask_back(&self, plan: &NodePlan, why: &str) -> Option<Command> {
+    pub fn ask_back(&self, plan: &NodePlan, halt: &Halt) -> Option<Command> {
         let is_committing = plan.steps().any(|step| step.kind == StepKind::Commit && self.begun.contains(&step.id));
         let cannot_go_back = !plan.can_go_back_from(self.reached(plan));
         let is_closed = self.end.is_some() || self.superseded.is_some() || self.unknown.is_some();
         if is_closed || self.turn.is_some() || is_committing || cannot_go_back {
             return None;
         }
-        let cause = TurnCause { step: None, asked: true, why: why.to_owned(), fault: None };
+        let cause = TurnCause::of_halt(halt);
         Some(Command::Turn { reached: self.reached(plan), cause })
     }
 
@@ -309,18 +316,7 @@ impl RunState {
         if step.kind == StepKind::Commit || !plan.can_go_back_from(self.reached(plan)) {
             return Command::End { state: EndState::NeedsHuman, why };
         }
-        let cause = TurnCause { step: Some(step.id), asked: false, why, fault: None };
-        Command::Turn { reached: self.reached(plan), cause }
-    }
-
-    /// Starts a rollback because a step has failed.
-    fn turn_because_of(&self, plan: &NodePlan, step: &Step, fault: &Fault) -> Command {
-        let cause = TurnCause {
-            step: Some(step.id.clone()),
-            asked: false,
-            why: format!("{}: {}", step.id, fault.message),
-            fault: Some(fault.clone()),
-        };
+        let cause = TurnCause { step: Some(step.id), ..TurnCause::new(ErrorCode::Interrupted, why) };
         Command::Turn { reached: self.reached(plan), cause }
     }
 
@@ -338,6 +334,12 @@ impl RunState {
     #[must_use]
     pub const fn turn(&self) -> Option<&(Reached, TurnCause)> {
         self.turn.as_ref()
+    }
+
+    /// Why the node started to roll back.
+    #[must_use]
+    pub const fn rollback_code(&self) -> Option<ErrorCode> {
+        self.first_code
     }
 
     #[must_use]

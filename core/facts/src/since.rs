@@ -36,6 +36,8 @@ impl Since {
 
     /// The title of the finding about [`Self::unhealthy_objects`].
     pub const UNHEALTHY_OBJECTS: &str = "An APIService or a GitOps object has failed since the upgrade";
+    pub const UNHEALTHY_OBJECTS_RULE: &str = "belay-since-unhealthy-objects";
+    pub const NEW_ERRORS_RULE: &str = "belay-since-new-errors";
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,5 +1,5 @@
 use belay_checks::Finding;
-use belay_facts::Digest;
+use belay_facts::{Digest, ErrorCode};
 
 use crate::{Changed, ClusterLint, FORMAT, Lint};
 
@@ -27,6 +27,19 @@ pub enum PlanError {
 }
 
 impl PlanError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Yaml(..) | Self::Format(..) | Self::Edited { .. } | Self::Lint(..) | Self::ClusterLint(..) => {
+                ErrorCode::InvalidInput
+            }
+            Self::LaterVersion(_) => ErrorCode::VersionMismatch,
+            Self::Stale(_) => ErrorCode::PlanStale,
+            Self::Blocked(findings) => crate::refusal::code_of_blockers(findings),
+            Self::Facts => ErrorCode::FactsMissing,
+        }
+    }
+
     /// Removes the parser's prefix `error: `, because the message completes our own sentence.
     pub(crate) fn yaml(error: &serde_saphyr::Error) -> Self {
         let message = error.to_string();

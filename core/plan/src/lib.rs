@@ -75,7 +75,7 @@ pub use preview::{
     WorkloadSource,
 };
 pub use reboot_planner::{Reboot, RebootRequest, USUAL_BOOT, plan_reboot};
-pub use refusal::{Refusal, etcd_restore_commands};
+pub use refusal::{Refusal, code_of_blockers, describe_blockers, etcd_restore_commands};
 pub use rehearsal_planner::{CLONE, RehearsalRequest, rehearsal_plan, rollback_rehearsal_plan};
 pub use restarts::{RestartChoice, Restarts};
 pub use restore_planner::{BinaryRestoreRequest, RestoreRequest, Unread, binary_restore_plan, restore_plan};

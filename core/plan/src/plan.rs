@@ -70,7 +70,7 @@ pub enum ClusterLint {
     #[error("its order makes the agent {0} newer than a server")]
     NewerAgent(String),
     /// A group would stop several servers at once, or allows no node to be stopped at all.
-    #[error("its group {0} stops several servers at once")]
+    #[error("its group {0} must stop at least one node at a time, and at most one server")]
     ServersAtOnce(String),
     /// The plans of the nodes belong to different clusters, versions or runs.
     #[error("the plan of {0} is for another cluster, version or run")]

@@ -1,12 +1,12 @@
-use belay_checks::{Finding, Verdict};
-use belay_facts::{Facts, K3sVersion, NodeFacts};
+use belay_checks::{Finding, Operation, Verdict};
+use belay_facts::{ErrorCode, Facts, K3sVersion, NodeFacts};
 
 /// Why there is no plan.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
     #[error("the hook {}/{hook} on {node} cannot run: {why}", belay_facts::HookFacts::DIRECTORY)]
     Hook { node: String, hook: String, why: String },
-    #[error("{} block{} this upgrade: {}", count_findings(.0.len()), if .0.len() == 1 { "s" } else { "" }, list_findings(.0))]
+    #[error("{}", describe_blockers(Operation::Upgrade, .0))]
     Blocked(Vec<Finding>),
     #[error("the facts are incomplete: the API, the unit, the binary or the datastore could not be read")]
     Facts,
@@ -92,6 +92,39 @@ pub fn etcd_restore_commands(snapshot: &str) -> String {
 }
 
 impl Refusal {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Blocked(findings) => code_of_blockers(findings),
+            Self::Facts | Self::OperatorsUnknown => ErrorCode::FactsMissing,
+            Self::NothingToDo { .. } | Self::NobodyAsks => ErrorCode::NothingToDo,
+            Self::Artifact { .. } | Self::NoWorkload(..) => ErrorCode::NotFound,
+            Self::NoServerAnswers | Self::NoApiOnDatabase { .. } => ErrorCode::ApiUnavailable,
+            Self::Nodes(..)
+            | Self::Servers(..)
+            | Self::Binary { .. }
+            | Self::DataCannotStay { .. }
+            | Self::EtcdMoved { .. }
+            | Self::OneOfSeveral { .. }
+            | Self::OtherArchitecture { .. }
+            | Self::NoData { .. }
+            | Self::ExternalEtcd { .. } => ErrorCode::Unsupported,
+            Self::Hook { .. }
+            | Self::NoUpdateHook(..)
+            | Self::NotEnabled { .. }
+            | Self::NoExec(..)
+            | Self::Datastore { .. }
+            | Self::NewerAgents { .. }
+            | Self::OtherName { .. }
+            | Self::OtherAddress { .. }
+            | Self::NoDatabase(..)
+            | Self::Database { .. }
+            | Self::StillRuns(..)
+            | Self::JoinedLater(..)
+            | Self::Split(..) => ErrorCode::PreconditionFailed,
+        }
+    }
+
     /// For a server with only the control plane, which can be neither backed up nor cloned.
     #[must_use]
     pub fn no_data(facts: &Facts, node: &NodeFacts) -> Self {
@@ -183,8 +216,18 @@ impl Refusal {
     }
 }
 
-fn count_findings(findings: usize) -> String {
-    if findings == 1 { "1 finding".to_owned() } else { format!("{findings} findings") }
+#[must_use]
+pub fn code_of_blockers(findings: &[Finding]) -> ErrorCode {
+    if belay_checks::only_lack_facts(findings) { ErrorCode::FactsMissing } else { ErrorCode::Blocked }
+}
+
+#[must_use]
+pub fn describe_blockers(operation: Operation, findings: &[Finding]) -> String {
+    let operation = if operation == Operation::Reboot { "reboot" } else { "upgrade" };
+    match findings.len() {
+        1 => format!("1 finding blocks this {operation}: {}", list_findings(findings)),
+        count => format!("{count} findings block this {operation}: {}", list_findings(findings)),
+    }
 }
 
 /// Lists title and rule of each finding, so that the error alone explains what blocks. Findings that are only possible,

@@ -1,7 +1,7 @@
 //! Decides what the policy requires of the cluster now.
 
 use belay_checks::{Candidate, Obstacle, Releases};
-use belay_facts::K3sVersion;
+use belay_facts::{ErrorCode, K3sVersion};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -86,7 +86,7 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
         return Decision::Rest(PolicyStatus {
             run: Some(id.clone()),
             next,
-            ..PolicyStatus::new(State::Blocked, says).about(&release)
+            ..PolicyStatus::new(State::Blocked, says).about(&release).with_code(ErrorCode::Regression)
         });
     }
     let options =
@@ -140,7 +140,7 @@ fn with_failed_attempt(waiting: PolicyStatus, history: &History, release: &K3sVe
     let Some((run, why)) = history.failed_attempt(release) else { return waiting };
     let says = format!("run {} failed ({why}). The retry is {}", run.id, waiting.says);
     let next = vec![format!("see the details: belay report {}", run.id)];
-    PolicyStatus { state: State::Blocked, says, run: Some(run.id.clone()), next, ..waiting }
+    PolicyStatus { state: State::Blocked, code: run.code, says, run: Some(run.id.clone()), next, ..waiting }
 }
 
 impl Situation {
@@ -155,7 +155,12 @@ impl Situation {
         let status = PolicyStatus::new(State::WentBack, format!("{given_up} was rolled back (run {}), {so}", run.id));
         let next =
             vec![format!("see why: belay report {}", run.id), format!("to retry: belay upgrade --to {given_up}")];
-        Some(PolicyStatus { run: Some(run.id.clone()), next, ..status.about(&self.release) })
+        Some(PolicyStatus {
+            code: run.code.or(status.code),
+            run: Some(run.id.clone()),
+            next,
+            ..status.about(&self.release)
+        })
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::net::IpAddr;
 
-use belay_facts::KubeNode;
+use belay_facts::{ErrorCode, KubeNode};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -183,6 +183,7 @@ impl Enrolment {
         let is_calm = matches!(status.state, State::UpToDate | State::Waiting);
         PolicyStatus {
             state: if is_calm { State::Blocked } else { status.state },
+            code: if is_calm { Some(ErrorCode::LoginFailed) } else { status.code },
             says: format!("{}. Also: {}", causes.join("; "), status.says),
             next: [cures, status.next].concat(),
             ..status

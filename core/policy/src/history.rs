@@ -3,29 +3,15 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
-    ClusterEnd, EndState, FaultKind, FollowUps, Halt, NodeStates, OpenKind, RunState, TurnCause, cluster_end,
+    ClusterEnd, EndState, FaultKind, FollowUps, NodeStates, OpenKind, Regression, RunState, TurnCause, cluster_end,
+    code_of_run,
 };
-use belay_facts::{BackupReason, Digest, K3sVersion, Since, UnhealthyObject};
+use belay_facts::{BackupReason, Digest, ErrorCode, K3sVersion, Since, UnhealthyObject};
 use belay_plan::{Goal, Plan, Reached};
-use belay_steps::Soak;
+use belay_steps::{Soak, legacy};
 use jiff::Timestamp;
 
 use crate::{Allowance, Switch};
-
-/// Follow-ups of earlier versions stored this finding as a regression, but it is only informational.
-const NEW_ERRORS: &str = "K3s logs errors that the old version never logged";
-
-/// The titles that released versions stored in accepted findings, each with the current title of the same rule.
-const RETITLED: [(&str, &str); 2] = [
-    ("K3s has ended by itself since the upgrade", "K3s has exited unexpectedly since the upgrade"),
-    ("A site does not answer any more", "An Ingress route no longer responds"),
-];
-
-/// A finding without its details, which are in brackets.
-fn title(finding: &str) -> &str {
-    let title = finding.split(" (").next().unwrap_or(finding);
-    RETITLED.iter().find(|(earlier, _)| *earlier == title).map_or(title, |(_, today)| today)
-}
 
 /// A run of this cluster, regardless of who started it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +28,8 @@ pub struct PastRun {
     pub gave_up: Option<K3sVersion>,
     /// Which step has failed and why, if one has.
     pub failure: Option<String>,
+    /// Why the run did not reach its goal.
+    pub code: Option<ErrorCode>,
     pub allowance: Option<Allowance>,
     /// The digest of the binary that the run installed on its nodes, by architecture.
     pub binaries: BTreeMap<String, Digest>,
@@ -64,6 +52,15 @@ pub struct Aftermath {
     pub follow_ups: FollowUps,
     /// The findings of its follow-ups that somebody has accepted.
     pub accepted: Vec<String>,
+    /// The IDs of those findings, unless an earlier version stored them.
+    pub accepted_ids: Vec<String>,
+}
+
+impl Aftermath {
+    fn is_accepted(&self, id: &str) -> bool {
+        self.accepted_ids.iter().any(|accepted| accepted == id)
+            || self.accepted.iter().any(|finding| legacy::regression_id(finding) == id)
+    }
 }
 
 impl PastRun {
@@ -77,8 +74,7 @@ impl PastRun {
         };
         let needs_human = states.values().any(|node| node.end() == Some(EndState::NeedsHuman));
         let mut causes = states.values().filter_map(RunState::turn).map(|(_, cause)| cause);
-        let failure =
-            causes.find(|it| it.step.is_some() && Halt::from_cause(&it.why).is_none()).map(|it| it.why.clone());
+        let failure = causes.find(|it| it.step.is_some() && !it.code.is_halt()).map(|it| it.why.clone());
         let with_states = || plan.nodes.iter().filter_map(|node| Some((node, states.get(node.node())?)));
         let committed = with_states().filter(|(_, state)| state.end() == Some(EndState::Committed));
         let binaries = committed.flat_map(|(node, _)| &node.artifacts).map(|it| (it.arch.clone(), it.sha256)).collect();
@@ -106,6 +102,7 @@ impl PastRun {
             needs_human,
             gave_up,
             failure,
+            code: code_of_run(states.values().map(|node| (node.end(), node.rollback_code()))),
             allowance,
             binaries,
             is_regular,
@@ -116,16 +113,21 @@ impl PastRun {
         })
     }
 
-    /// The regressions that follow-ups have found and nobody has accepted. The comparison ignores the details of a finding, in
-    /// parentheses, because they change over time.
-    pub fn worse(&self) -> impl Iterator<Item = &str> {
+    /// The regressions that follow-ups have found and nobody has accepted. An acceptance covers all findings of the same rule, because
+    /// their details change over time.
+    pub fn regressions(&self) -> impl Iterator<Item = Regression<'_>> {
         let follow_ups = &self.aftermath.follow_ups.done;
         // A follow-up compares the same objects again.
-        let at_end = self.left_unhealthy.iter().filter(|_| follow_ups.is_empty());
-        let found = at_end.chain(follow_ups.iter().flat_map(|done| &done.worse)).map(String::as_str);
-        found
-            .filter(|finding| !finding.starts_with(NEW_ERRORS))
-            .filter(move |finding| self.aftermath.accepted.iter().all(|accepted| title(accepted) != title(finding)))
+        let left_unhealthy = if follow_ups.is_empty() { self.left_unhealthy.as_deref() } else { None };
+        let at_end = left_unhealthy.map(|says| Regression { id: Since::UNHEALTHY_OBJECTS_RULE, says });
+        let found = at_end.into_iter().chain(follow_ups.iter().flat_map(|done| done.regressions()));
+        // Earlier versions stored new errors in the log as a regression, but they are only informational.
+        found.filter(|found| found.id != Since::NEW_ERRORS_RULE && !self.aftermath.is_accepted(found.id))
+    }
+
+    /// The descriptions of those regressions.
+    pub fn worse(&self) -> impl Iterator<Item = &str> {
+        self.regressions().map(|found| found.says)
     }
 
     /// The names of the objects that were unhealthy at the last check after their owners changed them, except accepted ones. They delay

@@ -67,6 +67,16 @@ pub struct Imported {
 }
 
 impl SucPlan {
+    /// The note for a Plan that is meant to upgrade K3s, but has no effect.
+    #[must_use]
+    pub fn idle_note(&self) -> Option<String> {
+        if !self.upgrades_k3s() {
+            return None;
+        }
+        let why = self.why_idle()?;
+        Some(format!("{self} upgrades nothing as written, because {why}. Check that you want what the policy does."))
+    }
+
     /// Whether this Plan upgrades K3s rather than something else, such as the operating system.
     #[must_use]
     pub fn upgrades_k3s(&self) -> bool {
@@ -213,12 +223,7 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     let mut spec = PolicySpec { window: plans.iter().find_map(|plan| plan.window()), ..PolicySpec::default() };
     spec.drain = plans.iter().filter_map(|plan| plan.drain_time()).max().map(|time| time.to_string());
     let mut notes = crate::git_workflow::import_notes(&plans);
-    notes.extend(all.iter().filter(|plan| plan.upgrades_k3s()).filter_map(|plan| {
-        Some(format!(
-            "{plan} upgrades nothing as written, because {}. Check that you want what the policy does.",
-            plan.why_idle()?
-        ))
-    }));
+    notes.extend(all.iter().filter_map(SucPlan::idle_note));
     match wanted {
         Wanted::Release(tag) | Wanted::Patch(tag) => spec.version = Some(tag.tag()),
         Wanted::Channel(name) => {

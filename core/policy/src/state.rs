@@ -1,5 +1,5 @@
 use belay_checks::{Obstacle, Schedule};
-use belay_facts::K3sVersion;
+use belay_facts::{ErrorCode, K3sVersion};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,19 @@ impl State {
     /// Whether no progress is possible until someone acts or another release appears.
     #[must_use]
     pub const fn is_stalled(self) -> bool {
-        matches!(self, Self::WentBack | Self::Blocked | Self::NeedsHuman | Self::Invalid | Self::NoAnswer)
+        self.default_code().is_some()
+    }
+
+    /// The code of a stalled policy whose cause has no more specific one.
+    const fn default_code(self) -> Option<ErrorCode> {
+        match self {
+            Self::UpToDate | Self::Waiting | Self::NeedsApproval | Self::Due | Self::Running => None,
+            Self::WentBack => Some(ErrorCode::RolledBack),
+            Self::Blocked => Some(ErrorCode::PreconditionFailed),
+            Self::NeedsHuman => Some(ErrorCode::ManualIntervention),
+            Self::Invalid => Some(ErrorCode::Usage),
+            Self::NoAnswer => Some(ErrorCode::FactsMissing),
+        }
     }
 }
 
@@ -36,6 +48,9 @@ impl State {
 #[serde(rename_all = "kebab-case")]
 pub struct PolicyStatus {
     pub state: State,
+    /// Why the policy is stalled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<ErrorCode>,
     pub says: String,
     /// The release that the policy wants.
     pub release: Option<K3sVersion>,
@@ -51,7 +66,13 @@ pub struct PolicyStatus {
 impl PolicyStatus {
     #[must_use]
     pub const fn new(state: State, says: String) -> Self {
-        Self { state, says, release: None, run: None, next_start: None, next: Vec::new(), newer_plan: None }
+        let code = state.default_code();
+        Self { state, code, says, release: None, run: None, next_start: None, next: Vec::new(), newer_plan: None }
+    }
+
+    #[must_use]
+    pub fn with_code(self, code: ErrorCode) -> Self {
+        Self { code: Some(code), ..self }
     }
 
     #[must_use]

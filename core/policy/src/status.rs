@@ -17,6 +17,8 @@ pub struct UpgradePolicyStatus {
     /// Ready, also while Belay is waiting; Reconciling during a run; Stalled if a run was rolled back or cannot start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     conditions: Vec<Condition>,
+    /// The error code, while the policy is stalled.
+    code: Option<String>,
     /// The target release of the policy.
     release: Option<String>,
     /// The run, or the plan that is waiting for approval.
@@ -63,6 +65,7 @@ impl UpgradePolicyStatus {
         Self {
             observed_generation: generation,
             conditions,
+            code: policy.code.map(|code| code.to_string()),
             release: policy.release.as_ref().map(ToString::to_string),
             run: policy.run.clone(),
             next_start: policy.next_start.map(|at| at.to_string()),

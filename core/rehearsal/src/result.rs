@@ -1,7 +1,7 @@
 //! Reads the result of a rehearsal or a drill from its journal.
 
 use belay_engine::{EndState, Event, Fault, FaultKind, Record, RunState, StepState};
-use belay_facts::{ComparedObjects, Facts, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
+use belay_facts::{ComparedObjects, ErrorCode, Facts, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
 use belay_plan::{CLONE, Goal, NodePlan, Reached, StepKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -114,11 +114,10 @@ fn has_rollback_lacked_resources(plan: &NodePlan, state: &RunState) -> bool {
 }
 
 /// Whether the machine, and not the release, caused this fault. A clone is the first to run out of CPU, memory and disk space, so the
-/// live K3s might not have such a fault. `oom-kill` is systemd's result for a unit that ran out of memory.
+/// live K3s might not have such a fault.
 fn is_of_machine(fault: &Fault) -> bool {
     matches!(fault.kind, FaultKind::Space | FaultKind::Io | FaultKind::Inconclusive)
-        || fault.message.contains("oom-kill")
-        || crate::starved::is_starved(fault)
+        || fault.code == ErrorCode::ResourcesExhausted
 }
 
 #[cfg(test)]
@@ -128,7 +127,7 @@ mod tests {
     #[test]
     fn only_a_clone_that_waited_for_a_processor_is_excused() {
         for (ran, waited, is_excused) in [(20, 400, true), (8, 40, false), (200, 150, false), (0, 0, false)] {
-            let late = Fault { kind: FaultKind::Deadline, message: "not ready".to_owned(), hint: None };
+            let late = Fault::new(FaultKind::Deadline, "not ready");
             let fault = crate::explain_lateness(late, Span::seconds(120), Span::seconds(ran), Span::seconds(waited));
             assert_eq!(is_of_machine(&fault), is_excused, "{}", fault.message);
         }

@@ -1,10 +1,7 @@
 //! Distinguishes a clone that was starved of CPU from a K3s that does not become ready.
 
 use belay_engine::Fault;
-use belay_facts::Span;
-
-/// Marks this cause in a fault's message, because the journal has no field for it.
-const STARVED: &str = "the machine is too busy for a clone";
+use belay_facts::{ErrorCode, Span};
 
 /// Attributes a missed `deadline` to CPU starvation if the clone's threads `waited` for a CPU for at least that long, and more than
 /// twice as long as they `ran`. A K3s that hangs needs no CPU, and one that spins on an idle machine gets it.
@@ -15,13 +12,8 @@ pub fn explain_lateness(fault: Fault, deadline: Span, ran: Span, waited: Span) -
     }
     let (ran, waited) = (ran.as_seconds(), waited.as_seconds());
     let message = format!(
-        "{STARVED}: it was not ready after {deadline}, and its threads ran for {ran} s and waited {waited} s for a \
-         CPU. Rehearse at a quieter time, or with --backup on another machine"
+        "the machine is too busy for a clone: it was not ready after {deadline}, and its threads ran for {ran} s and \
+         waited {waited} s for a CPU. Rehearse at a quieter time, or with --backup on another machine"
     );
-    Fault { message, ..fault }
-}
-
-/// Whether [`explain_lateness`] has blamed the machine.
-pub(crate) fn is_starved(fault: &Fault) -> bool {
-    fault.message.contains(STARVED)
+    Fault { code: ErrorCode::ResourcesExhausted, message, ..fault }
 }

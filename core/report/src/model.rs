@@ -31,6 +31,7 @@ mod vanished;
 
 pub use api::{ApiGap, Direction, OutageReport};
 pub use belay_steps::Disturbed;
+pub use belay_steps::LostObject;
 pub use client_gap::ClientGap;
 pub use consequences::{REJOIN_COMMAND, describe_consequences, rejoin_step};
 pub use facts::{FactRow, FactsReport};
@@ -38,7 +39,7 @@ pub use gate::GateReport;
 pub use journal::{EndReport, JournalReport, LaterReport, Noted, ResumeReport};
 pub use left_open::AddOnReport;
 pub(crate) use lost::yours_counted;
-pub use lost::{Lost, LostObject, SavedObjects, restore_effects};
+pub use lost::{Lost, SavedObjects, restore_effects};
 pub use node::NodeReport;
 pub use posture::NodePosture;
 pub use receipt::Receipt;

@@ -8,6 +8,7 @@ use belay_steps::{ExchangeRows, ProveBackup, SaveRollbackCopy, Swap};
 use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
 use crate::reboot_verdict;
 use crate::verdict::{ended_after_stop, unavailable_routes};
+use crate::wording::NOTHING_TO_DO;
 
 /// How to verify that K3s is up. Listing the nodes is not enough, because a Node stays Ready for a while after its K3s has stopped.
 pub(crate) const VERIFY_K3S: &str = "verify that K3s is ready: run `k3s kubectl get --raw /readyz` on each control plane node, then `k3s kubectl get nodes`";
@@ -100,10 +101,10 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
     let to = &report.to;
     match state {
         EndState::Committed if report.goal == Goal::Backup && snapshot_of_external_etcd(report).is_some() => {
-            vec!["nothing.".to_owned()]
+            vec![NOTHING_TO_DO.to_owned()]
         }
         EndState::Committed if report.goal == Goal::Backup => {
-            vec!["nothing. `belay restore` lists all backups.".to_owned()]
+            vec![format!("{NOTHING_TO_DO} `belay restore` lists all backups.")]
         }
         EndState::Committed if report.way_back.class == RollbackMode::Aside => {
             // The datastore that K3s created after losing its data is not worth restoring, and may not know all servers.
@@ -113,13 +114,13 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
                 .as_ref()
                 .filter(|_| !is_lost)
                 .map(|_| format!(" To undo this restore: `belay restore {}`", report.run));
-            vec![format!("nothing.{}", back.unwrap_or_default())]
+            vec![format!("{NOTHING_TO_DO}{}", back.unwrap_or_default())]
         }
         // Only `belay rollback` itself can tell whether several servers can still be rolled back.
         EndState::Committed if report.left_open.is_empty() && (report.way_back.class == RollbackMode::Keep || report.way_back.class == RollbackMode::Binary && report.goal == Goal::Upgrade) => {
-            vec![format!("nothing. To preview a rollback: `belay rollback {run}`")]
+            vec![format!("{NOTHING_TO_DO} To preview a rollback: `belay rollback {run}`")]
         }
-        EndState::Committed => vec!["nothing.".to_owned()],
+        EndState::Committed => vec![NOTHING_TO_DO.to_owned()],
         EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(TurnReport::is_without_fault) => {
             let halted = report.turn.as_ref().is_some_and(|turn| turn.halted.is_some());
             let untested = (!halted && report.goal == Goal::Upgrade).then(|| "it is not known whether the release works.".to_owned());
@@ -132,7 +133,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
             next
         }
         EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(|turn| turn.asked) => {
-            vec![format!("nothing. To try again: `belay upgrade --to {to}`")]
+            vec![format!("{NOTHING_TO_DO} To try again: `belay upgrade --to {to}`")]
         }
         EndState::Restored => {
             let mut next: Vec<String> = hint.into_iter().collect();

@@ -5,6 +5,7 @@ use belay_plan::StepKind;
 use belay_steps::Reboot;
 
 use crate::model::{NodeReport, Report, StepOutcome, StepReport};
+use crate::wording::NOTHING_TO_DO;
 use crate::{count, names};
 
 fn step_of(report: &NodeReport, kind: StepKind) -> Option<&StepReport> {
@@ -67,7 +68,7 @@ pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
     let (run, failed) = (&report.run, report.steps.iter().rev().find_map(StepReport::fault));
     let advice = match report.state() {
         None if step_of(report, StepKind::Reboot).is_some() => vec![format!("continue with `belay resume {run}`")],
-        Some(EndState::Committed) => return Some(vec!["nothing.".to_owned()]),
+        Some(EndState::Committed) => return Some(vec![NOTHING_TO_DO.to_owned()]),
         Some(EndState::Unchanged) => vec![again(report)],
         Some(EndState::NeedsHuman) => vec![
             format!("when {} is up again, rerun its health checks: `belay resume {run}`", report.node),

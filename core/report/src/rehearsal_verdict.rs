@@ -2,6 +2,7 @@
 
 use belay_facts::{Rehearsal, RehearsalOutcome};
 
+use crate::wording::NOTHING_TO_DO;
 use crate::{Report, duration};
 
 /// The result in one or two sentences, and what to do next.
@@ -21,7 +22,7 @@ pub(crate) fn verdict_and_next(result: Option<&Rehearsal>) -> (String, Vec<Strin
         ),
         (Held, true) => (
             format!("Rollback drill passed. The rollback took {}.", duration(result.way_back.unwrap_or_default())),
-            "nothing.".to_owned(),
+            NOTHING_TO_DO.to_owned(),
         ),
         (Failed, false) => (
             format!("Rehearsal failed: {why}."),
@@ -30,7 +31,7 @@ pub(crate) fn verdict_and_next(result: Option<&Rehearsal>) -> (String, Vec<Strin
         (Failed, true) => (format!("Rollback drill failed: {why}."), again),
         (NotTried, false) => (format!("The upgrade could not be rehearsed: {why}."), again),
         (NotTried, true) => (format!("The rollback drill could not run: {why}."), again),
-        (Halted, _) => ("The run was halted before it had a result.".to_owned(), "nothing.".to_owned()),
+        (Halted, _) => ("The run was halted before it had a result.".to_owned(), NOTHING_TO_DO.to_owned()),
     };
     (verdict, vec![next])
 }

@@ -191,12 +191,15 @@ fn cause_of_turn(report: &NodeReport, turn: &TurnReport) -> String {
 
 /// The fault that ended the run, or another reason, such as too many resumes.
 fn last_failure(report: &NodeReport) -> String {
-    let ended_by = |step: &&StepReport| step.fault().is_some_and(|fault| report.why().ends_with(&fault.message));
-    let Some((step, fault)) = report.steps.iter().rfind(ended_by).and_then(|step| Some((step, step.fault()?))) else {
+    // After a failed forward step, the recorded reason also explains why there is no rollback.
+    let failed = report.latest_step().filter(|step| step.back && step.state == StepOutcome::Failed);
+    let Some((step, fault)) = failed.and_then(|step| Some((step, step.fault()?))) else {
         return sentence(&capitalised(report.why()));
     };
-    let is_quoted = |gate: &&GateReport| gate.answer.verdict != Verdict::Yes && fault.message.contains(says_of(gate));
-    failure(step, report.gates.iter().filter(|gate| gate.step == step.id).rfind(is_quoted), &fault.message)
+    let started = step.attempts.last().map(|attempt| attempt.started);
+    let last_gate = report.gates.iter().rfind(|gate| gate.step == step.id && Some(gate.at) >= started);
+    let is_of_gate = matches!(fault.kind, FaultKind::GateNo | FaultKind::Inconclusive);
+    failure(step, last_gate.filter(|gate| is_of_gate && gate.answer.verdict != Verdict::Yes), &fault.message)
 }
 
 /// What a step could not do, and why. Most messages already say both.

@@ -1,5 +1,8 @@
 //! Helpers for capitalisation and punctuation when one text is embedded in another.
 
+/// The first next step of a run that needs no attention. It is removed when a real one is added.
+pub(crate) const NOTHING_TO_DO: &str = "nothing.";
+
 #[must_use]
 pub fn capitalised(text: &str) -> String {
     // A name such as `n1` or `k3s.service` keeps its spelling.

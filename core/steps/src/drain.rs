@@ -23,10 +23,6 @@ pub(crate) const DECLARATION: Declaration = Declaration {
 
 pub struct Drain;
 
-/// The prefix of the result of a drain that uncordoned the node again. Journals of released versions record this case in no other way,
-/// so this text is part of the journal format.
-pub const NOT_DRAINED: &str = "not drained, because no other node can take pods";
-
 /// The result of `drain` and `spare-pods`, the steps that move pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -35,6 +31,9 @@ pub struct MoveProof {
     /// Whether the step was skipped because the node needs no reboot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needless: bool,
+    /// Whether a drain has left the node cordoned. Earlier versions did not record this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cordoned: Option<bool>,
     /// The addresses that the node no longer reaches since the pods have moved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreached: Option<Vec<String>>,
@@ -56,7 +55,7 @@ impl MoveProof {
 
     #[must_use]
     pub fn leaves_cordon(&self) -> bool {
-        !self.needless && !self.says.starts_with(NOT_DRAINED)
+        !self.needless && self.cordoned.unwrap_or_else(|| !crate::legacy::was_not_drained(&self.says))
     }
 }
 
@@ -74,5 +73,10 @@ mod tests {
             json!({ "needless": true, "says": "left out" }),
         ];
         assert_eq!(proofs.map(|it| MoveProof::deserialize(it).unwrap().leaves_cordon()), [true, false, false]);
+    }
+
+    #[test]
+    fn the_cordon_does_not_depend_on_the_wording() {
+        assert!(!MoveProof { cordoned: Some(false), ..MoveProof::saying("skipped") }.leaves_cordon());
     }
 }

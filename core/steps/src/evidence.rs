@@ -65,6 +65,12 @@ pub struct Evidence {
     /// From the start of K3s to the first lease of its kubelet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub up_after: Option<Span>,
+    /// The `Result` property of K3s' unit, as `invocation` read it from systemd.
+    #[serde(rename = "result", skip_serializing_if = "Option::is_none")]
+    pub unit_result: Option<String>,
+    /// The workloads or Helm jobs because of which the check does not pass, each as `[KIND ]NAMESPACE/NAME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subjects: Vec<String>,
     /// Additional measurements. Reports show them, but no decision depends on them.
     #[serde(flatten)]
     pub details: Value,

@@ -103,16 +103,46 @@ impl LostObject {
     pub fn author(&self) -> Author {
         self.by.unwrap_or_else(|| Author::by_name(&self.resource, &self.namespace, &self.name))
     }
+
+    /// Whether a user wrote it, and it was still there at the end.
+    #[must_use]
+    pub fn can_be_applied(&self) -> bool {
+        self.author() == Author::User && matches!(self.change, Change::Created | Change::Changed)
+    }
+
+    /// Such as `configmaps default/settings`; the key in the datastore if the object has no name.
+    #[must_use]
+    pub fn display(&self) -> String {
+        match (self.name.is_empty(), self.namespace.is_empty()) {
+            (true, _) => self.key.clone(),
+            (false, true) => format!("{} {}", self.resource, self.name),
+            (false, false) => format!("{} {}/{}", self.resource, self.namespace, self.name),
+        }
+    }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum Change {
     Created,
     Changed,
     Deleted,
     /// Created after the swap and deleted again.
     CameAndWent,
+}
+
+impl Change {
+    /// What happens to the object when this change is discarded.
+    #[must_use]
+    pub const fn effect_of_restore(self) -> &'static str {
+        match self {
+            Self::Created => "deleted",
+            Self::Changed => "reverted",
+            Self::Deleted => "recreated",
+            Self::CameAndWent => "stays deleted",
+        }
+    }
 }
 
 impl From<PutBackProof> for PutBackSummary {

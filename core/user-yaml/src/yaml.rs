@@ -1,5 +1,5 @@
 use serde::de::DeserializeOwned;
-use serde_saphyr::{DuplicateKeyPolicy, NonFiniteFloatPolicy, Options, Spanned};
+use serde_saphyr::{DuplicateKeyPolicy, Error, NonFiniteFloatPolicy, Options, Spanned};
 
 use crate::{LineError, Tree, Value};
 
@@ -12,12 +12,19 @@ use crate::{LineError, Tree, Value};
 /// The first thing that is wrong.
 pub fn read_yaml<T: DeserializeOwned>(text: &str, may_be_empty: &[&str]) -> Result<T, LineError> {
     let tree = read_tree(text)?;
-    let read = last_document(text);
     // An unknown key is wrong with or without a value, so that error takes precedence.
-    let is_unknown = read.as_ref().is_err_and(|error| error.why.starts_with("Belay does not know"));
-    match first_empty_key(&tree, may_be_empty).filter(|_| !is_unknown) {
-        Some((key, line)) => Err(LineError { line, why: format!("`{key}` needs a value; add one, or remove the key") }),
-        None => read,
+    if let Some((key, line)) = first_empty_key(&tree, may_be_empty)
+        && !serde_saphyr::from_multiple_with_options::<T>(text, options()).is_err_and(|error| is_unknown_key(&error))
+    {
+        return Err(LineError { line, why: format!("`{key}` needs a value; add one, or remove the key") });
+    }
+    last_document(text)
+}
+
+fn is_unknown_key(error: &Error) -> bool {
+    match error.without_snippet() {
+        Error::AliasError { error, .. } => is_unknown_key(error),
+        other => matches!(other, Error::SerdeUnknownField { .. }),
     }
 }
 

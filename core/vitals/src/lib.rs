@@ -31,4 +31,4 @@ pub use pod_activity::{PodActivity, Stuck, UnreadyPod, registry_answer};
 pub use pod_life::{PodLife, restarts_since};
 pub use progress::{ChartState, Rollout};
 pub use prometheus::{Sample, samples};
-pub use workloads::{SHORT_LIVED_KINDS, find_gone, find_worse, find_worse_by_release, full_name};
+pub use workloads::{SHORT_LIVED_KINDS, find_gone, find_worse, find_worse_by_release, full_name, worse_workloads};

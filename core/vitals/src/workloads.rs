@@ -1,6 +1,6 @@
 //! Finds the workloads that are less healthy than before.
 
-use belay_facts::Workload;
+use belay_facts::{UnhealthyObject, Workload};
 
 use crate::Blame;
 
@@ -36,8 +36,15 @@ pub fn find_worse(is_agent: bool, before: &[Workload], now: &[Workload]) -> Vec<
 /// The same, without those that `blame` excuses.
 #[must_use]
 pub fn find_worse_by_release(is_agent: bool, before: &[Workload], now: &[Workload], blame: &Blame) -> Vec<String> {
+    worse_workloads(is_agent, before, now, blame).into_iter().map(|workload| workload.says).collect()
+}
+
+/// Like [`find_worse_by_release`], with the name of each workload beside its description.
+#[must_use]
+pub fn worse_workloads(is_agent: bool, before: &[Workload], now: &[Workload], blame: &Blame) -> Vec<UnhealthyObject> {
     if !is_agent && before.len() > 1 && find_gone(before, now).count() == before.len() {
-        return vec![format!("all {} workloads that existed before are gone", before.len())];
+        let says = format!("all {} workloads that existed before are gone", before.len());
+        return vec![UnhealthyObject { name: "all workloads".to_owned(), says }];
     }
     let fewer = |was: &Workload| {
         let is = find_again(was, now)?;
@@ -45,7 +52,10 @@ pub fn find_worse_by_release(is_agent: bool, before: &[Workload], now: &[Workloa
         let counts = is.ready < wanted
             && !SHORT_LIVED_KINDS.contains(&was.kind.as_str())
             && blame.excuse(&full_name(was)).is_none();
-        counts.then(|| format!("{} has {} of {wanted} ready", full_name(was), is.ready))
+        counts.then(|| UnhealthyObject {
+            name: full_name(was),
+            says: format!("{} has {} of {wanted} ready", full_name(was), is.ready),
+        })
     };
     before.iter().filter_map(fewer).collect()
 }

@@ -2,7 +2,7 @@ use std::error::Error;
 use std::fmt::Display;
 use std::io;
 
-use belay_facts::Span;
+use belay_facts::{ErrorCode, Span};
 use http::StatusCode;
 
 use crate::api::CONNECT;
@@ -37,6 +37,20 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Credentials { .. } | Self::Address { .. } => ErrorCode::InvalidInput,
+            Self::Denied { status: FORBIDDEN, .. } => ErrorCode::PermissionDenied,
+            Self::Denied { .. } | Self::Untrusted { .. } => ErrorCode::LoginFailed,
+            Self::Absent { .. } => ErrorCode::NotFound,
+            Self::Status { .. } if !self.is_transient() => ErrorCode::PreconditionFailed,
+            Self::Unreachable { .. } | Self::Timeout { .. } | Self::Unreadable { .. } | Self::Status { .. } => {
+                ErrorCode::ApiUnavailable
+            }
+        }
+    }
+
     /// What to do next, if there is an obvious step.
     #[must_use]
     pub fn hint(&self) -> Option<String> {

@@ -135,7 +135,7 @@ fn why_not_booted(result: &str, said: &str) -> Fault {
         }
         None => return failed(format!("the backup does not boot: {said}")),
     };
-    failed(format!("the backup could not be boot-tested: {why}"))
+    failed(format!("the backup could not be boot-tested: {why}")).with_unit_result(result)
 }
 
 /// Stops the clone and waits until all its processes have ended.

@@ -1,7 +1,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use belay_facts::{Mutant, mutated};
+use belay_facts::{ErrorCode, Mutant, mutated};
 use serde::Serialize;
 
 use crate::line::{self, Damage, MAX_RECORD, NO_PREVIOUS};
@@ -58,6 +58,21 @@ pub enum JournalError {
 }
 
 impl JournalError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Create { source, .. }
+            | Self::Read { source, .. }
+            | Self::Cut { source, .. }
+            | Self::Append { source, .. } => ErrorCode::of_io(source),
+            Self::Poisoned { .. } => ErrorCode::IoError,
+            Self::Damaged { .. } => ErrorCode::StateDamaged,
+            Self::Locked(LockError::Held { .. }) => ErrorCode::Busy,
+            Self::Locked(LockError::Open { source, .. }) => ErrorCode::of_io(source),
+            Self::TooLong { .. } | Self::Json(..) => ErrorCode::Internal,
+        }
+    }
+
     /// Whether the only problem was a full disk.
     #[must_use]
     pub fn is_full_disk(&self) -> bool {

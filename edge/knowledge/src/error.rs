@@ -1,4 +1,5 @@
 use belay_checks::{Clash, KnowledgeError};
+use belay_facts::ErrorCode;
 use belay_releases::ReleaseError;
 use jiff::civil::Date;
 
@@ -40,6 +41,26 @@ pub enum BundleError {
 }
 
 impl BundleError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Fetch(error) => error.code(),
+            Self::PlainHttp(..)
+            | Self::Unsigned { .. }
+            | Self::NoSignature { .. }
+            | Self::WrongSignature { .. }
+            | Self::Refused { .. } => ErrorCode::VerificationFailed,
+            Self::TooLarge { .. }
+            | Self::NoText { .. }
+            | Self::NoKey(..)
+            | Self::Broken { .. }
+            | Self::Ahead { .. } => ErrorCode::InvalidInput,
+            Self::Older { .. } | Self::Twin { .. } | Self::OtherKey { .. } => ErrorCode::PreconditionFailed,
+            Self::File { source, .. } => ErrorCode::of_io(source),
+            Self::Damaged { .. } => ErrorCode::StateDamaged,
+        }
+    }
+
     /// The suggested next step for the user, if there is an obvious one.
     #[must_use]
     pub fn hint(&self) -> Option<&'static str> {

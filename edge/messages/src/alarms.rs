@@ -57,7 +57,8 @@ mod tests {
         let state = dir.path();
         let heard = |topic, level, text: &str| {
             let (run, state_name, next) = (String::new(), String::new(), Vec::new());
-            let message = Message { event: "ended", run, state: state_name, text: text.to_owned(), next, level };
+            let message =
+                Message { event: "ended", run, state: state_name, code: None, text: text.to_owned(), next, level };
             let heard = with_standing_alarms(state, topic, &message);
             (heard.level, heard.text)
         };

@@ -83,6 +83,7 @@ mod tests {
             event: "ended",
             run: "2026-12-22-3fa9".into(),
             state: "restored".into(),
+            code: Some(belay_facts::ErrorCode::HealthCheckFailed),
             text: "v1.36.5+k3s1 failed on n1: 3 < 4 & more.".into(),
             next: vec!["belay report 2026-12-22-3fa9".into()],
             level,
@@ -131,7 +132,7 @@ mod tests {
         let webhook: serde_json::Value =
             serde_json::from_str(&body(Kind::Webhook, "https://x.example/", Level::Good).unwrap().body).unwrap();
         let expected = json!({
-            "event": "ended", "run": "2026-12-22-3fa9", "state": "restored",
+            "event": "ended", "run": "2026-12-22-3fa9", "state": "restored", "code": "health-check-failed",
             "text": "v1.36.5+k3s1 failed on n1: 3 < 4 & more.", "next": ["belay report 2026-12-22-3fa9"],
         });
         assert_eq!(webhook, expected);

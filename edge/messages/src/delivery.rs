@@ -200,6 +200,7 @@ mod tests {
             event: "ended",
             run: "r1".into(),
             state: "restored".into(),
+            code: None,
             text: "It went back.".into(),
             next: vec!["belay report r1".into()],
             level: Level::Bad,

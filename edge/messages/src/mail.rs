@@ -114,6 +114,7 @@ mod tests {
             event: "ended",
             run: "r".into(),
             state: "committed".into(),
+            code: None,
             text: "n1 runs v1.36.5+k3s1, größer.".into(),
             next: Vec::new(),
             level: Level::Good,
@@ -151,7 +152,7 @@ mod tests {
             BufReader::new(tls).lines().next().unwrap().unwrap()
         });
         let (run, state, text, next) = Default::default();
-        let message = Message { event: "backup", run, state, text, next, level: crate::Level::Bad };
+        let message = Message { event: "backup", run, state, code: None, text, next, level: crate::Level::Bad };
         let _ = send_mail(&url.parse().unwrap(), &message, Duration::from_secs(60)).await;
         assert!(server.join().unwrap().starts_with("EHLO "));
     }

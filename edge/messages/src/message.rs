@@ -1,3 +1,4 @@
+use belay_facts::ErrorCode;
 use serde::Serialize;
 
 /// A notification. Webhooks receive it as JSON.
@@ -9,6 +10,9 @@ pub struct Message {
     pub run: String,
     /// How the run has ended, such as `committed`; empty while it has not.
     pub state: String,
+    /// The cause, if the message reports a failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<ErrorCode>,
     /// What happened, in one or two sentences.
     pub text: String,
     /// The suggested next steps for the user.

@@ -1,4 +1,4 @@
-use belay_facts::Span;
+use belay_facts::{ErrorCode, Span};
 use belay_wire::{Fault, FaultKind, FrameError};
 
 use crate::SshError;
@@ -38,6 +38,18 @@ pub enum Away {
 }
 
 impl LinkError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Spawn { .. } | Self::NoHelper { .. } => ErrorCode::PreconditionFailed,
+            Self::Version { .. } => ErrorCode::VersionMismatch,
+            Self::Channel { .. } | Self::Silent { .. } | Self::Confused { .. } => ErrorCode::NodeUnreachable,
+            Self::Write { source, .. } | Self::File { source, .. } => ErrorCode::of_io(source),
+            Self::Ssh(error) => error.code(),
+            Self::Fault(fault) => fault.code,
+        }
+    }
+
     /// How the node is unreachable, if it may recover by itself. `None` for errors that waiting does not resolve.
     #[must_use]
     pub fn away(&self) -> Option<Away> {

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use belay_facts::{NodeFacts, NodeRole, Unread};
+use belay_facts::{NodeFacts, NodeRole, Unread, unreadable_file};
 
 /// Facts that are read from the data directory, each with its path there.
 const FACTS_IN_DATA: [(&str, &str); 7] = [
@@ -94,12 +94,12 @@ fn check_config(node: &mut NodeFacts, denied: &dyn Fn(&Path) -> bool, unread: &m
     let base = node.config.last("config").unwrap_or(CONFIG).to_owned();
     let unreadable = &mut node.config.unreadable;
     for path in [base.clone(), format!("{base}.d")] {
-        let is_listed = unreadable.iter().any(|entry| entry.starts_with(&format!("{path}: ")));
+        let is_listed = unreadable.iter().any(|entry| unreadable_file::path(entry) == Some(&path));
         if denied(Path::new(&path)) && !is_listed {
-            unreadable.push(format!("{path}: needs root"));
+            unreadable.push(unreadable_file::entry(&path, "needs root"));
         }
     }
-    let mut files = unreadable.iter().filter_map(|entry| entry.split_once(": ")).map(|(file, _)| file);
+    let mut files = unreadable.iter().filter_map(|entry| unreadable_file::path(entry));
     let Some(denied_file) = files.find(|file| denied(Path::new(file))) else { return };
     unread.add_denied("node.config", Path::new(denied_file));
     unread.add_denied("node.process.newer_files", Path::new(denied_file));

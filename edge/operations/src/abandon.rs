@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Destination, Life};
+use belay_facts::{Destination, ErrorCode, Life};
 use belay_node::{Abandonment, LinkError};
 use belay_plan::Goal;
 use belay_runner::{Holding, RunDir, RunError, abandon as end_journal};
@@ -49,7 +49,7 @@ pub async fn abandon(
     let run = choose_run(named, held.as_ref(), here.as_ref())?;
     let held = held.filter(|held| held.run == run);
     if let Some(held) = held.as_ref().filter(|held| matches!(held.life, Life::Lives | Life::Paused)) {
-        return Err(Error::refused(held).with_hint(held.hint()));
+        return Err(Error::refused(ErrorCode::RunUnfinished, held).with_hint(held.hint()));
     }
     let on_node = match &held {
         Some(_) => Some(link.abandon(&run, true).await?),
@@ -143,8 +143,10 @@ fn choose_run(named: Option<&str>, held: Option<&Holding>, here: Option<&RunDir>
         (Some(_), _, Some(dir)) | (None, None, Some(dir)) => dir.id(),
         (None, Some(held), _) => held.run.clone(),
         (Some(named), held, None) => {
-            let error =
-                Error::refused(format!("there is no run {named} on this machine, and none is unfinished on the node"));
+            let error = Error::refused(
+                ErrorCode::NotFound,
+                format!("there is no run {named} on this machine, and none is unfinished on the node"),
+            );
             return Err(match held {
                 Some(held) => {
                     error.with_hint(format!("to abandon the unfinished run on the node: belay abandon {}", held.run))
@@ -153,7 +155,8 @@ fn choose_run(named: Option<&str>, held: Option<&Holding>, here: Option<&RunDir>
             });
         }
         (None, None, None) => {
-            return Err(Error::refused("there is no run to abandon").with_hint("list all runs: belay report --list"));
+            return Err(Error::refused(ErrorCode::NotFound, "there is no run to abandon")
+                .with_hint("list all runs: belay report --list"));
         }
     };
     Ok(found)

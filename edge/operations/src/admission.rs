@@ -1,6 +1,6 @@
 //! The checks that every new plan must pass. They apply to all commands, to each hop of an upgrade path, and to the policy.
 
-use belay_facts::Facts;
+use belay_facts::{ErrorCode, Facts};
 use belay_node::LinkError;
 use belay_plan::Goal;
 
@@ -33,9 +33,10 @@ impl Admission {
     pub fn ensure_complete(self) -> Result<(), Error> {
         match self {
             Self::Complete => Ok(()),
-            Self::NodeNotAsked(why) => {
-                Err(Error::unread(format!("Belay could not check for an unfinished run: {why}")))
-            }
+            Self::NodeNotAsked(why) => Err(Error::unread(
+                ErrorCode::FactsMissing,
+                format!("Belay could not check for an unfinished run: {why}"),
+            )),
         }
     }
 }
@@ -81,10 +82,10 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
         Err(why) => return Ok(Admission::NodeNotAsked(why)),
     };
     if link.only_plans() && mode != Mode::DryRun {
-        return Err(Error::refused(format!(
-            "your SSH key for {} may only check, plan and show the status",
-            link.node()
-        ))
+        return Err(Error::refused(
+            ErrorCode::PermissionDenied,
+            format!("your SSH key for {} may only check, plan and show the status", link.node()),
+        )
         .with_hint("write a plan for an administrator to apply: belay plan RELEASE -o plan.yaml"));
     }
     ensure_no_open_run_on_node(context, &mut link).await.map(|()| Admission::Complete)
@@ -110,17 +111,20 @@ fn ensure_plan_can_run(context: &Context, prepared: &Prepared, mode: Mode) -> Re
     let only_looks = |goal| mode == Mode::Plan || mode == Mode::DryRun && goal == Goal::Restore;
     #[cfg(feature = "added-refusal")]
     if std::env::var("BELAY_REFUSE").is_ok_and(|release| release == plan.to.tag()) {
-        return Err(Error::refused(format!("a test refuses {}", plan.to)));
+        return Err(Error::refused(ErrorCode::PreconditionFailed, format!("a test refuses {}", plan.to)));
     }
     let (Begin::New(facts), Some(first)) = (&prepared.begin, plan.nodes.first()) else { return Ok(()) };
     let is_planned = |name: &str| prepared.is_on_clone() || plan.nodes.iter().any(|node| node.node() == name);
     if first.goal != Goal::Backup
         && let Some(node) = facts.nodes.iter().find(|node| node.helper.units_read_only && is_planned(&node.name))
     {
-        return Err(Error::refused(format!(
-            "/etc/systemd/system is read-only on {}, so Belay cannot install the systemd units that protect a run",
-            node.name
-        ))
+        return Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!(
+                "/etc/systemd/system is read-only on {}, so Belay cannot install the systemd units that protect a run",
+                node.name
+            ),
+        )
         .with_hint(
             "change K3s there with the operating system's own tools. Before that, run: belay check && belay backup",
         ));
@@ -133,8 +137,11 @@ fn ensure_plan_can_run(context: &Context, prepared: &Prepared, mode: Mode) -> Re
     }
     ensure_no_open_run_here(context, first)?;
     if context.state.run(&plan.id).plan_path().exists() {
-        return Err(Error::refused(format!("run {} already exists, and a plan can be applied only once", plan.id))
-            .with_hint("create a new plan: belay plan --to TAG -o plan.yaml"));
+        return Err(Error::refused(
+            ErrorCode::PlanStale,
+            format!("run {} already exists, and a plan can be applied only once", plan.id),
+        )
+        .with_hint("create a new plan: belay plan --to TAG -o plan.yaml"));
     }
     Ok(())
 }
@@ -145,6 +152,9 @@ fn ensure_health_checks_are_known(facts: &Facts) -> Result<(), Error> {
     const NEEDED: [&str; 5] =
         ["cluster.dns", "cluster.workloads", "cluster.charts", "cluster.chart_jobs", "cluster.pods"];
     let Some(unread) = facts.unread.iter().find(|it| NEEDED.contains(&it.fact.as_str())) else { return Ok(()) };
-    Err(Error::refused(format!("cannot plan the health checks, because the cluster could not be read: {}", unread.why))
-        .with_hint("run the same command again when the API is available. To list what Belay cannot read: belay check"))
+    Err(Error::refused(
+        ErrorCode::FactsMissing,
+        format!("cannot plan the health checks, because the cluster could not be read: {}", unread.why),
+    )
+    .with_hint("run the same command again when the API is available. To list what Belay cannot read: belay check"))
 }

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use belay_facts::Digest;
+use belay_facts::{Digest, ErrorCode};
 use belay_node::{APPROVAL_NAMESPACE, APPROVERS, ApprovalTerms};
 use belay_plan::Plan;
 use belay_policy::Approval;
@@ -62,8 +62,10 @@ pub fn accept_follow_ups(context: &Context, asked: &Approve) -> Result<Option<Ac
         run.worse().chain(run.changed()).map(str::to_owned).chain(run.aftermath.accepted.clone()).collect();
     worse.sort();
     worse.dedup();
+    let ids = run.regressions().map(|found| found.id.to_owned()).chain(run.aftermath.accepted_ids.clone()).collect();
     let run = run.id.clone();
-    let accepted = Accepted { run, worse, by: belay_journal::this_process().user, at: Clock::of_this_machine().wall() };
+    let accepted =
+        Accepted { run, worse, ids, by: belay_journal::this_process().user, at: Clock::of_this_machine().wall() };
     if !asked.dry_run {
         context.state.run(&accepted.run).keep(ACCEPTED, &accepted)?;
     }
@@ -81,11 +83,13 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
     let plan = (file.exists() || asked.key.is_some()).then(|| read_plan(&file)).transpose()?;
     let for_policy = plan.as_ref().zip(waiting.as_ref()).is_some_and(|(plan, waiting)| plan.digest == waiting.digest);
     let plan = plan.filter(|_| for_policy || asked.key.is_some()).ok_or_else(|| match &waiting {
-        None => Error::refused("no plan is waiting for approval").with_hint("belay auto status").with_hint(SIGN),
-        Some(waiting) => Error::refused(format!(
-            "{} is not the plan that is waiting for approval; that plan is {}",
-            asked.plan, waiting.id
-        ))
+        None => Error::refused(ErrorCode::NotFound, "no plan is waiting for approval")
+            .with_hint("belay auto status")
+            .with_hint(SIGN),
+        Some(waiting) => Error::refused(
+            ErrorCode::NotFound,
+            format!("{} is not the plan that is waiting for approval; that plan is {}", asked.plan, waiting.id),
+        )
         .with_hint(format!("review the waiting plan: belay plan show {}", auto.plan_path(&waiting.id).display())),
     })?;
     let (now, beside) = (Clock::of_this_machine().wall(), approval_beside(&file));
@@ -100,16 +104,19 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
         None if Path::new(APPROVERS).exists() => {
             let hint =
                 format!("sign it with a key that is listed in that file: belay approve {} --key KEY", asked.plan);
-            return Err(
-                Error::refused(format!("this node has {APPROVERS}, so an approval needs a signature")).with_hint(hint)
-            );
+            return Err(Error::refused(
+                ErrorCode::ApprovalRequired,
+                format!("this node has {APPROVERS}, so an approval needs a signature"),
+            )
+            .with_hint(hint));
         }
         None => None,
     };
     if let Some(read) = signed.as_deref().and_then(|text| belay_node::SignedApproval::read(text).ok()) {
         if read.terms.binaries != terms.binaries || read.terms.until <= now {
             let why = format!("{} has expired, or is for another plan", beside.display());
-            return Err(Error::refused(why).with_hint(format!("sign again: belay approve {} --key KEY", asked.plan)));
+            return Err(Error::refused(ErrorCode::ApprovalRequired, why)
+                .with_hint(format!("sign again: belay approve {} --key KEY", asked.plan)));
         }
         terms = read.terms;
     }
@@ -125,8 +132,11 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
 const SIGN: &str = "to sign a plan for nodes that have approvers: belay approve PLAN --key KEY";
 
 fn terms_of(plan: &Plan, now: Timestamp, until: Option<Timestamp>) -> Result<ApprovalTerms, Error> {
-    let cluster =
-        plan.nodes.first().map(|node| node.cluster.clone()).ok_or_else(|| Error::refused("the plan has no node"))?;
+    let cluster = plan
+        .nodes
+        .first()
+        .map(|node| node.cluster.clone())
+        .ok_or_else(|| Error::refused(ErrorCode::InvalidInput, "the plan has no node"))?;
     let until = until.unwrap_or_else(|| Timestamp::from_second(now.as_second() + USUAL_TIME.as_secs()).unwrap_or(now));
     if until <= now {
         return Err(Error::usage(format!("--until {until} is in the past")));
@@ -181,16 +191,23 @@ fn sign(terms: &ApprovalTerms, key: &Path, to: &Path) -> Result<String, Error> {
         child.wait_with_output()
     };
     let output = run().map_err(|error| {
-        Error::refused(format!("ssh-keygen could not be run: {error}")).with_hint("install OpenSSH 8.2 or later")
+        Error::refused(ErrorCode::PreconditionFailed, format!("ssh-keygen could not be run: {error}"))
+            .with_hint("install OpenSSH 8.2 or later")
     })?;
     if !output.status.success() {
-        return Err(Error::refused(format!("ssh-keygen could not sign with {}", key.display())).with_hint(
+        return Err(Error::refused(
+            ErrorCode::InvalidInput,
+            format!("ssh-keygen could not sign with {}", key.display()),
+        )
+        .with_hint(
             "specify your private key, or its public key if the private key is in your SSH agent: --key \
              ~/.ssh/id_ed25519",
         ));
     }
     let signed = text + &String::from_utf8_lossy(&output.stdout);
     let written = belay_journal::durable::replace(to, signed.as_bytes(), 0o644);
-    written.map_err(|error| Error::refused(format!("could not write the approval to {}: {error}", to.display())))?;
+    written.map_err(|error| {
+        Error::refused(ErrorCode::of_io(&error), format!("could not write the approval to {}: {error}", to.display()))
+    })?;
     Ok(signed)
 }

@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_journal::audit::AuditLine;
 
 use crate::error::Error;
@@ -15,8 +15,11 @@ const LONGEST_LINE: u64 = 1024 * 1024;
 /// Reads the lines about one run from an export of any size.
 pub fn lines_in_file(file: &Path, run: &str) -> Result<Vec<AuditLine>, Error> {
     let fail = |error: std::io::Error| {
-        Error::refused(format!("could not read the audit trail from {}: {error}", file.display()))
-            .with_hint("export the lines with `belay-audit` from your log server, as text or JSON")
+        Error::refused(
+            ErrorCode::InvalidInput,
+            format!("could not read the audit trail from {}: {error}", file.display()),
+        )
+        .with_hint("export the lines with `belay-audit` from your log server, as text or JSON")
     };
     let mut reader = BufReader::new(std::fs::File::open(file).map_err(fail)?);
     let (mut lines, mut line) = (Vec::new(), Vec::new());

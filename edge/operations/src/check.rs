@@ -1,7 +1,7 @@
 //! Lists the risks of an upgrade, or the regressions since one. It changes nothing.
 
 use belay_checks::{AdvisoryBalance, ApiUser, Baseline, Finding, api_users, blocks};
-use belay_facts::{Facts, K3sVersion};
+use belay_facts::{ErrorCode, Facts, K3sVersion};
 use belay_plan::Preview;
 use belay_runner::Gathered;
 use serde::Serialize;
@@ -96,13 +96,17 @@ fn evaluate(context: &Context, asked: &Check, resolved: ResolvedCheck, gathered:
 pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]) -> Result<Checked, Error> {
     let run =
         if run.is_some() { Some(context.state.find(run)?) } else { last_committed(context)? }.ok_or_else(|| {
-            Error::refused("no run has been committed on this machine, so there is nothing to compare with")
-                .with_hint("list the runs of this machine: belay report --list")
+            Error::refused(
+                ErrorCode::NotFound,
+                "no run has been committed on this machine, so there is nothing to compare with",
+            )
+            .with_hint("list the runs of this machine: belay report --list")
         })?;
     ensure_root(context.node_for(run.first_node_plan().ok().as_ref()).as_ref())?;
     if !has_committed(&run) {
         let why = format!("run {} was not committed, so there is nothing to compare", run.id());
-        return Err(Error::refused(why).with_hint(format!("see how it ended: belay report {}", run.id())));
+        return Err(Error::refused(ErrorCode::PreconditionFailed, why)
+            .with_hint(format!("see how it ended: belay report {}", run.id())));
     }
     let policy = accepted_risks(accept, &context.known()?.knowledge)?;
     let (Gathered { facts, notes, .. }, findings) = judge_since(context, &run, &policy).await?;

@@ -5,6 +5,8 @@ mod directory;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use belay_facts::ErrorCode;
+
 use crate::context::Context;
 use crate::error::Error;
 use crate::logins::link::open_link;
@@ -24,8 +26,11 @@ pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Resu
             .with_hint("specify a new or existing directory: belay config export DIR"));
     }
     if context.node().is_none() && !is_root() {
-        return Err(Error::refused("only root can read the K3s configuration on this node")
-            .with_hint("run the same command with sudo, or connect to a server over SSH: --node root@SERVER"));
+        return Err(Error::refused(
+            ErrorCode::PermissionDenied,
+            "only root can read the K3s configuration on this node",
+        )
+        .with_hint("run the same command with sudo, or connect to a server over SSH: --node root@SERVER"));
     }
     let facts = gather_facts(context.node()).await?.ensure_up()?.facts;
     let reached = reach_all(&options, &facts, context.node()).await?;
@@ -41,6 +46,7 @@ pub async fn export_config(context: &Context, dir: &Path, nodes: &Nodes) -> Resu
                     || format!("install this version of Belay there, or exclude the node: --without {}", node.name);
                 let next = Some(error.hint().unwrap_or_else(usual));
                 problems.push(Problem {
+                    code: error.code(),
                     node: node.name.clone(),
                     why: error.to_string(),
                     next,

@@ -116,7 +116,7 @@ mod tests {
         fn show_plan(&self, _: &Prepared) {}
         fn announce(&self, _: &Prepared) {}
         fn ask(&self, question: &str) -> Result<(), Error> {
-            Err(Error::refused(question))
+            Err(Error::refused(belay_facts::ErrorCode::ConfirmationRequired, question))
         }
         fn count_down(&self, _: &Prepared) {}
         fn sinks(&self, _: &Plan) -> Vec<Box<dyn Sink>> {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::error::{Error, Kind};
+use crate::error::Error;
 use crate::given_file::{ensure_only_owner_writes, read_given};
 use crate::root::is_root;
 
@@ -38,7 +38,7 @@ fn read_file() -> Result<String, Error> {
         return Ok(String::new());
     }
     ensure_only_owner_writes(file, "where Belay downloads binaries that run as root")?;
-    let text = read_given(file, "the settings", FORM).map_err(|error| Error { kind: Kind::Usage, ..error })?;
+    let text = read_given(file, "the settings", FORM).map_err(Error::into_usage)?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 

@@ -7,7 +7,7 @@ mod site;
 
 use std::fs::File;
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_policy::{Enrolment, PolicyStatus, Trouble};
 use belay_runner::{Clock, RunDir, StateDir};
 use serde::Serialize;
@@ -214,7 +214,7 @@ fn lock(context: &Context) -> Result<File, Error> {
     auto.make_directory()?;
     let is_free = !context.state.runs()?.iter().any(RunDir::is_held);
     auto.lock_for_pass()?.filter(|_| is_free).ok_or_else(|| {
-        Error::refused("a run or a policy reconciliation is in progress")
+        Error::refused(ErrorCode::Busy, "a run or a policy reconciliation is in progress")
             .with_hint("run the same command again when it has finished")
     })
 }

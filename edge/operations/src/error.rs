@@ -1,7 +1,7 @@
 //! The error type of all commands: what failed, what to run next, and the exit code.
 
 use belay_checks::Finding;
-use belay_facts::Author;
+use belay_facts::ErrorCode;
 use belay_knowledge::BundleError;
 use belay_node::{Difference, LinkError, Restorable};
 use belay_plan::{PlanError, Refusal, VolumeEffect};
@@ -15,6 +15,7 @@ use crate::exit::Exit;
 #[derive(Debug)]
 pub struct Error {
     pub kind: Kind,
+    pub code: ErrorCode,
     pub message: String,
     pub hints: Vec<String>,
     pub detail: Option<Box<Detail>>,
@@ -25,6 +26,8 @@ pub struct Error {
 pub enum Detail {
     /// Findings block the upgrade. `notes` say what Belay could not read.
     Blocked { findings: Vec<Finding>, notes: Vec<String>, can_accept: bool },
+    /// A planner or a stored plan is blocked by these findings, which the message lists.
+    PlanBlocked(Vec<Finding>),
     /// The user has not confirmed this loss.
     LostWrites(Box<LostWrites>),
     /// A node that is to be left out is not in the cluster.
@@ -57,22 +60,42 @@ pub enum Kind {
     Left,
     /// Like `Left`, but the run itself reboots this machine, and continues afterwards.
     Reboots,
-    /// A bug in Belay.
-    Internal,
 }
 
 impl Error {
-    pub fn refused(message: impl std::fmt::Display) -> Self {
-        Self { kind: Kind::Refused, message: message.to_string(), hints: Vec::new(), detail: None }
+    pub fn refused(code: ErrorCode, message: impl std::fmt::Display) -> Self {
+        Self { kind: Kind::Refused, code, message: message.to_string(), hints: Vec::new(), detail: None }
     }
 
-    /// A refusal because something could not be read.
-    pub(crate) fn unread(message: impl std::fmt::Display) -> Self {
-        Self::refused(message).with_detail(Detail::Unread)
+    /// A refusal because something could not be read. A planner tries again at once.
+    pub(crate) fn unread(code: ErrorCode, message: impl std::fmt::Display) -> Self {
+        Self::refused(code, message).with_detail(Detail::Unread)
     }
 
-    fn unread_if(is_transient: bool, message: impl std::fmt::Display) -> Self {
-        if is_transient { Self::unread(message) } else { Self::refused(message) }
+    fn unread_if(is_transient: bool, code: ErrorCode, message: impl std::fmt::Display) -> Self {
+        if is_transient { Self::unread(code, message) } else { Self::refused(code, message) }
+    }
+
+    /// Whether the same command may succeed later, without anyone's help. A run that is left unfinished needs `belay resume` instead.
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        self.kind == Kind::Refused && self.code.is_retryable()
+    }
+
+    /// The findings that block the operation, if they are the cause.
+    #[must_use]
+    pub fn blockers(&self) -> Vec<&Finding> {
+        match self.detail.as_deref() {
+            Some(Detail::Blocked { findings, .. } | Detail::PlanBlocked(findings)) => {
+                findings.iter().filter(|finding| belay_checks::blocks(std::slice::from_ref(*finding))).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Marks the error as a mistake in the user's settings.
+    pub(crate) fn into_usage(self) -> Self {
+        Self { kind: Kind::Usage, code: ErrorCode::Usage, ..self }
     }
 
     pub(crate) fn is_unread(&self) -> bool {
@@ -80,11 +103,11 @@ impl Error {
     }
 
     pub fn usage(message: impl std::fmt::Display) -> Self {
-        Self::refused(message).with_kind(Kind::Usage)
+        Self::refused(ErrorCode::Usage, message).into_usage()
     }
 
     pub fn internal(message: impl std::fmt::Display) -> Self {
-        Self::refused(message).with_kind(Kind::Internal)
+        Self::refused(ErrorCode::Internal, message)
     }
 
     #[must_use]
@@ -138,7 +161,7 @@ impl Error {
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self.kind {
-            Kind::Refused | Kind::NothingToDo | Kind::Internal => Exit::No,
+            Kind::Refused | Kind::NothingToDo => Exit::No,
             Kind::Usage => Exit::Usage,
             Kind::NeedsHuman => Exit::NeedsHuman,
             Kind::Left | Kind::Reboots => Exit::Left,
@@ -162,13 +185,13 @@ impl From<RunError> for Error {
             RunError::Cluster(error) => error.is_transient(),
             _ => false,
         };
-        Self::unread_if(is_transient, &error).with_kind(kind).with_hints(error.hint())
+        Self::unread_if(is_transient, error.code(), &error).with_kind(kind).with_hints(error.hint())
     }
 }
 
 impl From<LinkError> for Error {
     fn from(error: LinkError) -> Self {
-        Self::unread_if(error.is_transient(), &error).with_hints(error.hint())
+        Self::unread_if(error.is_transient(), error.code(), &error).with_hints(error.hint())
     }
 }
 
@@ -177,7 +200,7 @@ macro_rules! refusals {
     ($($error:ty),*) => {$(
         impl From<$error> for Error {
             fn from(error: $error) -> Self {
-                Self::refused(&error).with_hints(error.hint())
+                Self::refused(error.code(), &error).with_hints(error.hint())
             }
         }
     )*};
@@ -187,13 +210,13 @@ refusals!(ReleaseError, BundleError);
 
 impl From<KubeconfigError> for Error {
     fn from(error: KubeconfigError) -> Self {
-        Self::refused(&error).with_hint(error.hint())
+        Self::refused(ErrorCode::InvalidInput, &error).with_hint(error.hint())
     }
 }
 
 impl From<ClusterError> for Error {
     fn from(error: ClusterError) -> Self {
-        Self::unread_if(error.is_transient(), error)
+        Self::unread_if(error.is_transient(), error.code(), error)
     }
 }
 
@@ -212,34 +235,29 @@ impl From<PlanError> for Error {
             PlanError::Blocked(_) => "list the blockers: belay check --to TAG",
             PlanError::Facts => "list what Belay could not read: belay check",
         };
-        Self::refused(&error).with_hint(hint)
+        let refused = Self::refused(error.code(), &error).with_hint(hint);
+        match error {
+            PlanError::Blocked(findings) => refused.with_detail(Detail::PlanBlocked(findings)),
+            _ => refused,
+        }
     }
 }
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
-        let kind = if matches!(refusal, Refusal::NothingToDo { .. } | Refusal::NobodyAsks) {
-            Kind::NothingToDo
-        } else {
-            Kind::Refused
-        };
-        Self::refused(&refusal).with_kind(kind).with_hints(refusal.hint())
+        let refused = Self::refused(refusal.code(), &refusal).with_hints(refusal.hint());
+        match refusal {
+            Refusal::NothingToDo { .. } | Refusal::NobodyAsks => refused.with_kind(Kind::NothingToDo),
+            Refusal::Blocked(findings) => refused.with_detail(Detail::PlanBlocked(findings)),
+            _ => refused,
+        }
     }
 }
 
 impl LostWrites {
-    /// The objects in the form that a report uses.
+    /// The lost objects, each with its author.
     #[must_use]
     pub fn objects(&self) -> Vec<LostObject> {
-        let convert = |belay_node::LostObject { resource, namespace, name, change, key, by, consequence }| LostObject {
-            consequence,
-            by: by.or(Some(Author::by_name(&resource, &namespace, &name))),
-            resource,
-            namespace,
-            name,
-            change: serde_json::json!(change).as_str().unwrap_or_default().to_owned(),
-            key,
-        };
-        self.lost.objects.iter().cloned().map(convert).collect()
+        self.lost.objects.iter().map(|object| LostObject { by: Some(object.author()), ..object.clone() }).collect()
     }
 }

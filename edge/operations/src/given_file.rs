@@ -6,6 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use belay_checks::Baseline;
+use belay_facts::ErrorCode;
 use belay_plan::Plan;
 use serde::Serialize;
 
@@ -19,7 +20,8 @@ const MAX_SIZE: u64 = 64 * 1024 * 1024;
 /// For the error, `what` names the content and `hint` says how to make such a file.
 pub fn read_given(file: &Path, what: &str, hint: &str) -> Result<String, Error> {
     let fail = |why: &dyn std::fmt::Display| {
-        Error::refused(format!("could not read {what} from {}: {why}", file.display())).with_hint(hint)
+        Error::refused(ErrorCode::InvalidInput, format!("could not read {what} from {}: {why}", file.display()))
+            .with_hint(hint)
     };
     let mut bytes = Vec::new();
     let opened = File::open(file).map_err(|error| fail(&error))?;
@@ -61,13 +63,16 @@ pub fn read_plan(path: &Path) -> Result<Plan, Error> {
 pub fn read_baseline(file: &Path) -> Result<Baseline, Error> {
     const WRITE: &str = "write one with: belay check --write-baseline FILE";
     let text = read_given(file, "the baseline", WRITE)?;
-    Baseline::from_json(&text).map_err(|error| Error::refused(error).with_file(file).with_hint(WRITE))
+    Baseline::from_json(&text)
+        .map_err(|error| Error::refused(ErrorCode::InvalidInput, error).with_file(file).with_hint(WRITE))
 }
 
 pub fn write_json<T: Serialize>(file: &Path, what: &str, model: &T) -> Result<(), Error> {
     let text = serde_json::to_string_pretty(model).map_err(Error::internal)?;
     std::fs::write(file, text + "\n")
-        .map_err(|error| Error::refused(format!("could not write {what} to {}: {error}", file.display())))
+        .map_err(|error| {
+            Error::refused(ErrorCode::of_io(&error), format!("could not write {what} to {}: {error}", file.display()))
+        })
         .map_err(|error| error.with_hint("specify a writable file in an existing directory"))
 }
 
@@ -76,7 +81,7 @@ pub fn write_plan(file: &Path, plan: &Plan) -> Result<(), Error> {
 }
 
 fn unwritable_plan(file: &Path, why: &dyn std::fmt::Display) -> Error {
-    Error::refused(format!("could not write the plan to {}: {why}", file.display()))
+    Error::refused(ErrorCode::IoError, format!("could not write the plan to {}: {why}", file.display()))
         .with_hint("specify a writable file in an existing directory: -o plan.yaml")
 }
 

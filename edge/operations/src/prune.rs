@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use belay_facts::Retention;
+use belay_facts::{ErrorCode, Retention};
 use belay_journal::durable;
 use belay_runner::Holding;
 use belay_system::share;
@@ -88,7 +88,9 @@ impl Item {
                 .and_then(|()| durable::remove_tree(path)),
             false => durable::remove(path),
         });
-        gone.map_err(|error| Error::refused(format!("{} could not be removed: {error}", self.path)))
+        gone.map_err(|error| {
+            Error::refused(ErrorCode::of_io(&error), format!("{} could not be removed: {error}", self.path))
+        })
     }
 }
 
@@ -122,7 +124,8 @@ fn kept_logs(context: &Context) -> Result<Vec<Item>, Error> {
 
 /// The error while a run is unfinished. That run may need the files for a rollback.
 fn open_run_error(holding: &Holding) -> Error {
-    Error::refused(format!("Belay removes nothing while a run is unfinished: {holding}")).with_hint(holding.hint())
+    Error::refused(ErrorCode::RunUnfinished, format!("Belay removes nothing while a run is unfinished: {holding}"))
+        .with_hint(holding.hint())
 }
 
 /// The size in bytes, including everything below the path.

@@ -1,6 +1,6 @@
 //! Checks that this process may change K3s on a node.
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 
 use crate::error::Error;
 
@@ -10,7 +10,7 @@ pub fn ensure_root(node: Option<&Destination>) -> Result<(), Error> {
     if node.is_some() || is_root() {
         Ok(())
     } else {
-        Err(Error::refused("only root can change K3s on this node")
+        Err(Error::refused(ErrorCode::PermissionDenied, "only root can change K3s on this node")
             .with_hint("run the same command with sudo, or connect to the node over SSH: --node root@HOST"))
     }
 }
@@ -25,7 +25,9 @@ pub fn ensure_root_on_server(node: Option<&Destination>) -> Result<(), Error> {
         Some(node) => Err(Error::usage("a policy runs on a server itself, not over --node")
             .with_hint(format!("install Belay on {node}, and run the command there"))),
         None if is_root() => Ok(()),
-        None => Err(Error::refused("only root can read and change the policy of this server")
-            .with_hint("run the same command with sudo")),
+        None => {
+            Err(Error::refused(ErrorCode::PermissionDenied, "only root can read and change the policy of this server")
+                .with_hint("run the same command with sudo"))
+        }
     }
 }

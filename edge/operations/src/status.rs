@@ -86,14 +86,10 @@ fn since_last_change(context: &Context, facts: &Facts) -> Option<(Vec<LeftOpen>,
         let is_gone = |directory: &str| matches!(std::fs::exists(directory), Ok(false));
         report.left_open.retain(|open| open.what != belay_engine::OpenKind::History || !is_gone(&open.name));
     }
-    let mut worse = if has_committed(&run) { worse_than_before(&run, now) } else { Ok(Vec::new()) }
+    let already_listed: Vec<&str> = report.left_open.iter().map(|open| open.name.as_str()).collect();
+    let worse = if has_committed(&run) { worse_than_before(&run, now, &already_listed) } else { Ok(Vec::new()) }
         .unwrap_or_else(|error| vec![format!("unknown: {error}")]);
-    worse.retain(|says| {
-        report
-            .left_open
-            .iter()
-            .all(|open| !says.strip_prefix(&open.name).is_some_and(|rest| rest.starts_with([':', ' '])))
-    });
+
     Some((report.left_open, worse))
 }
 

@@ -2,6 +2,7 @@
 //! run. `belay.timer` calls it, and so does a node after its watchdog has acted.
 
 use belay_engine::FollowUp;
+use belay_facts::ErrorCode;
 use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
 use belay_policy::{PolicyStatus, State};
 use belay_report_model::{count, date_and_time, planned_duration};
@@ -173,8 +174,15 @@ async fn notify_once(context: &Context, recipients: &[Recipient], what: &str, fa
     let mut sent = SentMessages::read(context.state.path());
     if !sent.has(&text) {
         let (run, state) = (String::new(), String::new());
-        let message =
-            Message { event: "misconfigured", run, state, text, next: fault.hints.clone(), level: Level::Bad };
+        let message = Message {
+            event: "misconfigured",
+            run,
+            state,
+            code: Some(fault.code),
+            text,
+            next: fault.hints.clone(),
+            level: Level::Bad,
+        };
         if deliver(recipients, &message).await.iter().any(|delivery| delivery.error.is_none()) {
             sent.remember(&message.text);
         }
@@ -195,6 +203,7 @@ fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
         event: if is_worse { "worse" } else { "as-before" },
         run: run.to_owned(),
         state: "committed".to_owned(),
+        code: is_worse.then_some(ErrorCode::Regression),
         text: text.to_owned(),
         next: if is_worse { next.to_vec() } else { Vec::new() },
         level: if is_worse { Level::Bad } else { Level::Routine },
@@ -214,6 +223,7 @@ async fn notify_of_interrupted_run(
             event: if left.alone { "alone" } else { "left" },
             run: left.run,
             state: String::new(),
+            code: Some(ErrorCode::Interrupted),
             text: left.says.clone(),
             next: vec![left.next],
             level: Level::Bad,

@@ -70,17 +70,28 @@ pub(crate) async fn make_due_drill(context: &Context) -> Result<Option<Message>,
     let context = &Context::new(context.state.clone(), due.node, context.screen);
     // Record the drill first, so that one that crashes the machine is not repeated after every boot.
     note_drill(context, Some(false))?;
-    let (held, (run, says)) = match async { drill(context, prepare(context, &DRILL, Mode::Yes).await?).await }.await {
-        Ok(ended) => {
-            (ended.exit == Exit::Done, ended.report.map(|report| (report.run, report.verdict)).unwrap_or_default())
-        }
-        Err(error) => (false, (String::new(), format!("The rollback drill could not be run: {}.", error.message))),
-    };
+    let (held, code, (run, says)) =
+        match async { drill(context, prepare(context, &DRILL, Mode::Yes).await?).await }.await {
+            Ok(ended) => {
+                let code = ended.report.as_ref().and_then(|report| report.code());
+                (
+                    ended.exit == Exit::Done,
+                    code,
+                    ended.report.map(|report| (report.run, report.verdict)).unwrap_or_default(),
+                )
+            }
+            Err(error) => (
+                false,
+                Some(error.code),
+                (String::new(), format!("The rollback drill could not be run: {}.", error.message)),
+            ),
+        };
     let verdict = if held { "passed" } else { "failed" };
     Ok(Some(Message {
         event: "drilled",
         run,
         state: if held { "held" } else { "did-not-hold" }.to_owned(),
+        code,
         text: format!("Weekly drill {verdict} on {server}: {says}"),
         next: if held { Vec::new() } else { vec![again] },
         level: if held { Level::Routine } else { Level::Bad },

@@ -17,7 +17,9 @@ pub async fn resolve_channel(server: &str, channel: &str) -> Result<K3sVersion, 
         return Err(fail("it is neither a release tag nor the name of a channel".to_owned()));
     }
     let url = format!("{}/{channel}", server.trim_end_matches('/'));
-    let response = get(&client(false)?, &url).await.map_err(|error| fail(error.to_string()))?;
+    let response = get(&client(false)?, &url)
+        .await
+        .map_err(|error| ReleaseError::ChannelRequest(channel.to_owned(), Box::new(error)))?;
     let location = response.headers().get("location").and_then(|value| value.to_str().ok()).unwrap_or_default();
     answer::named_in(location)
         .ok_or_else(|| fail(format!("{url} did not redirect to a release (location: `{location}`)")))

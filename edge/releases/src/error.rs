@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use belay_facts::{Digest, K3sVersion};
+use belay_facts::{Digest, ErrorCode, K3sVersion};
 
 /// Why a release or a list of releases could not be fetched. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +39,8 @@ pub enum ReleaseError {
     NoChannels { from: String, why: String },
     #[error("channel `{0}` could not be resolved: {1}")]
     Channel(String, String),
+    #[error("channel `{0}` could not be resolved: {1}")]
+    ChannelRequest(String, Box<Self>),
     #[error("{what} {path}: {source}")]
     File { what: &'static str, path: String, source: std::io::Error },
     #[error("K3s publishes no binary for architecture `{0}`")]
@@ -46,6 +48,31 @@ pub enum ReleaseError {
 }
 
 impl ReleaseError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Status { status: 408 | 429 | 500.., .. } | Self::Unreachable(..) | Self::Truncated { .. } => {
+                ErrorCode::DownloadFailed
+            }
+            Self::Status { status: 401 | 403 | 407, .. } => ErrorCode::PermissionDenied,
+            Self::Status { .. } | Self::NoMirror { .. } | Self::NotListed { .. } | Self::Channel(..) => {
+                ErrorCode::NotFound
+            }
+            Self::NoSums { .. } | Self::NoImageList { .. } | Self::NoChannels { .. } => ErrorCode::InvalidInput,
+            Self::Downgrade(..)
+            | Self::PlainHttp(..)
+            | Self::WrongDigest { .. }
+            | Self::WrongArchive { .. }
+            | Self::TooLarge { .. }
+            | Self::NotPinned { .. }
+            | Self::Contradicted { .. }
+            | Self::Unsigned { .. } => ErrorCode::VerificationFailed,
+            Self::File { source, .. } => ErrorCode::of_io(source),
+            Self::ChannelRequest(_, error) => error.code(),
+            Self::Arch(_) => ErrorCode::Unsupported,
+        }
+    }
+
     pub(crate) fn of_file(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self + use<> {
         let path = path.display().to_string();
         move |source| Self::File { what, path, source }
@@ -116,7 +143,7 @@ impl ReleaseError {
                 "specify an existing directory, with <tag>/k3s and <tag>/sha256sum-amd64.txt for each release: \
                  --mirror DIR"
             }
-            Self::Channel(..) => "specify the release itself, such as --to v1.36.5+k3s1",
+            Self::Channel(..) | Self::ChannelRequest(..) => "specify the release itself, such as --to v1.36.5+k3s1",
             _ => return None,
         };
         Some(text.to_owned())

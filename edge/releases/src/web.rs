@@ -1,3 +1,4 @@
+use std::error::Error as _;
 use std::time::Duration;
 
 use belay_system::web::{error_with_causes, innermost_cause, trusting_tls};
@@ -11,7 +12,7 @@ pub(crate) fn client(follow: bool) -> Result<reqwest::Client, ReleaseError> {
         Policy::custom(|attempt| {
             let secure = attempt.previous().iter().any(|url| url.scheme() == "https");
             if secure && attempt.url().scheme() != "https" {
-                attempt.error("a redirect from https to plain http")
+                attempt.error(InsecureRedirect)
             } else if attempt.previous().len() > 8 {
                 attempt.error("too many redirects")
             } else {
@@ -31,13 +32,17 @@ pub(crate) fn client(follow: bool) -> Result<reqwest::Client, ReleaseError> {
         .map_err(|error| ReleaseError::Unreachable("the network".to_owned(), error_with_causes(&error)))
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("a redirect from https to plain http")]
+struct InsecureRedirect;
+
 pub(crate) async fn get(client: &reqwest::Client, url: &str) -> Result<reqwest::Response, ReleaseError> {
     send(client.get(url), url).await
 }
 
 pub(crate) async fn send(request: reqwest::RequestBuilder, url: &str) -> Result<reqwest::Response, ReleaseError> {
     let response = request.send().await.map_err(|error| {
-        if error.is_redirect() && error_with_causes(&error).contains("plain http") {
+        if std::iter::successors(error.source(), |&cause| cause.source()).any(|cause| cause.is::<InsecureRedirect>()) {
             ReleaseError::Downgrade(url.to_owned())
         } else {
             ReleaseError::Unreachable(url.to_owned(), innermost_cause(&error))

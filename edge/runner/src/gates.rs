@@ -194,8 +194,7 @@ async fn ask_until_settled(
                 ensure_node_stays_up(session, gate).await?;
                 return Ok(settled(Verdict::No, says, evidence));
             }
-            GateResult::Working { says, late: true } => return Ok(settled(Verdict::Yes, says, Value::Null)),
-            GateResult::Working { says, late: false } => recorder.set_activity(&says),
+            GateResult::Working { says } => recorder.set_activity(&says),
             GateResult::NotYet { .. } if session.is_connection_lost().await => {
                 return Err(connection_lost(session, gate));
             }
@@ -207,9 +206,8 @@ async fn ask_until_settled(
                 recorder.set_progress(&doing, done, total);
             }
         }
-        if let Some(why) = recorder.forward_halt_reason() {
-            let message = format!("stopped waiting for health check {gate}: {why}");
-            return Err(Fault::refused(message));
+        if let Some(halt) = recorder.forward_halt_reason() {
+            return Err(halt.fault(&format!("stopped waiting for health check {gate}")));
         }
         tokio::time::sleep(retry_delay(asked.elapsed())).await;
     }

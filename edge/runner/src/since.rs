@@ -6,14 +6,15 @@
 use belay_cluster::Api;
 use belay_engine::{Event, Record, RunState, done_at};
 use belay_facts::{
-    ClusterFacts, Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, Unread, Workload,
+    ClusterFacts, Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, UnhealthyObject, Unread,
+    Workload,
 };
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, NodePlan, StepKind};
 use belay_posture::Reading;
 use belay_steps::stored::UnreadableProof;
 use belay_steps::{Baseline, BaselineProof, K3sLife, KnownSite, Soak, SoakProof};
-use belay_vitals::{HealthBaseline, MetricsSnapshot, find_worse, new_errors};
+use belay_vitals::{Blame, HealthBaseline, MetricsSnapshot, new_errors, worse_workloads};
 use belay_wire::{Reply, Request};
 use jiff::Timestamp;
 
@@ -87,13 +88,19 @@ fn health_before(earlier: &[Earlier]) -> Option<HealthBaseline> {
 ///
 /// # Errors
 /// If the run cannot be read.
-pub fn worse_than_before(run: &RunDir, now: &ClusterFacts) -> Result<Vec<String>, RunError> {
+pub fn worse_than_before(run: &RunDir, now: &ClusterFacts, except: &[&str]) -> Result<Vec<String>, RunError> {
     let earlier = Earlier::read_all(run)?;
-    let workloads =
-        workloads_before(&earlier).zip(now.workloads.as_ref()).map(|(before, now)| find_worse(false, before, now));
-    let objects =
-        health_before(&earlier).zip(now.unhealthy_objects.as_ref()).map(|(before, now)| before.failed_since(now));
-    Ok([workloads, objects].into_iter().flatten().flatten().collect())
+    let is_included = |object: &UnhealthyObject| !except.contains(&object.name.as_str());
+    let mut worse = Vec::new();
+    if let (Some(before), Some(now)) = (workloads_before(&earlier), &now.workloads) {
+        let workloads = worse_workloads(false, before, now, &Blame::default());
+        worse.extend(workloads.into_iter().filter(is_included).map(|workload| workload.says));
+    }
+    if let (Some(before), Some(mut now)) = (health_before(&earlier), now.unhealthy_objects.clone()) {
+        now.retain(is_included);
+        worse.extend(before.failed_since(&now));
+    }
+    Ok(worse)
 }
 
 /// Adds to the facts what has changed in the cluster since this run committed. `nodes` specifies how to reach the run's

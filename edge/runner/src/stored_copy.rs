@@ -194,13 +194,10 @@ impl StoredCopy {
             begin_file(size);
             link.send_backup(&self.run, &name, (&mut (&mut plain).take(size), &self.path)).await?;
         }
-        decrypting.await.map_err(|error| self.unreadable(io::Error::other(error)))?.map_err(|why| {
-            LinkError::Fault(Fault {
-                kind: FaultKind::Failed,
-                message: why.to_string(),
-                hint: Some(why.hint().to_owned()),
-            })
-        })
+        decrypting
+            .await
+            .map_err(|error| self.unreadable(io::Error::other(error)))?
+            .map_err(|why| LinkError::Fault(Fault::new(FaultKind::Failed, why.to_string()).with_hint(why.hint())))
     }
 
     fn unreadable(&self, source: io::Error) -> LinkError {

@@ -242,9 +242,8 @@ impl Coordinator {
     }
 
     fn next(&mut self, answer: Answer) -> Act {
-        let halt = Halt::CtrlC.to_string();
         let now = Circumstances {
-            halt: self.interrupted.then_some(halt.as_str()),
+            halt: self.interrupted.then_some(&Halt::CtrlC),
             journal_failed: self.unwritten,
             ..Circumstances::default()
         };

@@ -58,7 +58,7 @@ pub(super) struct Helper<'w> {
 }
 
 pub(super) fn fault(kind: FaultKind, message: impl Into<String>) -> Fault {
-    Fault { kind, message: message.into(), hint: None }
+    Fault::new(kind, message)
 }
 
 pub(super) fn on_disk(error: &io::Error) -> Fault {

@@ -31,8 +31,8 @@ pub use load::LoadLook;
 pub use port::{PortClosed, PortHistory};
 pub use relay::Relay;
 pub use reply::{
-    BackupListing, Difference, Fault, FaultKind, Held, Inspection, LostValues, Observation, OwnedObjects, PemFile,
-    Progress, Reply, StepProbe, VirtualAddress,
+    BackupListing, Difference, Held, Inspection, LostValues, Observation, OwnedObjects, PemFile, Progress, Reply,
+    StepProbe, VirtualAddress,
 };
 pub use request::{Approve, HELLO_VERSION, Mutation, Request, StepMode};
 pub use under_way::{StartupWork, Work};

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use belay_facts::{
     Coordinator, Digest, EtcdFacts, Facts, Inventory, Life, NodeFacts, RollbackMode, Span, UserlandFacts,
 };
-use belay_steps::{DirectoryState, LocalVolumes, LostObject, StepKind};
+use belay_steps::{DirectoryState, Fault, LocalVolumes, LostObject, StepKind};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -292,37 +292,6 @@ pub struct Difference {
     /// Why the list of files or of volumes is incomplete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-}
-
-/// Why a request failed. `message` is a sentence: what was attempted on which object, and why it failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Fault {
-    pub kind: FaultKind,
-    pub message: String,
-    pub hint: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FaultKind {
-    /// A precondition does not hold; nothing was changed.
-    Refused,
-    /// K3s ran in between, so the result of an earlier step is out of date. That step must be done again; nothing was
-    /// changed.
-    Stale,
-    /// The step was tried and failed. What it had changed is undone or harmless.
-    Failed,
-    /// The deadline passed, and the outcome is not known.
-    Deadline,
-    /// A newer generation or another run has locked the node. A first `fence` that finds another run there gets `Refused` instead.
-    Fenced,
-    /// The disk is full.
-    Space,
-    /// The file system no longer accepts writes: it is read-only, or the disk reports errors.
-    Io,
-    /// The node needs manual intervention. Belay must not try anything else.
-    Human,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde asks for")]

@@ -3,6 +3,7 @@
 use belay_facts::Author;
 use belay_operations::{Detail, Error, Exit, Kind, LostWrites};
 use belay_report::{Mark, Tally, findings_text};
+use belay_steps::Change;
 use serde_json::json;
 
 use crate::output::{self, print, print_note};
@@ -13,7 +14,10 @@ const MAX_SHOWN: usize = 20;
 pub fn show_error(error: &Error, as_json: bool) -> Exit {
     let style = output::style();
     let hints = if output::is_text() { error.hints.clone() } else { error.hints_with_evidence() };
-    let mut model = json!({ "error": { "message": error.message, "next": hints } });
+    let mut model = json!({ "error": {
+        "code": error.code, "retryable": error.is_retryable(), "message": error.message, "next": hints,
+        "findings": error.blockers(),
+    } });
     match error.detail.as_deref() {
         Some(Detail::Blocked { findings, notes, .. }) if output::is_text() => {
             let tally = Tally::of(findings).with_warnings(output::warnings_printed());
@@ -70,14 +74,14 @@ fn print_preview(error: &Error, loss: &LostWrites) {
 fn print_lost_objects(loss: &LostWrites) {
     let lost = &loss.lost;
     let (style, mut objects) = (output::style(), loss.objects());
-    objects.retain(|object| object.author() == Author::User && object.change != "came-and-went");
+    objects.retain(|object| object.author() == Author::User && object.change != Change::CameAndWent);
     // List lost objects first.
     objects.sort_by_key(|object| !object.can_be_applied());
     for object in objects.iter().take(MAX_SHOWN) {
-        print(&style.paragraph(
-            Mark::Plain,
-            &format!("{}: {}", object.effect().replacen("is ", "to be ", 1), object.display()),
-        ));
+        print(
+            &style
+                .paragraph(Mark::Plain, &format!("to be {}: {}", object.change.effect_of_restore(), object.display())),
+        );
     }
     let more = objects.len().saturating_sub(MAX_SHOWN) as u64 + lost.unlisted;
     if more > 0 {

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use belay_checks::{Finding, Severity};
-use belay_facts::K3sVersion;
+use belay_facts::{ErrorCode, K3sVersion};
 use belay_operations::{Begin, Ended, Error, Exit, Outcome, Prepared, Screen};
 use belay_plan::{Plan, StepKind};
 use belay_report::{Mark, Report, cluster_plan_text, count, past_rehearsals_text, preview_text};
@@ -46,13 +46,16 @@ impl Screen for Terminal {
 
     fn ask(&self, question: &str) -> Result<(), Error> {
         if !std::io::stdin().is_terminal() {
-            return Err(Error::refused("Belay cannot ask for confirmation: the input is not a terminal")
-                .with_hint("add --yes, or add --dry-run to see the plan first"));
+            return Err(Error::refused(
+                ErrorCode::ConfirmationRequired,
+                "Belay cannot ask for confirmation: the input is not a terminal",
+            )
+            .with_hint("add --yes, or add --dry-run to see the plan first"));
         }
         output::print_note(&format!("\n{question} Enter yes to continue: "));
         match std::io::stdin().lines().next().and_then(Result::ok).map(|answer| answer.trim().to_ascii_lowercase()) {
             Some(answer) if answer == "yes" || answer == "y" => Ok(()),
-            _ => Err(Error::refused("not confirmed; nothing was changed")),
+            _ => Err(Error::refused(ErrorCode::ConfirmationRequired, "not confirmed; nothing was changed")),
         }
     }
 

@@ -142,6 +142,10 @@ fn unbroken(span: Span) -> String {
     duration(span).replace(' ', "\u{a0}")
 }
 
+const fn has_details(hold: &Hold) -> bool {
+    matches!(hold, Hold::Volume { .. } | Hold::Budget { .. } | Hold::SeveralBudgets { .. } | Hold::HostPath { .. })
+}
+
 /// The rows that say what would happen to workloads without this node, one for each reason.
 fn holds(sheet: &mut Sheet, preview: &Preview) {
     /// The label, the explanation, and a predicate that selects the matching `Hold` values.
@@ -165,7 +169,8 @@ fn holds(sheet: &mut Sheet, preview: &Preview) {
     ];
     let all = &preview.workloads;
     for (label, why, matches_reason) in REASONS {
-        let with_details = matches!(label, "is pinned" | "blocked by" | "blocked" | "host files");
+        let mut matching = all.iter().flat_map(|workload| &workload.holds).filter(|hold| matches_reason(hold));
+        let with_details = matching.any(has_details);
         let held: Vec<String> = (all.iter())
             .filter_map(|workload| {
                 let holds = workload.holds.iter().filter(|hold| matches_reason(hold));
@@ -181,7 +186,7 @@ fn holds(sheet: &mut Sheet, preview: &Preview) {
         if held.is_empty() {
             continue;
         }
-        if label == "goes down" && preview.only_node == Some(true) {
+        if matches_reason(&Hold::NoOtherReplica) && preview.only_node == Some(true) {
             let all =
                 if held.len() == 1 { held.concat() } else { format!("all {} that have a controller", held.len()) };
             sheet.row(label, &format!("{all}: {} is the only node", preview.node));

@@ -94,7 +94,9 @@ type Result struct {
 	Report *Report
 	// Refusal is the message of an error that --output json printed.
 	Refusal string
-	Took    time.Duration
+	// Cause is the error code of that error or report.
+	Cause string
+	Took  time.Duration
 	// Processor is the time of the program and its children, and PeakMB the memory of the largest. Both are known only on the host.
 	Processor time.Duration
 	PeakMB    int64
@@ -192,14 +194,18 @@ func (p *Process) Wait() (Result, error) {
 func (r *Result) read() {
 	var said struct {
 		Belay string `json:"belay"`
+		Code  string `json:"code"`
 		Error *struct {
+			Code    string `json:"code"`
 			Message string `json:"message"`
 		} `json:"error"`
 	}
 	if json.Unmarshal([]byte(r.Stdout), &said) != nil {
 		return
 	}
+	r.Cause = said.Code
 	if said.Error != nil {
+		r.Cause = said.Error.Code
 		r.Refusal = said.Error.Message
 	}
 	if said.Belay == reportFormat {

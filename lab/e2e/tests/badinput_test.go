@@ -25,6 +25,14 @@ func (x *box) says(code int, reason, next string, args ...string) {
 	}
 }
 
+// expectCause demands the error code of a refusal or a report.
+func expectCause(t *testing.T, r belay.Result, cause string) {
+	t.Helper()
+	if r.Cause != cause {
+		t.Errorf("the error code is %q, wanted %q: %s", r.Cause, cause, clip(r.String(), 2000))
+	}
+}
+
 // TestWithoutK3s: a machine on which there is nothing to upgrade.
 func TestWithoutK3s(t *testing.T) {
 	t.Parallel()
@@ -38,6 +46,7 @@ func TestWithoutK3s(t *testing.T) {
 	x.says(1, none, elsewhere, "check")
 	x.says(1, none, elsewhere, "upgrade", "--to", labtest.To, "--yes")
 	x.says(1, none, elsewhere, "plan", "--to", labtest.To)
+	expectCause(t, x.run(1, "check"), "not-found")
 	const first = "belay upgrade --to TAG"
 	x.says(1, "there are no runs", first, "resume")
 	x.says(1, "there are no runs", first, "rollback")

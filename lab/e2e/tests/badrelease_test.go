@@ -100,6 +100,17 @@ func (row badRelease) name() string {
 	return string(row.spec.Kind)
 }
 
+func (row badRelease) cause() string {
+	switch {
+	case row.gate != "":
+		return "health-check-failed"
+	case row.spec.Kind == bad.NeverReady:
+		return "timed-out"
+	default:
+		return "step-failed"
+	}
+}
+
 func (row badRelease) goesBackByItself(t *testing.T, p place) {
 	row.goesBackTo(t, p, labtest.From, labtest.To)
 }
@@ -138,6 +149,7 @@ func (row badRelease) goesBackTo(t *testing.T, p place, from, to string) {
 	t.Logf("turned at: %s", r.Report.Turn.Why)
 	t.Logf("verdict: %s API gap %s", r.Report.Verdict, r.Report.API.Sentence())
 	row.named(t, r.Report, cluster)
+	expectCause(t, r, row.cause())
 	if row.green {
 		x.wereGreen(look.stop(), noByGate(t, r.Report, row.gate, row.words).At)
 	}

@@ -31,9 +31,10 @@ type lyingMirror struct {
 
 // lie is a row of the matrix: what a mirror does to a release.
 type lie struct {
-	name string
-	tell func(m lyingMirror)
-	says string
+	name  string
+	tell  func(m lyingMirror)
+	says  string
+	cause string
 	// https: the lie is one only to who came over TLS.
 	https bool
 	// staged: only the node can see it, so there is a run that ends unchanged.
@@ -41,24 +42,24 @@ type lie struct {
 }
 
 var lies = []lie{
-	{name: "no such release", says: "404",
+	{name: "no such release", says: "404", cause: "not-found",
 		tell: func(m lyingMirror) { m.Tell(sums(), mirror.Missing) }},
-	{name: "no binary beside the sums", says: "404",
+	{name: "no binary beside the sums", says: "404", cause: "not-found",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Missing) }},
-	{name: "cut short, as if it were whole", says: "does not match its checksum",
+	{name: "cut short, as if it were whole", says: "does not match its checksum", cause: "verification-failed",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.ShortButWhole(0.5)) }},
-	{name: "cut short by a broken connection", says: "is incomplete",
+	{name: "cut short by a broken connection", says: "is incomplete", cause: "download-failed",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Truncated(0.5)) }},
-	{name: "another hash", says: "does not match its checksum",
+	{name: "another hash", says: "does not match its checksum", cause: "verification-failed",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Flipped) }},
-	{name: "HTML with 200 for the binary", says: "does not match its checksum",
+	{name: "HTML with 200 for the binary", says: "does not match its checksum", cause: "verification-failed",
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.HTML) }},
-	{name: "HTML with 200 for the sums", says: "is not a list of SHA-256 checksums",
+	{name: "HTML with 200 for the sums", says: "is not a list of SHA-256 checksums", cause: "invalid-input",
 		tell: func(m lyingMirror) { m.Tell(sums(), mirror.HTML) }},
-	{name: "a redirect to plain http", says: "from https to plain http", https: true,
+	{name: "a redirect to plain http", says: "from https to plain http", cause: "verification-failed", https: true,
 		tell: func(m lyingMirror) { m.Tell(binary(), mirror.Redirect(m.plain)) }},
 	// The last: what it brought is in the cache of releases when the good one comes.
-	{name: "another release with matching sums", says: other(), staged: true,
+	{name: "another release with matching sums", says: other(), cause: "verification-failed", staged: true,
 		tell: func(m lyingMirror) { m.Swap(labtest.To, other()) }},
 }
 
@@ -157,6 +158,7 @@ func (x *box) refuses(m lyingMirror, l lie) {
 	x.witness()
 	attemptsGrow(t, x.log, oracle.Acknowledged)
 	r := x.run(code, "upgrade", "--to", labtest.To, "--soak", "1s", "--yes", "--mirror", base)
+	expectCause(t, r, l.cause)
 	said := r.Refusal
 	if l.staged {
 		if r.Report.State() != "unchanged" || r.Report.Turn == nil {

@@ -30,7 +30,7 @@ func TestRefusedBeforeTheStop(t *testing.T) {
 	t.Run("a truncated backup", func(t *testing.T) { untouched(t, (*box).truncatedBackup) })
 	t.Run("not confirmed", func(t *testing.T) {
 		untouched(t, func(y *box) {
-			if r := y.run(1, "upgrade", "--to", labtest.To); !strings.Contains(r.Refusal, "confirm") {
+			if r := y.run(1, "upgrade", "--to", labtest.To); r.Cause != "confirmation-required" {
 				t.Errorf("refused with %q", r.Refusal)
 			}
 		})
@@ -110,6 +110,7 @@ func (x *box) stalePlan() {
 	labtest.Must(x.t, x.n, "sh", "-ec", "cp -p "+k3s.Config+" /root/config; echo '# touched' >>"+k3s.Config)
 	r := x.run(1, "apply", "/root/plan.yaml")
 	labtest.Must(x.t, x.n, "cp", "-p", "/root/config", k3s.Config)
+	expectCause(x.t, r, "plan-stale")
 	if !strings.Contains(r.Refusal, "the configuration on n1") || !r.Says("belay plan --to TAG -o plan.yaml") {
 		x.t.Errorf("refused with %s", r)
 	}

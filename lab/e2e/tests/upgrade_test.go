@@ -95,6 +95,7 @@ func (x *box) rollbackAfterCommit(run string) {
 	life := x.life()
 	journal := x.ofRun(run, "journal")
 	r := x.run(1, "rollback")
+	expectCause(t, r, "confirmation-required")
 	var refused struct {
 		Since string        `json:"discard-writes-since"`
 		Lost  []oracle.Loss `json:"lost"`

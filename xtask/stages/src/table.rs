@@ -281,6 +281,7 @@ fn on_the_stand_in() -> Vec<Stage> {
         killed("backups-of-6013cfd3", "-backups-of released/for-clusters").after(&["released-for-clusters"]),
         killed("backups-of-eb1d5733", "-backups-of released/encrypting").after(&["released-encrypting"]),
         killed("backups-of-83a19aaf", "-backups-of released/enrolling").after(&["released-enrolling"]),
+        killed("backups-of-85747f3d", "-backups-of released/restarting").after(&["released-restarting"]),
         Stage { weight: 18, ..machine }.after(stub).after(&["qemu-and-kernels"]),
     ]
 }

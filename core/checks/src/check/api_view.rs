@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use crate::check::variables::{configuration_variables, kernel_number};
 use crate::config::arguments::{arguments, feature_gates};
-use crate::findings::finding::{Finding, Verdict};
+use crate::findings::finding::{Finding, Verdict, is_from_tables};
 use crate::rules::rule::Rule;
 
 /// The fields of `node` that the API provides. Within `datastore`, it provides only `kind`.
@@ -116,10 +116,8 @@ pub(crate) fn failed_reads_of(node: &Json, failed: &[Unread]) -> Vec<Unread> {
 /// Whether a finding is reported. An unknown finding is reported only if a failed read explains it, or if Belay's tables lack the
 /// release.
 pub(crate) fn is_reported(finding: &Finding, is_explained: bool) -> bool {
-    let missing = finding.evidence.first().and_then(|why| why.strip_prefix("not known: "));
-    finding.verdict != Verdict::Unknown
-        || is_explained
-        || missing.is_some_and(|names| names.split(", ").all(|name| name.starts_with("edge.")))
+    let lacks_only_tables = !finding.missing.is_empty() && finding.missing.iter().all(|fact| is_from_tables(fact));
+    finding.verdict != Verdict::Unknown || is_explained || lacks_only_tables
 }
 
 impl Rule {

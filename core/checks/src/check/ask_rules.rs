@@ -131,16 +131,17 @@ fn evaluate_rule(
     situation: &Situation<'_>,
     policy: &AcceptedRisks,
 ) -> Option<Finding> {
-    let (verdict, reason) = match rule.when.ask(situation) {
+    let (verdict, reason, missing) = match rule.when.ask(situation) {
         Answer::No => return None,
-        Answer::Yes => (Verdict::Yes, None),
-        Answer::Unknown(why) => (Verdict::Unknown, Some(why)),
+        Answer::Yes => (Verdict::Yes, None, Vec::new()),
+        Answer::Unknown(why) => (Verdict::Unknown, Some(why), Vec::new()),
+        Answer::Missing(facts) => (Verdict::Unknown, Some(format!("not known: {}", facts.join(", "))), facts),
     };
     // Do not suggest the fix for a problem that is not confirmed, because applying it can do harm.
     let fix = match (&reason, &rule.unknown) {
         (None, _) => rule.fix.fill(situation),
         (Some(_), Some(unknown)) => unknown.fill(situation),
-        (Some(why), None) => unread::how_to_find_out(why).to_owned(),
+        (Some(_), None) => unread::how_to_find_out(&missing).to_owned(),
     };
     // Evidence states what is wrong, which is not known if a fact is missing.
     let evidence = rule.evidence.as_ref().filter(|_| verdict == Verdict::Yes);
@@ -158,5 +159,6 @@ fn evaluate_rule(
         cases: rule.cases.clone(),
         sources: rule.sources.clone(),
         accepted,
+        missing,
     })
 }

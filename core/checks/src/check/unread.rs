@@ -1,7 +1,7 @@
 use belay_facts::{ObjectFacts, ReleaseApis, Unread};
 use serde_json::{Value as Json, json};
 
-use crate::findings::finding::{Finding, Verdict};
+use crate::findings::finding::{Finding, Verdict, is_from_tables};
 use crate::rules::rule::Rule;
 use crate::rules::situation::Situation;
 
@@ -76,9 +76,9 @@ pub(crate) fn unread_objects(objects: &ObjectFacts) -> Vec<Unread> {
     unread
 }
 
-/// Returns advice for a missing fact that has no recorded fix. `why` names the fact.
-pub(crate) fn how_to_find_out(why: &str) -> &'static str {
-    if why.starts_with("not known: edge.") {
+/// Returns advice for missing facts that have no recorded fix.
+pub(crate) fn how_to_find_out(missing: &[String]) -> &'static str {
+    if missing.first().is_some_and(|fact| is_from_tables(fact)) {
         "This problem is not confirmed: the release is not in Belay's tables. `belay knowledge` shows their age."
     } else {
         "This problem is not confirmed. Check again; `belay check --details` shows what could not be read."

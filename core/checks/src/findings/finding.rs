@@ -23,6 +23,15 @@ pub struct Finding {
     pub sources: Vec<String>,
     /// Set only when the policy accepts this risk today.
     pub accepted: Option<Acceptance>,
+    /// The facts whose absence makes the verdict unknown, such as `node.cgroup`. They are not stored, because released versions refuse
+    /// a finding with an unknown field.
+    #[serde(skip)]
+    pub missing: Vec<String>,
+}
+
+/// Whether this fact comes from Belay's release tables, and not from the cluster.
+pub(crate) fn is_from_tables(fact: &str) -> bool {
+    fact.starts_with("edge.")
 }
 
 impl Finding {
@@ -87,9 +96,8 @@ pub fn blocks(findings: &[Finding]) -> bool {
 #[must_use]
 pub fn only_lack_facts(findings: &[Finding]) -> bool {
     // Retrying does not help if the information is missing from the tables.
-    let may_be_read = |it: &Finding| {
-        it.verdict == Verdict::Unknown && it.evidence.first().is_none_or(|why| !why.starts_with("not known: edge."))
-    };
+    let may_be_read =
+        |it: &Finding| it.verdict == Verdict::Unknown && it.missing.first().is_none_or(|fact| !is_from_tables(fact));
     blocks(findings) && findings.iter().all(|it| may_be_read(it) || !blocks(std::slice::from_ref(it)))
 }
 

@@ -24,6 +24,8 @@ pub(crate) enum Answer {
     No,
     /// The predicate could not be evaluated. Contains the reason to show to users.
     Unknown(String),
+    /// The predicate needs these facts, such as `node.cgroup`.
+    Missing(Vec<String>),
 }
 
 impl Predicate {
@@ -70,8 +72,7 @@ impl Predicate {
                     .collect::<BTreeSet<_>>()
                     .into_iter()
                     .collect();
-                let missing = if missing.is_empty() { key.to_string() } else { missing.join(", ") };
-                Answer::Unknown(format!("not known: {missing}"))
+                Answer::Missing(if missing.is_empty() { vec![key.to_string()] } else { missing })
             }
             Err(error) => Answer::Unknown(format!("the rule could not be evaluated: {error}")),
         }

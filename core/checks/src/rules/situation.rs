@@ -144,9 +144,9 @@ mod tests {
     fn every_comparison_with_null_is_unknown() {
         let facts = json!({"node": {"cgroup": null, "unit": {"name": "k3s.service"}}});
         for source in ["node.cgroup == 'v1'", "node.cgroup != 'v1'", "!(node.cgroup == 'v2')", "node.cgroup == null"] {
-            assert_eq!(ask(source, facts.clone()), Answer::Unknown("not known: node.cgroup".into()), "{source}");
+            assert_eq!(ask(source, facts.clone()), Answer::Missing(vec!["node.cgroup".into()]), "{source}");
         }
-        assert_eq!(ask("node.unit.main_pid == 0", facts), Answer::Unknown("not known: node.unit.main_pid".into()));
+        assert_eq!(ask("node.unit.main_pid == 0", facts), Answer::Missing(vec!["node.unit.main_pid".into()]));
     }
 
     #[test]
@@ -155,15 +155,15 @@ mod tests {
         assert_eq!(ask("node.kind == 'etcd' && node.missing == 1", facts.clone()), Answer::No);
         assert_eq!(ask("node.missing == 1 && node.kind == 'etcd'", facts.clone()), Answer::No);
         assert_eq!(ask("node.missing == 1 || node.kind == 'sqlite'", facts.clone()), Answer::Yes);
-        assert!(matches!(ask("node.missing == 1 || node.kind == 'etcd'", facts.clone()), Answer::Unknown(_)));
-        assert!(matches!(ask("node.missing == 1 && node.kind == 'sqlite'", facts), Answer::Unknown(_)));
+        assert!(matches!(ask("node.missing == 1 || node.kind == 'etcd'", facts.clone()), Answer::Missing(_)));
+        assert!(matches!(ask("node.missing == 1 && node.kind == 'sqlite'", facts), Answer::Missing(_)));
     }
 
     #[test]
     fn a_missing_member_of_an_element_is_unknown() {
         let facts = json!({"node": {"certificates": [{"days_left": 5}, {"days_left": null}]}});
         assert_eq!(ask("node.certificates.exists(c, c.days_left < 10)", facts.clone()), Answer::Yes);
-        assert!(matches!(ask("node.certificates.exists(c, c.days_left < 0)", facts), Answer::Unknown(_)));
+        assert!(matches!(ask("node.certificates.exists(c, c.days_left < 0)", facts), Answer::Missing(_)));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use belay_facts::{RollbackMode, Span};
 use belay_plan::Step;
 use serde_json::Value;
 
-use crate::{Command, EndState, Event, Fault, NodeHistory, ProbeState};
+use crate::{Command, EndState, Event, Fault, Halt, NodeHistory, ProbeState};
 
 /// What the host has to do next. Each variant names the [`Answer`] that the driver expects.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,8 +66,8 @@ pub type Finding = (ProbeState, Value, String);
 /// What the host knows in addition to the journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Circumstances<'a> {
-    /// Set if a user asked to halt the run: the text of the request.
-    pub halt: Option<&'a str>,
+    /// Set if the node must not continue.
+    pub halt: Option<&'a Halt>,
     /// Whether writing the journal has failed.
     pub journal_failed: bool,
     /// Whether K3s on this node must not be touched yet, because other nodes come first.

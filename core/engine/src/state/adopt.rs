@@ -1,6 +1,6 @@
 //! Adopts into the journal the steps that the node took on its own, so that no step is taken twice.
 
-use belay_facts::RollbackMode;
+use belay_facts::{ErrorCode, RollbackMode};
 use belay_plan::{NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
@@ -60,7 +60,10 @@ impl RunState {
         }
         let turn = |reached, reason: &str| {
             let why = history.guard.clone().unwrap_or_else(|| reason.to_owned());
-            Event::Turn { reached, cause: TurnCause { step: None, asked: self.asked(), why, fault: None } }
+            Event::Turn {
+                reached,
+                cause: TurnCause { asked: self.asked(), ..TurnCause::new(ErrorCode::Interrupted, why) },
+            }
         };
         let Some((from, _)) = &self.turn else {
             // The watchdog ended the run, so `stop` never started on the node, even if this journal has its intent.

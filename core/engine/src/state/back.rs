@@ -1,6 +1,7 @@
 //! Decisions during a rollback: which steps are repeated, and when to restore the rollback copy because the previous binary was not
 //! enough.
 
+use belay_facts::ErrorCode;
 use belay_plan::{GateName, NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, TurnCause};
 impl RunState {
     /// Starts the planned rollback after the last step of a run on a clone.
     pub(super) fn turn_as_planned(&self, plan: &NodePlan) -> Command {
-        let cause = TurnCause { step: None, asked: true, why: "the rollback is tested too".to_owned(), fault: None };
+        let cause = TurnCause { asked: true, ..TurnCause::new(ErrorCode::RolledBack, "the rollback is tested too") };
         Command::Turn { reached: self.reached(plan), cause }
     }
 
@@ -119,8 +120,13 @@ impl RunState {
         if plan.verifies_data && !self.may_be_about_data(plan, step, fault) {
             return None;
         }
-        let cause =
-            TurnCause { step: Some(step.id.clone()), asked: turned.asked, why: why.to_owned(), fault: fault.cloned() };
+        let code = fault.map_or(ErrorCode::Interrupted, |fault| fault.code);
+        let cause = TurnCause {
+            step: Some(step.id.clone()),
+            asked: turned.asked,
+            fault: fault.cloned(),
+            ..TurnCause::new(code, why)
+        };
         Some(Command::Turn { reached: Reached::SwappedBack, cause })
     }
 }

@@ -4,8 +4,8 @@
 mod plans;
 
 use belay_engine::{
-    Act, Answer, Circumstances, ClusterEnd, Command, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit,
-    ProbeState, Record, RunState, TurnCause, cluster_end, is_turn_near, permit,
+    Act, Answer, Circumstances, ClusterEnd, Command, Driver, EndState, Event, Fault, FaultKind, Halt, NodeStates,
+    Permit, ProbeState, Record, RunState, TurnCause, cluster_end, is_turn_near, permit,
 };
 use belay_facts::Span;
 use belay_plan::{NodePlan, Plan, Reached, RollbackMode, StepKind};
@@ -33,7 +33,7 @@ fn record(plan: &NodePlan, state: &mut RunState, event: Event) {
 impl NodeRun {
     /// Does the next act. Returns the step, if it is one that changes the node.
     fn proceed(&mut self, state: &mut RunState, permit: &Permit, fails: bool) -> Option<StepKind> {
-        let halt = if let Permit::GoBack { why } = permit { Some(why.as_str()) } else { None };
+        let halt = if let Permit::GoBack { why } = permit { Some(why) } else { None };
         let now = Circumstances { halt, must_wait: permit.must_wait(), ..Circumstances::default() };
         let null = serde_json::Value::Null;
         let mut taken = None;
@@ -54,7 +54,7 @@ impl NodeRun {
                 let is_back = state.turn().is_some();
                 let may_fail = !is_back && self.fails_at.contains(&step.kind);
                 let kind = if step.kind == StepKind::Reboot { FaultKind::Refused } else { FaultKind::Failed };
-                let fault = Fault { kind, message: "test".into(), hint: None };
+                let fault = Fault::new(kind, "test");
                 let result = if fails && may_fail { Err(fault) } else { Ok(null) };
                 match step.kind {
                     StepKind::Stop => self.is_down = true,
@@ -130,7 +130,10 @@ fn play_and_watch(plan: &Plan, choices: &[u8], mut watch: impl FnMut(&NodeStates
         let faults = states.values().filter_map(|state| state.turn()).filter(|(_, cause)| cause.fault.is_some());
         let causes: Vec<&str> = faults.map(|(_, cause)| cause.why.as_str()).collect();
         if let (Permit::GoBack { why }, false) = (&allowed, causes.is_empty()) {
-            assert!(causes.iter().any(|cause| why.ends_with(cause)), "{node} is told `{why}`, and not {causes:?}");
+            assert!(
+                causes.iter().any(|cause| why.to_string().ends_with(cause)),
+                "{node} is told `{why}`, and not {causes:?}"
+            );
         }
         let mut state = states.remove(&node).unwrap();
         let taken = run.proceed(&mut state, &allowed, choice.is_some_and(|choice| choice > 250));
@@ -197,7 +200,7 @@ fn a_server_that_cannot_roll_back_continues_when_an_agent_halts() {
     play_and_watch(&plan, &[], |states| {
         if states["n1"].has_begun("n1.restore") && states["n1"].end().is_none() {
             let (mut states, agent) = (states.clone(), plan.node("a1").unwrap());
-            let Some(Command::Turn { reached, cause }) = states["a1"].ask_back(agent, "Ctrl-C") else { panic!() };
+            let Some(Command::Turn { reached, cause }) = states["a1"].ask_back(agent, &Halt::CtrlC) else { panic!() };
             record(agent, states.get_mut("a1").unwrap(), Event::Turn { reached, cause });
             assert_eq!(permit(&plan, &states, "n1"), Permit::Go);
             seen += 1;
@@ -243,7 +246,7 @@ fn a_server_that_could_not_go_back_is_not_called_restored() {
     plan.way_back.class = RollbackMode::LastMember;
     let (from, to) = (plan.from.clone(), plan.to.clone());
     record(&plan, &mut state, Event::Open { plan: plan.digest, from, to, by: "test".into(), belay: "0".into() });
-    let cause = TurnCause { step: None, asked: true, why: String::new(), fault: None };
+    let cause = TurnCause { asked: true, ..TurnCause::new(belay_facts::ErrorCode::RolledBack, String::new()) };
     record(&plan, &mut state, Event::Turn { reached: Reached::Started, cause });
     let next = state.next(&plan);
     assert!(matches!(next, Command::End { state: EndState::NeedsHuman, .. }), "{next:?}");

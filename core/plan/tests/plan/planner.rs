@@ -311,6 +311,7 @@ fn a_finding_blocks_the_plan_also_if_it_is_only_possible() {
             cases: Vec::new(),
             sources: Vec::new(),
             accepted: None,
+            missing: Vec::new(),
         };
         let refusal = plan(&facts(), std::slice::from_ref(&finding), &request()).unwrap_err();
         assert!(matches!(refusal, Refusal::Blocked(_)));

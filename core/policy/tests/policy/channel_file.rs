@@ -90,6 +90,7 @@ fn an_application_that_its_owner_broke_delays_the_publication_and_nothing_else()
             worse: vec![],
             noticed: vec![],
             changed,
+            worse_ids: Vec::new(),
         });
     }
     assert_eq!(newest(&[run], 20).unwrap(), "v1.36.3+k3s1");

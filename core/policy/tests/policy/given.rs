@@ -47,6 +47,7 @@ pub fn upgrade(to: &str, day: u8) -> PastRun {
         left_unhealthy: None,
         left_changed: Vec::new(),
         aftermath: Aftermath { ended: Some(at(&format!("2027-01-{day:02}T00:00Z"))), ..Aftermath::default() },
+        code: None,
     }
 }
 
@@ -57,6 +58,7 @@ pub fn got_worse(mut run: PastRun, is_accepted: bool) -> PastRun {
         worse: vec!["K3s restarted (times: 2)".into()],
         noticed: Vec::new(),
         changed: Vec::new(),
+        worse_ids: Vec::new(),
     };
     run.aftermath.follow_ups.done = vec![found];
     run.aftermath.accepted = vec![if is_accepted { "K3s restarted (times: 1)" } else { "A site is slow" }.into()];

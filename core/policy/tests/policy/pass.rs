@@ -102,3 +102,15 @@ fn a_finding_that_was_accepted_under_its_earlier_title_stays_accepted() {
     run.aftermath.follow_ups.done[0].worse = vec!["An Ingress route no longer responds (shop.example)".into()];
     assert_eq!(run.worse().count(), 0);
 }
+
+#[test]
+fn an_acceptance_follows_the_rule_and_not_its_title() {
+    let mut run = got_worse(upgrade("1.35.4", 1), false);
+    run.aftermath.follow_ups.done[0].worse_ids = vec!["belay-since-k3s-restarts".into()];
+    assert_eq!(run.worse().count(), 1);
+    let mut by_id = run.clone();
+    by_id.aftermath.accepted_ids = vec!["belay-since-k3s-restarts".into()];
+    assert_eq!(by_id.worse().count(), 0);
+    run.aftermath.accepted = vec!["K3s has ended by itself since the upgrade (n1)".into()];
+    assert_eq!(run.worse().count(), 0, "an earlier version stored no ID");
+}

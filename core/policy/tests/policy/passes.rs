@@ -33,6 +33,7 @@ fn after_run(to: &str, target: &str, end: EndState) -> History {
         left_changed: Vec::new(),
         is_regular: false,
         aftermath: Default::default(),
+        code: None,
     }])
 }
 

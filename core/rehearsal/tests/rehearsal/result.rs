@@ -1,6 +1,6 @@
 //! The planner's rehearsals in the engine: whatever fails, the run never commits, and only the target is blamed.
 
-use belay_engine::{Command, Event, Fault, FaultKind, Record, RunState};
+use belay_engine::{Command, Event, Fault, FaultKind, Halt, Record, RunState};
 use belay_facts::RehearsalOutcome::{Failed, Halted, Held, NotTried};
 use belay_facts::{Digest, Facts, Rehearsal, Span};
 use belay_plan::{Artifact, NodePlan, RehearsalRequest, rehearsal_plan};
@@ -62,14 +62,14 @@ fn run(plan: &NodePlan, at: &str, fault: Option<FaultKind>) -> (Rehearsal, Strin
         let state = RunState::replay(plan, &records).unwrap();
         let command = match state.next(plan) {
             Command::Do { step, .. } if step.id == format!("clone.{at}") && fault.is_none() => {
-                state.ask_back(plan, "Ctrl-C").unwrap()
+                state.ask_back(plan, &Halt::CtrlC).unwrap()
             }
             command => command,
         };
         events = match command {
             Command::Do { step, attempt } => {
                 let name = step.id.strip_prefix("clone.").unwrap().to_owned();
-                let fault = fault.filter(|_| name == at).map(|kind| Fault { kind, message: "no".into(), hint: None });
+                let fault = fault.filter(|_| name == at).map(|kind| Fault::new(kind, "no"));
                 taken.push(name);
                 let outcome = Event::Outcome {
                     step: step.id.clone(),

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{ClusterEnd, EndState, WatchedSite, end_of_all};
+use belay_engine::{ClusterEnd, EndState, WatchedSite, code_of_run, end_of_all};
+use belay_facts::{ErrorCode, RehearsalOutcome};
 use belay_plan::Plan;
 
-use super::{EndReport, NodeReport, Report, client_gap, dns};
+use super::{EndReport, NodeReport, Report, StepReport, client_gap, dns};
 use crate::quantity;
 
 impl Report {
@@ -77,6 +78,24 @@ impl Report {
         }
         self.conclude();
         self
+    }
+
+    /// Why the run failed. `None` if it did what the user asked for, or is unfinished.
+    #[must_use]
+    pub fn code(&self) -> Option<ErrorCode> {
+        if self.exit_code? == 0 {
+            return None;
+        }
+        let nodes = self.nodes.iter().map(|node| (node.state(), node.turn.as_ref().map(|turn| turn.code)));
+        Some(match self.rehearsal.as_ref().map(|result| result.outcome) {
+            Some(RehearsalOutcome::Held | RehearsalOutcome::Failed) => ErrorCode::RehearsalFailed,
+            // A clone is removed whatever its state, so it never needs manual intervention.
+            Some(_) if self.state() == Some(EndState::NeedsHuman) => {
+                let mut steps = self.nodes.iter().flat_map(|node| &node.steps);
+                steps.find_map(StepReport::fault).map_or(ErrorCode::Interrupted, |fault| fault.code)
+            }
+            _ => code_of_run(nodes).unwrap_or(ErrorCode::Unknown),
+        })
     }
 
     #[must_use]

@@ -28,7 +28,9 @@ impl Serialize for Report {
         map.serialize_entry("nodes", &Vec::from_iter(self.nodes.iter().map(|it| &it.node)))?;
         fields!(map, self: goal from to);
         fields!(map, first: plan);
-        fields!(map, self: verdict end result exit_code next [left_open] [add_ons] started took);
+        fields!(map, self: verdict end result exit_code);
+        map.serialize_entry("code", &self.code())?;
+        fields!(map, self: next [left_open] [add_ons] started took);
         fields!(map, first: steps gates turn fall went_back_by api);
         fields!(map, self: [client_gap] [dns]);
         fields!(map, first: way_back restore expect receipt copied lost stays artifacts accepted);

@@ -10,6 +10,7 @@ use belay_vitals::full_name;
 use serde::Serialize;
 
 use super::{EndReport, NodeReport, Report};
+use crate::wording::NOTHING_TO_DO;
 use crate::{cluster_verdict, next_steps, verdict};
 
 /// How many unresolved problems the verdict names.
@@ -159,7 +160,7 @@ fn with_left_open(mut next: Vec<String>, open: &[LeftOpen]) -> Vec<String> {
 pub(super) fn put_first(next: &mut Vec<String>, mut first: Vec<String>) {
     if !first.is_empty() {
         first.dedup();
-        let rest = next.iter().map(|it| it.trim_start_matches("nothing.").trim_start().to_owned());
+        let rest = next.iter().map(|it| it.trim_start_matches(NOTHING_TO_DO).trim_start().to_owned());
         *next = first.into_iter().chain(rest.filter(|it| !it.is_empty())).collect();
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use belay_engine::EndState;
-use belay_facts::{Author, Consequence};
+use belay_facts::Author;
 use belay_plan::StepKind;
-use belay_steps::ExchangeRows;
+use belay_steps::{Change, ExchangeRows, LostObject};
 use serde::{Deserialize, Serialize};
 
 use super::left_open::put_first;
@@ -47,22 +47,6 @@ pub struct Lost {
     pub saved: Option<SavedObjects>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct LostObject {
-    pub resource: String,
-    /// Empty for objects without a namespace.
-    pub namespace: String,
-    pub name: String,
-    /// `created`, `changed`, `deleted` or `came-and-went`.
-    pub change: String,
-    pub key: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub by: Option<Author>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub consequence: Option<Consequence>,
-}
-
 /// The file to which the user's lost objects were exported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -84,42 +68,6 @@ impl SavedObjects {
             format!("Belay could not export {} for kubectl, such as {first}.", yours_counted(self.left_out.len()))
         });
         apply.into_iter().chain(lacks).collect()
-    }
-}
-
-/// For each kind of change since the backup, how a restore affects such an object, in singular and plural.
-const EFFECTS: [(&str, &str, &str); 3] = [
-    ("deleted", "is recreated", "are recreated"),
-    ("changed", "is reverted", "are reverted"),
-    ("created", "is deleted", "are deleted"),
-];
-
-impl LostObject {
-    #[must_use]
-    pub fn author(&self) -> Author {
-        self.by.unwrap_or_else(|| Author::by_name(&self.resource, &self.namespace, &self.name))
-    }
-
-    /// Whether a user wrote it, and it was still there at the end.
-    #[must_use]
-    pub fn can_be_applied(&self) -> bool {
-        self.author() == Author::User && matches!(self.change.as_str(), "created" | "changed")
-    }
-
-    /// What a restore does to it.
-    #[must_use]
-    pub fn effect(&self) -> &'static str {
-        EFFECTS.iter().find(|(change, ..)| *change == self.change).map_or("stays deleted", |(_, of_one, _)| of_one)
-    }
-
-    /// Such as `configmaps default/settings`; the key in the datastore if the object has no name.
-    #[must_use]
-    pub fn display(&self) -> String {
-        match (self.name.is_empty(), self.namespace.is_empty()) {
-            (true, _) => self.key.clone(),
-            (false, true) => format!("{} {}", self.resource, self.name),
-            (false, false) => format!("{} {}/{}", self.resource, self.namespace, self.name),
-        }
     }
 }
 
@@ -153,9 +101,9 @@ impl Lost {
     #[must_use]
     pub fn word_for(&self, object: &LostObject) -> String {
         if self.given_up {
-            format!("{}:", object.effect().trim_start_matches("is "))
+            format!("{}:", object.change.effect_of_restore())
         } else {
-            object.change.replace('-', " ")
+            object.change.to_string().replace('-', " ")
         }
     }
 
@@ -188,12 +136,14 @@ fn count_by_author(authors: impl Iterator<Item = Author>, unlisted: u64) -> Stri
 #[must_use]
 pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool) -> String {
     let (yours, others): (Vec<_>, Vec<_>) =
-        objects.iter().filter(|it| it.change != "came-and-went").partition(|it| it.author() == Author::User);
+        objects.iter().filter(|it| it.change != Change::CameAndWent).partition(|it| it.author() == Author::User);
     let mut parts: Vec<String> = Vec::new();
-    for (change, of_one, of_several) in EFFECTS {
+    for change in [Change::Deleted, Change::Changed, Change::Created] {
         let n = yours.iter().filter(|it| it.change == change).count();
         let subject = if parts.is_empty() { yours_counted(n) } else { n.to_string() };
-        parts.extend((n > 0).then(|| format!("{subject} {}", if n == 1 { of_one } else { of_several })));
+        parts.extend(
+            (n > 0).then(|| format!("{subject} {} {}", if n == 1 { "is" } else { "are" }, change.effect_of_restore())),
+        );
     }
     parts
         .extend((yours.is_empty() && unlisted == 0 && !present_lost).then(|| "none of your objects change".to_owned()));
@@ -275,7 +225,7 @@ mod tests {
             resource: resource.into(),
             namespace: namespace.into(),
             name: name.into(),
-            change: "changed".into(),
+            change: Change::Changed,
             key: format!("/registry/{resource}/{name}"),
             by: None,
             consequence: None,
@@ -301,15 +251,18 @@ mod tests {
 
     #[test]
     fn a_restore_does_not_lose_the_objects_that_it_brings_back() {
-        let objects = ["deleted", "deleted", "changed", "created", "came-and-went"].map(|change| LostObject {
-            resource: "secrets".into(),
-            namespace: "shop".into(),
-            name: "a".into(),
-            change: change.into(),
-            key: String::new(),
-            by: None,
-            consequence: None,
-        });
+        let objects =
+            [Change::Deleted, Change::Deleted, Change::Changed, Change::Created, Change::CameAndWent].map(|change| {
+                LostObject {
+                    resource: "secrets".into(),
+                    namespace: "shop".into(),
+                    name: "a".into(),
+                    change,
+                    key: String::new(),
+                    by: None,
+                    consequence: None,
+                }
+            });
         assert_eq!(
             restore_effects(&objects, 0, false),
             "2 of your objects are recreated, 1 is reverted, and 1 is deleted"

@@ -169,7 +169,7 @@ impl NodeReport {
     }
 
     /// The most recently started step, unless an earlier Belay process started it.
-    pub(super) fn latest_step(&self) -> Option<&StepReport> {
+    pub(crate) fn latest_step(&self) -> Option<&StepReport> {
         let began = |step: &&StepReport| step.attempts.last().map(|attempt| attempt.started);
         self.steps.iter().max_by_key(began).filter(|step| began(step) >= self.resumes.last().map(|resume| resume.at))
     }

@@ -1,5 +1,5 @@
-use belay_engine::{Event, Fault, Halt, Record, Verdict};
-use belay_facts::Span;
+use belay_engine::{Event, Fault, Record, Verdict};
+use belay_facts::{ErrorCode, Span};
 use belay_plan::{Reached, RollbackMode, StepKind};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -18,6 +18,7 @@ pub struct TurnReport {
     /// How a user or a policy halted the run, if that was the reason. In that case the run did not reach its goal, but nothing failed.
     pub halted: Option<String>,
     pub step: Option<String>,
+    pub code: ErrorCode,
     pub why: String,
     pub fault: Option<Fault>,
     /// The health checks of that step that did not pass, in the order of their results.
@@ -29,7 +30,7 @@ pub struct TurnReport {
 impl TurnReport {
     #[must_use]
     pub fn is_by_user(&self) -> bool {
-        self.asked || Halt::from_cause(&self.why).is_some_and(|halt| halt != Halt::OutsideWindow)
+        self.asked || self.code == ErrorCode::Halted
     }
 
     /// Whether the release was not at fault: a user halted the run, or the rollback was caused by the watchdog of the
@@ -54,7 +55,8 @@ pub(super) fn turn(records: &[Record], turn_at: Option<usize>, gates: &[GateRepo
         at: record.at,
         reached: *reached,
         asked: cause.asked,
-        halted: Halt::from_cause(&cause.why).map(|halt| halt.to_string()),
+        code: cause.code,
+        halted: cause.halted.clone(),
         step: cause.step.clone(),
         why: cause.why.clone(),
         fault: cause.fault.clone(),

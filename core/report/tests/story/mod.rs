@@ -144,7 +144,16 @@ impl Story {
     }
 
     pub fn turn(&mut self, reached: Reached, step: Option<&str>, why: &str, fault: Option<Fault>) {
-        let cause = TurnCause { step: step.map(str::to_owned), asked: step.is_none(), why: why.to_owned(), fault };
+        let code = fault.as_ref().map_or(belay_facts::ErrorCode::RolledBack, |fault| fault.code);
+        let halted = fault.as_ref().and_then(|fault| fault.halted.clone());
+        let cause = TurnCause {
+            step: step.map(str::to_owned),
+            asked: step.is_none(),
+            code,
+            why: why.to_owned(),
+            fault,
+            halted,
+        };
         self.event(Event::Turn { reached, cause });
     }
 
@@ -178,5 +187,5 @@ impl Story {
 }
 
 pub fn fault(kind: FaultKind, message: &str, hint: Option<&str>) -> Fault {
-    Fault { kind, message: message.to_owned(), hint: hint.map(str::to_owned) }
+    Fault { hint: hint.map(str::to_owned), ..Fault::new(kind, message) }
 }

@@ -49,7 +49,7 @@ pub fn guarded(says: &str) -> Story {
     story.now += 500_000;
     story.generation = 8;
     story.event(Event::Resumed { by: "root".into(), belay: "0.1.0".into(), back: false });
-    let cause = TurnCause { step: None, asked: false, why: says.to_owned(), fault: None };
+    let cause = TurnCause::new(belay_facts::ErrorCode::Interrupted, says);
     story.event(Event::Turn { reached: Reached::Started, cause });
     story.back();
     story.measured(&[]);
@@ -178,8 +178,8 @@ pub fn asked_back() -> Story {
 pub fn halted(halt: &Halt) -> Story {
     let mut story = Story::begin();
     story.forward(StepKind::Soak);
-    let message = format!("the soak was not finished: {halt}");
-    let refused = fault(FaultKind::Refused, &message, None);
+    let refused = halt.fault("the soak was not finished");
+    let message = refused.message.clone();
     story.fails("n1.soak", 12_000, refused.clone());
     let why = format!("n1.soak: {message}");
     story.turn(Reached::Started, Some("n1.soak"), &why, Some(refused));
@@ -207,12 +207,7 @@ pub fn fell() -> Story {
     story.gate(gate, GateName::Datastore, Verdict::No, says, json!({"read-back": false}), 900);
     let no = fault(FaultKind::GateNo, &format!("gate datastore: {says}."), None);
     story.outcome(gate, 1_000, Value::Null, Some(no.clone()));
-    let cause = belay_engine::TurnCause {
-        step: Some(gate.to_owned()),
-        asked: false,
-        why: format!("{gate}: {}", no.message),
-        fault: Some(no),
-    };
+    let cause = TurnCause::of_fault(gate, &no);
     story.event(Event::Turn { reached: Reached::SwappedBack, cause });
     story.done("n1.back2.stop", 2_020);
     story.done("n1.back2.put-back", 230);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_facts::{DatastoreKind, why_no_room};
+use belay_facts::{DatastoreKind, ErrorCode, why_no_room};
 use belay_wire::Fault;
 
 use crate::backups::restorable::path_in_backup;
@@ -85,6 +85,7 @@ pub(crate) fn ensure_room(step: &Step<'_>, original: &Original, needs: &Needs) -
 pub(crate) fn ensure_disk(dir: &Path, needed: u64) -> Result<(), Fault> {
     let disk = disk_facts(dir, false).attempt(|| format!("the disk usage of {} could not be read", dir.display()))?;
     why_no_room(&disk, needed).map_or(Ok(()), |why| {
-        Err(refused(format!("there is not enough disk space for a clone in {}: {why}", dir.display())))
+        Err(refused(format!("there is not enough disk space for a clone in {}: {why}", dir.display()))
+            .with_code(ErrorCode::DiskFull))
     })
 }

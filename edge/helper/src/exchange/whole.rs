@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::exchange::marker::names_a_run;
 use crate::exchange::plan::sides_at;
 use crate::exchange::sides::{Exchanged, exchange_progress};
 use crate::files::digests::digest_file;
@@ -11,7 +12,7 @@ use crate::node::run::NodeRun;
 /// another, abandoned run does not, but it still keeps K3s down.
 pub(crate) fn is_marked_by(data_dir: &Path, run: &str) -> bool {
     let marked = std::fs::read_to_string(data_dir.join(belay_wire::MARKER));
-    marked.is_ok_and(|text| text.is_empty() || text.contains(run) || !text.starts_with("Belay run 2"))
+    marked.is_ok_and(|text| text.is_empty() || text.contains(run) || !names_a_run(&text))
 }
 
 /// Why K3s must not start: an exchange was begun and not finished. `None` if `server/` and the binary belong together.

@@ -24,16 +24,22 @@ fn may_be_shown(path: &[String]) -> bool {
         || matches!(path, [gates, _] if gates == "featureGates")
 }
 
+/// The component, K3s flag and path of each such file or directory in the configuration.
+pub(crate) fn named_files(config: &ConfigFacts) -> impl Iterator<Item = (&'static str, &'static str, PathBuf)> {
+    NAMED_BY.into_iter().filter_map(|(component, carrier, argument)| {
+        let path = config.effective(carrier).into_iter().rev().find_map(|text| {
+            let (name, path) = text.trim_start_matches('-').split_once('=')?;
+            (name == argument && !path.is_empty()).then(|| PathBuf::from(path))
+        })?;
+        Some((component, carrier, path))
+    })
+}
+
 /// The settings in all of these files. A file that cannot be read is added to `refused`, because its component does not
 /// start.
 pub(crate) fn component_settings(config: &ConfigFacts, refused: &mut Vec<String>) -> Vec<ComponentSetting> {
     let mut settings = Vec::new();
-    for (component, carrier, argument) in NAMED_BY {
-        let named = config.effective(carrier).into_iter().rev().find_map(|text| {
-            let (name, path) = text.trim_start_matches('-').split_once('=')?;
-            (name == argument && !path.is_empty()).then(|| PathBuf::from(path))
-        });
-        let Some(named) = named else { continue };
+    for (component, carrier, named) in named_files(config) {
         for path in files(&named) {
             match fs::read(&path) {
                 Ok(bytes) => settings.extend(shown_settings(component, &path, &bytes)),

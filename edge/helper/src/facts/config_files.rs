@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use belay_config::{ConfigFile, Merged, decoded};
+use belay_facts::unreadable_file;
 
 /// A larger file is not a configuration.
 const LIMIT: u64 = 4 * 1024 * 1024;
@@ -31,7 +32,7 @@ impl ConfigFiles {
         match drop_ins(base) {
             Ok(paths) => paths.iter().for_each(|path| files.add(path)),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => files.unreadable.push(format!("{}.d: {error}", base.display())),
+            Err(error) => files.unreadable.push(unreadable_file::entry(&format!("{}.d", base.display()), error)),
         }
         files
     }
@@ -40,14 +41,14 @@ impl ConfigFiles {
         let name = path.to_string_lossy().into_owned();
         let bytes = match read(path) {
             Ok(bytes) => bytes,
-            Err(why) => return self.unreadable.push(format!("{name}: {why}")),
+            Err(why) => return self.unreadable.push(unreadable_file::entry(&name, why)),
         };
         let added = match decoded(&bytes) {
             Some(text) => self.merged.add(&ConfigFile { name: name.clone(), text }),
             None => Err("it is neither UTF-8 nor UTF-16 with a byte order mark".to_owned()),
         };
         if let Err(why) = added {
-            self.unreadable.push(format!("{name}: {why}"));
+            self.unreadable.push(unreadable_file::entry(&name, why));
         }
         self.bytes.extend(bytes);
         self.names.push(name);

@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Read as _};
 use std::path::Path;
 
 use belay_config::CommandLine;
-use belay_facts::NodeRole;
+use belay_facts::{NodeRole, unreadable_file};
 
 use crate::facts::unit::{Unit, split_words};
 
@@ -23,7 +23,9 @@ pub(crate) fn variables(unit: &Unit, unreadable: &mut Vec<String>) -> Vec<(Strin
     for file in &unit.environment_files {
         match fs::read(file) {
             Ok(bytes) => variables.extend(assignments(&String::from_utf8_lossy(&bytes))),
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => unreadable.push(format!("{file}: {error}")),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                unreadable.push(unreadable_file::entry(file, error))
+            }
             // The unit tells systemd to ignore such a file, or systemd does not start the unit.
             Err(_) => {}
         }

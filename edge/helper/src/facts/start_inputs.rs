@@ -8,6 +8,7 @@ use std::path::Path;
 
 use belay_facts::NodeRole;
 
+use crate::facts::component_files::named_files;
 use crate::facts::discovery::Installation;
 use crate::facts::launch::{is_k3s, script};
 use crate::facts::servers::why_no_server_answers;
@@ -37,8 +38,9 @@ pub(crate) fn missing_inputs(places: &NodePaths, found: &Installation) -> Vec<St
     if !config.unreadable.is_empty() {
         return Vec::new();
     }
-    let is_told = |path: &str| config.refused.iter().any(|why| why.starts_with(&format!("{path}, ")));
-    let gone = files_to_read(found).into_iter().filter(|(_, path)| is_gone(places, found, path) && !is_told(path));
+    // `config.refused` already lists these if they are missing.
+    let is_reported = |path: &str| named_files(found.config.unmasked()).any(|(.., named)| named.as_os_str() == path);
+    let gone = files_to_read(found).into_iter().filter(|(_, path)| is_gone(places, found, path) && !is_reported(path));
     let mut missing: Vec<String> =
         gone.map(|(flag, path)| format!("{path}, which `{flag}` names, is missing")).collect();
     if found.role == NodeRole::Agent {

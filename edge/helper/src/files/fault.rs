@@ -29,7 +29,7 @@ pub(crate) fn human(message: impl Into<String>, hint: &str) -> Fault {
 }
 
 pub(crate) fn fault(kind: FaultKind, message: impl Into<String>) -> Fault {
-    Fault { kind, message: message.into(), hint: None }
+    Fault::new(kind, message)
 }
 
 /// Adds to an error what was attempted on which object.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use belay_facts::Digest;
+use belay_facts::{Digest, ErrorCode};
 use belay_journal::durable;
 use belay_wire::{APPROVERS, Fault};
 use serde::{Deserialize, Serialize};
@@ -78,7 +78,7 @@ impl Accepted {
 
 pub(crate) fn not_approved(why: String) -> Fault {
     let hint = format!("approve the plan with a key from {APPROVERS}: belay approve PLAN --key KEY");
-    Fault { hint: Some(hint), ..refused(why) }
+    refused(why).with_code(ErrorCode::ApprovalRequired).with_hint(hint)
 }
 
 /// The refusal of a binary that nobody has approved.
@@ -88,6 +88,7 @@ pub(crate) fn approval_is_missing(binary: Digest, restores: bool) -> Fault {
     }
     let hint = format!("if you trust the backup, move {APPROVERS} aside on the node until the restore has finished");
     Fault {
+        code: ErrorCode::ApprovalRequired,
         hint: Some(hint),
         ..refused(format!("this node has {APPROVERS}, and the binary {binary} has never run here"))
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use belay_facts::{Coordinator, Digest, Life, Mutant, mutated};
+use belay_facts::{Coordinator, Digest, ErrorCode, Life, Mutant, mutated};
 use belay_journal::durable;
 use belay_wire::{Fault, FaultKind, Mutation, Op, StepMode};
 use serde::{Deserialize, Serialize};
@@ -86,7 +86,11 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
     let own = open.iter().find(|run| run.id == mutation.run);
     if let Some(later) = own.and_then(|run| run.later.as_ref()) {
         let hint = Some(later.hint(&mutation.run));
-        return Err(Fault { hint, ..refused(format!("run {} {later}", mutation.run)) });
+        return Err(Fault {
+            code: ErrorCode::VersionMismatch,
+            hint,
+            ..refused(format!("run {} {later}", mutation.run))
+        });
     }
     if let Some(other) = open.iter().find(|other| other.id != mutation.run) {
         let holder = Holder::read(places)?.filter(|holder| holder.run == other.id);
@@ -97,7 +101,7 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
         let kind = if fresh { FaultKind::Refused } else { FaultKind::Fenced };
         if let Some(later) = &other.later {
             let message = format!("this node is locked by unfinished run {}{words}; it {later}", other.id);
-            return Err(Fault { hint: Some(later.hint(&other.id)), ..fault(kind, message) });
+            return Err(fault(kind, message).with_code(ErrorCode::RunUnfinished).with_hint(later.hint(&other.id)));
         }
         let message = format!(
             "this node is locked by unfinished run {0} ({1}){words}; on the machine that started it, \
@@ -105,7 +109,7 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
              `belay rollback {0}` ends it",
             other.id, other.last
         );
-        return Err(fault(kind, message));
+        return Err(fault(kind, message).with_code(ErrorCode::RunUnfinished));
     }
     let holder = Holder::read(places)?;
     // A clone must exist before it can be fenced.

@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use belay_config::{CommandLine, Export};
+use belay_facts::unreadable_file;
 use belay_wire::Fault;
 
 use crate::exchange::packaged::{first_minor_with, is_of_every_version};
@@ -46,7 +47,7 @@ fn keyed_export(places: &NodePaths) -> Result<Export, Fault> {
 
 fn add_config(export: &mut Export, found: &Installation) -> Result<(), Fault> {
     let config = found.config.unmasked();
-    let is_only_unparsed = |why: &String| config.files.iter().any(|file| why.starts_with(&format!("{file}: ")));
+    let is_only_unparsed = |why: &String| config.files.iter().any(|file| unreadable_file::path(why) == Some(file));
     if let Some(why) = config.unreadable.iter().find(|why| !is_only_unparsed(why)) {
         return Err(unreadable(why));
     }

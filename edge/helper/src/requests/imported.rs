@@ -8,7 +8,7 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use belay_facts::{Architecture, Digest, RollbackMode, Span};
+use belay_facts::{Architecture, Digest, ErrorCode, RollbackMode, Span};
 use belay_journal::durable;
 use belay_steps::BackedUp;
 use belay_wire::{BackupReceipt, Fault, NodeTarget, Restorable};
@@ -123,7 +123,11 @@ fn ensure_as_journalled(places: &NodePaths, run: &str, manifest: Digest, journal
         "this is not the backup that run {run} made: its manifest has the digest {manifest}, but the journal records \
          {wanted}"
     );
-    Err(Fault { hint: Some("the copy was modified or replaced; restore a different one".to_owned()), ..refused(why) })
+    Err(Fault {
+        code: ErrorCode::VerificationFailed,
+        hint: Some("the copy was modified or replaced; restore a different one".to_owned()),
+        ..refused(why)
+    })
 }
 
 /// A NAS adds files of its own, and an earlier import may have left some. None of them may reach K3s with a restore.

@@ -1,5 +1,6 @@
 //! The requests that a planner's SSH key may send.
 
+use belay_facts::ErrorCode;
 use belay_wire::{Fault, Request};
 
 use crate::files::fault::refused;
@@ -17,6 +18,7 @@ pub(crate) fn ensure_planner_may_ask(request: &Request) -> Result<(), Fault> {
         | Request::Restorables
         | Request::ClusterFacts => Ok(()),
         _ => Err(Fault {
+            code: ErrorCode::PermissionDenied,
             hint: Some("use an SSH key that is allowed to change the node".to_owned()),
             ..refused("this SSH key may only check, plan and show the status: it cannot make changes or read secrets")
         }),

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use belay_facts::{DataLink, Mutant, Retention, choose_backups, mutated};
+use belay_facts::{DataLink, ErrorCode, Mutant, Retention, choose_backups, mutated};
 use belay_journal::durable;
 use belay_wire::{Fault, Leftover, LeftoverKind, Restorable};
 
@@ -41,7 +41,11 @@ pub(crate) fn leftovers(places: &NodePaths, asked: Option<Retention>) -> Result<
     if let Some(open) = runs.iter().find(|run| run.is_open()) {
         if let Some(later) = &open.later {
             let hint = Some(later.hint(&open.id));
-            return Err(Fault { hint, ..refused(format!("run {} {later}", open.id)) });
+            return Err(Fault {
+                code: ErrorCode::VersionMismatch,
+                hint,
+                ..refused(format!("run {} {later}", open.id))
+            });
         }
         let why = format!(
             "run {} has not ended on this node ({}): its files may still be needed for a rollback",

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use belay_facts::ImageName;
+use belay_facts::{ErrorCode, ImageName};
 use belay_journal::durable;
 use belay_steps::{ImageArchive, Images, ImagesProof};
 use belay_wire::Fault;
@@ -159,7 +159,8 @@ fn receive(step: &mut Step<'_>, archive: &ImageArchive) -> Result<(), Fault> {
     }
     let (digest, _) = digest_file(&path).attempt(|| format!("{} could not be read", path.display()))?;
     if written != archive.size || digest != archive.sha256 {
-        return Err(failed(format!("{} arrived with {digest}, expected {}", archive.name, archive.sha256)));
+        return Err(failed(format!("{} arrived with {digest}, expected {}", archive.name, archive.sha256))
+            .with_code(ErrorCode::VerificationFailed));
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use belay_facts::ErrorCode;
 use belay_journal::{crash_point, durable};
 use belay_steps::Stage;
 use belay_wire::{ArtifactSpec, Fault, StageProof};
@@ -109,7 +110,8 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     // Computes the digest from the file, not from the received bytes: only what is on the disk will be executed.
     let (digest, size) = digest_file(&slot).attempt(|| format!("{} could not be read", slot.display()))?;
     if digest != artifact.digest {
-        return Err(failed(format!("the artifact has {size} bytes and {digest}, expected {}", artifact.digest)));
+        return Err(failed(format!("the artifact has {size} bytes and {digest}, expected {}", artifact.digest))
+            .with_code(ErrorCode::VerificationFailed));
     }
     crash_point(format_args!("wrote the slot"));
     labels::label_slot(step, &slot);
@@ -126,6 +128,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     let version = stated_version(&output).filter(|version| *version == artifact.tag).ok_or_else(|| {
         let said = output.lines().next().unwrap_or_default();
         failed(format!("the artifact reports the version `{said}`, expected {}", artifact.tag))
+            .with_code(ErrorCode::VerificationFailed)
     })?;
     step.channel.progress("extracting the new version ahead of time", 0, 0);
     let Extracted { data_hash, inner, extracted_before, repaired } = extract(step, &slot, &scratch)?;

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use belay_facts::{Digest, Mutant, Span, mutated};
+use belay_facts::{Digest, ErrorCode, Mutant, Span, mutated};
 use belay_journal::durable;
 use belay_steps::Start;
 use belay_wire::{Fault, FaultKind, StartProof};
@@ -50,7 +50,8 @@ impl Effect for Start {
         let installed = step.binary_digest()?;
         if installed != expected {
             let path = &step.target().binary;
-            return Err(refused(format!("{path} has the digest {installed}, but the binary to start is {expected}")));
+            return Err(refused(format!("{path} has the digest {installed}, but the binary to start is {expected}"))
+                .with_code(ErrorCode::VerificationFailed));
         }
         let unit = last_seen_unit(step)?;
         let comes_up = unit.active_state == "activating" && unit.sub_state != "auto-restart";
@@ -106,7 +107,9 @@ impl Effect for Start {
             }
             if let Some(why) = why_start_failed(&unit, &started) {
                 let said = last_words(step.places, &name, &step.data_dir());
-                return Err(failed(format!("{name} did not start: {why}; from its log: {said}")));
+                return Err(
+                    failed(format!("{name} did not start: {why}; from its log: {said}")).with_unit_result(&unit.result)
+                );
             }
             if begun.elapsed() >= step.mutation.deadline.duration() {
                 let said = last_words(step.places, &name, &step.data_dir());

@@ -33,7 +33,7 @@ async fn a_late_answer_is_not_mistaken_for_the_answer_to_the_next_request() {
 #[tokio::test(start_paused = true)]
 async fn after_a_fault_the_link_can_still_be_used() {
     let (mut link, mut helper) = linked().await;
-    let fault = belay_wire::Fault { kind: belay_wire::FaultKind::Refused, message: "no".into(), hint: None };
+    let fault = belay_wire::Fault::new(belay_wire::FaultKind::Refused, "no");
     reply(&mut helper, &Reply::Fault(fault)).await;
     let refused = link.call(&Request::Inspect, "report its facts", Span::seconds(1), |_| {}).await.unwrap_err();
     assert!(matches!(refused, LinkError::Fault(_)), "{refused}");

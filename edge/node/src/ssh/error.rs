@@ -1,6 +1,6 @@
 use std::io;
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_wire::PLANNER_GREETING;
 
 /// Why a node could not be reached over SSH, or the helper could not be installed on it.
@@ -35,6 +35,23 @@ pub enum SshError {
 }
 
 impl SshError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::HostKeyChanged { .. }
+            | Self::HostKeyRevoked { .. }
+            | Self::HostKeyUnknown { .. }
+            | Self::Denied { .. }
+            | Self::NoShell { .. } => ErrorCode::LoginFailed,
+            Self::Unreachable { .. } | Self::Silent { .. } => ErrorCode::NodeUnreachable,
+            Self::Sudo { .. } => ErrorCode::PermissionDenied,
+            Self::Arch { .. } => ErrorCode::Unsupported,
+            Self::NoSsh { .. } | Self::Upload { .. } | Self::Forward { .. } | Self::Script { .. } => {
+                ErrorCode::PreconditionFailed
+            }
+        }
+    }
+
     /// Recognises why OpenSSH did not connect, by the messages that it printed.
     pub(crate) fn connecting(to: &Destination, error: &openssh::Error) -> Self {
         let to = to.clone();

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use belay_facts::ErrorCode;
 use belay_node::{Approve, LinkError, SignedApproval};
 use belay_plan::Goal;
 use tokio::sync::Semaphore;
@@ -24,8 +25,10 @@ pub fn approval_beside(plan: &Path) -> PathBuf {
 pub fn read_approval(file: &Path) -> Result<String, Error> {
     const WRITE: &str = "ask an approver to run: belay approve PLAN --key KEY";
     let text = read_given(file, "the approval", WRITE)?;
-    SignedApproval::read(&text)
-        .map_err(|why| Error::refused(format!("{} is not a valid approval: {why}", file.display())).with_hint(WRITE))?;
+    SignedApproval::read(&text).map_err(|why| {
+        Error::refused(ErrorCode::InvalidInput, format!("{} is not a valid approval: {why}", file.display()))
+            .with_hint(WRITE)
+    })?;
     Ok(text)
 }
 
@@ -45,9 +48,10 @@ pub fn approval_of(request: &Request) -> Result<Option<String>, Error> {
 /// Refuses a run that one of its nodes would refuse. With `keep`, the nodes store the approval for the run, and for resuming it.
 pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool) -> Result<(), Error> {
     if let Some(last) = prepared.later.last().filter(|_| prepared.needing_approval().next().is_some()) {
-        return Err(Error::refused(format!(
-            "the upgrade path to {last} has several hops, and each needs its own approval"
-        ))
+        return Err(Error::refused(
+            ErrorCode::ApprovalRequired,
+            format!("the upgrade path to {last} has several hops, and each needs its own approval"),
+        )
         .with_hint(format!("start with the first hop: belay plan {} -o PLAN", prepared.plan.to)));
     }
     let hosts = hosts(context, &prepared.plan);

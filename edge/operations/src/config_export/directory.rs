@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use belay_facts::ErrorCode;
 use belay_journal::durable;
 use serde::Serialize;
 
@@ -46,14 +47,14 @@ pub(super) fn write(dir: &Path, texts: &BTreeMap<String, Option<String>>) -> Res
     }
     let new = || files.iter().filter_map(|(file, text)| Some((file, text.as_ref()?)));
     if let Some((file, _)) = new().find(|(file, _)| dir.join(file).symlink_metadata().is_ok() && !is_own(dir, file)) {
-        return Err(Error::refused(format!(
-            "{} was not written by an export, so Belay does not overwrite it",
-            dir.join(file).display()
-        ))
+        return Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!("{} was not written by an export, so Belay does not overwrite it", dir.join(file).display()),
+        )
         .with_hint("move the file, or specify another directory: belay config export DIR"));
     }
     let failed = |error: io::Error| {
-        Error::refused(format!("could not write the export to {}: {error}", dir.display()))
+        Error::refused(ErrorCode::of_io(&error), format!("could not write the export to {}: {error}", dir.display()))
             .with_hint("specify a writable directory on a disk with free space: belay config export DIR")
     };
     let dir = &std::path::absolute(dir).map_err(failed)?;
@@ -83,8 +84,11 @@ fn file_of(node: &str) -> Result<String, Error> {
     let is_name = node.starts_with(|c: char| c.is_ascii_alphanumeric())
         && node.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.');
     is_name.then(|| format!("{node}.yaml")).ok_or_else(|| {
-        Error::refused(format!("the cluster has a node {node:?}, which is not a valid Kubernetes node name"))
-            .with_hint("list the nodes: k3s kubectl get nodes")
+        Error::refused(
+            ErrorCode::InvalidInput,
+            format!("the cluster has a node {node:?}, which is not a valid Kubernetes node name"),
+        )
+        .with_hint("list the nodes: k3s kubectl get nodes")
     })
 }
 

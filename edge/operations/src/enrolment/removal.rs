@@ -1,5 +1,6 @@
 //! Removes Belay's `authorized_keys` line from every node, and then deletes its key.
 
+use belay_facts::ErrorCode;
 use belay_policy::SshServer;
 
 use super::site::{Edit, Site, side_by_side};
@@ -14,12 +15,17 @@ use crate::runs::tending::open_run;
 pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeResult>, Error> {
     let key = OwnKey::of(&context.state);
     let Some(public_key) = key.public_key()? else {
-        return Err(Error::refused("Belay has no SSH key on this server").with_kind(Kind::NothingToDo));
+        return Err(
+            Error::refused(ErrorCode::NothingToDo, "Belay has no SSH key on this server").with_kind(Kind::NothingToDo)
+        );
     };
     let _lock = (mode != Mode::DryRun).then(|| lock(context)).transpose()?;
     if let Some(run) = open_run(context)? {
-        return Err(Error::refused(format!("run {} is open, and may need the key", run.id()))
-            .with_hint("finish it first: belay resume"));
+        return Err(Error::refused(
+            ErrorCode::RunUnfinished,
+            format!("run {} is open, and may need the key", run.id()),
+        )
+        .with_hint("finish it first: belay resume"));
     }
     let mut enrolment = key.enrolment()?;
     enrolment.nodes.retain(|_, node| node.is_proven || node.line.is_some());

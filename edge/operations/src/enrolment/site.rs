@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
-use belay_facts::{Destination, KubeNode, ensure_few_nodes};
+use belay_facts::{Destination, ErrorCode, KubeNode, ensure_few_nodes};
 use belay_node::{SshError, run_script};
 use belay_policy::{Enrolment, Trouble, authorized_line};
 use belay_runner::{Api, Clock, EnrolmentPod, open_api};
@@ -59,15 +59,18 @@ impl Site {
     /// for every reconciliation.
     pub async fn read_again(server: &str, without: &[String]) -> Result<Self, Error> {
         let (mut link, api) = open_api("this node", None).await.map_err(|error| {
-            Error::refused(format!("enrolment needs the Kubernetes API on this server: {error}"))
-                .with_hint("see why: belay check")
+            Error::refused(
+                ErrorCode::ApiUnavailable,
+                format!("enrolment needs the Kubernetes API on this server: {error}"),
+            )
+            .with_hint("see why: belay check")
         })?;
         let mut others = api.kube_nodes().await?;
         let server = match others.iter().any(|node| node.name == server && node.ready) {
             true => server.to_owned(),
             false => link.inspect(Clock::of_this_machine().wall()).await?.node.name.to_lowercase(),
         };
-        ensure_few_nodes(others.len()).map_err(Error::refused)?;
+        ensure_few_nodes(others.len()).map_err(|error| Error::refused(ErrorCode::Unsupported, error))?;
         let own = others.iter().find(|node| node.name == server).cloned().unwrap_or_default();
         let mut from: BTreeSet<IpAddr> = own.addresses().filter_map(|address| address.parse().ok()).collect();
         from.extend(others.iter().filter_map(address_of).filter_map(own_address_towards));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use belay_facts::{Destination, KubeNode};
+use belay_facts::{Destination, ErrorCode, KubeNode};
 
 use self::config::Config;
 use self::groups::Groups;
@@ -64,14 +64,16 @@ impl Inventory {
             let (groups, only_for_ansible) = files::read(path, here)?;
             if let Some(first) = only_for_ansible.first() {
                 if groups.is_empty() {
-                    return Err(Error::refused(format!("{first}, and {why}")).with_hint(ansible::CURE).with_hint(FORM));
+                    return Err(Error::refused(ErrorCode::InvalidInput, format!("{first}, and {why}"))
+                        .with_hint(ansible::CURE)
+                        .with_hint(FORM));
                 }
                 let skipped = only_for_ansible.join("; ");
                 unread.push(format!("Belay ignores login settings that only Ansible can read: {skipped}; and {why}"));
             }
             Ok(groups)
         })?;
-        let refuse = |why| Error::refused(why).with_file(path).with_hint(FORM);
+        let refuse = |why| Error::refused(ErrorCode::InvalidInput, why).with_file(path).with_hint(FORM);
         let mut hosts = groups.hosts().map_err(refuse)?;
         if has_ansible {
             ansible::fill_in_templates(path, &mut hosts);
@@ -118,8 +120,11 @@ impl Inventory {
     pub fn server(&self, typed: Option<&Destination>) -> Result<Destination, Error> {
         let Some(typed) = typed else {
             let host = self.first_server.as_deref().and_then(|name| self.host_at(name)).ok_or_else(|| {
-                Error::refused(format!("this machine has no K3s, and {self} has no group `server` or `master`"))
-                    .with_hint("specify a server: --node [USER@]HOST")
+                Error::refused(
+                    ErrorCode::InvalidInput,
+                    format!("this machine has no K3s, and {self} has no group `server` or `master`"),
+                )
+                .with_hint("specify a server: --node [USER@]HOST")
             })?;
             return host.destination(self, "--node ");
         };

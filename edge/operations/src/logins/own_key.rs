@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_journal::durable;
 use belay_policy::Enrolment;
 use belay_runner::StateDir;
@@ -34,7 +34,8 @@ impl OwnKey {
     }
 
     pub fn destination(&self, node: &str) -> Result<Destination, Error> {
-        let to: Destination = format!("root@{node}").parse().map_err(Error::refused)?;
+        let to: Destination =
+            format!("root@{node}").parse().map_err(|error| Error::refused(ErrorCode::InvalidInput, error))?;
         Ok(to.with_config(Some(self.path(CONFIG))))
     }
 
@@ -42,7 +43,7 @@ impl OwnKey {
     pub fn enrolment(&self) -> Result<Enrolment, Error> {
         let Some(text) = self.read(NODES)? else { return Ok(Enrolment::default()) };
         serde_json::from_str(&text).map_err(|error| {
-            Error::refused(format!("{} is damaged: {error}", self.path(NODES)))
+            Error::refused(ErrorCode::StateDamaged, format!("{} is damaged: {error}", self.path(NODES)))
                 .with_hint("remove it, and fetch all host keys again: belay auto enrol")
         })
     }
@@ -67,7 +68,7 @@ impl OwnKey {
             let (comment, file) = (format!("belay@{server}"), self.path("new/key"));
             let words = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", &comment, "-f", &file].map(str::to_owned);
             belay_system::program::run(&words, "", Duration::from_secs(60)).await.map_err(|why| {
-                Error::refused(format!("could not generate an SSH key: {why}"))
+                Error::refused(ErrorCode::PreconditionFailed, format!("could not generate an SSH key: {why}"))
                     .with_hint("install the OpenSSH client: apt install openssh-client")
             })?;
             // ssh-keygen does not sync its files. The private key comes last, so its presence shows that both files are intact.
@@ -101,6 +102,6 @@ impl OwnKey {
 
     fn failed(&self, file: &str) -> impl Fn(io::Error) -> Error + use<> {
         let path = self.0.join(file);
-        move |error| Error::refused(error).with_file(&path)
+        move |error| Error::refused(ErrorCode::of_io(&error), error).with_file(&path)
     }
 }

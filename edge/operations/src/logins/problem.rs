@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Digest, NodeRole};
+use belay_facts::{Digest, ErrorCode, NodeRole};
 use belay_node::{Away, Inspected, LinkError, SshError};
 
 use super::link::node_name;
@@ -17,6 +17,7 @@ const OFFER: &str = "or let Belay install its own SSH key; as root on a server, 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Problem {
     pub node: String,
+    pub code: ErrorCode,
     pub why: String,
     pub next: Option<String>,
     /// Whether enrolling the node would fix the problem.
@@ -55,15 +56,30 @@ impl Problem {
             None => error.hint(),
         };
         let is_unreachable = error.away() == Some(Away::Silent);
-        Self { node: node.clone(), why: error.to_string(), next, lacks_key: is_of_keys && !is_enrolled, is_unreachable }
+        Self {
+            node: node.clone(),
+            code: error.code(),
+            why: error.to_string(),
+            next,
+            lacks_key: is_of_keys && !is_enrolled,
+            is_unreachable,
+        }
     }
 
     /// The problem if the machine that answers is not the expected node.
     pub fn of_identity(route: &Route, found: &Inspected, ca: Option<Digest>) -> Option<Self> {
         let (node, at) = (&route.node, node_name(route.to.as_ref()));
         let other_address = || Some(format!("specify the address of {node}: --host {node}=[USER@]HOST"));
-        let problem =
-            |why: String, next| Some(Self { node: node.clone(), why, next, lacks_key: false, is_unreachable: false });
+        let problem = |why: String, next| {
+            Some(Self {
+                node: node.clone(),
+                code: ErrorCode::LoginFailed,
+                why,
+                next,
+                lacks_key: false,
+                is_unreachable: false,
+            })
+        };
         if found.node.role == NodeRole::None {
             return problem(format!("{at} is a machine without K3s, named {}", found.node.name), other_address());
         }
@@ -123,9 +139,15 @@ pub fn refusal(mut problems: Vec<Problem>, nodes: usize) -> Error {
     }
     let mut hints: Vec<(Vec<&str>, &str)> = hints.into_iter().map(|(next, nodes)| (nodes, next)).collect();
     hints.sort_unstable();
-    let error = hints
-        .into_iter()
-        .fold(Error::refused(message), |error, (nodes, next)| error.with_hint(format!("{}: {next}", nodes.join(", "))));
+    // A retry helps only if it can solve every problem.
+    let code = problems
+        .iter()
+        .map(|problem| problem.code)
+        .min_by_key(|code| code.is_retryable())
+        .unwrap_or(ErrorCode::NodeUnreachable);
+    let error = hints.into_iter().fold(Error::refused(code, message), |error, (nodes, next)| {
+        error.with_hint(format!("{}: {next}", nodes.join(", ")))
+    });
     let error = error.with_hints(problems.iter().any(|problem| problem.lacks_key).then_some(OFFER));
     // Under `sudo`, Belay cannot use the SSH keys of the user who ran it.
     if is_root() && std::env::var_os("SUDO_USER").is_some() {

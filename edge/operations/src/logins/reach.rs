@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use belay_facts::{Destination, Digest, Facts, NodeRole};
+use belay_facts::{Destination, Digest, ErrorCode, Facts, NodeRole};
 use belay_node::{Inspected, Link};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -45,7 +45,7 @@ pub async fn reach_each(
 ) -> Result<(Vec<ReachedNode>, Vec<Problem>), Error> {
     let (Some(cluster), Some(known)) = (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.asked_node())
     else {
-        return Err(Error::refused("could not list the nodes of the cluster")
+        return Err(Error::refused(ErrorCode::ApiUnavailable, "could not list the nodes of the cluster")
             .with_hint("see why: belay check, on a server of the cluster or with --node"));
     };
     let routes = routes(options, cluster, Known { name: &known.name, to: server }).await?;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_facts::{ClusterFacts, Destination, KubeNode, NodeRole, ensure_few_nodes};
+use belay_facts::{ClusterFacts, Destination, ErrorCode, KubeNode, NodeRole, ensure_few_nodes};
 use belay_node::{SshSettings, ssh_settings};
 
 use super::inventory::key_file;
@@ -39,7 +39,7 @@ pub struct Route {
 /// The routes to all nodes of the cluster that the user did not leave out.
 pub async fn routes(options: &NodeOptions, cluster: &ClusterFacts, known: Known<'_>) -> Result<Vec<Route>, Error> {
     options.ensure_in_cluster(&cluster.nodes)?;
-    ensure_few_nodes(cluster.nodes.len()).map_err(Error::refused)?;
+    ensure_few_nodes(cluster.nodes.len()).map_err(|error| Error::refused(ErrorCode::Unsupported, error))?;
     note_what_is_unused(options, cluster);
     let mut routes = Vec::new();
     for node in cluster.nodes.iter().filter(|node| !options.is_left_out(&node.name)) {
@@ -85,7 +85,10 @@ pub async fn destination(
             let to = host.destination(inventory, &format!("--host {}=", node.name))?;
             let wants_user =
                 user.is_some() && to.user().is_none() && !Asked::about(to.host(), to.host(), config).await.names_user();
-            return to.or_user(user.filter(|_| wants_user)).map(with_config).map_err(Error::refused);
+            return to
+                .or_user(user.filter(|_| wants_user))
+                .map(with_config)
+                .map_err(|error| Error::refused(ErrorCode::InvalidInput, error));
         }
         if !options.enrolled.contains_key(&node.name) {
             log::info!("{inventory} has no host for {}; using its address", node.name);
@@ -95,7 +98,7 @@ pub async fn destination(
         return Ok(Some(to.clone()));
     }
     let no_address = || {
-        Error::refused(format!("the cluster reports no address for {}", node.name))
+        Error::refused(ErrorCode::PreconditionFailed, format!("the cluster reports no address for {}", node.name))
             .with_hint(format!("specify it: --host {}=[USER@]HOST", node.name))
     };
     let address = node.address.as_deref().ok_or_else(no_address)?;
@@ -155,8 +158,11 @@ fn ensure_different(routes: &[Route]) -> Result<(), Error> {
     for route in routes {
         if let Some(other) = seen.insert(place(route), route) {
             let at = route.to.as_ref().map_or_else(|| "this machine".to_owned(), ToString::to_string);
-            return Err(Error::refused(format!("{} and {} cannot both be {at}", other.node, route.node))
-                .with_hint(format!("specify the correct address: --host {}=[USER@]HOST", route.node)));
+            return Err(Error::refused(
+                ErrorCode::InvalidInput,
+                format!("{} and {} cannot both be {at}", other.node, route.node),
+            )
+            .with_hint(format!("specify the correct address: --host {}=[USER@]HOST", route.node)));
         }
     }
     Ok(())

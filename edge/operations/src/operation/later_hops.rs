@@ -45,7 +45,10 @@ mod tests {
 
     #[test]
     fn an_upgrade_that_cannot_begin_names_the_version_that_was_reached() {
-        let error = stopped_at(&"v1.35.9+k3s1".parse().unwrap(), Error::refused("a finding").with_hint("fix it"));
+        let error = stopped_at(
+            &"v1.35.9+k3s1".parse().unwrap(),
+            Error::refused(belay_facts::ErrorCode::Blocked, "a finding").with_hint("fix it"),
+        );
         assert_eq!(error.message, "K3s runs v1.35.9+k3s1 now, but the next hop cannot start: a finding");
         assert_eq!((error.hints.as_slice(), error.exit()), (["fix it".to_owned()].as_slice(), Exit::No));
     }

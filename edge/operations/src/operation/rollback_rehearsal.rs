@@ -1,6 +1,6 @@
 //! Tests a rollback to an earlier minor version on a clone of the current data, and requires the user to accept its risks.
 
-use belay_facts::{DatastoreKind, Facts, Rehearsal, RehearsalOutcome};
+use belay_facts::{DatastoreKind, ErrorCode, Facts, Rehearsal, RehearsalOutcome};
 use belay_plan::{NodePlan, Plan, StepKind, disabled_features, rollback_rehearsal_plan};
 
 use crate::context::{Context, today};
@@ -26,7 +26,7 @@ pub async fn rehearse_rollback(
     log::info!("Testing {} on a clone of the current data. The cluster is not changed yet.\n", server.to);
     let result = rehearse(context, server, facts).await;
     if result.as_ref().is_ok_and(|it| it.outcome == RehearsalOutcome::Halted) {
-        return Err(Error::refused("the rollback was cancelled; nothing was changed"));
+        return Err(Error::refused(ErrorCode::Halted, "the rollback was cancelled; nothing was changed"));
     }
     let mut risks = risks_of(server, &result);
     risks.iter().for_each(|(_, says)| log::warn!("{says}"));
@@ -45,8 +45,11 @@ pub async fn rehearse_rollback(
         return context.screen.ask("Accept these risks?").map_err(|error| Error { hints: vec![hint], ..error });
     }
     let says: Vec<String> = risks.into_iter().map(|(_, says)| says).collect();
-    Err(Error::refused(format!("Nothing was changed yet: this rollback needs your acceptance. {}", says.join(". ")))
-        .with_hint(hint))
+    Err(Error::refused(
+        ErrorCode::ConfirmationRequired,
+        format!("Nothing was changed yet: this rollback needs your acceptance. {}", says.join(". ")),
+    )
+    .with_hint(hint))
 }
 
 /// `None` for a rollback within a minor version, and while a server still serves the data with the earlier minor version.

@@ -84,8 +84,7 @@ pub async fn preflight_reboot(
 
     let mut findings = check_for(Operation::Reboot, &cluster.participants(), &edge, knowledge, &options.accepted);
     findings.retain(|finding| !is_about_other_boot(finding, &request, &cluster.facts, knowledge));
-    let findings = refuse_blocked(&cluster, findings, knowledge)
-        .map_err(|error| Error { message: error.message.replacen("this upgrade", "this reboot", 1), ..error })?;
+    let findings = refuse_blocked(Operation::Reboot, &cluster, findings, knowledge)?;
     verify_applications(context, &options, &mut cluster.facts).await?;
     Ok(RebootPreflight { request, facts: cluster.facts, findings, drain })
 }
@@ -97,19 +96,20 @@ pub(super) fn refuse_blocked_upgrade(
     to: &K3sVersion,
     knowledge: &Knowledge,
 ) -> Result<Vec<Finding>, Error> {
-    refuse_blocked(cluster, findings, knowledge).map_err(|error| {
+    refuse_blocked(Operation::Upgrade, cluster, findings, knowledge).map_err(|error| {
         error.with_hints(upgrade_path_hints(&cluster.participants(), to, knowledge).unwrap_or_default())
     })
 }
 
 fn refuse_blocked(
+    operation: Operation,
     cluster: &GatheredFacts,
     mut findings: Vec<Finding>,
     knowledge: &Knowledge,
 ) -> Result<Vec<Finding>, Error> {
     cluster.describe_open_run(&mut findings);
     if belay_checks::blocks(&findings) {
-        return Err(blocked_error(findings, cluster.notes.clone(), &cluster.facts, knowledge));
+        return Err(blocked_error(operation, findings, cluster.notes.clone(), &cluster.facts, knowledge));
     }
     Ok(findings)
 }

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use belay_checks::{AcceptedRisks, Baseline, Knowledge};
-use belay_facts::{K3sVersion, ManifestFolder};
+use belay_facts::{ErrorCode, K3sVersion, ManifestFolder};
 use belay_runner::{Kubeconfig, has_k3s_service, trace_of_k3s};
 
 use crate::context::Context;
@@ -142,9 +142,9 @@ fn read_kubeconfig(file: Option<&Path>, context: Option<&str>, by_default: bool)
         (false, _) => {
             Ok(Some(Kubeconfig::merged(&files, context)?.with_proxy_of_environment(&|name| std::env::var(name).ok())?))
         }
-        (true, Some(_)) => Err(Error::refused(NO_KUBECONFIG).with_hint("specify one: --kubeconfig FILE")),
+        (true, Some(_)) => Err(Error::refused(ErrorCode::NotFound, NO_KUBECONFIG).with_hint("specify one: --kubeconfig FILE")),
         (true, None) if !by_default || trace_of_k3s().is_some() => Ok(None),
-        (true, None) => Err(Error::refused(format!("no K3s was found on this machine, and {NO_KUBECONFIG}")).with_hint(
+        (true, None) => Err(Error::refused(ErrorCode::NotFound, format!("no K3s was found on this machine, and {NO_KUBECONFIG}")).with_hint(
             "specify a kubeconfig: --kubeconfig FILE. Or run belay on the K3s server, or specify the server: --node root@SERVER",
         )),
     }

@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use belay_facts::ErrorCode;
 use belay_plan::{ApplicationCheck, Question, read_own_checks};
 use belay_runner::ask_own_checks;
 use belay_user_yaml::LineError;
@@ -47,7 +48,7 @@ pub fn read_check_file(file: &Path) -> Result<Vec<ApplicationCheck>, Error> {
         "the application checks",
         "`belay help check` describes this file; docs/manual/applications.md has an example",
     )
-    .map_err(|error| Error { kind: crate::error::Kind::Usage, ..error })?;
+    .map_err(Error::into_usage)?;
     let place = |error: LineError| Error::usage(format!("{}: {error}", file.display()));
     let written = read_own_checks(&text).map_err(place)?;
     if written.iter().any(|written| matches!(written.check.ask, Question::Command(_))) {
@@ -117,8 +118,11 @@ pub async fn ensure_checks_pass(context: &Context, checks: &[ApplicationCheck]) 
         checks.iter().zip(&answers).filter_map(|(check, answer)| Some((check, answer.as_ref().err()?))).collect();
     let Some((first, _)) = failing.first() else { return Ok(()) };
     let list: Vec<String> = failing.iter().map(|(check, why)| format!("{}: {why}", check.name)).collect();
-    Err(Error::refused(format!("application checks already fail before the run: {}", list.join("; ")))
-        .with_hint(format!("fix the application, or skip the check: --skip-check '{}'", first.name)))
+    Err(Error::refused(
+        ErrorCode::HealthCheckFailed,
+        format!("application checks already fail before the run: {}", list.join("; ")),
+    )
+    .with_hint(format!("fix the application, or skip the check: --skip-check '{}'", first.name)))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use belay_facts::ErrorCode;
 use belay_system::share;
 
 use crate::error::Error;
@@ -42,14 +43,13 @@ fn warn_if_on_same_disk(to: &Path) {
 pub fn ensure_mounted(to: &Path) -> Result<(), Error> {
     match share::access(to, |to| Ok(is_mounted(to))) {
         Ok(true) => Ok(()),
-        Ok(false) => Err(Error::refused(format!(
-            "{} is not mounted: backups would be stored on this server's own disk",
-            to.display()
-        ))
+        Ok(false) => Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!("{} is not mounted: backups would be stored on this server's own disk", to.display()),
+        )
         .with_hint("mount it, or correct `backupTo` in the policy")),
-        Err(error) => {
-            Err(Error::refused(error).with_hint("check the server of that share, or correct `backupTo` in the policy"))
-        }
+        Err(error) => Err(Error::refused(ErrorCode::IoError, error)
+            .with_hint("check the server of that share, or correct `backupTo` in the policy")),
     }
 }
 

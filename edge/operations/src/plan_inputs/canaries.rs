@@ -1,6 +1,6 @@
 //! Finds the agents that the user has chosen as canaries.
 
-use belay_facts::Facts;
+use belay_facts::{ErrorCode, Facts};
 use belay_runner::nodes_with_labels;
 
 use crate::context::Context;
@@ -16,7 +16,7 @@ pub async fn find_canaries(context: &Context, wanted: &[String], facts: &Facts) 
     for one in wanted.iter().map(|one| one.trim()) {
         let mut found = if one.contains('=') {
             nodes_with_labels(context.node(), one).await?.ok_or_else(|| {
-                Error::refused("your SSH key is not permitted to read node labels")
+                Error::refused(ErrorCode::PermissionDenied, "your SSH key is not permitted to read node labels")
                     .with_hint("specify the canary by name: --canary NODE")
             })?
         } else {
@@ -30,8 +30,11 @@ pub async fn find_canaries(context: &Context, wanted: &[String], facts: &Facts) 
             } else {
                 format!("its agents are {}", belay_report_model::names(&agents))
             };
-            return Err(Error::refused(format!("the canary `{one}` is not an agent in this upgrade; {there}"))
-                .with_hint("list the nodes: k3s kubectl get nodes --show-labels"));
+            return Err(Error::refused(
+                ErrorCode::InvalidInput,
+                format!("the canary `{one}` is not an agent in this upgrade; {there}"),
+            )
+            .with_hint("list the nodes: k3s kubectl get nodes --show-labels"));
         }
         canaries.extend(found);
     }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use belay_facts::ErrorCode;
 use belay_plan::Plan;
 use belay_runner::{encryptor, read_recipients};
 
@@ -54,7 +55,7 @@ pub fn ensure_encrypted_to(plan: &Plan, keys: &[String]) -> Result<(), Error> {
     if keys.is_empty() || plan.nodes.iter().all(|node| !node.backs_up() || node.encrypt_to == keys) {
         return Ok(());
     }
-    Err(Error::refused("the plan does not encrypt the backup to the keys that you specified")
+    Err(Error::refused(ErrorCode::InvalidInput, "the plan does not encrypt the backup to the keys that you specified")
         .with_hint(format!("create a new plan with those keys: belay plan {} --encrypt-to KEY|FILE", plan.to)))
 }
 

@@ -2,9 +2,9 @@
 //!
 //! `check`, `plan` and `apply` share this. The rules themselves are in `belay_checks`.
 
-use belay_checks::{AcceptedRisks, CurrentVersion, Finding, Knowledge, ReleaseGraph, VersionChange, check};
-use belay_facts::{DatastoreKind, Facts, ForeignK3s, K3sVersion, NodeFacts, Unread};
-use belay_plan::Refusal;
+use belay_checks::{AcceptedRisks, CurrentVersion, Finding, Knowledge, Operation, ReleaseGraph, VersionChange, check};
+use belay_facts::{DatastoreKind, ErrorCode, Facts, ForeignK3s, K3sVersion, NodeFacts, Unread};
+use belay_plan::{code_of_blockers, describe_blockers};
 use belay_report_model::count;
 use belay_runner::Holding;
 
@@ -21,12 +21,13 @@ pub fn running_version(facts: &Facts) -> Result<K3sVersion, Error> {
             let is_binary = |unread: &&Unread| unread.fact == "node.binary";
             if let Some(binary) = facts.unread.iter().find(is_binary) {
                 let why = format!("could not determine the K3s version on this node: {}", binary.why);
-                return Error::refused(why).with_hint("run the same command with sudo");
+                return Error::refused(ErrorCode::PermissionDenied, why).with_hint("run the same command with sudo");
             }
-            Error::refused("no K3s was found on this machine: no systemd service runs it").with_hint(
-                "run belay on the K3s server, or specify the server: --node root@SERVER. To check through the API: \
+            Error::refused(ErrorCode::NotFound, "no K3s was found on this machine: no systemd service runs it")
+                .with_hint(
+                    "run belay on the K3s server, or specify the server: --node root@SERVER. To check through the API: \
                  belay check --kubeconfig FILE. To check saved facts: belay check --facts FILE",
-            )
+                )
         },
     )
 }
@@ -57,7 +58,7 @@ fn unsupported_service(node: &NodeFacts) -> Option<Error> {
         ),
         None => return None,
     };
-    Some(Error::refused(why).with_hint(next))
+    Some(Error::refused(ErrorCode::Unsupported, why).with_hint(next))
 }
 
 /// The hint to use root, if facts are missing because Belay runs without it (ADR 0020). It comes before other hints,
@@ -88,11 +89,19 @@ pub fn judge(
 }
 
 /// The error for a run that is blocked by findings.
-pub fn blocked_error(findings: Vec<Finding>, notes: Vec<String>, facts: &Facts, knowledge: &Knowledge) -> Error {
+pub fn blocked_error(
+    operation: Operation,
+    findings: Vec<Finding>,
+    notes: Vec<String>,
+    facts: &Facts,
+    knowledge: &Knowledge,
+) -> Error {
     let blocking: Vec<Finding> =
         findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(it))).cloned().collect();
     let (hint, can_accept) = hint_for_blocked(&blocking, knowledge);
-    let refused = Error::refused(Refusal::Blocked(blocking)).with_hints(root_hint(facts)).with_hint(hint);
+    let refused = Error::refused(code_of_blockers(&blocking), describe_blockers(operation, &blocking))
+        .with_hints(root_hint(facts))
+        .with_hint(hint);
     refused.with_detail(Detail::Blocked { findings, notes, can_accept })
 }
 

@@ -1,7 +1,7 @@
 //! Finds the release that `--to` names.
 
 use belay_checks::{Knowledge, Wanted};
-use belay_facts::K3sVersion;
+use belay_facts::{ErrorCode, K3sVersion};
 use belay_releases::resolve_channel;
 
 use crate::context::today;
@@ -54,10 +54,11 @@ pub fn may_exist(tag: &K3sVersion, knowledge: &Knowledge) -> bool {
 pub fn unknown_release(tag: &K3sVersion, knowledge: &Knowledge) -> Error {
     let releases = &knowledge.releases;
     let nearest: Vec<String> = releases.nearest(tag).iter().map(|build| build.tag()).collect();
-    Error::refused(format!("Belay does not know a release {tag}, as of {}", releases.as_of)).with_hint(format!(
-        "the nearest releases are {}; list the newest of every minor version: belay versions",
-        nearest.join(", ")
-    ))
+    Error::refused(ErrorCode::NotFound, format!("Belay does not know a release {tag}, as of {}", releases.as_of))
+        .with_hint(format!(
+            "the nearest releases are {}; list the newest of every minor version: belay versions",
+            nearest.join(", ")
+        ))
 }
 
 #[cfg(test)]

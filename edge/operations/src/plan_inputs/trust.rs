@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::Digest;
+use belay_facts::{Digest, ErrorCode};
 use belay_knowledge::TrustedKey;
 use belay_plan::{Artifact, Plan};
 use belay_releases::{Origin, Trust, Witnessed, ask_witness};
@@ -49,6 +49,6 @@ pub async fn ask_witness_again<'a>(plan: &'a Plan, witness: &Origin) -> Vec<(&'a
 }
 
 fn contradicted(error: belay_releases::ReleaseError) -> Error {
-    Error::refused(error)
+    Error::refused(ErrorCode::VerificationFailed, error)
         .with_hint("check with the author of the plan. If you know that it uses your own K3s build: --witness none")
 }

@@ -1,7 +1,7 @@
 //! Finds the upgrade path to a release that one upgrade cannot reach, such as one that is two minor versions ahead.
 
 use belay_checks::{CurrentVersion, Knowledge, ReleaseGraph};
-use belay_facts::{Facts, K3sVersion};
+use belay_facts::{ErrorCode, Facts, K3sVersion};
 use belay_plan::ensure_room_for_backups;
 
 use crate::context::Context;
@@ -68,5 +68,5 @@ pub fn ensure_can_take_hops(request: &Upgrade, facts: &Facts, path: &UpgradePath
     }
     let cure =
         format!("free up space there, for example with belay prune, or upgrade one hop: belay upgrade --to {first}");
-    ensure_room_for_backups(node, count).map_err(|room| Error::refused(room).with_hint(cure))
+    ensure_room_for_backups(node, count).map_err(|room| Error::refused(ErrorCode::DiskFull, room).with_hint(cure))
 }

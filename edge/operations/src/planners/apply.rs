@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use belay_checks::{AcceptedRisks, DROPS_ACCESS_LIMIT};
-use belay_facts::Facts;
+use belay_facts::{ErrorCode, Facts};
 use belay_plan::{NodePlan, PlanError};
 use belay_releases::{GITHUB, Origin, Release, Trust};
 
@@ -34,7 +34,7 @@ pub async fn prepare(
     let plan = read_plan(file)?;
     let node = context.server_of(&plan);
     if plan.nodes.iter().any(|node| node.goal.is_on_clone()) {
-        return Err(Error::refused("this plan is for a clone, and cannot be applied")
+        return Err(Error::refused(ErrorCode::InvalidInput, "this plan is for a clone, and cannot be applied")
             .with_hint("run: belay rehearse --to TAG, or: belay drill"));
     }
     // Read as much as `belay plan` did, so that the same rules can be applied again.
@@ -49,7 +49,7 @@ pub async fn prepare(
         read_storage(context, node.as_ref(), cluster).await?;
     }
     warn_of_unplanned_storage(&plan, &facts);
-    let first = plan.nodes.first().ok_or_else(|| Error::refused("the plan has no node"))?;
+    let first = plan.nodes.first().ok_or_else(|| Error::refused(ErrorCode::InvalidInput, "the plan has no node"))?;
     let policy = AcceptedRisks { accepted: first.accepted.clone(), today: today() };
     let (judged, knowledge) = (without_left_out(&facts, &options), &mut context.known()?.knowledge.clone());
     learn_cached_contents(context, &facts, Some(&plan.to), knowledge);
@@ -97,7 +97,8 @@ async fn fetch_again(
     trust: &Trust,
     plan: &NodePlan,
 ) -> Result<Release, Error> {
-    let artifact = plan.artifacts.first().ok_or_else(|| Error::refused("the plan has no artifact"))?;
+    let artifact =
+        plan.artifacts.first().ok_or_else(|| Error::refused(ErrorCode::InvalidInput, "the plan has no artifact"))?;
     let github = || GITHUB.parse::<Origin>().map_err(Error::internal);
     let origin = match mirror {
         Some(mirror) => mirror.clone(),
@@ -110,9 +111,8 @@ async fn fetch_again(
     if release.archive.as_ref().is_none_or(|found| (&found.name, found.sha256) != (&planned.name, planned.sha256)) {
         let missing =
             format!("the mirror does not have the {} that the plan requires ({})", planned.name, planned.sha256);
-        return Err(
-            Error::refused(missing).with_hint("specify a mirror that has it with --mirror, or create a new plan")
-        );
+        return Err(Error::refused(ErrorCode::VerificationFailed, missing)
+            .with_hint("specify a mirror that has it with --mirror, or create a new plan"));
     }
     Ok(release)
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_facts::{BackupReason, NodeFacts};
+use belay_facts::{BackupReason, ErrorCode, NodeFacts};
 use belay_plan::{BackupRequest, Plan, backup_plan};
 use belay_report_model::size;
 
@@ -38,11 +38,9 @@ fn ensure_room(node: &NodeFacts) -> Result<(), Error> {
     if disk.free >= needed {
         return Ok(());
     }
-    Err(Error::refused(format!(
-        "the disk of {} has {} free, and needs {} for a backup",
-        disk.path,
-        size(disk.free),
-        size(needed)
-    ))
+    Err(Error::refused(
+        ErrorCode::DiskFull,
+        format!("the disk of {} has {} free, and needs {} for a backup", disk.path, size(disk.free), size(needed)),
+    )
     .with_hint("free up space, or configure the policy to keep fewer backups"))
 }

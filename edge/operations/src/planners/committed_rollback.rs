@@ -1,7 +1,7 @@
 //! Plans the rollback of a run that has committed, as a new run (ADR 0008).
 
 use belay_engine::{EndState, RunState};
-use belay_facts::{CopyKind, Destination, Facts};
+use belay_facts::{CopyKind, Destination, ErrorCode, Facts};
 use belay_plan::{GoingBack, NodePlan, Plan, joined_agents, nodes_to_roll_back};
 use belay_runner::RunDir;
 
@@ -86,8 +86,11 @@ pub async fn prepare_committed(
 fn plan_binaries(mut back: GoingBack, run: Committed<'_>) -> Result<Prepared, Error> {
     let id = &run.plan.id;
     if back.binaries.is_empty() {
-        return Err(Error::refused(format!("no node has a version from run {id} that can be rolled back"))
-            .with_hint(format!("see what the run did: belay report {id}")));
+        return Err(Error::refused(
+            ErrorCode::NotFound,
+            format!("no node has a version from run {id} that can be rolled back"),
+        )
+        .with_hint(format!("see what the run did: belay report {id}")));
     }
     back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     let plan = back.plan_binaries(run.facts)?.with_add_ons_from_before(run.plan, back.date);

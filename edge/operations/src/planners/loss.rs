@@ -1,6 +1,6 @@
 //! Shows what a rollback or a restore discards. Belay replaces the current data only after the user confirms.
 
-use belay_facts::{CopyKind, Destination, Span};
+use belay_facts::{CopyKind, Destination, ErrorCode, Span};
 use belay_node::{Difference, LinkError, Restorable};
 use belay_plan::GoingBack;
 use belay_report_model::{describe_consequences, rejoin_step, restore_effects};
@@ -55,10 +55,13 @@ pub async fn ensure_loss_is_confirmed(
     let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
     let effect = format!("If you confirm, Belay restores {} and the datastore {state}. Then {what}.", copy.version);
-    Err(Error::refused(format!("Nothing was changed yet: this {verb} needs your confirmation.{wrong_time} {effect}"))
-        .with_hint(format!("to confirm, run: {command}"))
-        .with_hint("Belay backs up the current state first, if it is readable. To see the plan, add --dry-run")
-        .with_detail(Detail::LostWrites(Box::new(loss))))
+    Err(Error::refused(
+        ErrorCode::ConfirmationRequired,
+        format!("Nothing was changed yet: this {verb} needs your confirmation.{wrong_time} {effect}"),
+    )
+    .with_hint(format!("to confirm, run: {command}"))
+    .with_hint("Belay backs up the current state first, if it is readable. To see the plan, add --dry-run")
+    .with_detail(Detail::LostWrites(Box::new(loss))))
 }
 
 /// A failed comparison does not prevent a rollback. The user then confirms a loss of unknown size.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_facts::{CopyKind, Destination};
+use belay_facts::{CopyKind, Destination, ErrorCode};
 use belay_node::{Link, Restorable};
 use belay_plan::{EarlierState, GoingBack, Refusal};
 use belay_report_model::size;
@@ -37,7 +37,7 @@ pub async fn find_backup(context: &Context, run: Option<&str>, from: Option<&Cop
     copy.send(&mut open_link(context.node()).await?, show_progress)
         .await
         // Another attempt would send the whole backup again.
-        .map_err(|error| Error::refused(&error).with_hints(error.hint()).with_file(&copy.path))?;
+        .map_err(|error| Error::refused(error.code(), &error).with_hints(error.hint()).with_file(&copy.path))?;
     Ok(copy.run)
 }
 
@@ -115,12 +115,14 @@ fn missing_copy(what: CopyKind, run: &str, copies: &[Restorable]) -> Error {
                 run
             );
             let other = hint_for_other_rollback(copies, run);
-            Error::refused(why)
+            Error::refused(ErrorCode::NotFound, why)
                 .with_hints(other)
                 .with_hint("list the backups, which may include one of this run: belay restore")
         }
-        CopyKind::Backup => Error::refused(format!("the node has no verified backup of run {run}"))
-            .with_hint("list the backups: belay restore"),
+        CopyKind::Backup => {
+            Error::refused(ErrorCode::NotFound, format!("the node has no verified backup of run {run}"))
+                .with_hint("list the backups: belay restore")
+        }
     }
 }
 

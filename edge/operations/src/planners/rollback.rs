@@ -2,6 +2,7 @@
 //! earlier state, and that can itself roll back to the current state (ADR 0008).
 
 use belay_engine::EndState;
+use belay_facts::ErrorCode;
 use belay_plan::{Goal, NodePlan, Plan, RollbackMode, StepKind};
 use belay_runner::{RunDir, RunError};
 
@@ -87,6 +88,7 @@ pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Res
         let abandon =
             format!("if the database still has its earlier rows, this starts K3s on them: belay abandon {}", plan.id);
         return Err(Error::refused(
+            ErrorCode::PreconditionFailed,
             "this restore cannot be rolled back, because it has started to replace the data of a server",
         )
         .with_hint(format!("finish it: belay resume {}", plan.id))

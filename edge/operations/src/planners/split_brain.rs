@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use belay_facts::{Destination, Facts, KubeNode};
+use belay_facts::{Destination, ErrorCode, Facts, KubeNode};
 use belay_plan::Members;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -100,7 +100,7 @@ fn unknown_servers(states: &[(String, ServerState)]) -> Error {
             hosts += &format!(" --host {name}=[USER@]HOST");
         }
     }
-    Error::unread(message)
+    Error::unread(ErrorCode::NodeUnreachable, message)
         .with_hint(format!("fix the login, or specify one that works:{hosts}"))
         .with_hint("or power those machines off, and run the same command without an inventory entry for them")
 }

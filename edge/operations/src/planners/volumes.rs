@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_plan::{GoingBack, VolumeEffect, returning_volumes, volume_effects};
 use belay_steps::{DirectoryState, LocalVolumes, VolumeDirectory};
 
@@ -43,13 +43,15 @@ async fn login_of(
 ) -> Result<Option<Destination>, Error> {
     let server = back.facts.asked_node().map_or("", |node| node.name.as_str());
     let all = back.facts.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
-    let name =
-        name.or((all.len() < 2).then_some(server)).ok_or_else(|| Error::refused("it is not tied to one node"))?;
+    let name = name
+        .or((all.len() < 2).then_some(server))
+        .ok_or_else(|| Error::refused(ErrorCode::PreconditionFailed, "it is not tied to one node"))?;
     if name == server || back.ssh.contains_key(name) {
         return Ok(back.ssh.get(name).cloned());
     }
     let options = NodeOptions::with_enrolment(context, nodes)?;
     let node = all.iter().find(|node| node.name == name && !options.is_left_out(name));
-    let node = node.ok_or_else(|| Error::refused("that node is excluded, or not in the cluster"))?;
+    let node = node
+        .ok_or_else(|| Error::refused(ErrorCode::PreconditionFailed, "that node is excluded, or not in the cluster"))?;
     destination(&options, node, Known { name: server, to: back.ssh.get(server) }).await
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_checks::{Knowledge, ending_kinds};
-use belay_facts::{Facts, K3sVersion, ensure_few_nodes};
+use belay_facts::{ErrorCode, Facts, K3sVersion, ensure_few_nodes};
 use belay_runner::{Api, Clock, ClusterError, Kubeconfig};
 
 use crate::error::Error;
@@ -37,7 +37,8 @@ pub async fn read_through_api(
         );
     }
     let (facts, notes) = read.map_err(|error| explained(&error, file))?;
-    ensure_few_nodes(facts.cluster.as_ref().map_or(0, |cluster| cluster.nodes.len())).map_err(Error::refused)?;
+    ensure_few_nodes(facts.cluster.as_ref().map_or(0, |cluster| cluster.nodes.len()))
+        .map_err(|error| Error::refused(ErrorCode::Unsupported, error))?;
     Ok((facts, notes))
 }
 
@@ -48,7 +49,7 @@ fn cluster_name(file: &Kubeconfig) -> String {
 
 fn not_k3s(version: &str, file: &Kubeconfig) -> Error {
     let version = belay_facts::shorten(version);
-    Error::refused(format!("{} is not K3s: its version is {version}", cluster_name(file)))
+    Error::refused(ErrorCode::Unsupported, format!("{} is not K3s: its version is {version}", cluster_name(file)))
         .with_hint("list the contexts: kubectl config get-contexts. Choose another one with --context NAME")
 }
 
@@ -70,7 +71,7 @@ fn explained(error: &ClusterError, file: &Kubeconfig) -> Error {
         ClusterError::Timeout { within, .. } => (format!("{name} did not respond within {within}"), how_to_reach(file)),
         other => (format!("{name} could not be read: {other}"), "verify the address and the login: kubectl version"),
     };
-    Error::refused(why).with_hint(next)
+    Error::refused(error.code(), why).with_hint(next)
 }
 
 fn how_to_reach(file: &Kubeconfig) -> &'static str {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use belay_facts::{Destination, Facts};
+use belay_facts::{Destination, ErrorCode, Facts};
 use belay_runner::{
     Clock, Gathered, Kubeconfig, StateDir, add_unwatched, gather, gather_helm_releases, gather_userland, gather_when_up,
 };
@@ -66,7 +66,8 @@ const WRITE_FACTS: &str = "write them with: belay check --save-facts FILE";
 /// Reads facts from a file.
 pub fn read_saved_facts(file: &Path) -> Result<Facts, Error> {
     let text = read_given(file, "the facts", WRITE_FACTS)?;
-    Facts::from_json(&text).map_err(|error| Error::refused(error).with_file(file).with_hint(WRITE_FACTS))
+    Facts::from_json(&text)
+        .map_err(|error| Error::refused(ErrorCode::InvalidInput, error).with_file(file).with_hint(WRITE_FACTS))
 }
 
 /// Adds the results of this cluster's rehearsals and drills.
@@ -89,5 +90,5 @@ pub async fn write_facts_for_planner(file: &Path) -> Result<(), Error> {
         let _ = belay_runner::add_restart_candidates(None, cluster).await;
     }
     let json = serde_json::to_vec(&facts).map_err(Error::internal)?;
-    std::fs::write(file, json).map_err(|error| Error::refused(error).with_file(file))
+    std::fs::write(file, json).map_err(|error| Error::refused(ErrorCode::of_io(&error), error).with_file(file))
 }

@@ -11,7 +11,7 @@ use std::io::Read as _;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
-use belay_facts::{FolderChart, ManifestFolder, UnreadFile, WorkloadImage, WrittenApi, WrittenPlace};
+use belay_facts::{ErrorCode, FolderChart, ManifestFolder, UnreadFile, WorkloadImage, WrittenApi, WrittenPlace};
 use belay_manifests::{ChartFile, Templated, Written};
 use rustix::fs::{Mode, OFlags};
 
@@ -53,7 +53,7 @@ fn empty_folder(folder: &ManifestFolder) -> Error {
             belay_report_model::count(usize::try_from(*files).unwrap_or(usize::MAX), "file is", "files are")
         ),
     };
-    Error::refused(format!("there is no manifest in {dir}: {why}"))
+    Error::refused(ErrorCode::NotFound, format!("there is no manifest in {dir}: {why}"))
         .with_hint("specify the directory with the manifests, or one file: --manifests DIR")
 }
 
@@ -63,7 +63,7 @@ fn empty_folder(folder: &ManifestFolder) -> Error {
 /// If the folder itself does not exist or cannot be read.
 fn manifest_folder(dir: &Path) -> Result<ManifestFolder, Error> {
     let why = |source: std::io::Error| {
-        Error::refused(format!("could not read the manifests in {}: {source}", dir.display()))
+        Error::refused(ErrorCode::InvalidInput, format!("could not read the manifests in {}: {source}", dir.display()))
             .with_hint("specify an existing directory of manifests, or one file: --manifests DIR")
     };
     let root = fs::canonicalize(dir).map_err(why)?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_facts::{Coordinator, Facts, Life};
+use belay_facts::{Coordinator, ErrorCode, Facts, Life};
 use belay_report_model::{NodeReport, Noted, Report};
 use belay_runner::{Clock, RunDir};
 
@@ -29,7 +29,8 @@ pub fn report_with(dir: &RunDir, after: Option<&Facts>) -> Result<Report, Error>
     let nodes = plan.nodes.iter().zip(dir.records_by_node(&plan)?).map(|(node, records)| {
         NodeReport::from_journal(node, &records, logs.get(node.node()).map_or("", String::as_str))
     });
-    let report = Report::new(&plan, nodes.collect()).ok_or_else(|| Error::refused("the plan has no node"))?;
+    let report = Report::new(&plan, nodes.collect())
+        .ok_or_else(|| Error::refused(ErrorCode::StateDamaged, "the plan has no node"))?;
     let report = Report {
         findings: read_saved(dir, "findings.json").unwrap_or_default(),
         preview: read_saved(dir, "preview.json"),

@@ -1,7 +1,7 @@
 //! Finds the backup copies and binaries that earlier runs left for a rollback or a restore.
 
 use belay_engine::{ClusterEnd, EndState};
-use belay_facts::{BackupOrigin, BackupReason, CopyKind, Digest, KnownBackup, Retention, choose_backups};
+use belay_facts::{BackupOrigin, BackupReason, CopyKind, Digest, ErrorCode, KnownBackup, Retention, choose_backups};
 use belay_plan::GoingBack;
 use belay_report_model::date_and_time;
 use belay_runner::{Identities, StoredCopy};
@@ -18,7 +18,7 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
     let shown = from.path.display();
     let keys = from.identity.as_deref().map(read_identities).transpose()?.unwrap_or_default();
     let copies = StoredCopy::find_in(&from.path, &keys).map_err(|error| {
-        Error::refused(format!("{shown} could not be read: {error}"))
+        Error::refused(ErrorCode::of_io(&error), format!("{shown} could not be read: {error}"))
             .with_hint("mount the disk or share, and specify the same directory as with --backup-to")
     })?;
     let chosen = match run {
@@ -28,15 +28,18 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
     let Some(copy) = chosen else {
         let there: Vec<&str> = copies.iter().map(|copy| copy.run.as_str()).collect();
         return Err(match (run, there.as_slice()) {
-            (Some(run), [_, ..]) => Error::refused(format!("there is no backup of run {run} in {shown}"))
-                .with_hint(format!("the directory has backups of these runs: {}", there.join(", "))),
-            _ => Error::refused(format!("there is no complete backup in {shown}")).with_hint(
+            (Some(run), [_, ..]) => {
+                Error::refused(ErrorCode::NotFound, format!("there is no backup of run {run} in {shown}"))
+                    .with_hint(format!("the directory has backups of these runs: {}", there.join(", ")))
+            }
+            _ => Error::refused(ErrorCode::NotFound, format!("there is no complete backup in {shown}")).with_hint(
                 "specify the same directory as with --backup-to; each backup there has a receipt.json, or \
                     ends in .tar.age",
             ),
         });
     };
-    copy.ensure_opens().map_err(|why| Error::refused(&why).with_hint(why.hint()).with_file(&copy.path))?;
+    copy.ensure_opens()
+        .map_err(|why| Error::refused(ErrorCode::InvalidInput, &why).with_hint(why.hint()).with_file(&copy.path))?;
     let mut copy = copy.clone();
     copy.journalled = journalled_manifests(context, &copy.run);
     if copy.journalled.is_empty() {
@@ -44,7 +47,7 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
         let known = copies.iter().rfind(|other| run.is_none() && !journalled_manifests(context, &other.run).is_empty());
         if let Some(known) = known {
             let why = format!("no journal on this machine has a record of the newest copy, {}", copy.path.display());
-            return Err(Error::refused(why)
+            return Err(Error::refused(ErrorCode::ConfirmationRequired, why)
                 .with_hint(format!("if you trust its origin, specify it: --backup {}", copy.path.display()))
                 .with_hint(format!(
                     "or use the newest copy that a journal has recorded: --backup {}",
@@ -97,7 +100,8 @@ fn last_good<'a>(context: &Context, copies: &'a [StoredCopy], from: &Copies) -> 
         let objects = copy.objects.map(|n| format!(" with {n} objects")).unwrap_or_default();
         Some(format!("for the backup of {}{objects}: --backup {}", date_and_time(it.taken_at), copy.path.display()))
     };
-    Err(Error::refused(format!("{} {why}", from.path.display())).with_hints(choices.into_iter().filter_map(hint)))
+    Err(Error::refused(ErrorCode::ConfirmationRequired, format!("{} {why}", from.path.display()))
+        .with_hints(choices.into_iter().filter_map(hint)))
 }
 
 /// For a copy from an earlier Belay version, the cluster is taken from its path, and the reason from the plan of its run.
@@ -136,7 +140,7 @@ pub async fn add_binaries(back: &mut GoingBack, nodes: &[impl AsRef<str>], run: 
     for node in nodes.iter().map(AsRef::as_ref) {
         let copies = open_link(back.ssh.get(node)).await?.restorables().await?;
         let kept = copies.into_iter().find(|one| one.what == CopyKind::Kept && one.run == run).ok_or_else(|| {
-            Error::refused(format!(
+            Error::refused(ErrorCode::NotFound, format!(
                 "{node} no longer has its binary from before run {run}: the next committed run there removes it, and \
                  so does `belay prune`"
             ))

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use belay_facts::ErrorCode;
 use belay_journal::durable;
 use belay_policy::ChannelFile;
 use belay_releases::read_channel_file;
@@ -23,7 +24,7 @@ pub fn published_path() -> Option<String> {
 }
 
 pub fn not_published(why: String) -> Error {
-    Error::refused(format!("the channel file is not published: {why}"))
+    Error::refused(ErrorCode::IoError, format!("the channel file is not published: {why}"))
         .with_hint("check BELAY_PUBLISH_TO and BELAY_PUBLISH_COMMAND in /etc/default/belay")
 }
 

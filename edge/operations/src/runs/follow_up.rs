@@ -2,7 +2,7 @@
 
 use belay_checks::{AcceptedRisks, Finding, Severity, Verdict};
 use belay_engine::FollowUp;
-use belay_facts::{Span, UnhealthyObject};
+use belay_facts::{ErrorCode, Span, UnhealthyObject};
 use belay_runner::{Clock, RunDir, ServerNode, changed_since};
 
 use crate::context::{Context, today};
@@ -47,39 +47,38 @@ fn last_changed(context: &Context, run: &RunDir) -> Vec<UnhealthyObject> {
 /// Finds the regressions since the run, and informational findings. A failure to check also counts as a regression.
 pub async fn follow_up(context: &Context, run: &RunDir, after: Span, at: jiff::Timestamp) -> FollowUp {
     let policy = AcceptedRisks { accepted: Vec::new(), today: today() };
+    let mut done = FollowUp::new(after, at);
     let (gathered, findings) = match judge_since(context, run, &policy).await {
         Ok(judged) => judged,
         Err(error) => {
-            let worse = vec![format!("Belay could not look: {}", error.message)];
-            return FollowUp { after, at, worse, noticed: Vec::new(), changed: last_changed(context, run) };
+            done.add_regression(ErrorCode::FactsMissing, format!("Belay could not look: {}", error.message));
+            return FollowUp { changed: last_changed(context, run), ..done };
         }
     };
-    let unread = gathered.facts.unread.iter().find(|it| it.fact == belay_facts::Since::UNREAD);
-    let silent = match gathered.facts.cluster {
-        None => Some("the API of K3s does not answer".to_owned()),
-        Some(_) => unread.map(|it| format!("Belay could not look: {}", it.why)),
-    };
-    // The timer may lack the SSH keys with which a user upgraded the other nodes, so this is only informational.
-    let has_nodes = gathered.facts.since.as_ref().is_some_and(|since| since.k3s_restarts.is_some());
-    let unread_nodes =
-        (!has_nodes).then(|| "Belay could not read the K3s restarts and errors on every node".to_owned());
-    let changed = match (&silent, &gathered.facts.since) {
-        (None, Some(since)) => since.changed.clone(),
+    let facts = gathered.facts;
+    if facts.cluster.is_none() {
+        done.add_regression(ErrorCode::ApiUnavailable, "the API of K3s does not answer".to_owned());
+    } else if let Some(unread) = facts.unread.iter().find(|unread| unread.fact == belay_facts::Since::UNREAD) {
+        done.add_regression(ErrorCode::FactsMissing, format!("Belay could not look: {}", unread.why));
+    }
+    let has_read_cluster = done.worse.is_empty();
+    done.changed = match &facts.since {
+        Some(since) if has_read_cluster => since.changed.clone(),
         _ => last_changed(context, run),
     };
-    let in_words = |informs| {
-        findings
-            .iter()
-            .filter(move |it| (it.severity == Severity::Info || it.rule == "belay-since-changed") == informs)
-            .filter_map(worse_in_words)
-    };
-    FollowUp {
-        after,
-        at,
-        worse: silent.into_iter().chain(in_words(false)).collect(),
-        noticed: in_words(true).chain(unread_nodes).collect(),
-        changed,
+    for finding in &findings {
+        let Some(says) = worse_in_words(finding) else { continue };
+        if finding.severity == Severity::Info || finding.rule == "belay-since-changed" {
+            done.noticed.push(says);
+        } else {
+            done.add_regression(&finding.rule, says);
+        }
     }
+    // The timer may lack the SSH keys with which a user upgraded the other nodes, so this is only informational.
+    if facts.since.is_none_or(|since| since.k3s_restarts.is_none()) {
+        done.noticed.push("Belay could not read the K3s restarts and errors on every node".to_owned());
+    }
+    done
 }
 
 /// A resource shortage during the run is over and is already in its report, so it must not block a policy.
@@ -106,6 +105,7 @@ mod tests {
             cases: Vec::new(),
             sources: Vec::new(),
             accepted: None,
+            missing: Vec::new(),
         };
         assert_eq!(worse_in_words(&finding("belay-since-slower")).unwrap(), "It is bad (n1)");
         assert_eq!(worse_in_words(&finding("belay-since-shortage")), None);

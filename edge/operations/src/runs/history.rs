@@ -1,7 +1,7 @@
 //! Reads the history of this machine's cluster that its policy depends on.
 
 use belay_engine::{FollowUp, FollowUps};
-use belay_facts::Span;
+use belay_facts::{ErrorCode, Span};
 use belay_policy::{Aftermath, History, PastRun};
 use belay_runner::{RunDir, RunError};
 
@@ -16,6 +16,9 @@ pub const ACCEPTED: &str = "accepted.json";
 pub struct Accepted {
     pub run: String,
     pub worse: Vec<String>,
+    /// The IDs of those regressions. Earlier versions did not store them.
+    #[serde(default)]
+    pub ids: Vec<String>,
     pub by: String,
     pub at: jiff::Timestamp,
 }
@@ -26,10 +29,13 @@ pub fn read_history(context: &Context) -> Result<History, Error> {
     let read = |dir: &RunDir| {
         let plan = dir.plan().ok().filter(|plan| context.server_of(plan).is_none())?;
         let (states, ended) = dir.replayed().ok()?;
+        let file: Option<Accepted> = dir.read(ACCEPTED).ok().flatten();
+        let (accepted, accepted_ids) = file.map(|file| (file.worse, file.ids)).unwrap_or_default();
         let aftermath = Aftermath {
             ended,
             follow_ups: dir.follow_ups().map_or_else(|error| damaged(&error), Option::unwrap_or_default),
-            accepted: dir.read(ACCEPTED).ok().flatten().map(|accepted: Accepted| accepted.worse).unwrap_or_default(),
+            accepted,
+            accepted_ids,
         };
         PastRun::new(&plan, &states, dir.allowance().ok().flatten(), aftermath)
     };
@@ -38,12 +44,7 @@ pub fn read_history(context: &Context) -> Result<History, Error> {
 
 /// The lost follow-ups may have found a regression.
 fn damaged(error: &RunError) -> FollowUps {
-    let lost = FollowUp {
-        after: Span::ZERO,
-        at: jiff::Timestamp::UNIX_EPOCH,
-        worse: vec![error.to_string()],
-        noticed: Vec::new(),
-        changed: Vec::new(),
-    };
+    let mut lost = FollowUp::new(Span::ZERO, jiff::Timestamp::UNIX_EPOCH);
+    lost.add_regression(ErrorCode::StateDamaged, error.to_string());
     FollowUps { after: Vec::new(), done: vec![lost] }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_engine::EndState;
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_journal::durable;
 use belay_report_model::{LostObject, Report, SavedObjects, Vanished};
 use belay_runner::{Api, Compared, RunDir, ServerNode, compare_objects, open_api};
@@ -99,7 +99,7 @@ async fn save(
     let file = std::path::absolute(&path).unwrap_or_else(|_| path.clone()).display().to_string();
     durable::create_dir(&dir, 0o700)
         .and_then(|()| durable::replace(&path, format!("{list:#}\n").as_bytes(), 0o600))
-        .map_err(|error| Error::refused(format!("could not write {file}: {error}")))?;
+        .map_err(|error| Error::refused(ErrorCode::of_io(&error), format!("could not write {file}: {error}")))?;
     Ok(SavedObjects { command: apply_command(node, &file), file, objects: items.len(), left_out })
 }
 

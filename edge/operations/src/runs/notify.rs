@@ -10,7 +10,7 @@ use belay_plan::Goal;
 use belay_report_model::Report;
 use belay_runner::StateDir;
 
-use crate::error::{Error, Kind};
+use crate::error::Error;
 use crate::given_file::{ensure_closed, read_given};
 use crate::root::is_root;
 
@@ -40,8 +40,7 @@ pub fn usual_file() -> PathBuf {
 pub fn recipients() -> Result<Vec<Recipient>, Error> {
     let Some(file) = notify_file() else { return Ok(Vec::new()) };
     let hint = "docs/manual/notifications.md has an example";
-    let text =
-        read_given(&file, "the notification settings", hint).map_err(|error| Error { kind: Kind::Usage, ..error })?;
+    let text = read_given(&file, "the notification settings", hint).map_err(Error::into_usage)?;
     ensure_private(&file)?;
     read_recipients(&text).map_err(|error| Error::usage(format!("{}: {error}", file.display())).with_hint(hint))
 }
@@ -68,6 +67,7 @@ pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
         event: "began",
         run: run.to_owned(),
         state: String::new(),
+        code: None,
         text: format!("run {run} started"),
         next: Vec::new(),
         level: Level::Began,
@@ -88,6 +88,7 @@ pub async fn tell_of_end(state: &StateDir, recipients: &[Recipient], report: &Re
         event: "ended",
         run: report.run.clone(),
         state: report.result.unwrap_or_default().to_owned(),
+        code: report.code(),
         text: report.verdict.clone(),
         next: report.next.clone(),
         level,
@@ -102,6 +103,7 @@ pub async fn tell_of_error(state: &StateDir, recipients: &[Recipient], run: &str
         event: "left",
         run: run.to_owned(),
         state: String::new(),
+        code: Some(error.code),
         text: error.message.clone(),
         next: error.hints.clone(),
         level: Level::Bad,

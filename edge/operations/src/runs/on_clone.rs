@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use belay_checks::{AcceptedRisks, DROPS_ACCESS_LIMIT, Finding, Verdict, VersionChange, check};
-use belay_facts::{Facts, Rehearsal, RehearsalOutcome};
+use belay_facts::{ErrorCode, Facts, Rehearsal, RehearsalOutcome};
 use belay_node::NODE_STATE;
 use belay_runner::{RunError, Runner};
 
@@ -37,7 +37,8 @@ pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts)
                 error.to_string()
             }
         };
-        return Err(Error::refused(why).with_hint("the live K3s was not touched; run the same command again"));
+        return Err(Error::refused(ErrorCode::Interrupted, why)
+            .with_hint("the live K3s was not touched; run the same command again"));
     }
     let mut report = read_report(&dir)?;
     if let Some(result) = report.rehearsal.as_ref().filter(|result| result.outcome != RehearsalOutcome::Halted) {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use belay_engine::FollowUps;
-use belay_facts::{Destination, Facts, Span};
+use belay_facts::{Destination, ErrorCode, Facts, Span};
 use belay_messages::Recipient;
 use belay_plan::{Goal, NodePlan, Plan, Server};
 use belay_releases::cached_path;
@@ -79,10 +79,13 @@ pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, ba
     let dir = context.state.run(&plan.id);
     let runner = Runner::resume(&dir, &hosts(context, plan), context.screen.sinks(plan), interrupt, back).await?;
     if back && !runner.goes_back() {
-        return Err(Error::refused(format!(
-            "run {} cannot be rolled back: it has started to commit, to reboot, or to replace the data of a server",
-            plan.id
-        ))
+        return Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!(
+                "run {} cannot be rolled back: it has started to commit, to reboot, or to replace the data of a server",
+                plan.id
+            ),
+        )
         .with_hint(format!("to finish the run: belay resume {}", plan.id)));
     }
     record_intents(context, plan);

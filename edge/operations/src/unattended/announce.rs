@@ -32,6 +32,7 @@ pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
         event: "policy",
         run: status.run.clone().unwrap_or_default(),
         state: state_name(status),
+        code: status.code,
         text: format!("{} (policy on {host}{release}): {}", verdict(status.state), status.says),
         next: status.next.clone(),
         level: if status.state.is_stalled() { Level::Bad } else { Level::Good },

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_facts::{BackupReason, KnownBackup, Retention, choose_backups};
+use belay_facts::{BackupReason, ErrorCode, KnownBackup, Retention, choose_backups};
 use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_node::Restorable;
 use belay_policy::{BackupMemory, Memory, PolicyStatus, State, UpgradePolicy};
@@ -116,7 +116,7 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
             report.nodes.into_iter().find_map(|node| node.turn).map_or(report.verdict, |turn| turn.why)
         )
     });
-    Err(Error::refused(why.unwrap_or_else(|| "the backup run produced no report".to_owned())))
+    Err(Error::refused(ErrorCode::BackupFailed, why.unwrap_or_else(|| "the backup run produced no report".to_owned())))
 }
 
 /// Sends one notification when scheduled backups fail or are overdue, and one when they recover.
@@ -131,6 +131,7 @@ pub async fn tell_of_backups(context: &Context, memory: &mut Memory) {
         event: "backup",
         run: String::new(),
         state: if trouble.is_some() { "failing" } else { "working" }.to_owned(),
+        code: trouble.is_some().then_some(ErrorCode::BackupFailed),
         text: match &trouble {
             Some(trouble) => format!("Backups are failing on {host}: {trouble}"),
             None => format!("Backups recovered on {host}: the scheduled backup works again"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use belay_facts::{Facts, K3sVersion, RehearsalOutcome, Span};
+use belay_facts::{ErrorCode, Facts, K3sVersion, RehearsalOutcome, Span};
 use belay_policy::{Memory, OpenRehearsal, PolicyStatus, State, Work};
 
 use super::request::upgrade_of_policy;
@@ -29,12 +29,14 @@ pub async fn prepare_next_hop(context: &Context, work: &Work) -> ControlFlow<Pol
         }
         let prepared = prepare(context, &Request::Upgrade(Box::new(request)), Mode::Yes).await?;
         if let Some(Err(why)) = work.situation.channel.as_ref().map(|channel| channel.ensure_names(&prepared.plan)) {
-            return Err(Error::refused(why).with_hint("docs/manual/stages.md explains what to do"));
+            return Err(Error::refused(ErrorCode::VerificationFailed, why)
+                .with_hint("docs/manual/stages.md explains what to do"));
         }
         match prepared.plan.nodes.iter().find(|node| node.from > node.to) {
-            Some(node) => {
-                Err(Error::refused(format!("{} runs {}, and a policy never downgrades", node.node(), node.from)))
-            }
+            Some(node) => Err(Error::refused(
+                ErrorCode::PreconditionFailed,
+                format!("{} runs {}, and a policy never downgrades", node.node(), node.from),
+            )),
             None => Ok(ControlFlow::Continue(prepared)),
         }
     };
@@ -77,7 +79,7 @@ fn lacks_rehearsal(Prepared { plan, begin, .. }: &Prepared) -> bool {
 async fn rehearse_once(context: &Context, work: &Work, to: &K3sVersion, memory: &mut Memory) -> Result<(), Error> {
     let at = work.situation.now;
     if let Some(open) = memory.open_rehearsal.as_ref().filter(|open| open.holds_back(to, at)) {
-        return Err(Error::refused(open.why.clone()));
+        return Err(Error::refused(ErrorCode::RehearsalFailed, open.why.clone()));
     }
     let open = |why: &str| OpenRehearsal { at, release: to.clone(), why: why.to_owned() };
     memory.open_rehearsal = Some(open("it was interrupted"));
@@ -95,7 +97,7 @@ async fn rehearse(context: &Context, work: &Work, to: &K3sVersion) -> Result<(),
         prepare(context, &Request::Rehearse { release: Some(Box::new(release)), from: None }, Mode::Yes).await?;
     match carry_out(context, prepared).await?.report.and_then(|report| report.rehearsal) {
         Some(result) if matches!(result.outcome, RehearsalOutcome::Held | RehearsalOutcome::Failed) => Ok(()),
-        result => Err(Error::refused(result.map(|result| result.why).unwrap_or_default())),
+        result => Err(Error::refused(ErrorCode::RehearsalFailed, result.map(|result| result.why).unwrap_or_default())),
     }
 }
 
@@ -112,7 +114,7 @@ pub fn status_of_refusal(work: &Work, error: Error) -> PolicyStatus {
         _ => None,
     };
     let error = error.with_hints(in_policy);
-    work.blocked(&error.message, error.hints_with_evidence())
+    work.blocked(&error.message, error.hints_with_evidence()).with_code(error.code)
 }
 
 /// Downloads the next hop into the cache, for the architectures of all nodes. Returns its release.

@@ -1,7 +1,7 @@
 //! Determines what the policy currently requires of the cluster. This changes nothing, and takes only a few requests.
 
 use belay_checks::Wanted;
-use belay_facts::{K3sVersion, KnownBackup};
+use belay_facts::{ErrorCode, K3sVersion, KnownBackup};
 use belay_node::SignedApproval;
 use belay_policy::{Approval, ChannelFile, Decision, Memory, PolicyStatus, Situation, State, decide};
 use belay_releases::{CHANNELS, ChannelFileError, read_channel_file, resolve_channel};
@@ -46,7 +46,7 @@ pub async fn look(context: &Context, memory: &mut Memory) -> Observation {
 }
 
 pub fn status_of_error(state: State, error: Error) -> PolicyStatus {
-    PolicyStatus { next: error.hints, ..PolicyStatus::new(state, error.message) }
+    PolicyStatus { next: error.hints, ..PolicyStatus::new(state, error.message).with_code(error.code) }
 }
 
 async fn find(
@@ -75,14 +75,17 @@ async fn find(
     // With an invalid defaults file, the release could come from a source that the user did not choose.
     read_defaults()?;
     if Clock::of_this_machine().awaits_time_server() {
-        return Err(Error::refused("this machine has just booted, and its clock is not synchronised yet"));
+        return Err(Error::refused(
+            ErrorCode::Busy,
+            "this machine has just booted, and its clock is not synchronised yet",
+        ));
     }
     let (running, auto) = (running_releases(&policy.without).await?, context.state.auto());
     earlier.map_err(|error| {
-        Error::refused(format!(
-            "Belay could not verify that the running cluster is the one that was backed up: {}",
-            error.message
-        ))
+        Error::refused(
+            ErrorCode::FactsMissing,
+            format!("Belay could not verify that the running cluster is the one that was backed up: {}", error.message),
+        )
     })?;
     let proposed_plan =
         memory.proposal.as_ref().map(|proposal| auto.plan_path(&proposal.id)).filter(|file| file.exists());
@@ -95,7 +98,10 @@ async fn find(
         Some((channel, oldest)) => channel.release_for(oldest).unwrap_or(oldest).clone(),
         None => match &policy.wanted {
             Some(wanted) => wanted_release(context, wanted).await?,
-            None => running.first().cloned().ok_or_else(|| Error::refused("no node reports a K3s version"))?,
+            None => running
+                .first()
+                .cloned()
+                .ok_or_else(|| Error::refused(ErrorCode::FactsMissing, "no node reports a K3s version"))?,
         },
     };
     let situation = Situation {
@@ -126,14 +132,14 @@ async fn followed_file() -> Result<ChannelFile, Error> {
     let place = std::env::var("BELAY_CHANNEL_FILE")
         .map_err(|_| Error::usage("`channel: file` needs the location of the channel file").with_hint(hint))?;
     read_channel_file(&place).await.map_err(|error| match error {
-        ChannelFileError::Unanswered(_) => Error::refused(error).with_hint(hint),
+        ChannelFileError::Unanswered(_) => Error::refused(ErrorCode::DownloadFailed, error).with_hint(hint),
         ChannelFileError::Wrong(_) => Error::usage(error).with_hint(hint),
     })
 }
 
 pub async fn running_releases(without: &[String]) -> Result<Vec<K3sVersion>, Error> {
     let unanswered = |why: &dyn std::fmt::Display| {
-        Error::refused(format!("could not determine the K3s version of the cluster: {why}"))
+        Error::refused(ErrorCode::FactsMissing, format!("could not determine the K3s version of the cluster: {why}"))
             .with_hint("on a server, run: belay check")
     };
     let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(&error))?;
@@ -149,7 +155,7 @@ async fn wanted_release(context: &Context, wanted: &Wanted) -> Result<K3sVersion
         Wanted::Channel(name) => {
             let server = std::env::var("BELAY_CHANNELS").unwrap_or_else(|_| CHANNELS.to_owned());
             let tag = resolve_channel(&server, name).await.map_err(|error| {
-                Error::refused(error)
+                Error::refused(error.code(), error)
                     .with_hint("check the name of the channel, and BELAY_CHANNELS in /etc/default/belay")
             })?;
             stale_channel(name, &tag, &context.known()?.knowledge, today())

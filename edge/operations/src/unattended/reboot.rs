@@ -29,10 +29,9 @@ pub async fn prepare_reboot(context: &Context, situation: &Situation) -> Result<
 
 /// A maintenance window that has closed does not count as a failure.
 pub fn ensure_reboot_went_well(context: &Context, id: &str) -> Result<(), Error> {
-    match read_history(context)?.0.into_iter().find(|run| run.id == id).and_then(|run| run.failure) {
-        Some(why) => {
-            Err(Error::refused(format!("run {id} failed ({why})")).with_hint(format!("see details: belay report {id}")))
-        }
+    match read_history(context)?.0.into_iter().find(|run| run.id == id).and_then(|run| run.code.zip(run.failure)) {
+        Some((code, why)) => Err(Error::refused(code, format!("run {id} failed ({why})"))
+            .with_hint(format!("see details: belay report {id}"))),
         None => Ok(()),
     }
 }
@@ -40,5 +39,5 @@ pub fn ensure_reboot_went_well(context: &Context, id: &str) -> Result<(), Error>
 pub fn status_of_failed_reboot(error: Error) -> PolicyStatus {
     let says = format!("the node reboot did not complete and will be retried: {}", error.message);
     let state = if error.only_lacks_facts() { State::NoAnswer } else { State::Blocked };
-    PolicyStatus { next: error.hints_with_evidence(), ..PolicyStatus::new(state, says) }
+    PolicyStatus { next: error.hints_with_evidence(), ..PolicyStatus::new(state, says).with_code(error.code) }
 }

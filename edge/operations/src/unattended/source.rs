@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use belay_facts::ErrorCode;
 use belay_policy::{PolicySpec, UpgradePolicy, WrongField, line_of, read_policy_file};
 use belay_runner::{ClusterError, open_api};
 
 use crate::context::{Context, today};
-use crate::error::{Error, Kind};
+use crate::error::Error;
 use crate::given_file::{ensure_only_owner_writes, read_given};
 use crate::plan_inputs::accepted::parse_acceptance;
 
@@ -36,7 +37,7 @@ impl Source {
     }
 
     fn read_file(path: &Path) -> Result<Self, Error> {
-        let text = read_given(path, "the policy", MANUAL).map_err(|error| Error { kind: Kind::Usage, ..error })?;
+        let text = read_given(path, "the policy", MANUAL).map_err(Error::into_usage)?;
         ensure_only_owner_writes(path, "when Belay stops K3s")?;
         let spec = read_policy_file(&text).map_err(|error| Error::usage(error).with_file(path).with_hint(MANUAL))?;
         Ok(Self { spec, place: Place::File { path: path.to_owned(), text } })
@@ -44,9 +45,10 @@ impl Source {
 
     async fn read_object() -> Result<Self, Error> {
         let unanswered = |why: String| {
-            Error::refused(format!(
-                "there is no policy in {USUAL_FILE}, and the cluster could not be queried for one ({why})"
-            ))
+            Error::refused(
+                ErrorCode::ApiUnavailable,
+                format!("there is no policy in {USUAL_FILE}, and the cluster could not be queried for one ({why})"),
+            )
             .with_hint(MANUAL)
         };
         let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(error.to_string()))?;

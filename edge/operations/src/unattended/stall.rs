@@ -4,6 +4,7 @@
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
+use belay_facts::ErrorCode;
 use belay_messages::{Level, Message, SentMessages, Topic, deliver_about};
 use belay_plan::NodePlan;
 use belay_policy::{PolicyStatus, State};
@@ -61,6 +62,7 @@ async fn notify(state: &StateDir, progress: Progress, next: &str) -> PolicyStatu
         event: "policy",
         run: String::new(),
         state: "needs-human".to_owned(),
+        code: Some(ErrorCode::ManualIntervention),
         text: format!("Manual intervention needed (policy on {}): {says}", belay_journal::this_process().host),
         next: vec![next.to_owned()],
         level: Level::Bad,

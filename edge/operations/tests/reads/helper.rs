@@ -92,7 +92,7 @@ fn frame(reply: &Reply) -> Frame {
 }
 
 fn fault(kind: FaultKind, message: &str) -> Reply {
-    Reply::Fault(belay_wire::Fault { kind, message: message.to_owned(), hint: None })
+    Reply::Fault(belay_wire::Fault::new(kind, message))
 }
 
 fn typed<T: serde::de::DeserializeOwned>(value: Value) -> T {

@@ -20,6 +20,7 @@ mod chart_guard;
 mod cluster;
 mod crashes;
 mod dead_share;
+mod error_codes;
 mod faults;
 mod helper;
 mod judged_objects;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
-use belay_facts::{K3sVersion, Span};
+use belay_facts::{ErrorCode, K3sVersion, Span};
 use belay_operations::request::{Checks, Nodes, Reboot, RollbackData, RollbackOptions, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
 use belay_plan::{Plan, RestartChoice};
@@ -33,7 +33,7 @@ impl Screen for Recording {
     fn show_plan(&self, _: &Prepared) {}
     fn announce(&self, _: &Prepared) {}
     fn ask(&self, question: &str) -> Result<(), Error> {
-        Err(Error::refused(question))
+        Err(Error::refused(ErrorCode::ConfirmationRequired, question))
     }
     fn count_down(&self, _: &Prepared) {}
     fn sinks(&self, _: &Plan) -> Vec<Box<dyn Sink>> {
@@ -41,7 +41,8 @@ impl Screen for Recording {
     }
     fn show_end(&self, ended: &Ended) {
         ended.report.iter().for_each(|report| {
-            log::info!("{}\n{}\n{}", report.verdict, report.data_sentence(), report.next.join("\n"))
+            log::info!("{}\n{}\n{}", report.verdict, report.data_sentence(), report.next.join("\n"));
+            log::info!("code of the report: {}", serde_json::json!(report)["code"]);
         });
     }
     fn render_html(&self, report: &Report) -> String {
@@ -222,8 +223,10 @@ async fn carry_out(operation: &Operation) -> Result<Exit, Error> {
             fs::write("/etc/belay/policy.yaml", format!("{head}\nspec: {spec}\n")).unwrap();
             CONTEXT.state.auto().make_directory()?;
             CONTEXT.state.auto().keep_switch(&belay_policy::Switch { enabled: true, paused_until: None })?;
-            let show =
-                |it: &belay_policy::PolicyStatus| log::info!("{:?}: {}\n{}", it.state, it.says, it.next.join("\n"));
+            let show = |it: &belay_policy::PolicyStatus| {
+                log::info!("{:?}: {}\n{}", it.state, it.says, it.next.join("\n"));
+                log::info!("code of the policy: {}", serde_json::json!(it)["code"]);
+            };
             Ok(belay_operations::tend::tend(&CONTEXT, Mode::Yes, show).await?.exit)
         }
     }

@@ -30,6 +30,7 @@ fn a_policy_waits_for_its_window_and_for_approval_and_upgrades_once() {
 
         let upgraded = reconcile(&world, "");
         assert_ends(&upgraded, "UpToDate", true, NEW);
+        upgraded.assert_ends(Exit::Done, &["code of the report: null", "code of the policy: null"]);
         let again = reconcile(&upgraded.world, "");
         assert_ends(&again, "UpToDate", false, NEW);
         assert_eq!((again.exit, again.steps), (Some(Exit::Done), vec![]));
@@ -43,6 +44,10 @@ fn a_policy_does_not_repeat_an_upgrade_that_was_rolled_back() {
         let world = World::new(Cluster::of_servers(1)).with(|cluster| cluster.defect = Some(Defect::OpensPort));
         let failed = reconcile(&world, "");
         assert_ends(&failed, "WentBack", true, OLD);
+        for place in ["report", "policy"] {
+            let code = format!("code of the {place}: \"health-check-failed\"");
+            assert!(failed.output.contains(&code), "{}", failed.output);
+        }
         assert_ends(&reconcile(&failed.world, ""), "WentBack", false, OLD);
     });
 }

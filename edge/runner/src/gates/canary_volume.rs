@@ -63,7 +63,7 @@ pub async fn ask(
             }
             GateResult::NotYet { says, evidence: json!({ "class": class }) }
         }
-        None => GateResult::Working { says: "a canary pod is waiting for its volume".to_owned(), late: false },
+        None => GateResult::Working { says: "a canary pod is waiting for its volume".to_owned() },
     };
     if state.attempt.is_empty() {
         match begin(cluster, node, class.clone(), if is_baseline { BEFORE_STOP } else { AFTER_START }).await {

@@ -84,7 +84,7 @@ pub async fn record_failed_gate(
         _ => None,
     };
     let kind = if answer.verdict == Verdict::No { FaultKind::GateNo } else { FaultKind::Inconclusive };
-    Ok(Fault { kind, message, hint })
+    Ok(Fault { hint, ..Fault::new(kind, message) }.with_unit_result(&evidence.unit_result.unwrap_or_default()))
 }
 
 /// Finds a pod that cannot start, and was not stuck before K3s stopped. Pods of a workload that the health check named
@@ -97,7 +97,8 @@ async fn stuck_pod(
     let asked = async { cluster.api().await?.pod_activity().await };
     let mut stuck = tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok()?.ok()?.stuck;
     stuck.retain(|pod, _| !expected.unsettled.pods.contains(pod));
-    let named: Vec<&str> = answer.says.split([' ', ';', ',']).filter(|word| word.contains('/')).collect();
+    let subjects = Evidence::shown_in(&answer.evidence).subjects;
+    let named: Vec<&str> = subjects.iter().filter_map(|subject| subject.rsplit(' ').next()).collect();
     let is_named = |pod: &str| named.iter().any(|workload| pod.starts_with(&format!("{workload}-")));
     let fits = |pod: &str, why: &Stuck| match answer.name {
         // The health check quotes the log of a failing job, which is more informative than its exit code.

@@ -57,7 +57,7 @@ async fn ask_cluster(
     let has_just_ended = |chart: &ChartState| chart.has_unfinished_job && jobs.iter().all(|job| job.name != chart.job);
     let now = clock.since_boot().duration();
     if let Some(chart) = charts.iter().find(|it| has_just_ended(it) || state.gate.awaits_retry(it, now)) {
-        return Ok(GateResult::Working { says: format!("Helm job {} has not finished", chart.job), late: false });
+        return Ok(GateResult::Working { says: format!("Helm job {} has not finished", chart.job) });
     }
     let is_worth_retrying = |chart: &&ChartState| {
         node.guarded_charts.contains(&chart.name)
@@ -73,7 +73,7 @@ async fn ask_cluster(
         if !api.has_working_helm_pod(clock.wall()).await? {
             state.to_retry = Some(release);
         }
-        return Ok(GateResult::Working { says: format!("Helm has not applied the chart {}", chart.name), late: false });
+        return Ok(GateResult::Working { says: format!("Helm has not applied the chart {}", chart.name) });
     }
     let was_mixed = servers::one_had_version(&cluster.before, expected);
     let mut reading = ChartReading::new((charts, jobs), &cluster.before, node.add_ons.is_some(), expected, was_mixed);

@@ -39,9 +39,7 @@ pub async fn ask(
             says: format!("Application checks passed: {}", names.join(", ")),
             evidence: json!({ "checks": names }),
         },
-        CombinedResult::Waiting(says) => {
-            GateResult::Working { says: format!("application checks: {says}"), late: false }
-        }
+        CombinedResult::Waiting(says) => GateResult::Working { says: format!("application checks: {says}") },
         CombinedResult::No(says) => {
             GateResult::No { says: format!("Application check failed: {says}"), evidence: json!({ "checks": names }) }
         }

@@ -85,7 +85,6 @@ fn describe_inactive(active_state: &str, sub_state: &str, result: &str, was_up: 
         "signal" => "crashed (killed by a signal)".to_owned(),
         "core-dump" => "crashed (core dumped)".to_owned(),
         "exit-code" => "exited with an error".to_owned(),
-        // A rehearsal looks for `oom-kill` in this sentence.
         "oom-kill" => "ran out of memory (oom-kill)".to_owned(),
         "timeout" => "timed out while starting or stopping".to_owned(),
         "start-limit-hit" => "was restarted too often".to_owned(),

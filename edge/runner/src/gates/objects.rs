@@ -39,7 +39,7 @@ pub async fn ask(cluster: &mut ClusterAccess, clone: &mut Rehearsing, state: &mu
     };
     let says = problems.iter().take(MAX_NAMED_PROBLEMS).cloned().collect::<Vec<_>>().join("; ");
     if !problems.is_empty() && state.missing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
-        return GateResult::Working { says, late: false };
+        return GateResult::Working { says };
     }
     state.missing_since = None;
     let (objects, kinds) = (census.objects().count(), census.kinds.len());

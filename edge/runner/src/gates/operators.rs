@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use belay_cluster::{ClusterError, Ending, SecondPod};
-use belay_engine::Fault;
 use belay_facts::KubeNode;
 use belay_plan::Step;
 use belay_steps::{LeftOpen, Restart, RestartOutcome};
@@ -63,12 +62,9 @@ pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, exp
         return GateResult::No { says, evidence };
     }
     if let Some(pod) = unsettled {
-        return GateResult::Working { says: format!("pod {pod} has not stayed ready yet"), late: false };
+        return GateResult::Working { says: format!("pod {pod} has not stayed ready yet") };
     } else if std::mem::take(&mut restarted.is_fresh) {
-        return GateResult::Working {
-            says: "repeating all health checks after the operator tests".to_owned(),
-            late: false,
-        };
+        return GateResult::Working { says: "repeating all health checks after the operator tests".to_owned() };
     }
     let own = restarted.restarts.iter().filter(|_| restarted.is_final);
     let open: Vec<LeftOpen> = expected.restarts.iter().chain(own).filter_map(Restart::left_open).collect();
@@ -110,8 +106,8 @@ pub(super) async fn restart(
         helper.renew_lease(cluster).await?;
         let doing = format!("testing operators: {} of {} done", round.done.len(), workloads.len());
         recorder.set_activity(&doing);
-        if let Some(why) = recorder.forward_halt_reason() {
-            break Err(Fault::refused(format!("the soak was not finished: {why}")));
+        if let Some(halt) = recorder.forward_halt_reason() {
+            break Err(halt.fault("the soak was not finished"));
         } else if ended_invocation(helper, cluster, step, expected).await.is_some() {
             break Ok(false);
         }

@@ -61,7 +61,7 @@ pub async fn ask(
         watch.probe_protected(first_asked);
     }
     if !watch.has_answers_since(first_asked) {
-        return GateResult::Working { says: format!("probing {} Ingress routes", watch.known().len()), late: false };
+        return GateResult::Working { says: format!("probing {} Ingress routes", watch.known().len()) };
     }
     let reports = watch.report();
     let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);

@@ -48,20 +48,9 @@ pub async fn soak(
     let began = Instant::now();
     let mut rounds: u64 = 0;
     let mut pending = Pending::default();
-    let (mut late_noted, mut refusals) = (false, 0);
+    let mut refusals = 0;
     loop {
         let working = ask_round(session, gate_states, (step, began), &expected, recorder, &mut pending).await?;
-        if let Some(Working { says, late: true }) = &working
-            && !late_noted
-        {
-            late_noted = true;
-            let says = format!(
-                "after {} s of soak: {says}; the run no longer waits for it, so check it yourself",
-                began.elapsed().as_secs()
-            );
-            recorder.note(says)?;
-        }
-        let working = working.filter(|working| !working.late);
         rounds += 1;
         let passed = Span::from(began.elapsed());
         if passed >= length && working.is_none() {
@@ -88,12 +77,11 @@ pub async fn soak(
                 }
             }
         }
-        if let Some(why) = recorder.forward_halt_reason() {
-            let message = format!("the soak was not finished: {why}");
-            return Err(Fault::refused(message).into());
+        if let Some(halt) = recorder.forward_halt_reason() {
+            return Err(halt.fault("the soak was not finished").into());
         }
         let doing = match working {
-            Some(working) if passed >= length => format!("soaking: {}", working.says),
+            Some(working) if passed >= length => format!("soaking: {working}"),
             _ => "soaking: repeating all health checks".to_owned(),
         };
         recorder.set_progress(&doing, passed.as_millis().min(length.as_millis()), length.as_millis());
@@ -153,12 +141,6 @@ async fn compare_posture(
     Ok(Evidence::shown_in(&answer.evidence).posture)
 }
 
-/// Work that the new version has started and will finish by itself.
-struct Working {
-    says: String,
-    late: bool,
-}
-
 /// The health checks that have returned "not yet", and the progress since the first of them did.
 #[derive(Default)]
 struct Pending {
@@ -184,7 +166,8 @@ async fn all_say_yes(
     Ok(())
 }
 
-/// Runs each health check once. The soak ends if one fails, or waits too long without progress.
+/// Runs each health check once. The soak ends if one fails, or waits too long without progress. Returns a description of
+/// work that is still in progress.
 async fn ask_round(
     session: &mut Session,
     gate_states: &mut GateStates,
@@ -192,7 +175,7 @@ async fn ask_round(
     expected: &Expectation,
     recorder: &mut Recorder,
     pending: &mut Pending,
-) -> StepResult<Option<Working>> {
+) -> StepResult<Option<String>> {
     let mut working = None;
     pending.left_open = None;
     // A private Service must not stay exposed until the end of the soak. If this read fails, the check at the end of
@@ -201,10 +184,7 @@ async fn ask_round(
         super::posture::wider_services(&mut session.cluster, expected).await.is_ok_and(|wider| !wider.is_empty());
     for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
         session.renew_lease().await?;
-        if gate.needs_settled_cluster()
-            && working.as_ref().is_some_and(|it: &Working| !it.late)
-            && !pending.gates.contains(&gate)
-        {
+        if gate.needs_settled_cluster() && working.is_some() && !pending.gates.contains(&gate) {
             continue;
         } else if gate == GateName::Operators {
             let Session { helper, cluster, info, .. } = session;
@@ -233,8 +213,8 @@ async fn ask_round(
                 }
                 continue;
             }
-            GateResult::Working { says, late } => {
-                working = working.filter(|other: &Working| !other.late).or(Some(Working { says, late }));
+            GateResult::Working { says } => {
+                working.get_or_insert(says);
                 continue;
             }
             GateResult::No { says, evidence } => {
@@ -248,7 +228,7 @@ async fn ask_round(
                 pending.gates.insert(gate);
                 let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(&session.clock, PROGRESS_LIMIT));
                 let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? else {
-                    working = Some(Working { says, late: false });
+                    working = Some(says);
                     continue;
                 };
                 (verdict, says, evidence)

@@ -1,6 +1,7 @@
 use belay_cluster::{Api, ClusterError, Ending, VOLUME, workloads_of_pods};
 use belay_facts::{Facts, Workload};
-use belay_vitals::{find_gone, find_worse, find_worse_by_release, full_name};
+use belay_steps::Evidence;
+use belay_vitals::{find_gone, find_worse, full_name, worse_workloads};
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
@@ -16,19 +17,22 @@ pub async fn ask(cluster: &mut ClusterAccess, node: &NodeInfo, expected: &Expect
     // A rollback must not fail because a volume is still being rebuilt.
     let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
     let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
-    let mut worse = find_worse(node.lacks_api, &before, &now);
-    let unhealthy = worse.clone();
-    if !worse.is_empty() {
-        worse = find_worse_by_release(node.lacks_api, &before, &now, &cluster.blame(expected).await);
+    let unhealthy = find_worse(node.lacks_api, &before, &now);
+    let mut worse = Vec::new();
+    if !unhealthy.is_empty() {
+        worse = worse_workloads(node.lacks_api, &before, &now, &cluster.blame(expected).await);
     }
     if !worse.is_empty() {
         if !expected.restarts.is_empty() && !node.lacks_api {
             // A killed process may have left an old pod outside its ReplicaSet, where it does not count as ready.
             let _ = async { cluster.api().await?.end_restarts(Ending::All).await }.await;
         }
+        let (subjects, states): (Vec<_>, Vec<_>) =
+            worse.into_iter().map(|workload| (workload.name, workload.says)).unzip();
+        let details = json!({ "before": expected.workloads, "now": now });
         return GateResult::NotYet {
-            says: format!("Workloads are less healthy than before: {}", worse.join("; ")),
-            evidence: json!({ "before": expected.workloads, "now": now }),
+            says: format!("Workloads are less healthy than before: {}", states.join("; ")),
+            evidence: json!(Evidence { subjects, details, ..Evidence::default() }),
         };
     }
     let gone: Vec<String> = find_gone(&expected.workloads, &now).map(full_name).collect();

@@ -2,7 +2,7 @@
 
 use belay_cluster::ClusterError;
 use belay_engine::IllegalEvent;
-use belay_facts::Span;
+use belay_facts::{ErrorCode, Span};
 use belay_journal::JournalError;
 use belay_node::LinkError;
 use belay_wire::LaterVersion;
@@ -70,6 +70,31 @@ pub enum RunError {
 }
 
 impl RunError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Link(error) => error.code(),
+            Self::Cluster(error) => error.code(),
+            Self::Journal(source) | Self::Unwritten { source, .. } => source.code(),
+            Self::File { source, .. } => ErrorCode::of_io(source),
+            Self::IllegalRecord { .. } | Self::Proof(..) | Self::Damaged { .. } | Self::Plan { .. } => {
+                ErrorCode::StateDamaged
+            }
+            Self::TimerTaken | Self::Systemctl { .. } | Self::Fleeting(..) => ErrorCode::PreconditionFailed,
+            Self::OtherCluster { .. } => ErrorCode::InvalidInput,
+            Self::NoRun { .. } | Self::NoRuns => ErrorCode::NotFound,
+            Self::OpenRun(_) => ErrorCode::RunUnfinished,
+            Self::Ended { .. } => ErrorCode::NothingToDo,
+            Self::LaterVersion { .. } => ErrorCode::VersionMismatch,
+            Self::Lost { .. } | Self::CloneLost { .. } => ErrorCode::NodeUnreachable,
+            Self::Waited { .. } => ErrorCode::OtherNodeFailed,
+            Self::Starting { .. } => ErrorCode::Busy,
+            Self::ShutsDown { .. } => ErrorCode::Interrupted,
+            Self::Reboots { .. } => ErrorCode::Rebooting,
+            Self::Superseded { .. } => ErrorCode::Superseded,
+        }
+    }
+
     /// The suggested next step for the user.
     #[must_use]
     pub fn hint(&self) -> Option<String> {

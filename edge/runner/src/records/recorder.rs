@@ -184,28 +184,28 @@ impl Recorder {
     }
 
     /// Calls `next` with the reason to halt, if there is one.
-    pub(crate) fn decide(&self, next: impl FnOnce(Option<&str>) -> belay_engine::Act) -> belay_engine::Act {
+    pub(crate) fn decide(&self, next: impl FnOnce(Option<&Halt>) -> belay_engine::Act) -> belay_engine::Act {
         match self.plan.is_restored_together().then(|| self.shared_states.restore_decision()) {
             Some(mut restore_decision) => restore_decision.decide(
                 self.shared_states.must_finish(self.plan.node()),
-                self.halt_reason().as_deref(),
+                self.halt_reason().as_ref(),
                 next,
             ),
-            None => next(self.halt_reason().as_deref()),
+            None => next(self.halt_reason().as_ref()),
         }
     }
 
     /// Why the run must halt: a user requested it, the maintenance window has closed, or another node rolled back.
     #[must_use]
-    pub fn halt_reason(&self) -> Option<String> {
+    pub fn halt_reason(&self) -> Option<Halt> {
         if self.shared_states.must_finish(self.plan.node()) {
             return None;
         }
         if self.interrupt.is_halt_requested() {
-            return Some(Halt::CtrlC.to_string());
+            return Some(Halt::CtrlC);
         }
         if let Some(wish) = self.dir.halt_request_for(&self.this_process) {
-            return Some(Halt::Command { by: wish.by.to_string() }.to_string());
+            return Some(Halt::Command { by: wish.by.to_string() });
         }
         if self.state.has_stop_ahead(&self.plan)
             && let Some(why) = self.closed_window()
@@ -216,7 +216,7 @@ impl Recorder {
             Permit::GoBack { why } => Some(why),
             // K3s must not stay down on this node while it waits for a node that may never respond.
             Permit::Wait if self.is_left_by_others() && self.state.may_be_down(&self.plan) => {
-                Some("another server is no longer reachable".to_owned())
+                Some(Halt::OtherNodeUnreachable)
             }
             Permit::Go | Permit::Wait => None,
         }
@@ -224,8 +224,8 @@ impl Recorder {
 
     /// The reason to halt, if the run may not take K3s down any more.
     #[must_use]
-    pub fn closed_window(&self) -> Option<String> {
-        (self.interrupt.are_stops_forbidden() || !self.is_in_allowance()).then(|| Halt::OutsideWindow.to_string())
+    pub fn closed_window(&self) -> Option<Halt> {
+        (self.interrupt.are_stops_forbidden() || !self.is_in_allowance()).then_some(Halt::OutsideWindow)
     }
 
     /// A run that a user started needs no allowance from a policy. An unreadable allowance permits nothing.
@@ -314,9 +314,9 @@ impl Recorder {
     /// Why the run must halt while it moves forward. Returns `None` during a rollback and past the point of no return,
     /// where the only safe option is to finish all steps.
     #[must_use]
-    pub fn forward_halt_reason(&self) -> Option<String> {
+    pub fn forward_halt_reason(&self) -> Option<Halt> {
         let can_turn = self.state.turn().is_none() && self.plan.can_go_back_from(self.state.reached(&self.plan));
-        self.halt_reason().filter(|_| can_turn)
+        if can_turn { self.halt_reason() } else { None }
     }
 
     #[must_use]

@@ -113,7 +113,7 @@ impl NodeRunner {
         match self.session.under_way().await {
             Ok(seen) if seen.shuts_down => {
                 let message = format!("{} is shutting down: {}", self.session.node(), fault.message);
-                Err(Fault { kind: FaultKind::Channel, message, hint: None })
+                Err(Fault::new(FaultKind::Channel, message))
             }
             _ => result,
         }

@@ -34,10 +34,7 @@ pub async fn wait_until_node_can_go(session: &mut Session, recorder: &Recorder) 
         };
         wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| Fault {
             hint: rule.map(|rule| format!("{CURE}; or accept the loss: --accept '{rule}=REASON@DATE'")),
-            ..Fault::refused(format!(
-                "{} was not rebooted, because Belay was still waiting for {waits}; {why}",
-                session.node()
-            ))
+            ..why.fault(&format!("{} was not rebooted, because Belay was still waiting for {waits}", session.node()))
         })?;
     }
 }

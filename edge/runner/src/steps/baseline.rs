@@ -222,9 +222,8 @@ async fn list_workloads(
             };
             return listed.map_err(inconclusive);
         }
-        if let Some(why) = recorder.forward_halt_reason() {
-            let message = format!("stopped waiting for the workloads: {why}");
-            return Err(Fault::refused(message));
+        if let Some(halt) = recorder.forward_halt_reason() {
+            return Err(halt.fault("stopped waiting for the workloads"));
         }
         recorder.set_activity(&format!("waiting for the workloads that were ready when the plan was created: {waits}"));
         tokio::time::sleep(RETRY_INTERVAL).await;

@@ -207,7 +207,7 @@ fn copy_fault(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Fault +
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => FaultKind::Space,
             _ => FaultKind::Failed,
         };
-        Fault { kind, message: format!("{attempted}: {error}"), hint: None }
+        Fault::new(kind, format!("{attempted}: {error}"))
     }
 }
 

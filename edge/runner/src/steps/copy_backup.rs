@@ -103,7 +103,7 @@ fn copy_fault(kind: FaultKind, message: String) -> Fault {
         FaultKind::Space => "free some space there, or specify another directory with --backup-to",
         _ => "check the directory, or specify another one with --backup-to",
     };
-    Fault { kind, message, hint: Some(hint.to_owned()) }
+    Fault::new(kind, message).with_hint(hint)
 }
 
 /// This step runs in the coordinator, because the directory in the plan is on its machine.

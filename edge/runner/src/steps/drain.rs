@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belay_cluster::{Api, ClusterError, Cordon};
-use belay_engine::{Fault, drain_to_confirm};
+use belay_engine::{Fault, Halt, drain_to_confirm};
 use belay_facts::{NodePod, NodePods, Span, Workload};
 use belay_plan::{BUDGET_RULE, Goal, Moving, Stay, Step, StepKind, may_leave, refusing_budget, workload_of};
-use belay_steps::{Baseline, Drain, MoveProof, NOT_DRAINED};
+use belay_steps::{Baseline, Drain, MoveProof};
 use belay_vitals::{PodLife, full_name};
 use tokio::time::Instant;
 
@@ -46,14 +46,14 @@ impl Take for Drain {
         loop {
             session.renew_lease().await?;
             let waits = match go_on(session, recorder, &cordon, &at_baseline, &mut drain).await {
-                Ok(Turn::Over(says)) => {
+                Ok(DrainState::Done { says, cordoned }) => {
                     if session.info.add_ons.as_ref().is_some_and(|add_ons| add_ons.outgoing_traefik.is_some()) {
                         // The drain may have evicted Belay's replacement Traefik pod, and its successor has no shutdown hook.
                         exchange_pods(session, false, recorder).await?;
                     }
-                    return prove(session, step, recorder, says).await;
+                    return Ok(MoveProof { cordoned: Some(cordoned), ..prove(session, step, recorder, says).await? });
                 }
-                Ok(Turn::Waits(waits)) => a_few(&waits),
+                Ok(DrainState::Waits(waits)) => a_few(&waits),
                 Err(error) => error.to_string(),
             };
             wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| {
@@ -61,10 +61,8 @@ impl Take for Drain {
                     Goal::Reboot => "accept the loss explicitly: see docs/manual/reboots.md",
                     _ => "omit --drain",
                 };
-                Fault::refused(format!(
-                    "{node} was not stopped, because the drain was still waiting for {waits}; {why}"
-                ))
-                .with_hint(format!("fix that, give the drain more time with --drain=20m, or {or}"))
+                why.fault(&format!("{node} was not stopped, because the drain was still waiting for {waits}"))
+                    .with_hint(format!("fix that, give the drain more time with --drain=20m, or {or}"))
             })?;
         }
     }
@@ -139,14 +137,13 @@ async fn wait_for_other_drains(session: &mut Session, step: &Step, recorder: &Re
         tokio::time::sleep(POLL).await;
         session.renew_lease().await?;
     }
-    let why = recorder
-        .forward_halt_reason()
-        .or_else(|| recorder.is_left_by_others().then(|| "another node is unreachable".to_owned()));
-    why.map_or(Ok(()), |why| Err(refused(why)))
+    let halt =
+        recorder.forward_halt_reason().or_else(|| recorder.is_left_by_others().then_some(Halt::OtherNodeUnreachable));
+    halt.map_or(Ok(()), |halt| Err(halt.fault(&format!("{node} was not drained"))))
 }
 
-enum Turn {
-    Over(String),
+enum DrainState {
+    Done { says: String, cordoned: bool },
     Waits(Vec<String>),
 }
 
@@ -156,7 +153,7 @@ async fn go_on(
     cordon: &Cordon,
     at_baseline: &[PodLife],
     drain: &mut Option<Draining>,
-) -> Result<Turn, ClusterError> {
+) -> Result<DrainState, ClusterError> {
     let api = session.cluster.api().await?;
     if let Some(drain) = drain {
         return drain.go_on(&api, &cordon.node).await;
@@ -165,13 +162,16 @@ async fn go_on(
     let is_own = api.cordon(cordon).await?;
     if api.open_nodes().await?.is_empty() {
         api.lift_cordons(|it| it.node == cordon.node).await?;
-        return Ok(Turn::Over(NOT_DRAINED.to_owned()));
+        return Ok(DrainState::Done {
+            says: "not drained, because no other node can take pods".to_owned(),
+            cordoned: false,
+        });
     }
     // No pod is evicted while the reboot is blocked. An operator may need the cordon to move its primary to another node.
     if recorder.plan().goal == Goal::Reboot
         && let Some((waits, _)) = Box::pin(obstacle(session, recorder, true)).await?
     {
-        return Ok(Turn::Waits(waits));
+        return Ok(DrainState::Waits(waits));
     }
     // A resumed drain must also wait for the successors of the pods that an earlier process has evicted.
     let before =
@@ -209,7 +209,7 @@ struct Draining {
 }
 
 impl Draining {
-    async fn go_on(&mut self, api: &Api, node: &str) -> Result<Turn, ClusterError> {
+    async fn go_on(&mut self, api: &Api, node: &str) -> Result<DrainState, ClusterError> {
         let (here, pods) = (api.node_pods(node).await?.0, &mut self.pods);
         let (mut refused, mut ending) = (Vec::new(), Vec::new());
         for pod in here.pods.iter().filter(|pod| pods.contains_key(&pod.uid)) {
@@ -223,7 +223,7 @@ impl Draining {
             }
         }
         if !refused.is_empty() || !ending.is_empty() {
-            return Ok(Turn::Waits([refused, ending].concat()));
+            return Ok(DrainState::Waits([refused, ending].concat()));
         }
         let is_gone = |was: &&PodLife| here.pods.iter().all(|pod| pod.uid != was.uid);
         pods.extend(self.at_baseline.iter().filter(is_gone).map(|was| (was.uid.clone(), was.workload.clone())));
@@ -233,7 +233,7 @@ impl Draining {
     /// Waits for the replacement pods. An agent's health checks cover only its own pods, so nothing else would detect a
     /// replacement that fails on another node. A replacement that cannot be scheduled is waiting for this node, and
     /// must not block it.
-    async fn await_successors(&mut self, api: &Api) -> Result<Turn, ClusterError> {
+    async fn await_successors(&mut self, api: &Api) -> Result<DrainState, ClusterError> {
         let (now, unplaced) = tokio::try_join!(api.workloads(), api.node_workloads(""))?;
         let unplaced = unplaced.iter().map(|workload| (full_name(workload), workload.desired)).collect();
         let earlier = std::mem::replace(&mut self.unplaced, unplaced);
@@ -251,7 +251,7 @@ impl Draining {
             }
         }
         if !waits.is_empty() {
-            return Ok(Turn::Waits(waits));
+            return Ok(DrainState::Waits(waits));
         }
         let count = self.pods.len();
         let mut says = format!("{count} {} left the node", if count == 1 { "pod has" } else { "pods have" });
@@ -261,7 +261,7 @@ impl Draining {
         if !self.is_own {
             says.push_str("; the node was not cordoned by Belay, so it stays cordoned");
         }
-        Ok(Turn::Over(says))
+        Ok(DrainState::Done { says, cordoned: true })
     }
 }
 

@@ -57,17 +57,18 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
             Err(_) if goes_back || is_going_down(session).await => return Ok(()),
             Err(error) => format!("Belay could not determine whether Helm is running: {error}"),
         };
-        let why = match wait.pause(recorder, &format!("waiting: {work}")).await {
+        let not_stopped = format!("{} was not stopped: {work}", session.node());
+        let fault = match wait.pause(recorder, &format!("waiting: {work}")).await {
             Ok(()) if answered.elapsed() < shortened_in_tests(MAX_WAIT_FOR_API).duration() => {
                 session.renew_lease().await?;
                 continue;
             }
             Err(GaveUp::Late(_)) if goes_back => return Ok(()),
-            Ok(()) | Err(GaveUp::Late(_)) => work,
-            Err(halt) => format!("{work}; {halt}"),
+            Ok(()) | Err(GaveUp::Late(_)) => Fault::refused(not_stopped),
+            Err(halt) => halt.fault(&not_stopped),
         };
         let hint = "let Helm finish, then run the same command again. See: k3s kubectl get jobs -A";
-        return Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint));
+        return Err(fault.with_hint(hint));
     }
 }
 

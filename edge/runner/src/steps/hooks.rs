@@ -48,9 +48,8 @@ impl Take for Update {
 /// Runs the hooks in order, until one fails. A halt waits for the running hook to finish.
 async fn run_hooks(session: &mut Session, hooks: Vec<HookFacts>, recorder: &mut Recorder) -> StepResult<Summary> {
     for hook in &hooks {
-        if let Some(why) = recorder.forward_halt_reason() {
-            let message = format!("the hook {} was not called: {why}", hook.name);
-            return Err(Fault::refused(message).into());
+        if let Some(halt) = recorder.forward_halt_reason() {
+            return Err(halt.fault(&format!("the hook {} was not called", hook.name)).into());
         }
         if let Some(says) = call(session, recorder, hook, None).await? {
             recorder.note(says)?;

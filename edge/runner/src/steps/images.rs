@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use belay_engine::Fault;
 use belay_node::LinkError;
 use belay_plan::{Goal, Step, StepKind};
 use belay_steps::{Images, ImagesProof, Op};
@@ -54,7 +53,7 @@ async fn add_images(session: &mut Session, step: &Step, recorder: &mut Recorder)
     let reply = tokio::select! {
         reply = request_images(session, step, recorder) => reply,
         // The link counts as broken now. The helper ends the pull when the next step replaces the link.
-        why = halt => return Err(Fault::refused(format!("stopped waiting for the images: {why}")).into()),
+        halt = halt => return Err(halt.fault("stopped waiting for the images").into()),
     };
     match reply.map_err(|error| link_fault(&error))? {
         Reply::Done { proof, .. } | Reply::Probe(StepProbe::Done { proof }) => Ok(read_answer(step, proof)?),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use belay_cluster::{KuredClaim, KuredLock};
-use belay_engine::Fault;
 use belay_plan::{Step, StepKind};
 use belay_steps::{Kured, Summary};
 
@@ -48,7 +47,7 @@ impl Take for Kured {
                 }
             };
             wait.pause(recorder, &waits).await.map_err(|why| {
-                Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node()))
+                why.fault(&format!("{} was not stopped: {waits}", session.node()))
                     .with_hint(format!("check the log of {kured} to see what kured is waiting for"))
             })?;
         }

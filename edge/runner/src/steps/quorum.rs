@@ -34,20 +34,21 @@ impl Take for Quorum {
 
 async fn wait_for_quorum(session: &mut Session, step: &Step, recorder: &mut Recorder) -> StepResult<QuorumProof> {
     let wait = Wait::begin(step.deadline, RETRY_INTERVAL);
-    let why = loop {
+    let fault = loop {
         session.renew_lease().await?;
         let why = match ask(session, recorder.state().turn().is_some()).await {
             Ok(proof) => return Ok(proof),
             Err(why) => why,
         };
+        let not_stopped = format!("{} was not stopped: {why}", session.node());
         match wait.pause(recorder, &format!("waiting: {why}")).await {
             Ok(()) => {}
-            Err(GaveUp::Late(_)) => break why,
-            Err(halt) => break format!("{why}; {halt}"),
+            Err(GaveUp::Late(_)) => break Fault::refused(not_stopped),
+            Err(halt) => break halt.fault(&not_stopped),
         }
     };
     let hint = "make the other servers healthy, then run the same command again";
-    Err(Fault::refused(format!("{} was not stopped: {why}", session.node())).with_hint(hint).into())
+    Err(fault.with_hint(hint).into())
 }
 
 /// Makes sure that the quorum check is recent just before a stop, and records a repeated check in the journal. During a

@@ -120,8 +120,8 @@ async fn find_stand(session: &mut Session, step: &Step) -> Result<Stand, Fault> 
 }
 
 async fn ask_for_reboot(session: &mut Session, step: &Step, recorder: &mut Recorder) -> StepResult<()> {
-    if let Some(why) = recorder.halt_reason().or_else(|| recorder.closed_window()) {
-        return Err(Fault::refused(format!("{} was not rebooted: {why}", session.node())).into());
+    if let Some(halt) = recorder.halt_reason().or_else(|| recorder.closed_window()) {
+        return Err(halt.fault(&format!("{} was not rebooted", session.node())).into());
     }
     if session.is_member() {
         ensure_fresh_quorum(session, step, recorder).await?;

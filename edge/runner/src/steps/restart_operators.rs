@@ -35,8 +35,8 @@ impl Take for RestartOperators {
                 "testing operators on the current version: {} of {total} done",
                 round.done.len()
             ));
-            if let Some(why) = recorder.forward_halt_reason() {
-                return Err(Fault::refused(format!("stopped testing the operators: {why}")).into());
+            if let Some(halt) = recorder.forward_halt_reason() {
+                return Err(halt.fault("stopped testing the operators").into());
             }
         }
         if round.end().await.is_err() {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use belay_cluster::ClusterError;
-use belay_engine::Fault;
 use belay_plan::{Step, StorageKind};
 use belay_steps::{Storage, Summary};
 
@@ -38,9 +37,9 @@ impl Take for Storage {
                     error.to_string()
                 }
             };
-            wait.pause(recorder, &waits).await.map_err(|why| {
-                Fault::refused(format!("{} was not stopped: {waits}; {why}", session.node())).with_hint(HINT)
-            })?;
+            wait.pause(recorder, &waits)
+                .await
+                .map_err(|why| why.fault(&format!("{} was not stopped: {waits}", session.node())).with_hint(HINT))?;
         }
         Ok(Summary { says: format!("as healthy as before: {}", recorder.plan().host.storage_names()) })
     }

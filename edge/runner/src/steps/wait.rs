@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use belay_facts::Span;
+use belay_engine::{Fault, Halt};
+use belay_facts::{ErrorCode, Span};
 use tokio::time::Instant;
 
 use crate::records::recorder::Recorder;
@@ -12,14 +13,25 @@ pub(super) struct Wait {
     begun: Instant,
     within: Span,
     every: Duration,
-    halt: fn(&Recorder) -> Option<String>,
+    halt: fn(&Recorder) -> Option<Halt>,
 }
 
 #[derive(derive_more::Display)]
 pub(super) enum GaveUp {
     #[display("timed out after {_0}")]
     Late(Span),
-    Halted(String),
+    Halted(Halt),
+}
+
+impl GaveUp {
+    /// The fault of a step whose wait has ended for this reason. `unfinished` says what the step did not do.
+    pub fn fault(&self, unfinished: &str) -> Fault {
+        let fault = Fault::refused(format!("{unfinished}; {self}"));
+        match self {
+            Self::Late(_) => fault.with_code(ErrorCode::TimedOut),
+            Self::Halted(halt) => halt.as_cause_of(fault),
+        }
+    }
 }
 
 impl Wait {

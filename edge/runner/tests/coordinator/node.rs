@@ -95,7 +95,7 @@ fn answer(dir: &Path, request: &Request, refusing: &mut bool, link: &str) -> Rep
     if is_named_in(FAILS) {
         fs::remove_file(dir.join(FAILS)).unwrap();
         let message = "it was told to end".to_owned();
-        return Reply::Fault(Fault { kind: FaultKind::Failed, message, hint: None });
+        return Reply::Fault(Fault::new(FaultKind::Failed, message));
     }
     if *refusing { fenced() } else { answer_step(mutation) }
 }
@@ -112,7 +112,7 @@ fn file_names_request(dir: &Path, file: &str, what: &str) -> bool {
 
 fn fenced() -> Reply {
     let message = "generation 2 is too old: this node has been taken over by generation 9".to_owned();
-    Reply::Fault(Fault { kind: FaultKind::Fenced, message, hint: None })
+    Reply::Fault(Fault::new(FaultKind::Fenced, message))
 }
 
 fn write_down(dir: &Path, what: &str) {
@@ -131,11 +131,10 @@ fn answer_question(dir: &Path, request: &Request) -> Reply {
             virtual_address: None,
         },
         Request::Inspect => Reply::Inspection(Box::new(inspection(dir))),
-        Request::Credentials if dir.join(UID).exists() => Reply::Fault(Fault {
-            kind: FaultKind::Failed,
-            message: "server/tls/client-admin.crt could not be read: Permission denied (os error 13)".to_owned(),
-            hint: None,
-        }),
+        Request::Credentials if dir.join(UID).exists() => Reply::Fault(Fault::new(
+            FaultKind::Failed,
+            "server/tls/client-admin.crt could not be read: Permission denied (os error 13)",
+        )),
         Request::Credentials => Reply::Credentials(Box::new(Credentials {
             address: text("address"),
             server_ca: text("ca"),

@@ -18,12 +18,11 @@ fn failed_rehearsal(state: &StateDir) -> RunDir {
     let dir = state.rehearsals().run(&plan.id);
     let mut journal = dir.create(&plan.to_yaml().unwrap(), &facts).unwrap();
     let start = plan.steps().find(|step| step.kind == StepKind::Start).unwrap().id.clone();
-    let fault = Some(Fault { kind: FaultKind::Failed, message: "it died".into(), hint: None });
+    let fault = Some(Fault::new(FaultKind::Failed, "it died"));
     let cause = belay_engine::TurnCause {
         step: Some(start.clone()),
-        asked: false,
-        why: "it died".into(),
         fault: fault.clone(),
+        ..belay_engine::TurnCause::new(belay_facts::ErrorCode::StepFailed, "it died")
     };
     for event in [
         Event::Open {

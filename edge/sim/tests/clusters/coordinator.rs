@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use belay_engine::{
-    Act, Answer, Circumstances, Driver, EndState, Event, Fault, FaultKind, NodeStates, Permit, ProbeState, Record,
-    RestoreDecision, RollbackSlots, RunState, must_finish, permit,
+    Act, Answer, Circumstances, Driver, EndState, Event, Fault, FaultKind, Halt, NodeStates, Permit, ProbeState,
+    Record, RestoreDecision, RollbackSlots, RunState, must_finish, permit,
 };
 use belay_facts::Span;
 use belay_plan::{NodePlan, Plan, Step, StepKind};
@@ -37,7 +37,7 @@ pub struct Coordinator {
 }
 
 fn fault<T>(kind: FaultKind, message: &str) -> Result<T, Fault> {
-    Err(Fault { kind, message: message.to_owned(), hint: None })
+    Err(Fault::new(kind, message))
 }
 
 impl Coordinator {
@@ -103,13 +103,13 @@ impl Coordinator {
         let (node, part) = (&self.plan.nodes[place], &mut self.parts[place]);
         let (state, permit) = (&self.states[node.node()], permit(&self.plan, &self.states, node.node()));
         let halt = match &permit {
-            _ if self.is_halted => Some("Ctrl-C"),
-            Permit::GoBack { why } => Some(why.as_str()),
-            Permit::Wait if self.is_left && state.may_be_down(node) => Some("another server cannot be reached"),
+            _ if self.is_halted => Some(&Halt::CtrlC),
+            Permit::GoBack { why } => Some(why),
+            Permit::Wait if self.is_left && state.may_be_down(node) => Some(&Halt::OtherNodeUnreachable),
             Permit::Go | Permit::Wait => None,
         };
         let must_wait = permit.must_wait() || self.ways_back.must_wait(&self.plan, &self.states, node.node());
-        let mut next = |halt: Option<&str>| {
+        let mut next = |halt: Option<&Halt>| {
             let now = Circumstances { halt, journal_failed: false, must_wait };
             part.driver.next(node, state, now, std::mem::replace(&mut part.answer, Answer::Done))
         };

@@ -17,6 +17,7 @@ mod schedule;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use belay_engine::Halt;
 use belay_sim::Dice;
 use scenario::{Plans, Scenario};
 use schedule::{live, live_through};
@@ -132,14 +133,14 @@ fn the_first_server_that_decides_binds_the_others() {
     use belay_engine::{Act, Command, RestoreDecision, TurnCause};
     use belay_plan::{Reached, Step, StepKind};
     let step = Step { kind: StepKind::Restore, ..given::upgrade(3, false).nodes[0].steps().next().unwrap().clone() };
-    let cause = TurnCause { step: None, asked: true, why: String::new(), fault: None };
+    let cause = TurnCause { asked: true, ..TurnCause::new(belay_facts::ErrorCode::RolledBack, String::new()) };
     let halts_after = |first: Command, halt| {
         let mut restore_decision = RestoreDecision::Open;
         restore_decision.decide(false, None, |_| Act::Begin(first));
-        let next = |why: Option<&str>| why.map_or(Act::Wait, |_| Act::LeaveWithoutJournal);
+        let next = |why: Option<&Halt>| why.map_or(Act::Wait, |_| Act::LeaveWithoutJournal);
         !matches!(restore_decision.decide(false, halt, next), Act::Wait)
     };
-    assert!(!halts_after(Command::Do { step, attempt: 1 }, Some("Ctrl-C")));
+    assert!(!halts_after(Command::Do { step, attempt: 1 }, Some(&Halt::CtrlC)));
     assert!(halts_after(Command::Turn { reached: Reached::Stopped, cause }, None));
 }
 

@@ -1,6 +1,7 @@
 //! `belay explain`: prints one rule in full, or a list of all rules. Needs no node and no network.
 
 use belay_checks::table;
+use belay_facts::ErrorCode;
 use belay_operations::{Context, Error, Exit};
 
 use crate::args::{ExplainArgs, OutputFormat};
@@ -24,7 +25,9 @@ pub fn explain(context: &Context, args: &ExplainArgs) -> Result<Exit, Error> {
     let Some(rule) = table(knowledge).into_iter().find(|rule| rule.id == name) else {
         let similar = knowledge.nearest(asked).into_iter().map(|id| format!("belay explain {id}"));
         let hints = similar.chain(["list all rules: belay explain".to_owned()]);
-        return Err(hints.fold(Error::refused(format!("there is no rule {asked}")), Error::with_hint));
+        return Err(
+            hints.fold(Error::refused(ErrorCode::NotFound, format!("there is no rule {asked}")), Error::with_hint)
+        );
     };
     output::show(&rule, || belay_report::rule_text(&rule, output::style()))
 }

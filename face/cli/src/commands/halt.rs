@@ -4,7 +4,7 @@
 //! only waits for the run to end (ADR 0011).
 
 use belay_engine::{ClusterEnd, EndState, Event};
-use belay_facts::{Coordinator, Life};
+use belay_facts::{Coordinator, ErrorCode, Life};
 use belay_operations::{Context, Error, Exit, Kind, is_root, open_link};
 use belay_runner::{Holding, NodeRecord, RunDir, RunError};
 use serde::Serialize;
@@ -84,18 +84,20 @@ fn find_coordinator(dir: &RunDir) -> Result<Coordinator, Error> {
     let run = &holding.run;
     match (holding.life, holding.by.clone()) {
         (Life::Lives, Some(by)) => Ok(by),
-        (Life::Paused, Some(by)) => Err(Error::refused(format!(
-            "{by} is executing run {run}, but is paused (SIGSTOP or Ctrl-Z) and cannot respond"
-        ))
+        (Life::Paused, Some(by)) => Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!("{by} is executing run {run}, but is paused (SIGSTOP or Ctrl-Z) and cannot respond"),
+        )
         .with_hint(holding.hint())),
-        (Life::Elsewhere, Some(by)) => Err(Error::refused(format!(
-            "{by} is executing run {run} on another machine, so it can only be halted there"
-        ))
+        (Life::Elsewhere, Some(by)) => Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!("{by} is executing run {run} on another machine, so it can only be halted there"),
+        )
         .with_hint(format!("run on {}: belay halt {run}", by.host))),
-        _ => Err(Error::refused(format!(
-            "no process is executing run {run} ({}), so there is nothing to halt",
-            holding.last
-        ))
+        _ => Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!("no process is executing run {run} ({}), so there is nothing to halt", holding.last),
+        )
         .with_hint(format!("to continue: belay resume {run}; to roll back: belay rollback {run}"))),
     }
 }
@@ -117,12 +119,15 @@ async fn no_run_here(context: &Context, error: RunError) -> Error {
     match held.map(Holding::of_node) {
         Some(holding) => {
             let hint = holding.hint();
-            Error::refused(format!(
-                "another machine or another user started the run, so Belay cannot halt it from here: {holding}"
-            ))
+            Error::refused(
+                ErrorCode::PreconditionFailed,
+                format!(
+                    "another machine or another user started the run, so Belay cannot halt it from here: {holding}"
+                ),
+            )
             .with_hint(hint)
         }
-        None => Error::refused(format!("no run is active: {}", original.message))
+        None => Error::refused(ErrorCode::NotFound, format!("no run is active: {}", original.message))
             .with_hint("to see the last run: belay report"),
     }
 }
@@ -137,22 +142,23 @@ fn print_result(halted: &Halted, no_wait: bool) -> Result<Exit, Error> {
         Some(EndState::Restored | EndState::Unchanged | EndState::Abandoned) => None,
         None if no_wait => None,
         Some(EndState::Committed) => Some(
-            Error::refused(format!(
-                "it was too late to halt run {run}: it had already started to commit, and is now committed"
-            ))
+            Error::refused(
+                ErrorCode::PreconditionFailed,
+                format!("it was too late to halt run {run}: it had already started to commit, and is now committed"),
+            )
             .with_hint(format!("to see the result: belay report {run}; to roll back: belay rollback {run}")),
         ),
         Some(EndState::NeedsHuman) => Some(Error {
             kind: Kind::NeedsHuman,
-            ..Error::refused(format!(
-                "run {run} ended and needs manual intervention: {}",
-                halted.why.as_deref().unwrap_or("")
-            ))
+            ..Error::refused(
+                ErrorCode::ManualIntervention,
+                format!("run {run} ended and needs manual intervention: {}", halted.why.as_deref().unwrap_or("")),
+            )
             .with_hint(format!("follow the instructions in `belay report {run}`, then run `belay resume {run}`"))
         }),
         None => Some(Error {
             kind: Kind::NeedsHuman,
-            ..Error::refused(format!("{} exited before run {run} finished", halted.to))
+            ..Error::refused(ErrorCode::Interrupted, format!("{} exited before run {run} finished", halted.to))
                 .with_hint(format!("to roll back: belay rollback {run}; to continue: belay resume {run}"))
         }),
     };

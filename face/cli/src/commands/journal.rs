@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_journal::{JournalError, Tail};
 use belay_operations::{Context, Error, Exit, node_name, open_link};
 use belay_plan::Plan;
@@ -68,18 +68,21 @@ async fn read_journal_of_node(over: Option<&Destination>, run: &str) -> Result<O
 }
 
 fn no_journal(over: Option<&Destination>, run: &str) -> Error {
-    Error::refused(format!("{} has no journal of run {run}", node_name(over)))
+    Error::refused(ErrorCode::NotFound, format!("{} has no journal of run {run}", node_name(over)))
         .with_hint("to list its runs, run on the node: ls /var/lib/belay/node/runs")
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(path).map_err(|error| Error::refused(format!("could not read {}: {error}", path.display())))
+    std::fs::read(path).map_err(|error| {
+        Error::refused(ErrorCode::of_io(&error), format!("could not read {}: {error}", path.display()))
+    })
 }
 
 fn show(found: &JournalBytes) -> Result<Exit, Error> {
     let damaged = |error: JournalError| {
         let name = found.dir.as_ref().map_or_else(|| found.name.display().to_string(), RunDir::id);
-        Error::refused(error).with_hint(format!("to see which record is damaged: belay journal verify {name}"))
+        Error::refused(ErrorCode::StateDamaged, error)
+            .with_hint(format!("to see which record is damaged: belay journal verify {name}"))
     };
     let (values, tail) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes).map_err(damaged)?;
     if output::format() == OutputFormat::Json {
@@ -99,10 +102,13 @@ fn show(found: &JournalBytes) -> Result<Exit, Error> {
         let heading = records.first().map(|first| (first.record.run.clone(), first.record.at));
         let plan = found.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&found.name));
         let plan = plan.ok_or_else(|| {
-            Error::refused(format!(
-                "could not show {}: the plan.yaml that describes its steps is not in the same directory",
-                found.name.display()
-            ))
+            Error::refused(
+                ErrorCode::NotFound,
+                format!(
+                    "could not show {}: the plan.yaml that describes its steps is not in the same directory",
+                    found.name.display()
+                ),
+            )
             .with_hint("to print the raw records, add --output json")
         })?;
         (heading, display::journal_lines(&plan, &records, style))

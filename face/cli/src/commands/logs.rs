@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_engine::RunState;
+use belay_facts::ErrorCode;
 use belay_operations::{Context, Error, Exit};
 use belay_runner::{RunDir, RunError};
 use belay_steps::Baseline;
@@ -20,7 +21,7 @@ pub async fn logs(context: &Context, args: &LogsArgs) -> Result<Exit, Error> {
     let run = context.state.find_to_show(args.run.as_deref())?;
     let logs = run.logs()?;
     if logs.is_empty() {
-        return Err(Error::refused(format!("run {} has no saved log", run.id()))
+        return Err(Error::refused(ErrorCode::NotFound, format!("run {} has no saved log", run.id()))
             .with_hint("only runs that started another K3s version save one; to list all runs: belay report --list"));
     }
     let known = if args.new { Some(known_errors(&run)?) } else { None };

@@ -1,5 +1,6 @@
 //! `belay notify`: sends a test message to every recipient in `notify.yaml`, and prints each response.
 
+use belay_facts::ErrorCode;
 use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_operations::{Context, Error, Exit, notify_file, recipients, usual_file};
 use belay_report::Mark;
@@ -16,7 +17,7 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
             Some(file) => format!("{} lists no recipients", file.display()),
             None => format!("there is no {}, so no notifications are sent", usual_file().display()),
         };
-        return Err(Error::refused(why)
+        return Err(Error::refused(ErrorCode::NotFound, why)
             .with_hint("add a recipient to that file; see docs/manual/notifications.md for an example"));
     }
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
@@ -24,6 +25,7 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
         event: "test",
         run: String::new(),
         state: String::new(),
+        code: None,
         text: format!("This is a test from {}. Belay will send the results of its runs here.", host.trim()),
         next: Vec::new(),
         level: Level::Good,

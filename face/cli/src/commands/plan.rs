@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use belay_facts::ErrorCode;
 use belay_operations::{Context, Error, Exit, Mode, Outcome, Request, operate, read_plan};
 
 use crate::args::{PlanCommand, PlanVerb};
@@ -38,7 +39,7 @@ fn show_again(context: &Context, name: &str) -> Result<Exit, Error> {
     let plan = if file.is_file() {
         read_plan(file)?
     } else if name.contains(['/', '.']) {
-        return Err(Error::refused(format!("there is no plan file {name}"))
+        return Err(Error::refused(ErrorCode::NotFound, format!("there is no plan file {name}"))
             .with_hint("write one with: belay plan --to TAG -o plan.yaml"));
     } else if context.state.auto().plan_path(name).is_file() {
         read_plan(&context.state.auto().plan_path(name))?

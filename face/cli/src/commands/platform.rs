@@ -1,5 +1,6 @@
 //! On macOS, rejects the commands that need Linux for the helper, `/proc` or systemd.
 
+use belay_facts::ErrorCode;
 use belay_operations::Error;
 use belay_operations::request::Nodes;
 
@@ -9,7 +10,7 @@ pub fn ensure_runs_here(args: &Args) -> Result<(), Error> {
     if cfg!(target_os = "linux") || runs_without_linux(args) {
         return Ok(());
     }
-    Err(Error::refused("this command needs Linux")
+    Err(Error::refused(ErrorCode::Unsupported, "this command needs Linux")
         .with_hint("run it on the K3s server, or on another Linux machine with --node root@SERVER")
         .with_hint("here, `belay check` works through the API, and so do `versions`, `explain` and `report`"))
 }

@@ -1,7 +1,7 @@
 //! `belay report`: prints the report of a run from its journal, or lists all runs. Also works while a run is active.
 
 use belay_engine::ClusterEnd;
-use belay_facts::{Life, RehearsalOutcome};
+use belay_facts::{ErrorCode, Life, RehearsalOutcome};
 use belay_operations::{Context, Error, Exit, read_report};
 use belay_report::{Mark, RunAbout, RunLine, RunResult};
 use belay_runner::{RunDir, RunError};
@@ -17,7 +17,9 @@ pub fn report(context: &Context, args: &ReportArgs, format: Output) -> Result<Ex
     let report = read_report(&dir)?;
     if let Some(file) = &args.out {
         std::fs::write(file, belay_report::html(&report))
-            .map_err(|error| Error::refused(format!("could not write {}: {error}", file.display())))
+            .map_err(|error| {
+                Error::refused(ErrorCode::of_io(&error), format!("could not write {}: {error}", file.display()))
+            })
             .map_err(|error| error.with_hint("specify a writable file: --out report.html"))?;
     }
     match args.format.unwrap_or(format) {

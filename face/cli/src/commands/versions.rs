@@ -3,7 +3,7 @@
 //! Queries the channel server and the mirror. If they are unreachable, the rest still works from the built-in tables.
 
 use belay_checks::{CurrentVersion, Knowledge, ReleaseGraph, Survey};
-use belay_facts::K3sVersion;
+use belay_facts::{ErrorCode, K3sVersion};
 use belay_operations::{Context, Error, Exit, learn_hops, may_exist, target_release, today, unknown_release};
 use serde::Serialize;
 
@@ -67,10 +67,13 @@ pub async fn versions(context: &Context, args: &VersionsArgs) -> Result<Exit, Er
 fn print_hazards(tag: &K3sVersion, knowledge: &Knowledge) -> Result<Exit, Error> {
     let release = knowledge.releases.look_up(tag);
     if !release.known && release.hazards.is_empty() {
-        return Err(Error::refused(format!(
-            "{tag} is not in this build's release data (as of {}), so its known issues cannot be listed",
-            knowledge.releases.as_of
-        ))
+        return Err(Error::refused(
+            ErrorCode::NotFound,
+            format!(
+                "{tag} is not in this build's release data (as of {}), so its known issues cannot be listed",
+                knowledge.releases.as_of
+            ),
+        )
         .with_hint(
             "check the tag: `belay versions` lists the latest releases; the K3s release notes are at \
              https://docs.k3s.io/release-notes",
@@ -114,7 +117,7 @@ async fn print_upgrade_path(from: &K3sVersion, args: &VersionsArgs, knowledge: &
                 .nearest
                 .as_ref()
                 .map(|nearest| format!("draw the path to the nearest safely reachable release: --to {}", nearest.to));
-            return Err(hint.into_iter().fold(Error::refused(no), Error::with_hint));
+            return Err(hint.into_iter().fold(Error::refused(ErrorCode::Unsupported, no), Error::with_hint));
         }
         (Ok(route), OutputFormat::Json) => output::json(route)?,
         (Err(no), OutputFormat::Json) => output::json(&serde_json::json!({ "no-route": no }))?,

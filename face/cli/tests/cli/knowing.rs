@@ -314,3 +314,17 @@ fn config_fix_names_the_rule_of_a_setting_without_successor() {
     assert_eq!(said.code, 1, "{}{}", said.out, said.err);
     assert!(text.contains("(belay explain belay-kubelet-flags-gone-1-32)"), "{}", said.out);
 }
+
+#[test]
+fn a_json_error_has_a_code() {
+    for (args, code) in
+        [(&["explain", "no-such-rule"][..], "not-found"), (&["check", "--facts", "/dev/null"][..], "invalid-input")]
+    {
+        let said = belay(&[args, &["--output", "json"]].concat());
+        let error = &json_of(&said)["error"];
+        assert_eq!(
+            [&error["code"], &error["retryable"], &error["findings"]],
+            [&json!(code), &json!(false), &json!([])]
+        );
+    }
+}

@@ -74,6 +74,21 @@ fn a_way_back_does_not_call_the_cluster_as_it_was_while_a_site_is_away_and_print
 }
 
 #[test]
+fn a_rollback_whose_routes_could_not_be_checked_is_not_called_healthy() {
+    let says = "Ingress routes could not be checked";
+    let mut story = story::kubelet_no();
+    for record in &mut story.records {
+        if let Event::Outcome { step, proof, .. } = &mut record.event
+            && step == "n1.back.gate"
+        {
+            *proof = json!({ "routes-problem": says });
+        }
+    }
+    let verdict = report(&story).verdict;
+    assert!(verdict.contains(says) && !verdict.contains("is healthy"), "{verdict}");
+}
+
+#[test]
 fn an_add_on_that_did_not_arrive_stands_in_every_form_and_in_next() {
     let says = "Traefik runs 3.6.9, not 3.7.1";
     for (mut story, last) in [(story::committed(), "n1.soak"), (story::kubelet_no(), "n1.back.gate")] {

@@ -18,6 +18,7 @@ fn finding(rule: &str, severity: Severity, node: Option<&str>) -> Finding {
         cases: Vec::new(),
         sources: Vec::new(),
         accepted: None,
+        missing: Vec::new(),
     }
 }
 

@@ -26,6 +26,7 @@ fn finding(severity: Severity, node: &str, evidence: &str) -> Finding {
         cases: Vec::new(),
         sources: Vec::new(),
         accepted: None,
+        missing: Vec::new(),
     }
 }
 

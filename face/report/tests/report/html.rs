@@ -29,10 +29,9 @@ fn run_with_unique_texts() -> (Story, Vec<String>) {
     story.generation = 8;
     story.event(Event::Resumed { by: "canary-resumed-by".into(), belay: "canary-resumed-belay".into(), back: false });
     story.event(Event::Note { says: "canary-note".into() });
-    let fault = |n: u32| belay_engine::Fault {
-        kind: FaultKind::Failed,
-        message: format!("canary-fault-message-{n}"),
-        hint: Some(format!("canary-fault-hint-{n}")),
+    let fault = |n: u32| {
+        belay_engine::Fault::new(FaultKind::Failed, format!("canary-fault-message-{n}"))
+            .with_hint(format!("canary-fault-hint-{n}"))
     };
     story.intent("n1.fence");
     let state = ProbeState::Partial;

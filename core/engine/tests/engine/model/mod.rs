@@ -9,7 +9,7 @@
     reason = "shared by several tests, each of which uses a part"
 )]
 
-use belay_engine::{Command, EndState, Event, Fault, FaultKind, ProbeState, Record, RunState};
+use belay_engine::{Command, EndState, Event, Fault, FaultKind, Halt, ProbeState, Record, RunState};
 use belay_facts::Span;
 use belay_plan::{NodePlan, Reached, StepKind};
 
@@ -24,7 +24,7 @@ pub use plans::{at, binary, facts, made, restoring};
 pub use world::{Binary, World};
 
 pub fn fault(kind: FaultKind) -> Option<Fault> {
-    Some(Fault { kind, message: "test".into(), hint: None })
+    Some(Fault::new(kind, "test"))
 }
 
 /// Carries out a run with these faults, one for each step, until it ends.
@@ -48,7 +48,7 @@ pub fn live_on(
             Command::Do { step, attempt } => {
                 let fate = fates.next().unwrap_or(Fate::Fine);
                 if matches!(fate, Fate::Asked)
-                    && let Some(Command::Turn { reached, cause }) = life.state.ask_back(plan, "test")
+                    && let Some(Command::Turn { reached, cause }) = life.state.ask_back(plan, &Halt::CtrlC)
                 {
                     if reached != Reached::Prepared && life.generation >= world.fence {
                         world.turned = Some(plan.class_from(reached));

@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
 
 use belay_engine::{
-    Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, FaultKind, NodeHistory, ProbeState, Record,
-    RunState, StepState,
+    Act, Answer, Circumstances, Command, Driver, EndState, Event, Fault, FaultKind, Halt, NodeHistory, ProbeState,
+    Record, RunState, StepState,
 };
 use belay_facts::Span;
 use belay_plan::{NodePlan, Reached, Step, StepKind};
@@ -124,7 +124,7 @@ impl Law {
         }
         let state = memo.states[usize::from(fold)].0.clone();
         let mut driver = memo.loops[usize::from(driver)].clone();
-        let halt = (asked == Wish::GoBack).then_some("a request");
+        let halt = (asked == Wish::GoBack).then_some(&Halt::CtrlC);
         let now = Circumstances { halt, must_wait: asked == Wish::Wait, ..Circumstances::default() };
         let mut answer = heard.answer();
         let todo = loop {
@@ -250,7 +250,7 @@ impl Law {
             next,
             turned: state.turn().is_some(),
             ended: state.end().map(End::of),
-            may_ask: state.ask_back(&self.plan, "").is_some(),
+            may_ask: state.ask_back(&self.plan, &Halt::CtrlC).is_some(),
             progress: self.progress(state),
         }
     }

@@ -1,7 +1,7 @@
 //! Tests the way back of class `binary` on a node where the new version has run although no coordinator started it.
 
 use super::model::{binary, fault, live, made};
-use belay_engine::{Command, EndState, Event, FaultKind, ProbeState, Record, RunState};
+use belay_engine::{Command, EndState, Event, FaultKind, Halt, ProbeState, Record, RunState};
 use belay_facts::Span;
 use belay_plan::{NodePlan, Reached, StepKind};
 use serde_json::json;
@@ -13,7 +13,7 @@ fn swapping_back(plan: &NodePlan) -> (RunState, Record) {
     let start = records.iter().position(start).unwrap();
     let mut state = RunState::replay(plan, &records[..start]).unwrap();
     let last = records[start].clone();
-    let Some(Command::Turn { reached, cause }) = state.ask_back(plan, "Ctrl-C") else { panic!() };
+    let Some(Command::Turn { reached, cause }) = state.ask_back(plan, &Halt::CtrlC) else { panic!() };
     assert_eq!(reached, Reached::Stopped);
     state.apply(plan, &Record { event: Event::Turn { reached, cause }, ..last.clone() }).unwrap();
     let Command::Do { step, attempt } = state.next(plan) else { panic!() };

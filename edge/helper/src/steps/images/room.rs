@@ -1,7 +1,7 @@
 //! Verifies that there is enough disk space to keep the new images. The kubelet deletes unused images when disk usage reaches its
 //! threshold, and the new images are unused until K3s has restarted.
 
-use belay_facts::ImageName;
+use belay_facts::{ErrorCode, ImageName};
 use belay_steps::{ImageArchive, Images};
 use belay_wire::{Fault, FaultKind};
 
@@ -47,7 +47,7 @@ pub(super) fn ensure_room(step: &Step<'_>, more: u64, deleted_at: u8) -> Result<
         lacking.div_ceil(MEBIBYTE),
         Images::FULL_DISK
     );
-    Err(Fault { hint: Some(hint), ..fault(FaultKind::Refused, message) })
+    Err(fault(FaultKind::Refused, message).with_code(ErrorCode::DiskFull).with_hint(hint))
 }
 
 /// How many bytes must be freed. The kubelet rounds free space down to a whole percentage, and a threshold of 100 disables deletion.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use belay_facts::ErrorCode;
 use belay_user_yaml::{LineError, Tree, read_tree_like_ansible};
 
 use super::groups::Groups;
@@ -122,7 +123,7 @@ impl Reader {
 }
 
 fn in_file(file: &Path) -> impl Fn(LineError) -> Error {
-    move |error| Error::refused(error).with_file(file).with_hint(FORM)
+    move |error| Error::refused(ErrorCode::InvalidInput, error).with_file(file).with_hint(FORM)
 }
 
 /// The file itself, or the wanted files below a folder, in the order of their names.

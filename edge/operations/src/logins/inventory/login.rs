@@ -1,6 +1,6 @@
 //! Builds a host's SSH destination from its variables, and reports the variables that Belay ignores.
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 
 use super::Inventory;
 use super::template::is_template;
@@ -38,7 +38,7 @@ impl Host {
     /// How Ansible reaches the host. `option` is the option with which the user can specify that instead, such as `--host agent-1=`.
     pub fn destination(&self, inventory: &Inventory, option: &str) -> Result<Destination, Error> {
         let fail = |why: String| {
-            Error::refused(format!("{inventory}: the host {}: {why}", self.name))
+            Error::refused(ErrorCode::InvalidInput, format!("{inventory}: the host {}: {why}", self.name))
                 .with_hint(format!("specify its address: {option}[USER@]HOST"))
         };
         let read = |names: &[&str]| match (get(&self.variables, names), names.first().unwrap_or(&"")) {

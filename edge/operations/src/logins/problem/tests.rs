@@ -68,6 +68,7 @@ fn only_the_node_itself_may_answer_for_it() {
 #[test]
 fn all_problems_are_one_error_and_a_common_remedy_is_named_once() {
     let problem = |node: &str, why: &str, next: &str| Problem {
+        code: ErrorCode::LoginFailed,
         lacks_key: false,
         is_unreachable: false,
         node: node.to_owned(),

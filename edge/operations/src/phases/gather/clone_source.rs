@@ -1,6 +1,6 @@
 //! Gathers the facts of a rehearsal or a drill: those of the live server, or of a backup on this machine.
 
-use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, Facts, NodeRole, why_no_room};
+use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, ErrorCode, Facts, NodeRole, why_no_room};
 use belay_plan::{NodePreconditions, Refusal, earlier_node, with_earlier_cluster};
 use belay_runner::StoredCopy;
 
@@ -43,11 +43,11 @@ async fn read_server(context: &Context) -> Result<Facts, Error> {
     let facts = gather_facts(context.node()).await?.ensure_up()?.facts;
     ensure_unit_is_loaded(&facts)?;
     let elsewhere = "specify a server with --node root@SERVER, or a copy of its backup with --backup DIR";
-    running_version(&facts).map_err(|error| Error::refused(error.message).with_hint(elsewhere))?;
+    running_version(&facts).map_err(|error| Error::refused(error.code, error.message).with_hint(elsewhere))?;
     for node in &facts.nodes {
         if node.role == NodeRole::Agent {
             let why = format!("{} is an agent, and has no datastore to clone", node.name);
-            return Err(Error::refused(why).with_hint(elsewhere));
+            return Err(Error::refused(ErrorCode::Unsupported, why).with_hint(elsewhere));
         }
         if node.has_only_control_plane() {
             return Err(Refusal::no_data(&facts, node).into());
@@ -55,11 +55,13 @@ async fn read_server(context: &Context) -> Result<Facts, Error> {
         let kind = node.datastore.as_ref().map(DatastoreFacts::exact_kind);
         if matches!(kind, Some(DatastoreKind::External | DatastoreKind::ExternalEtcd)) {
             let why = format!("the external datastore of {} cannot be cloned", node.name);
-            return Err(Error::refused(why).with_hint("try the release on a staging cluster: docs/manual/stages.md"));
+            return Err(Error::refused(ErrorCode::Unsupported, why)
+                .with_hint("try the release on a staging cluster: docs/manual/stages.md"));
         }
     }
     if facts.cluster.is_none() {
         return Err(Error::refused(
+            ErrorCode::ApiUnavailable,
             "the Kubernetes API is not responding, so Belay cannot take a backup for the clone",
         )
         .with_hint("see why: belay check")
@@ -73,21 +75,28 @@ async fn read_server(context: &Context) -> Result<Facts, Error> {
 pub fn ensure_unit_is_loaded(facts: &Facts) -> Result<(), Error> {
     let mut units = facts.nodes.iter().filter_map(|node| node.unit.as_ref());
     let Some(unit) = units.find(|unit| unit.needs_reload == Some(true)) else { return Ok(()) };
-    Err(Error::refused(format!("{} was edited, and systemd has not reloaded it yet", unit.name))
-        .with_hint(format!("revert the edit, or apply it: systemctl daemon-reload && systemctl restart {}", unit.name)))
+    Err(Error::refused(
+        ErrorCode::PreconditionFailed,
+        format!("{} was edited, and systemd has not reloaded it yet", unit.name),
+    )
+    .with_hint(format!("revert the edit, or apply it: systemctl daemon-reload && systemctl restart {}", unit.name)))
 }
 
 async fn read_copy(context: &Context, copy: StoredCopy) -> Result<CloneSource, Error> {
     let mut facts = gather_facts(context.node()).await?.facts;
     if let Some(node) = facts.nodes.iter().find(|node| node.init != "systemd") {
         let why = format!("PID 1 on {} is {}, and only systemd can isolate a clone", node.name, node.init);
-        return Err(Error::refused(why).with_hint("specify a machine with systemd: --node root@HOST"));
+        return Err(
+            Error::refused(ErrorCode::Unsupported, why).with_hint("specify a machine with systemd: --node root@HOST")
+        );
     }
     ensure_unit_is_loaded(&facts)?;
     if let Some(why) = facts.nodes.iter().find_map(|node| why_no_room(node.disks.get("state")?, copy.size())) {
-        return Err(
-            Error::refused(format!("there is not enough disk space for the backup: {why}")).with_hint("belay prune")
-        );
+        return Err(Error::refused(
+            ErrorCode::DiskFull,
+            format!("there is not enough disk space for the backup: {why}"),
+        )
+        .with_hint("belay prune"));
     }
     log::info!("Reading the backup in {}", copy.path.display());
     let mut link = open_link(context.node()).await?.into_clone().await?;
@@ -99,8 +108,9 @@ async fn read_copy(context: &Context, copy: StoredCopy) -> Result<CloneSource, E
     let removed = link.remove_clone().await;
     let (found, earlier) = read.map_err(|error| Error::from(error).with_file(&copy.path))?;
     removed?;
-    let preconditions = earlier_node(&found)
-        .ok_or_else(|| Error::refused("the backup does not record which K3s installation it was taken from"))?;
+    let preconditions = earlier_node(&found).ok_or_else(|| {
+        Error::refused(ErrorCode::InvalidInput, "the backup does not record which K3s installation it was taken from")
+    })?;
     // A K3s on this machine has nothing to do with the clone.
     facts.cluster = None;
     for node in &mut facts.nodes {

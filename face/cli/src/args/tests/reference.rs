@@ -53,6 +53,8 @@ fn the_reference_is_the_help_of_all_commands() {
             add_command(&mut page, belay.find_subcommand(name).unwrap(), "belay");
         }
     }
+    page += "\n## Error codes\n\n[Scripts](scripts.md#error-codes) says where they appear.\n\n";
+    page += &belay_facts::ErrorCode::markdown_table();
     let file = manual().join("reference.md");
     if std::env::var_os("BELAY_WRITE_REFERENCE").is_some() {
         fs::write(&file, &page).unwrap();

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use belay_facts::ErrorCode;
 use belay_journal::durable;
 use belay_operations::{Context, Error, Exit, ensure_root};
 use belay_policy::{Imported, SucPlan, UpgradePolicy, import_plans, write_policy_file};
@@ -14,14 +15,17 @@ const BY_HAND: &str = "correct the Plans, or write the policy by hand: docs/manu
 
 pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Result<Exit, Error> {
     ensure_root(context.node())?;
-    let (_link, api) = open_api("the server", context.node()).await.map_err(Error::refused)?;
-    let (mut plans, nodes) = api.suc_plans().await.map_err(Error::refused)?;
+    let (_link, api) =
+        open_api("the server", context.node()).await.map_err(|error| Error::refused(error.code(), error))?;
+    let (mut plans, nodes) = api.suc_plans().await.map_err(|error| Error::refused(error.code(), error))?;
     let Imported { spec, mut notes } =
-        import_plans(&plans, &nodes).map_err(|why| Error::refused(why).with_hint(BY_HAND))?;
+        import_plans(&plans, &nodes).map_err(|why| Error::refused(ErrorCode::InvalidInput, why).with_hint(BY_HAND))?;
     UpgradePolicy::of_spec(&spec, jiff::tz::db()).map_err(|wrong| {
         let why = format!("the Plans do not convert to a valid policy: {wrong}");
-        let idle = notes.iter().filter(|note| note.contains("upgrades nothing")).cloned().collect::<Vec<_>>();
-        Error::refused(why).with_hints(idle).with_hint(BY_HAND)
+
+        Error::refused(ErrorCode::InvalidInput, why)
+            .with_hints(plans.iter().filter_map(SucPlan::idle_note))
+            .with_hint(BY_HAND)
     })?;
     plans.retain(SucPlan::upgrades_k3s);
     if args.take_over {
@@ -63,7 +67,8 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
 }
 
 async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result<(), Error> {
-    let failed = |error| Error::refused(error).with_hint("run the same command again");
+    let failed =
+        |error: belay_runner::ClusterError| Error::refused(error.code(), error).with_hint("run the same command again");
     for node in nodes {
         api.disable_plans_on(node, plans).await.map_err(failed)?;
     }
@@ -75,7 +80,7 @@ fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), Error> {
     let Some(plan) = plans.iter().find(|plan| plan.upgrades_k3s() && !plan.at_work_on().is_empty()) else {
         return Ok(());
     };
-    Err(Error::refused(format!("{plan} is in progress on {}", plan.at_work_on().join(", ")))
+    Err(Error::refused(ErrorCode::Busy, format!("{plan} is in progress on {}", plan.at_work_on().join(", ")))
         .with_hint(format!(
             "run the command again when its Job has finished: k3s kubectl -n {} get jobs",
             plan.namespace
@@ -85,13 +90,18 @@ fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), Error> {
 
 fn write_new_file(file: &Path, text: &str) -> Result<(), Error> {
     if file.exists() && !(file.is_file() && std::fs::read(file).is_ok_and(|old| old == text.as_bytes())) {
-        return Err(Error::refused(format!("{} already exists with different content", file.display()))
-            .with_hint("remove it, or omit -o"));
+        return Err(Error::refused(
+            ErrorCode::PreconditionFailed,
+            format!("{} already exists with different content", file.display()),
+        )
+        .with_hint("remove it, or omit -o"));
     }
     let write = || {
         let file = std::path::absolute(file)?;
         file.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o755))?;
         durable::replace(&file, text.as_bytes(), 0o644)
     };
-    write().map_err(|error| Error::refused(format!("could not write {}: {error}", file.display())))
+    write().map_err(|error| {
+        Error::refused(ErrorCode::of_io(&error), format!("could not write {}: {error}", file.display()))
+    })
 }

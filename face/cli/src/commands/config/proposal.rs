@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Component, Path, PathBuf};
 
 use belay_checks::{ConfigEdit, ConfigFix, config_patch};
-use belay_facts::{Digest, K3sVersion, NodeFacts};
+use belay_facts::{Digest, ErrorCode, K3sVersion, NodeFacts};
 use belay_operations::Error;
 use belay_report::{Mark, Style};
 use serde::Serialize;
@@ -111,7 +111,7 @@ impl Proposal {
         let resolved_dir = resolve_links(&dir);
         if k3s_directories.chain([Path::new(RANCHER)]).any(|own| resolved_dir.starts_with(resolve_links(own))) {
             let why = format!("{} is in K3s' own directory, and Belay does not write proposals there", out.display());
-            return Err(Error::refused(why).with_hint("specify another directory: --out DIR"));
+            return Err(Error::refused(ErrorCode::InvalidInput, why).with_hint("specify another directory: --out DIR"));
         }
         let write_error = |path: &Path, error: &std::io::Error| {
             let hint = match error.kind() {
@@ -121,7 +121,8 @@ impl Proposal {
                 }
                 _ => "specify a writable directory: --out DIR",
             };
-            Error::refused(format!("could not write {}: {error}", path.display())).with_hint(hint)
+            Error::refused(ErrorCode::of_io(error), format!("could not write {}: {error}", path.display()))
+                .with_hint(hint)
         };
         fs::create_dir_all(&dir).map_err(|error| write_error(&dir, &error))?;
         for file in &self.files {

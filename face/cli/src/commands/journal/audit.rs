@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use belay_facts::Destination;
+use belay_facts::{Destination, ErrorCode};
 use belay_journal::audit::{AuditLine, Audited, node_of_step};
 use belay_operations::Error;
 use belay_operations::audit::{lines_in_file, lines_in_journald};
@@ -44,7 +44,8 @@ impl Trail {
         if !verified.whole {
             return Ok(verified);
         }
-        let (records, _) = belay_journal::read_bytes::<Value>(&journal.name, &journal.bytes).map_err(Error::refused)?;
+        let (records, _) = belay_journal::read_bytes::<Value>(&journal.name, &journal.bytes)
+            .map_err(|error| Error::refused(ErrorCode::StateDamaged, error))?;
         let first_step = records.iter().find_map(|record| record.body.pointer("/ev/intent/step")?.as_str());
         let hashes: Vec<String> = records.iter().map(|record| record.hash.clone()).collect();
         let side = if node.is_some() { Side::Node } else { verified.side };

@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use belay_engine::RunState;
+use belay_facts::ErrorCode;
 use belay_journal::audit::Audited;
 use belay_journal::{JournalError, Tail};
 use belay_operations::{Context, Error, Exit};
@@ -162,7 +163,8 @@ impl All {
 }
 
 fn node_entries(found: &JournalBytes) -> Result<Vec<NodeJournalEntry>, Error> {
-    let (records, _) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes).map_err(Error::refused)?;
+    let (records, _) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes)
+        .map_err(|error| Error::refused(ErrorCode::StateDamaged, error))?;
     Ok(records.iter().filter_map(|record| NodeJournalEntry::from_record(&record.body)).collect())
 }
 
@@ -185,7 +187,7 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, Error> {
         Err(JournalError::Damaged { record, damage, .. }) => {
             return Ok(verified.with_damage(record, damage.to_string()));
         }
-        Err(error) => return Err(Error::refused(error)),
+        Err(error) => return Err(Error::refused(ErrorCode::StateDamaged, error)),
     };
     verified.records = u64::try_from(records.len()).unwrap_or(u64::MAX);
     verified.last = records.last().map(|record| record.hash.clone());
@@ -211,7 +213,7 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, Error> {
         Err(JournalError::Damaged { record, damage, .. }) => {
             return Ok(verified.with_damage(record, damage.to_string()));
         }
-        Err(error) => return Err(Error::refused(error)),
+        Err(error) => return Err(Error::refused(ErrorCode::StateDamaged, error)),
     };
     verified.run = verified.run.or_else(|| records.first().map(|first| first.body.record.run.clone()));
     let plan = found.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&found.name));

@@ -27,7 +27,7 @@ impl No {
             Self::Fenced => FaultKind::Fenced,
             Self::Channel => FaultKind::Channel,
         };
-        Fault { kind, message: String::new(), hint: None }
+        Fault::new(kind, String::new())
     }
 }
 

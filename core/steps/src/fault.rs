@@ -1,16 +1,26 @@
-use belay_steps::stored::UnreadableProof;
+//! The failure of a step, or of a request to the helper.
+
+use belay_facts::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-/// Why a step failed. The message is a sentence that says what Belay tried on which object and why it failed.
+use crate::stored::UnreadableProof;
+
+/// Why a step failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", from = "crate::legacy::StoredFault")]
 pub struct Fault {
     pub kind: FaultKind,
+    pub code: ErrorCode,
+    /// What Belay tried on which object, and why it failed.
     pub message: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// For reports: who halted the run, if that ended the step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub halted: Option<String>,
 }
 
+/// The state in which a failed step has left the node. It tells the engine whether to retry, probe or roll back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultKind {
@@ -43,7 +53,7 @@ pub enum FaultKind {
 impl Fault {
     #[must_use]
     pub fn new(kind: FaultKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), hint: None }
+        Self { kind, code: kind.default_code(), message: message.into(), hint: None, halted: None }
     }
 
     #[must_use]
@@ -57,6 +67,17 @@ impl Fault {
     }
 
     #[must_use]
+    pub fn with_code(self, code: ErrorCode) -> Self {
+        Self { code, ..self }
+    }
+
+    /// Sets the code from the `Result` property of the systemd unit that failed.
+    #[must_use]
+    pub fn with_unit_result(self, result: &str) -> Self {
+        if result == "oom-kill" { self.with_code(ErrorCode::ResourcesExhausted) } else { self }
+    }
+
+    #[must_use]
     pub fn with_hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
@@ -64,11 +85,28 @@ impl Fault {
 
 impl From<UnreadableProof> for Fault {
     fn from(unreadable: UnreadableProof) -> Self {
-        Self::new(FaultKind::Inconclusive, unreadable.to_string())
+        Self::new(FaultKind::Inconclusive, unreadable.to_string()).with_code(ErrorCode::StateDamaged)
     }
 }
 
 impl FaultKind {
+    /// The code of a fault that has no more specific one.
+    #[must_use]
+    pub const fn default_code(self) -> ErrorCode {
+        match self {
+            Self::Refused | Self::Stale => ErrorCode::PreconditionFailed,
+            Self::Failed => ErrorCode::StepFailed,
+            Self::Deadline => ErrorCode::TimedOut,
+            Self::GateNo => ErrorCode::HealthCheckFailed,
+            Self::Inconclusive => ErrorCode::HealthCheckInconclusive,
+            Self::Fenced => ErrorCode::Superseded,
+            Self::Space => ErrorCode::DiskFull,
+            Self::Io => ErrorCode::IoError,
+            Self::Channel => ErrorCode::NodeUnreachable,
+            Self::Human => ErrorCode::ManualIntervention,
+        }
+    }
+
     /// Whether it makes sense to retry the step during a rollback, where giving up is worse than trying again.
     #[must_use]
     pub const fn is_worth_retrying(self) -> bool {
