@@ -22,6 +22,8 @@ pub enum BundleError {
     NoKey(String, String),
     #[error("{from} is not signed by {keys}: {why}")]
     WrongSignature { from: String, keys: &'static str, why: String },
+    #[error("{path} is not signed by this build's project key, so the key or the file has changed: {why}")]
+    ProjectKeyChanged { path: String, why: String },
     #[error("{from} cannot be used: {source}")]
     Broken { from: String, source: KnowledgeError },
     #[error("{from} changes knowledge that its signer may not change: {}", .clashes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
@@ -49,6 +51,7 @@ impl BundleError {
             | Self::Unsigned { .. }
             | Self::NoSignature { .. }
             | Self::WrongSignature { .. }
+            | Self::ProjectKeyChanged { .. }
             | Self::Refused { .. } => ErrorCode::VerificationFailed,
             Self::TooLarge { .. }
             | Self::NoText { .. }
@@ -75,6 +78,9 @@ impl BundleError {
             Self::Unsigned { .. } => "put the signature next to the bundle; to sign one yourself: minisign -S -m FILE",
             Self::WrongSignature { .. } => {
                 "nothing was changed. If it is signed by a key that you trust, specify that key: --key FILE|RW..."
+            }
+            Self::ProjectKeyChanged { .. } => {
+                "install a current bundle (belay knowledge update --bundle FILE|URL), or: belay knowledge remove"
             }
             Self::NoKey(..) => {
                 "a public key is a string that starts with RW, or the file that minisign -G wrote (minisign.pub)"

@@ -54,7 +54,7 @@ impl SignedBundle {
     /// If neither key has signed the bundle, or it cannot be parsed.
     pub(crate) fn open(
         &self,
-        project: &TrustedKey,
+        project: Option<&TrustedKey>,
         users: Option<&TrustedKey>,
     ) -> Result<(Bundle, Signer), BundleError> {
         let from = || self.from.clone();
@@ -62,7 +62,11 @@ impl SignedBundle {
             from: format!("{}.minisig", self.from),
             why: error.to_string(),
         })?;
-        let signer = match (project.verify(&self.text, &signature), users) {
+        let by_project = match project {
+            Some(key) => key.verify(&self.text, &signature),
+            None => Err("this build of Belay has no such key".to_owned()),
+        };
+        let signer = match (by_project, users) {
             (Ok(()), _) => Signer::Project,
             (Err(why), None) => {
                 return Err(BundleError::WrongSignature { from: from(), keys: "the project's key", why });

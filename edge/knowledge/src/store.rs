@@ -24,7 +24,7 @@ const MAX_FILE_SIZE: u64 = 16 * 1024 * 1024;
 #[derive(Clone, Debug)]
 pub struct KnowledgeStore {
     directory: PathBuf,
-    project: TrustedKey,
+    project: Option<TrustedKey>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -65,7 +65,7 @@ impl KnowledgeStore {
     }
 
     #[cfg(test)]
-    pub(crate) const fn with_project(directory: PathBuf, project: TrustedKey) -> Self {
+    pub(crate) const fn with_project(directory: PathBuf, project: Option<TrustedKey>) -> Self {
         Self { directory, project }
     }
 
@@ -88,7 +88,7 @@ impl KnowledgeStore {
         build: Knowledge,
         today: Date,
     ) -> Result<Installed, BundleError> {
-        let (bundle, signer) = signed.open(&self.project, key)?;
+        let (bundle, signer) = signed.open(self.project.as_ref(), key)?;
         let from = || signed.from.clone();
         // Allow one day for time zones and inexact clocks.
         if today.tomorrow().is_ok_and(|tomorrow| bundle.date > tomorrow) {
@@ -158,7 +158,12 @@ impl KnowledgeStore {
         let key = content.key.as_deref().map(str::parse::<TrustedKey>).transpose()?;
         let signed =
             SignedBundle { text: content.bundle, signature: content.signature, from: path.display().to_string() };
-        let (bundle, signer) = signed.open(&self.project, key.as_ref())?;
+        let (bundle, signer) = match signed.open(self.project.as_ref(), key.as_ref()) {
+            Err(BundleError::WrongSignature { from, why, .. }) if key.is_none() => {
+                return Err(BundleError::ProjectKeyChanged { path: from, why });
+            }
+            opened => opened?,
+        };
         Ok(Some(Installed { bundle, signer, from: content.from, installed_on: content.installed_on }))
     }
 }

@@ -57,7 +57,7 @@ impl Scene {
     }
 
     fn store(&self) -> KnowledgeStore {
-        KnowledgeStore::with_project(self.dir.path().join("state/knowledge"), trusted(&self.project))
+        KnowledgeStore::with_project(self.dir.path().join("state/knowledge"), Some(trusted(&self.project)))
     }
 
     fn write_signed(&self, text: &str, by: &KeyPair) -> PathBuf {
@@ -92,8 +92,30 @@ fn signature_path(path: &Path) -> PathBuf {
 }
 
 #[test]
-fn the_key_of_the_project_can_be_parsed() {
-    assert!(TrustedKey::project().unwrap().as_text().starts_with("RW"));
+fn the_key_of_the_project_is_the_one_in_release_conf() {
+    let read = |text: &str| TrustedKey::from_release_conf(text).map(|key| key.map(|key| key.as_text().to_owned()));
+    let key = new_keys().pk.to_base64();
+    for line in [format!("public_key={key}\n"), format!("public_key = \"{key}\"\r\n")] {
+        assert_eq!(read(&format!("# public_key=old\nrepository=\n{line}")).unwrap(), Some(key.clone()));
+    }
+    assert_eq!(read("repository=\npublic_key=\n").unwrap(), None);
+    assert!(read("public_key=RWshort\n").is_err());
+    TrustedKey::project().unwrap();
+}
+
+#[tokio::test]
+async fn after_a_change_of_the_project_key_its_bundle_gets_a_note_and_the_users_bundle_still_works() {
+    let scene = Scene::new();
+    scene.install(&bundle_text(1, "belay-new", "block"), &scene.project).await.unwrap();
+    scene.install(&bundle_text(1, "ours", "block"), &scene.user).await.unwrap();
+    for project in [None, Some(trusted(&new_keys()))] {
+        let store = KnowledgeStore::with_project(scene.dir.path().join("state/knowledge"), project);
+        let known = Known::with_bundles(&store, Knowledge::embedded().unwrap(), today());
+        assert!(known.knowledge.rule("belay-new").is_none() && known.knowledge.rule("ours").is_some());
+        let [note] = known.notes.as_slice() else { panic!("{:?}", known.notes) };
+        assert!(note.contains("project.json is not signed by this build's project key"), "{note}");
+        assert!(note.contains("belay knowledge update") && note.contains("belay knowledge remove"), "{note}");
+    }
 }
 
 #[tokio::test]

@@ -5,8 +5,8 @@ use minisign_verify::{PublicKey, Signature};
 
 use super::BundleError;
 
-/// The public key with which the project signs knowledge bundles (ADR 0017). The secret key is not in the repository.
-const PROJECT: &str = "RWSjXKJZQFLDK3KuJfN1dwZgPtbT5IO6XVt+QdYBVVvQkKNulNg01UZu";
+/// Has the public key with which the project signs its releases and knowledge bundles (ADR 0017).
+const RELEASE_CONF: &str = include_str!("../../../release.conf");
 
 /// A public key of minisign whose signature on a bundle is accepted.
 #[derive(Clone, Debug)]
@@ -17,12 +17,19 @@ pub struct TrustedKey {
 }
 
 impl TrustedKey {
-    /// The project's key.
+    /// The project's key, or `None` if `release.conf` had none when Belay was built.
     ///
     /// # Errors
     /// If the key in this build is broken, which a test rules out.
-    pub fn project() -> Result<Self, BundleError> {
-        PROJECT.parse()
+    pub fn project() -> Result<Option<Self>, BundleError> {
+        Self::from_release_conf(RELEASE_CONF)
+    }
+
+    /// Ignores the same characters as `xtask/scripts/release`, so that both read the same key.
+    pub(crate) fn from_release_conf(text: &str) -> Result<Option<Self>, BundleError> {
+        let text = text.replace(['\r', ' ', '"', '\''], "");
+        let key = text.lines().find_map(|line| line.strip_prefix("public_key="));
+        key.filter(|key| !key.is_empty()).map(str::parse).transpose()
     }
 
     /// Reads a key from user input: either the key itself (`RW…`) or the path of a key file, such as `minisign.pub`.
