@@ -3,6 +3,10 @@ on:
   push: {tags: ["v*"]}
 permissions: {contents: write}
 jobs:
+  official-k3s:
+    permissions: {contents: read}
+    uses: ./.github/workflows/official-k3s.yml
+  # The jobs that build a release use no cache, so that no earlier run can influence it.
   macos:
     runs-on: macos-15
     timeout-minutes: 90
@@ -15,7 +19,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         with: {name: macos, path: target/release/belay}
   release:
-    needs: macos
+    needs: [official-k3s, macos]
     runs-on: ubuntu-24.04
     environment: release
     timeout-minutes: 240
