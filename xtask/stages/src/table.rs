@@ -23,6 +23,7 @@ const RUST: &[&str] = &[
     "Cargo.",
     "rust-toolchain.toml",
     ".cargo/",
+    "release.conf",
     "core/",
     "edge/",
     "face/",
@@ -134,7 +135,7 @@ fn builds() -> Vec<Stage> {
 }
 
 fn cargo_test(which: &str) -> String {
-    format!("xtask/scripts/in-memory cargo test {ONE_BUILD} {which}")
+    format!("BELAY_REQUIRE_SANDBOX=1 xtask/scripts/in-memory cargo test {ONE_BUILD} {which}")
 }
 
 fn kills(options: &str) -> String {
@@ -143,11 +144,6 @@ fn kills(options: &str) -> String {
 
 fn power_cuts(cuts: &str) -> String {
     format!(r#"xtask/scripts/power-cuts {cuts} "$BELAY_SEED""#)
-}
-
-/// `cases` is the number of failed reads in each scenario.
-fn failed_reads(cases: &str) -> String {
-    format!("BELAY_SWEEP=${{BELAY_SWEEP:-{cases}}} {}", cargo_test("--test reads -- --ignored --show-output"))
 }
 
 fn quick() -> Vec<Stage> {
@@ -164,6 +160,7 @@ fn quick() -> Vec<Stage> {
         "{}; cd lab/e2e; go list ./... | grep -v '/tests$' | xargs go test -v -vet=off -count=1",
         in_dist("test", "-v -vet=off -count=1 ./face/...")
     );
+    let network_share = cargo_test("--lib --test reads -- --ignored copy_backup::tests dead_share");
     // `cargo fmt` does not find the modules that a macro declares.
     let format = "cargo fmt --check; rustfmt --check --edition 2024 core/steps/src/*.rs edge/runner/src/gates/*.rs
         gofmt -l lab | { ! grep .; }; shellcheck dev .ci/run hooks/* xtask/scripts/*
@@ -186,8 +183,7 @@ fn quick() -> Vec<Stage> {
         )
         .after(&["tools"]),
         Stage::new(Quick, "power-cuts", Cargo, Tests, &power_cuts("5")),
-        Stage::new(Always, "network-share", Cargo, Tests, &cargo_test("--lib -- --ignored copy_backup::tests")),
-        Stage::new(Quick, "failed-reads", Cargo, Tests, &failed_reads("2")),
+        Stage::new(Always, "network-share", Cargo, Tests, &network_share),
         Stage::new(Always, "go", Go, Tests, &go_units),
         Stage::new(Always, "vet", Go, Check, "go vet -C lab/e2e ./..."),
         Stage::new(Quick, "kills", Go, Schedules, &kills("-single -limit 15")).after(&["programs", "stub"]),
@@ -215,6 +211,12 @@ fn long() -> Vec<Stage> {
     );
     let feature_gates =
         format!("BELAY_GATES={} {}", size("10", "all"), cargo_test("--bins -- --ignored --show-output feature_gates"));
+    let failed_reads = format!(
+        "BELAY_NEIGHBOUR_RUNS={} BELAY_SWEEP=${{BELAY_SWEEP:-{}}} {}",
+        size("15", "250"),
+        size("20", "all"),
+        cargo_test("--test reads -- --show-output")
+    );
     let unit_bugs = format!("xtask/scripts/in-memory {TEST_WITH_BUGS} -- mutants:: a_short_lease");
     let advisories = "if timeout 120 cargo deny fetch db; then cargo deny check advisories
         else echo '--- SKIP: the database of advisories cannot be reached'; fi";
@@ -238,11 +240,7 @@ fn long() -> Vec<Stage> {
         optimised("cluster-simulation", Tests, &clusters),
         of_rust("bugs-in-units", Tests, &unit_bugs).after(&["tests-with-bugs"]),
         optimised("model", Tests, &model),
-        of_rust(
-            "all-failed-reads",
-            Tests,
-            &format!("BELAY_NEIGHBOUR_RUNS={} {}", size("15", "250"), failed_reads(&size("20", "all"))),
-        ),
+        of_rust("all-failed-reads", Tests, &failed_reads),
         of_rust("many-power-cuts", Tests, &power_cuts(&size("8", "60"))),
     ];
     [stages, on_the_stand_in()].concat()

@@ -34,7 +34,6 @@ fn stored(file: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_deleted_ingress_and_a_stopped_application_are_no_regression_and_no_downtime() {
     in_sandbox(|| {
         let ending = upgraded_while(1, |it| {
@@ -49,7 +48,6 @@ fn a_deleted_ingress_and_a_stopped_application_are_no_regression_and_no_downtime
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_mistyped_image_is_left_open_also_by_later_servers() {
     in_sandbox(|| {
         let says = "Deployment apps/till has 0 of 1 ready after kubectl-set changed it at ";
@@ -58,7 +56,6 @@ fn a_mistyped_image_is_left_open_also_by_later_servers() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_policy_checks_a_changed_application_until_it_is_healthy() {
     in_sandbox(|| {
         let ending = upgraded_while(1, MISTYPES);
@@ -72,7 +69,6 @@ fn a_policy_checks_a_changed_application_until_it_is_healthy() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_resumed_run_knows_what_was_changed_while_it_was_interrupted() {
     in_sandbox(|| {
         let killed = upgraded_while(1, |it| it.restarts.kill_at = Some(0));
@@ -84,7 +80,6 @@ fn a_resumed_run_knows_what_was_changed_while_it_was_interrupted() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_agent_may_join_and_is_named() {
     in_sandbox(|| {
         let ending = upgraded_while(1, |it| it.join_agent("a1", OLD));
@@ -93,7 +88,6 @@ fn an_agent_may_join_and_is_named() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn nodes_that_join_and_leave_do_not_fail_a_rollback() {
     in_sandbox(|| {
         let Operation::Request(Request::Upgrade(mut asked), mode) = upgrade() else { panic!("no upgrade") };
@@ -111,7 +105,6 @@ fn nodes_that_join_and_leave_do_not_fail_a_rollback() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_workload_that_kept_restarting_causes_no_rollback() {
     in_sandbox(|| {
         let world = world_with_applications(1).with(|cluster| {
@@ -128,7 +121,6 @@ fn a_workload_that_kept_restarting_causes_no_rollback() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_edit_of_a_file_in_the_manifests_directory_causes_no_rollback() {
     in_sandbox(|| {
         let ending = upgraded_while(1, |it| it.patch("deploy@n1", "deployments", "till", &with_image(TYPO)));
@@ -137,7 +129,6 @@ fn an_edit_of_a_file_in_the_manifests_directory_causes_no_rollback() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_unreachable_service_counts_unless_its_owner_changed_it() {
     in_sandbox(|| {
         let metadata = json!({ "namespace": "kube-system", "name": "cache" });
@@ -159,7 +150,6 @@ fn an_unreachable_service_counts_unless_its_owner_changed_it() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_chart_that_its_owner_broke_is_left_open() {
     in_sandbox(|| {
         let world = World::new(Cluster::of_servers(1)).with(|cluster| {
@@ -181,7 +171,6 @@ fn a_chart_that_its_owner_broke_is_left_open() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_operator_that_fails_after_an_edit_delays_the_publication() {
     in_sandbox(|| {
         let world = World::new(Cluster::of_servers(1)).with(|cluster| {

@@ -30,7 +30,6 @@ fn assert_pods_are_unchanged(world: &World, ending: &Ending, exit: Exit) {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_application_that_only_reads_the_api_keeps_its_pod() {
     in_sandbox(|| {
         let view = json!({ "rules": [{ "apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "watch"] }] });
@@ -44,7 +43,6 @@ fn an_application_that_only_reads_the_api_keeps_its_pod() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_operator_with_the_tag_latest_keeps_its_pod_and_its_copy_runs_the_same_image() {
     in_sandbox(|| {
         let containers = json!([{ "name": "main", "image": "app:latest", "imagePullPolicy": "Always" }]);
@@ -61,7 +59,6 @@ fn an_operator_with_the_tag_latest_keeps_its_pod_and_its_copy_runs_the_same_imag
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn no_pod_starts_on_a_node_that_lacks_the_memory() {
     in_sandbox(|| {
         let world = world(1, Start::Works).with(|cluster| cluster.restarts.lacks_memory = true);
@@ -75,7 +72,6 @@ fn no_pod_starts_on_a_node_that_lacks_the_memory() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_copy_that_crashes_on_the_new_version_rolls_back_and_no_kill_leaves_it_behind() {
     in_sandbox(|| {
         let world = world(1, Start::CrashesOnNewVersion);
@@ -94,7 +90,6 @@ fn a_copy_that_crashes_on_the_new_version_rolls_back_and_no_kill_leaves_it_behin
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn the_last_of_several_servers_also_starts_only_a_copy() {
     in_sandbox(|| {
         let world = world(3, Start::Works);

@@ -62,7 +62,6 @@ fn config(ending: &Ending) -> Option<&Value> {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn the_chart_is_protected_from_before_the_first_stop_until_the_last_server_has_committed() {
     in_sandbox(|| {
         for (servers, steps) in [(1, ["n1.stop", "n1.start"]), (3, ["n2.stop", "n1.start"])] {
@@ -75,7 +74,6 @@ fn the_chart_is_protected_from_before_the_first_stop_until_the_last_server_has_c
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn the_config_of_a_user_stays_unchanged_and_may_demand_the_rollback_copy() {
     in_sandbox(|| {
         for (spec, undo) in [
@@ -96,7 +94,6 @@ fn the_config_of_a_user_stays_unchanged_and_may_demand_the_rollback_copy() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn several_servers_have_no_rollback_copy_so_their_plan_warns_about_the_config_of_a_user() {
     in_sandbox(|| {
         let Operation::Request(request, _) = upgrade() else { panic!("no upgrade") };
@@ -113,7 +110,6 @@ fn several_servers_have_no_rollback_copy_so_their_plan_warns_about_the_config_of
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_job_that_fails_on_the_current_version_ends_the_run_before_the_stop() {
     in_sandbox(|| {
         let ending =
@@ -124,7 +120,6 @@ fn a_job_that_fails_on_the_current_version_ends_the_run_before_the_stop() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_release_that_fails_in_the_upgrade_is_deployed_again_before_the_earlier_version_starts() {
     in_sandbox(|| {
         let succeeds: Change = |it| {
@@ -139,7 +134,6 @@ fn a_release_that_fails_in_the_upgrade_is_deployed_again_before_the_earlier_vers
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_release_that_keeps_failing_in_the_downgrade_stays_protected_and_is_named() {
     in_sandbox(|| {
         let upgraded = world(1).run(&upgrade()).world.with(|cluster| {
@@ -155,7 +149,6 @@ fn a_release_that_keeps_failing_in_the_downgrade_stays_protected_and_is_named() 
 
 /// With `abort`, the job of a failed release completes.
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_job_that_completes_between_two_reads_does_not_hide_its_failed_release() {
     in_sandbox(|| {
         const COMPLETES_AFTER_A_READ: Change = |it| {
@@ -178,7 +171,6 @@ fn a_job_that_completes_between_two_reads_does_not_hide_its_failed_release() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_rollback_waits_for_the_job_of_its_retry() {
     in_sandbox(|| {
         const FAILS_AGAIN: Change = |it| {

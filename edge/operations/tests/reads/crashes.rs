@@ -49,7 +49,6 @@ fn rollback_with_lifetimes(servers: usize, seconds: &[u64]) -> Ending {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_rollback_succeeds_if_k3s_exits_once_and_then_stays_up() {
     in_sandbox(|| {
         for servers in [1, 3] {
@@ -61,7 +60,6 @@ fn a_rollback_succeeds_if_k3s_exits_once_and_then_stays_up() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_rollback_fails_if_k3s_exits_again_even_after_the_health_checks_could_have_passed() {
     in_sandbox(|| {
         let ending = rollback_with_lifetimes(1, &[0, 45]);

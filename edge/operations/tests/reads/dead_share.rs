@@ -30,7 +30,7 @@ fn backups(ending: &Ending) -> usize {
 }
 
 #[test]
-#[ignore = "needs root and FUSE; ./dev test failed-reads"]
+#[ignore = "needs root and FUSE; ./dev test runs it"]
 fn the_policy_takes_its_local_backup_and_reports_the_share() {
     in_sandbox(|| {
         with_dead_share(|| {
@@ -46,7 +46,7 @@ fn the_policy_takes_its_local_backup_and_reports_the_share() {
 }
 
 #[test]
-#[ignore = "needs root and FUSE; ./dev test failed-reads"]
+#[ignore = "needs root and FUSE; ./dev test runs it"]
 fn no_upgrade_starts_without_the_copy_that_the_user_asked_for() {
     in_sandbox(|| {
         with_dead_share(|| {
@@ -59,7 +59,6 @@ fn no_upgrade_starts_without_the_copy_that_the_user_asked_for() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_stuck_earlier_run_is_reported_by_the_next_one() {
     in_sandbox(|| {
         let auto = CONTEXT.state.auto();

@@ -7,7 +7,6 @@ use crate::operations::{World, upgrade};
 use crate::sandbox::in_sandbox;
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_unreachable_node_is_retryable_and_a_blocker_is_not() {
     in_sandbox(|| {
         let unreachable = World::new(Cluster::of_servers(3)).with(|it| it.lose("n3")).run(&upgrade()).error.unwrap();

@@ -49,7 +49,6 @@ fn saved_facts() -> String {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_release_with_a_removed_api_blocks_users_and_policies_without_a_copy_of_etcd() {
     in_sandbox(|| {
         let Operation::Request(Request::Upgrade(usual), _) = upgrade() else { panic!("no upgrade") };
@@ -68,7 +67,6 @@ fn a_release_with_a_removed_api_blocks_users_and_policies_without_a_copy_of_etcd
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_patch_commits_with_encrypted_secrets_and_its_facts_have_all_objects() {
     in_sandbox(|| {
         let by_policy = Operation::Policy(format!("{{version: {NEW}, soak: 1s}}"));
@@ -84,7 +82,6 @@ fn a_patch_commits_with_encrypted_secrets_and_its_facts_have_all_objects() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_unreadable_datastore_is_unknown_and_blocks_no_patch() {
     in_sandbox(|| {
         let read = Read { node: "n1".into(), name: "helper objects".into(), after: "plan".into(), nth: 0 };
@@ -96,7 +93,6 @@ fn an_unreadable_datastore_is_unknown_and_blocks_no_patch() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_reboot_reads_no_objects() {
     in_sandbox(|| {
         let ending = world(false, "secrets").run(&reboot());

@@ -43,7 +43,6 @@ fn version(ending: &Ending) -> &str {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_automatic_rollback_keeps_every_write_unless_the_user_chose_the_restore() {
     in_sandbox(|| {
         let policy = |more: &str| Operation::Policy(format!("{{version: {NEW}, soak: 1s{more}}}"));
@@ -63,7 +62,6 @@ fn an_automatic_rollback_keeps_every_write_unless_the_user_chose_the_restore() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn damaged_data_gets_the_rollback_copy() {
     in_sandbox(|| {
         let ending = busy_world(Defect::DamagesData).run(&upgrade());
@@ -73,7 +71,6 @@ fn damaged_data_gets_the_rollback_copy() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_application_that_stays_unhealthy_never_costs_the_data() {
     in_sandbox(|| {
         // Nobody has signed this change, so it counts against the release.
@@ -86,7 +83,6 @@ fn an_application_that_stays_unhealthy_never_costs_the_data() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_manual_rollback_keeps_later_writes_also_if_k3s_no_longer_starts() {
     in_sandbox(|| {
         for is_running in [true, false] {
@@ -105,7 +101,6 @@ fn a_manual_rollback_keeps_later_writes_also_if_k3s_no_longer_starts() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_manual_rollback_returns_to_the_newer_version_if_the_earlier_one_is_unhealthy() {
     in_sandbox(|| {
         let world = upgraded_and_written().with(|cluster| {
@@ -119,7 +114,6 @@ fn a_manual_rollback_returns_to_the_newer_version_if_the_earlier_one_is_unhealth
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_manual_rollback_compares_the_objects_after_the_downgrade() {
     in_sandbox(|| {
         for servers in [1, 3] {
@@ -131,7 +125,6 @@ fn a_manual_rollback_compares_the_objects_after_the_downgrade() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_plain_rollback_stays_a_preview_and_a_terminal_asks() {
     in_sandbox(|| {
         let world = World::upgraded(Cluster::of_servers(1));

@@ -1,7 +1,7 @@
 //! Runs whole operations in process against a mock cluster, and makes their outside reads fail.
 //!
 //! Planners, runner, health checks and the API client are real. The helpers and the API servers are mocks, and time is
-//! virtual, so a deadline of minutes costs milliseconds. The tests need root, because each has its own network and mounts.
+//! virtual, so a deadline of minutes costs milliseconds. Each test has its own network and mounts (`sandbox.rs`).
 
 #![allow(
     clippy::unwrap_used,

@@ -146,13 +146,11 @@ fn run_with_neighbour(servers: usize) {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn on_one_server() {
     in_sandbox(|| run_with_neighbour(1));
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn on_three_servers() {
     in_sandbox(|| run_with_neighbour(3));
 }

@@ -30,7 +30,6 @@ fn upgraded(servers: usize, resource: &str, before: Value, after: Value) -> Endi
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_failure_that_points_to_the_upgrade_rolls_back() {
     in_sandbox(|| {
         let available = |status, reason| with_condition("Available", status, reason);
@@ -51,7 +50,6 @@ fn a_failure_that_points_to_the_upgrade_rolls_back() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_failure_that_git_may_have_caused_is_left_open_also_by_later_servers() {
     in_sandbox(|| {
         let ready = |status, reason| with_condition("Ready", status, reason);
@@ -73,7 +71,6 @@ fn a_failure_that_git_may_have_caused_is_left_open_also_by_later_servers() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn what_had_failed_before_is_no_news() {
     in_sandbox(|| {
         let failed = application("a1", Some(SCHEMA_ERROR));

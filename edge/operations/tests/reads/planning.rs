@@ -30,7 +30,6 @@ fn assert_refused_in_order<R: Clone>(usual: &R, mistakes: &[Mistake<R>], request
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_upgrade_refuses_options_first_then_findings_and_downloads_last() {
     in_sandbox(|| {
         let Operation::Request(Request::Upgrade(usual), _) = upgrade() else { panic!("no upgrade") };
@@ -53,7 +52,6 @@ fn an_upgrade_refuses_options_first_then_findings_and_downloads_last() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_reboot_refuses_in_the_same_order() {
     in_sandbox(|| {
         let Operation::Request(Request::Reboot(usual), _) = reboot() else { panic!("no reboot") };
@@ -84,7 +82,6 @@ fn without_volatile(value: &mut Value) {
 
 /// If you change plans on purpose, compare the printed plan with that of the commit before, and then update its digest.
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn the_same_cluster_gets_the_same_plan() {
     in_sandbox(|| {
         let with_operator = World::new(Cluster::of_servers(1)).with(|it| it.add_operator("issuer", Start::Works));

@@ -18,7 +18,6 @@ fn assert_ends(ending: &Ending, state: &str, was_disrupted: bool, version: &str)
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_policy_waits_for_its_window_and_for_approval_and_upgrades_once() {
     in_sandbox(|| {
         let world = World::new(Cluster::of_servers(1));
@@ -38,7 +37,6 @@ fn a_policy_waits_for_its_window_and_for_approval_and_upgrades_once() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_policy_does_not_repeat_an_upgrade_that_was_rolled_back() {
     in_sandbox(|| {
         let world = World::new(Cluster::of_servers(1)).with(|cluster| cluster.defect = Some(Defect::OpensPort));

@@ -51,7 +51,6 @@ fn upgrade_with_soak() -> Operation {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_external_database_gets_three_connections() {
     in_sandbox(|| {
         let metadata = json!({ "namespace": "shop", "name": "db", "labels": { "kubernetes.io/service-name": "db" } });
@@ -64,7 +63,6 @@ fn an_external_database_gets_three_connections() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_protected_route_gets_two_requests_and_still_causes_a_rollback_if_it_opens() {
     in_sandbox(|| {
         let ending = world_with_site(|_| 401).run(&upgrade_with_soak());
@@ -75,7 +73,6 @@ fn a_protected_route_gets_two_requests_and_still_causes_a_rollback_if_it_opens()
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_route_that_a_restart_has_broken_ends_the_run_before_the_stop() {
     in_sandbox(|| {
         let world = world_with_site(|it| if it.restarts.writes == 0 { 200 } else { 404 });

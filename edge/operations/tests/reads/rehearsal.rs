@@ -16,7 +16,6 @@ fn rehearse(from: &str, to: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_rehearsal_tries_the_first_of_several_upgrades_and_not_the_running_release() {
     in_sandbox(|| {
         let output = rehearse("v1.33.13+k3s2", "v1.36.5+k3s1");

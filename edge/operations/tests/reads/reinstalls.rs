@@ -29,7 +29,6 @@ pub fn add_chart(cluster: &mut Cluster, status: &str, policy: Option<&str>) {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_failed_release_blocks_an_upgrade_unless_its_policy_never_uninstalls() {
     in_sandbox(|| {
         let upgraded =
@@ -43,7 +42,6 @@ fn a_failed_release_blocks_an_upgrade_unless_its_policy_never_uninstalls() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_release_that_fails_during_the_run_stops_it_before_the_next_server() {
     in_sandbox(|| {
         let world = World::new(Cluster::of_servers(3)).with(|cluster| {

@@ -33,7 +33,6 @@ fn assert_nothing_is_left(ending: &Ending) {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_operator_that_cannot_start_on_the_new_version_rolls_back_all_servers_without_downtime() {
     in_sandbox(|| {
         for servers in [1, 3] {
@@ -58,7 +57,6 @@ fn an_operator_that_cannot_start_on_the_new_version_rolls_back_all_servers_witho
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_operator_that_crashes_when_it_takes_over_rolls_back() {
     in_sandbox(|| {
         let ending = world(1, &[("leader", Start::CrashesAsLeader)]).run(&upgrade_with_restarts());
@@ -68,7 +66,6 @@ fn an_operator_that_crashes_when_it_takes_over_rolls_back() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn what_is_not_the_fault_of_the_release_is_left_open() {
     in_sandbox(|| {
         for (servers, start, says) in [
@@ -88,7 +85,6 @@ fn what_is_not_the_fault_of_the_release_is_left_open() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_patch_upgrade_restarts_nothing_by_default_and_mounts_a_volume_before_and_after() {
     in_sandbox(|| {
         let annotations = json!({ "storageclass.kubernetes.io/is-default-class": "true" });
@@ -104,7 +100,6 @@ fn a_patch_upgrade_restarts_nothing_by_default_and_mounts_a_volume_before_and_af
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn ten_operators_restart_one_at_a_time_and_within_the_limit() {
     in_sandbox(|| {
         let names: Vec<String> = (0..10).map(|number| format!("operator{number}")).collect();
@@ -120,7 +115,6 @@ fn ten_operators_restart_one_at_a_time_and_within_the_limit() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_kill_after_any_write_of_a_restart_leaves_nothing_after_a_resume() {
     in_sandbox(|| {
         for (servers, start) in [(1, Start::Works), (1, Start::CrashesOnNewVersion), (3, Start::CrashesOnNewVersion)] {

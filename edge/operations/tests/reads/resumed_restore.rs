@@ -10,7 +10,6 @@ use crate::operations::{Operation, World, confirmed_restore};
 use crate::sandbox::in_sandbox;
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn stopped_servers_start_again_with_their_data_if_another_one_is_unreachable() {
     in_sandbox(|| {
         let world = World::upgraded(Cluster::of_servers(3));

@@ -24,7 +24,6 @@ fn assert_refused(ending: &Ending, words: &str) {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_unreadable_inventory_entry_does_not_hide_a_live_majority() {
     in_sandbox(|| {
         let world = with_first_stopped();
@@ -37,7 +36,6 @@ fn an_unreadable_inventory_entry_does_not_hide_a_live_majority() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn servers_that_joined_after_the_backup_count_too() {
     in_sandbox(|| {
         let joined = ["n2", "n3"];

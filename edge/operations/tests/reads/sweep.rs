@@ -203,7 +203,6 @@ fn sweep(scenarios: &[Scenario]) {
 macro_rules! sweeps {
     ($($name:ident: $scenarios:ident($servers:literal),)*) => {$(
         #[test]
-        #[ignore = "needs root; ./dev test failed-reads"]
         fn $name() {
             in_sandbox(|| sweep(&scenarios::$scenarios($servers)));
         }

@@ -62,7 +62,6 @@ fn upgraded(servers: usize, deleted: &[(&str, Value)], created: &[(&str, Value)]
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_object_that_is_deleted_with_its_crd_fails_the_run_and_can_be_reapplied() {
     in_sandbox(|| {
         let Ending { exit, output, world, .. } = upgraded(3, &[route()], &[definition(ROUTES, "second")]);
@@ -78,7 +77,6 @@ fn an_object_that_is_deleted_with_its_crd_fails_the_run_and_can_be_reapplied() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_claim_that_a_reinstall_has_replaced_counts_as_lost() {
     in_sandbox(|| {
         let Ending { exit, output, .. } =
@@ -93,7 +91,6 @@ fn a_claim_that_a_reinstall_has_replaced_counts_as_lost() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn an_unused_crd_and_an_object_that_its_user_deletes_are_no_loss() {
     in_sandbox(|| {
         let Ending { exit, output, .. } = upgraded(1, &[definition("unused.traefik.io", "first"), route()], &[]);

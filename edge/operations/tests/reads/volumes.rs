@@ -34,7 +34,6 @@ fn world() -> World {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn volumes_and_reverted_files_are_named_before_the_first_change() {
     in_sandbox(|| {
         let world = world();
@@ -56,7 +55,6 @@ fn volumes_and_reverted_files_are_named_before_the_first_change() {
 }
 
 #[test]
-#[ignore = "needs root; ./dev test failed-reads"]
 fn a_workload_that_does_not_start_is_left_open_and_the_rollback_stays() {
     in_sandbox(|| {
         let world = world();
