@@ -88,6 +88,11 @@ pub struct ExternalFacts {
     pub host_addresses: Vec<String>,
 }
 
+impl ExternalFacts {
+    /// The `problem` of a database that was too slow. Stored facts have this text and a rule compares it, so it must not change.
+    pub const TIMED_OUT: &str = "it did not answer in time";
+}
+
 impl DatastoreFacts {
     /// The size of a rollback copy: the datastore, and the other files of `server/`.
     #[must_use]

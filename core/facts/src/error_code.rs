@@ -57,7 +57,7 @@ pub enum ErrorCode {
     LoginFailed,
     /// The Kubernetes API does not respond, or reports a temporary error.
     ApiUnavailable,
-    /// A mirror or channel server does not respond, or reports a temporary error.
+    /// The connection to a mirror or channel server failed, or the server reports a temporary error.
     DownloadFailed,
     /// A checksum or signature does not match, or the source is not trusted.
     VerificationFailed,

@@ -57,9 +57,9 @@ pub struct Aftermath {
 }
 
 impl Aftermath {
-    fn is_accepted(&self, id: &str) -> bool {
-        self.accepted_ids.iter().any(|accepted| accepted == id)
-            || self.accepted.iter().any(|finding| legacy::regression_id(finding) == id)
+    fn is_accepted(&self, found: Regression<'_>) -> bool {
+        self.accepted_ids.iter().any(|id| id == found.id)
+            || self.accepted.iter().any(|accepted| legacy::is_same_regression(accepted, found.id, found.says))
     }
 }
 
@@ -122,7 +122,7 @@ impl PastRun {
         let at_end = left_unhealthy.map(|says| Regression { id: Since::UNHEALTHY_OBJECTS_RULE, says });
         let found = at_end.into_iter().chain(follow_ups.iter().flat_map(|done| done.regressions()));
         // Earlier versions stored new errors in the log as a regression, but they are only informational.
-        found.filter(|found| found.id != Since::NEW_ERRORS_RULE && !self.aftermath.is_accepted(found.id))
+        found.filter(|found| found.id != Since::NEW_ERRORS_RULE && !self.aftermath.is_accepted(*found))
     }
 
     /// The descriptions of those regressions.

@@ -105,6 +105,8 @@ impl EarlyDownload {
 pub struct OpenRehearsal {
     pub at: Timestamp,
     pub release: K3sVersion,
+    /// Earlier versions did not store it.
+    pub code: Option<belay_facts::ErrorCode>,
     pub why: String,
 }
 

@@ -57,7 +57,7 @@ pub(crate) fn was_not_drained(says: &str) -> bool {
 }
 
 /// How the findings of follow-ups began, and the ID of each.
-const REGRESSIONS: [(&str, &str); 13] = [
+const REGRESSIONS: [(&str, &str); 12] = [
     ("K3s has ended by itself since the upgrade", "belay-since-k3s-restarts"),
     ("K3s has exited unexpectedly since the upgrade", "belay-since-k3s-restarts"),
     ("A site does not answer any more", "belay-since-lost-sites"),
@@ -70,7 +70,6 @@ const REGRESSIONS: [(&str, &str); 13] = [
     ("An add-on is exposed more widely than before", "belay-since-wider-service"),
     ("Something is unhealthy after its owner changed it", "belay-since-changed"),
     ("the API of K3s does not answer", "api-unavailable"),
-    ("Belay could not look: ", "facts-missing"),
 ];
 
 /// Returns the ID of a follow-up's finding, which was stored as `TITLE (DETAILS)`. An unknown title is its own ID.
@@ -82,11 +81,28 @@ pub fn regression_id(finding: &str) -> &str {
     }
 }
 
+/// Whether an acceptance that has only the text of a finding covers the regression with this ID and text.
+#[must_use]
+pub fn is_same_regression(accepted: &str, id: &str, text: &str) -> bool {
+    [id, regression_id(text)].contains(&regression_id(accepted))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_acceptance_without_an_id_covers_what_it_covered_before() {
+        let restarts = "K3s has ended by itself since the upgrade (2 times)";
+        assert!(is_same_regression(restarts, "belay-since-k3s-restarts", "any wording"));
+        let damaged = "follow-ups.json is damaged (line 1)";
+        assert!(is_same_regression(damaged, "state-damaged", damaged));
+        let timeout = "Belay could not look: a timeout";
+        assert!(is_same_regression(timeout, "facts-missing/api-unavailable", timeout));
+        assert!(!is_same_regression(timeout, "facts-missing", "Belay could not look: access was denied"));
+    }
 
     #[test]
     fn the_message_decides_only_if_a_fault_has_no_code() {

@@ -125,9 +125,12 @@ fn start(step: &mut Step<'_>) -> Result<Span, Fault> {
     }
 }
 
+/// Marks the helper's own error in the clone's log, which otherwise has the lines of K3s.
+pub const CLONE_ERROR_PREFIX: &str = "belay-helper: ";
+
 /// Distinguishes a backup that does not boot from a clone that could not run K3s, which says nothing about the backup.
 fn why_not_booted(result: &str, said: &str) -> Fault {
-    let why = match said.strip_prefix("belay-helper: ") {
+    let why = match said.strip_prefix(CLONE_ERROR_PREFIX) {
         Some(why) => why.to_owned(),
         None if result == "oom-kill" => "its K3s needs more memory than is free".to_owned(),
         None if said == NOTHING_SAID => {

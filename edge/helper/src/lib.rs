@@ -29,6 +29,7 @@ pub mod fuzzing;
 #[cfg(test)]
 mod tests;
 
+pub use clone::CLONE_ERROR_PREFIX;
 pub use clone::inside::become_clone;
 pub use datastore::etcd::{Bolt, BoltError, Bucket, Leaf, Page, Store, StoreError, WalError, check_trailer};
 pub use datastore::sqlite::{Database, DatabaseError};

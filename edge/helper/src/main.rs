@@ -4,7 +4,9 @@
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::process::ExitCode;
 
-use belay_helper::{Link, NodePaths, become_clone, begin_tending, guard, recover, relay, serve, serve_planner};
+use belay_helper::{
+    CLONE_ERROR_PREFIX, Link, NodePaths, become_clone, begin_tending, guard, recover, relay, serve, serve_planner,
+};
 
 const USAGE: &str = "\
 belay-helper: manages K3s on this node for Belay. It is started by `belay` and its systemd units.
@@ -40,7 +42,10 @@ fn main() -> ExitCode {
         "guard" => print_and_tell(guard(&NodePaths::host())),
         "relay" => exit_code(relay()),
         "clone" => {
-            write_text(&mut io::stderr(), &format!("belay-helper: {}\n", become_clone(&NodePaths::host()).message));
+            write_text(
+                &mut io::stderr(),
+                &format!("{CLONE_ERROR_PREFIX}{}\n", become_clone(&NodePaths::host()).message),
+            );
             ExitCode::FAILURE
         }
         "--version" => {

@@ -33,10 +33,9 @@ impl Admission {
     pub fn ensure_complete(self) -> Result<(), Error> {
         match self {
             Self::Complete => Ok(()),
-            Self::NodeNotAsked(why) => Err(Error::unread(
-                ErrorCode::FactsMissing,
-                format!("Belay could not check for an unfinished run: {why}"),
-            )),
+            Self::NodeNotAsked(why) => {
+                Err(Error::unread(why.code(), format!("Belay could not check for an unfinished run: {why}")))
+            }
         }
     }
 }

@@ -101,5 +101,5 @@ fn a_database_that_is_busy_is_no_fault_and_one_that_refuses_is() {
         patch["node"]["datastore"]["bootstrap"] = Json::Null;
         Fixture::patched(patch).finding("belay-database-unreadable").unwrap().verdict
     };
-    assert_eq!(["it did not answer in time", "Access denied"].map(verdict), [Verdict::Unknown, Verdict::Yes]);
+    assert_eq!([belay_facts::ExternalFacts::TIMED_OUT, "Access denied"].map(verdict), [Verdict::Unknown, Verdict::Yes]);
 }

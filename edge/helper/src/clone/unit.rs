@@ -35,8 +35,9 @@ fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
     let helper = quoted(&places.helper.to_string_lossy());
     let seconds = lifetime.as_seconds().max(1);
     let memory = memory(places).map_or_else(|| "infinity".to_owned(), |memory| (memory.available / 10 * 9).to_string());
+    let header = crate::node::interlock::unit_header(run);
     format!(
-        "# Written by Belay for run {run}; removed with the clone.\n\
+        "{header} removed with the clone.\n\
          [Unit]\nDescription=Belay: isolated clone of a backup\n\n\
          [Service]\nType=notify\nKillMode=mixed\nExecStart={helper} clone\n\
          # No network, no devices, no sockets in /run, and no write access outside the clone.\n\

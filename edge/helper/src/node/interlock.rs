@@ -87,10 +87,10 @@ pub(crate) fn is_text(path: &Path, text: &str) -> bool {
 pub(crate) fn interlock_text(step: &Step<'_>) -> String {
     let marker = step.marker().to_string_lossy().replace('%', "%%");
     format!(
-        "# Written by Belay for run {run}; removed when it ends. While the marker is there, files of K3s are being exchanged,\n\
+        "{header} removed when it ends. While the marker is there, files of K3s are being exchanged,\n\
          # and a server that starts in between would make an empty cluster. `belay resume` or a boot finishes it.\n\
          [Unit]\nAssertPathExists=!{marker}\nRequiresMountsFor={mounts}\n",
-        run = step.mutation.run,
+        header = unit_header(&step.mutation.run),
         mounts = mounts_of_data(step),
     )
 }
@@ -102,11 +102,11 @@ pub(crate) fn boot_unit_text(step: &Step<'_>) -> String {
     let paths =
         format!("{} {}", own.map(|path: &Path| quoted(&path.to_string_lossy())).join(" "), mounts_of_data(step));
     format!(
-        "# Written by Belay for run {run}; removed when it ends.\n\
+        "{header} removed when it ends.\n\
          [Unit]\nDescription=Belay: finish an interrupted rollback\nRequiresMountsFor={paths}\nBefore={unit}\n\n\
          [Service]\nType=oneshot\nExecStart={helper} recover\nTimeoutStartSec=1800\n\n\
          [Install]\nWantedBy=multi-user.target\n",
-        run = step.mutation.run,
+        header = unit_header(&step.mutation.run),
         unit = step.target().unit,
     )
 }
@@ -115,6 +115,11 @@ pub(crate) fn boot_unit_text(step: &Step<'_>) -> String {
 pub(crate) fn mounts_of_data(step: &Step<'_>) -> String {
     let paths = [Some(step.data_dir()), step.apart()].into_iter().flatten();
     paths.map(|path| quoted(&path.to_string_lossy())).collect::<Vec<_>>().join(" ")
+}
+
+/// The start of each unit file of a run. Belay finds the files of a run by it, also those of earlier versions, so it must not change.
+pub(crate) fn unit_header(run: &str) -> String {
+    format!("# Written by Belay for run {run};")
 }
 
 /// Quotes a path for a unit file.

@@ -70,6 +70,6 @@ fn has_units(places: &NodePaths, run: &str) -> bool {
     let entries = fs::read_dir(&places.units).into_iter().flatten().flatten();
     let interlocks = entries.map(|entry| entry.path().join(belay_wire::INTERLOCK));
     let units: [PathBuf; 3] = [places.boot_unit(), places.guard_timer(), places.lease_unit()];
-    let sign = format!("Written by Belay for run {run};");
-    interlocks.chain(units).any(|path| fs::read_to_string(path).is_ok_and(|text| text.contains(&sign)))
+    let header = super::interlock::unit_header(run);
+    interlocks.chain(units).any(|path| fs::read_to_string(path).is_ok_and(|text| text.contains(&header)))
 }

@@ -12,7 +12,7 @@ use belay_wire::{Fault, GUARD_TIMER, LEASE_UNIT};
 use crate::facts::unit::{Unit, command, daemon_reload};
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::node_paths::NodePaths;
-use crate::node::interlock::{is_text, mounts_of_data, quoted, starts_delivered_helper};
+use crate::node::interlock::{is_text, mounts_of_data, quoted, starts_delivered_helper, unit_header};
 use crate::node::lease::Lease;
 use crate::node::step::Step;
 use crate::node::units::has_no_units;
@@ -25,14 +25,15 @@ fn units(step: &Step<'_>) -> [(PathBuf, String); 2] {
     let helper = if is_earlier { step.places.delivered_helper() } else { step.places.helper.clone() };
     let helper = helper.to_string_lossy();
     let paths = format!("{} {}", quoted(&step.places.state.to_string_lossy()), mounts_of_data(step));
+    let header = unit_header(run);
     let service = format!(
-        "# Written by Belay for run {run}; removed when it ends.\n\
+        "{header} removed when it ends.\n\
          [Unit]\nDescription=Belay: roll back if the Belay process has stopped responding\nRequiresMountsFor={paths}\n\n\
          [Service]\nType=oneshot\nExecStart={helper} guard\nTimeoutStartSec=3600\n\
          # It looks every few seconds, and only what it does is worth a line.\nSyslogLevel=notice\nLogLevelMax=notice\n"
     );
     let timer = format!(
-        "# Written by Belay for run {run}; removed when it ends.\n\
+        "{header} removed when it ends.\n\
          [Unit]\nDescription=Belay: rollback watchdog\n\n\
          [Timer]\nOnActiveSec=5s\nOnUnitInactiveSec=5s\nAccuracySec=1s\nUnit={LEASE_UNIT}\n\n\
          [Install]\nWantedBy=timers.target\n"

@@ -113,7 +113,7 @@ fn units_with_interlock(places: &NodePaths, run: &str) -> Vec<String> {
     let dirs = entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == "d"));
     let has_interlock = |dir: &PathBuf| {
         let text = fs::read_to_string(dir.join(INTERLOCK)).unwrap_or_default();
-        text.lines().next().is_some_and(|line| line.contains(&format!(" for run {run};")))
+        text.starts_with(&crate::node::interlock::unit_header(run))
     };
     dirs.filter(has_interlock).filter_map(|dir| Some(dir.file_stem()?.to_str()?.to_owned())).collect()
 }

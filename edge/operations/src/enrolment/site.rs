@@ -59,11 +59,8 @@ impl Site {
     /// for every reconciliation.
     pub async fn read_again(server: &str, without: &[String]) -> Result<Self, Error> {
         let (mut link, api) = open_api("this node", None).await.map_err(|error| {
-            Error::refused(
-                ErrorCode::ApiUnavailable,
-                format!("enrolment needs the Kubernetes API on this server: {error}"),
-            )
-            .with_hint("see why: belay check")
+            Error::refused(error.code(), format!("enrolment needs the Kubernetes API on this server: {error}"))
+                .with_hint("see why: belay check")
         })?;
         let mut others = api.kube_nodes().await?;
         let server = match others.iter().any(|node| node.name == server && node.ready) {

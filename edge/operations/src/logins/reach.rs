@@ -45,7 +45,9 @@ pub async fn reach_each(
 ) -> Result<(Vec<ReachedNode>, Vec<Problem>), Error> {
     let (Some(cluster), Some(known)) = (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.asked_node())
     else {
-        return Err(Error::refused(ErrorCode::ApiUnavailable, "could not list the nodes of the cluster")
+        let is_on_server = facts.asked_node().is_some_and(|node| node.role == belay_facts::NodeRole::Server);
+        let code = if is_on_server { ErrorCode::ApiUnavailable } else { ErrorCode::PreconditionFailed };
+        return Err(Error::refused(code, "could not list the nodes of the cluster")
             .with_hint("see why: belay check, on a server of the cluster or with --node"));
     };
     let routes = routes(options, cluster, Known { name: &known.name, to: server }).await?;

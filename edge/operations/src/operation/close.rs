@@ -43,11 +43,9 @@ async fn do_tasks(context: &Context, plan: &Plan, tasks: &[ClosingTask], is_only
                 exit = exit.max(own);
                 journal.record(&ClosingEvent::Failed { task, why: "its run did not commit".to_owned() });
             }
-            Err(error)
-                if error.leaves_run_open()
-                    || task == ClosingTask::RollBackEtcd && open_rollback(context, plan).is_some() =>
-            {
-                return Err(error);
+            Err(error) if error.leaves_run_open() => return Err(error),
+            Err(error) if task == ClosingTask::RollBackEtcd && open_rollback(context, plan).is_some() => {
+                return Err(Error { code: belay_facts::ErrorCode::RunUnfinished, ..error });
             }
             Err(error) => {
                 let error = Error { message: format!("Belay could not {task}: {}", error.message), ..error }

@@ -99,9 +99,12 @@ pub fn blocked_error(
     let blocking: Vec<Finding> =
         findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(it))).cloned().collect();
     let (hint, can_accept) = hint_for_blocked(&blocking, knowledge);
-    let refused = Error::refused(code_of_blockers(&blocking), describe_blockers(operation, &blocking))
-        .with_hints(root_hint(facts))
-        .with_hint(hint);
+    let root_hint = root_hint(facts);
+    let code = match code_of_blockers(&blocking) {
+        ErrorCode::FactsMissing if root_hint.is_some() => ErrorCode::PermissionDenied,
+        code => code,
+    };
+    let refused = Error::refused(code, describe_blockers(operation, &blocking)).with_hints(root_hint).with_hint(hint);
     refused.with_detail(Detail::Blocked { findings, notes, can_accept })
 }
 

@@ -100,7 +100,7 @@ fn unknown_servers(states: &[(String, ServerState)]) -> Error {
             hosts += &format!(" --host {name}=[USER@]HOST");
         }
     }
-    Error::unread(ErrorCode::NodeUnreachable, message)
+    Error::unread(ErrorCode::PreconditionFailed, message)
         .with_hint(format!("fix the login, or specify one that works:{hosts}"))
         .with_hint("or power those machines off, and run the same command without an inventory entry for them")
 }

@@ -51,7 +51,9 @@ pub async fn follow_up(context: &Context, run: &RunDir, after: Span, at: jiff::T
     let (gathered, findings) = match judge_since(context, run, &policy).await {
         Ok(judged) => judged,
         Err(error) => {
-            done.add_regression(ErrorCode::FactsMissing, format!("Belay could not look: {}", error.message));
+            // An acceptance of this failure must not cover one with another cause.
+            let id = format!("{}/{}", ErrorCode::FactsMissing, error.code);
+            done.add_regression(id, format!("Belay could not look: {}", error.message));
             return FollowUp { changed: last_changed(context, run), ..done };
         }
     };

@@ -29,6 +29,7 @@ pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts)
     let runner = Runner::open(plan.clone(), &hosts, facts, &dir, sinks, listen_for_signals_on_clone()).await?;
     if let Err(error) = runner.run().await {
         dir.clean_up();
+        let code = error.code();
         let why = match error {
             RunError::ShutsDown { .. } => "this machine is shutting down".to_owned(),
             error => {
@@ -37,8 +38,7 @@ pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts)
                 error.to_string()
             }
         };
-        return Err(Error::refused(ErrorCode::Interrupted, why)
-            .with_hint("the live K3s was not touched; run the same command again"));
+        return Err(Error::refused(code, why).with_hint("the live K3s was not touched; run the same command again"));
     }
     let mut report = read_report(&dir)?;
     if let Some(result) = report.rehearsal.as_ref().filter(|result| result.outcome != RehearsalOutcome::Halted) {

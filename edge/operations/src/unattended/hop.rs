@@ -79,13 +79,13 @@ fn lacks_rehearsal(Prepared { plan, begin, .. }: &Prepared) -> bool {
 async fn rehearse_once(context: &Context, work: &Work, to: &K3sVersion, memory: &mut Memory) -> Result<(), Error> {
     let at = work.situation.now;
     if let Some(open) = memory.open_rehearsal.as_ref().filter(|open| open.holds_back(to, at)) {
-        return Err(Error::refused(ErrorCode::RehearsalFailed, open.why.clone()));
+        return Err(Error::refused(open.code.unwrap_or(ErrorCode::Unknown), open.why.clone()));
     }
-    let open = |why: &str| OpenRehearsal { at, release: to.clone(), why: why.to_owned() };
-    memory.open_rehearsal = Some(open("it was interrupted"));
+    let open = |code, why: &str| OpenRehearsal { at, release: to.clone(), code: Some(code), why: why.to_owned() };
+    memory.open_rehearsal = Some(open(ErrorCode::Interrupted, "it was interrupted"));
     context.state.auto().keep_memory(memory)?;
     let result = rehearse(context, work, to).await;
-    memory.open_rehearsal = result.as_ref().err().map(|error| open(&error.message));
+    memory.open_rehearsal = result.as_ref().err().map(|error| open(error.code, &error.message));
     result
 }
 
@@ -95,9 +95,11 @@ async fn rehearse(context: &Context, work: &Work, to: &K3sVersion) -> Result<(),
         Rehearsed { to, allows_hops: false, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
     let prepared =
         prepare(context, &Request::Rehearse { release: Some(Box::new(release)), from: None }, Mode::Yes).await?;
-    match carry_out(context, prepared).await?.report.and_then(|report| report.rehearsal) {
+    let report = carry_out(context, prepared).await?.report;
+    let code = report.as_ref().and_then(|report| report.code()).unwrap_or(ErrorCode::RehearsalFailed);
+    match report.and_then(|report| report.rehearsal) {
         Some(result) if matches!(result.outcome, RehearsalOutcome::Held | RehearsalOutcome::Failed) => Ok(()),
-        result => Err(Error::refused(ErrorCode::RehearsalFailed, result.map(|result| result.why).unwrap_or_default())),
+        result => Err(Error::refused(code, result.map(|result| result.why).unwrap_or_default())),
     }
 }
 
@@ -106,7 +108,7 @@ pub fn status_of_refusal(work: &Work, error: Error) -> PolicyStatus {
         return PolicyStatus::new(State::UpToDate, error.message).about(&work.situation.release);
     }
     if error.only_lacks_facts() {
-        return work.waits_for_facts(error.hints_with_evidence());
+        return work.waits_for_facts(error.hints_with_evidence()).with_code(error.code);
     }
     let in_policy = match error.detail.as_deref() {
         Some(Detail::Blocked { can_accept: true, .. }) => Some("in the policy, write: accept: ['RULE=REASON@DATE']"),

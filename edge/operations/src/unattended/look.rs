@@ -83,7 +83,7 @@ async fn find(
     let (running, auto) = (running_releases(&policy.without).await?, context.state.auto());
     earlier.map_err(|error| {
         Error::refused(
-            ErrorCode::FactsMissing,
+            error.code,
             format!("Belay could not verify that the running cluster is the one that was backed up: {}", error.message),
         )
     })?;
@@ -138,13 +138,17 @@ async fn followed_file() -> Result<ChannelFile, Error> {
 }
 
 pub async fn running_releases(without: &[String]) -> Result<Vec<K3sVersion>, Error> {
-    let unanswered = |why: &dyn std::fmt::Display| {
-        Error::refused(ErrorCode::FactsMissing, format!("could not determine the K3s version of the cluster: {why}"))
+    let unanswered = |code: ErrorCode, why: &dyn std::fmt::Display| {
+        Error::refused(code, format!("could not determine the K3s version of the cluster: {why}"))
             .with_hint("on a server, run: belay check")
     };
-    let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(&error))?;
-    let running = api.running_releases(without).await.map_err(|error| unanswered(&error))?;
-    if running.is_empty() { Err(unanswered(&"no node reports a K3s version")) } else { Ok(running) }
+    let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(error.code(), &error))?;
+    let running = api.running_releases(without).await.map_err(|error| unanswered(error.code(), &error))?;
+    if running.is_empty() {
+        Err(unanswered(ErrorCode::FactsMissing, &"no node reports a K3s version"))
+    } else {
+        Ok(running)
+    }
 }
 
 /// Unlike `--to`, this never falls back on Belay's own table: the channel may have withdrawn that release.

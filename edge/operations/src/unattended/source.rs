@@ -44,14 +44,15 @@ impl Source {
     }
 
     async fn read_object() -> Result<Self, Error> {
-        let unanswered = |why: String| {
+        let unanswered = |code: ErrorCode, why: String| {
             Error::refused(
-                ErrorCode::ApiUnavailable,
+                code,
                 format!("there is no policy in {USUAL_FILE}, and the cluster could not be queried for one ({why})"),
             )
             .with_hint(MANUAL)
         };
-        let (_link, api) = open_api("this node", None).await.map_err(|error| unanswered(error.to_string()))?;
+        let (_link, api) =
+            open_api("this node", None).await.map_err(|error| unanswered(error.code(), error.to_string()))?;
         match api.policy_object().await {
             Ok(Some(object)) => Ok(Self { spec: object.spec, place: Place::Object { generation: object.generation } }),
             Ok(None) => Err(Error::usage(format!(
@@ -59,7 +60,7 @@ impl Source {
             ))
             .with_hint(MANUAL)),
             Err(error @ ClusterError::Unreadable { .. }) => Err(Error::usage(error).with_hint(MANUAL)),
-            Err(error) => Err(unanswered(error.to_string())),
+            Err(error) => Err(unanswered(error.code(), error.to_string())),
         }
     }
 

@@ -84,7 +84,7 @@ impl RunError {
             Self::OtherCluster { .. } => ErrorCode::InvalidInput,
             Self::NoRun { .. } | Self::NoRuns => ErrorCode::NotFound,
             Self::OpenRun(_) => ErrorCode::RunUnfinished,
-            Self::Ended { .. } => ErrorCode::NothingToDo,
+            Self::Ended { .. } => ErrorCode::PreconditionFailed,
             Self::LaterVersion { .. } => ErrorCode::VersionMismatch,
             Self::Lost { .. } | Self::CloneLost { .. } => ErrorCode::NodeUnreachable,
             Self::Waited { .. } => ErrorCode::OtherNodeFailed,

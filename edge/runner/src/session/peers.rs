@@ -134,7 +134,7 @@ impl Peers {
 }
 
 impl super::Session {
-    /// Whether some other server has only etcd, or only the control plane.
+    /// Whether some server has only etcd, or only the control plane.
     #[must_use]
     pub fn is_split(&self) -> bool {
         let mut nodes = self.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);

@@ -64,7 +64,7 @@ pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result
                 continue;
             }
             Err(GaveUp::Late(_)) if goes_back => return Ok(()),
-            Ok(()) | Err(GaveUp::Late(_)) => Fault::refused(not_stopped),
+            Ok(()) | Err(GaveUp::Late(_)) => Fault::refused(not_stopped).with_code(belay_facts::ErrorCode::TimedOut),
             Err(halt) => halt.fault(&not_stopped),
         };
         let hint = "let Helm finish, then run the same command again. See: k3s kubectl get jobs -A";

@@ -43,7 +43,7 @@ async fn wait_for_quorum(session: &mut Session, step: &Step, recorder: &mut Reco
         let not_stopped = format!("{} was not stopped: {why}", session.node());
         match wait.pause(recorder, &format!("waiting: {why}")).await {
             Ok(()) => {}
-            Err(GaveUp::Late(_)) => break Fault::refused(not_stopped),
+            Err(GaveUp::Late(_)) => break Fault::refused(not_stopped).with_code(belay_facts::ErrorCode::TimedOut),
             Err(halt) => break halt.fault(&not_stopped),
         }
     };

@@ -212,7 +212,23 @@ fn a_report_for_a_ticket() {
 }
 
 fn finding(rule: &str, severity: Severity, verdict: Verdict, evidence: &[&str]) -> Finding {
-    Finding { rule: rule.to_owned(), title: "The kubelet of 1.35 and later refuses to start on cgroup v1".to_owned(), severity, verdict, node: Some("n1".to_owned()), means: "After the restart the kubelet exits; the API stays green and pods keep running, but the node is lost.".to_owned(), fix: "Move the host to cgroup v2, or add `kubelet-arg: fail-cgroupv1=false` to config.yaml on n1 before the upgrade.".to_owned(), evidence: evidence.iter().map(|&text| text.to_owned()).collect(), cases: Vec::new(), sources: vec!["KEP-5573".to_owned()], accepted: None, missing: Vec::new() }
+    Finding {
+        rule: rule.to_owned(),
+        title: "The kubelet of 1.35 and later refuses to start on cgroup v1".to_owned(),
+        severity,
+        verdict,
+        node: Some("n1".to_owned()),
+        means: "After the restart the kubelet exits; the API stays green and pods keep running, but the node is lost."
+            .to_owned(),
+        fix: "Move the host to cgroup v2, or add `kubelet-arg: fail-cgroupv1=false` to config.yaml on n1 before the \
+              upgrade."
+            .to_owned(),
+        evidence: evidence.iter().map(|&text| text.to_owned()).collect(),
+        cases: Vec::new(),
+        sources: vec!["KEP-5573".to_owned()],
+        accepted: None,
+        missing: Vec::new(),
+    }
 }
 
 #[test]

@@ -115,7 +115,7 @@ pub(super) fn converse<T>(
     });
     let status = child.wait().attempt(|| format!("{program} could not be waited for"))?;
     match (result, said) {
-        _ if is_late => Err(failed("it did not answer in time")),
+        _ if is_late => Err(failed(belay_facts::ExternalFacts::TIMED_OUT)),
         (result, _) if status.success() => result,
         (_, Some(said)) => Err(failed(said)),
         (Err(fault), None) => Err(fault),

@@ -84,7 +84,9 @@ fn refusal(line: &str) -> Option<String> {
     let lacks_value = kind == ErrorKind::InvalidValue && line.rsplit(' ').next().unwrap().starts_with('-');
     let is_incomplete = matches!(
         kind,
-        ErrorKind::MissingRequiredArgument | ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+        ErrorKind::MissingRequiredArgument
+            | ErrorKind::DisplayHelp
+            | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
     );
     (!lacks_value && !is_incomplete).then(|| format!("{line}: {kind}"))
 }
@@ -113,7 +115,9 @@ fn every_option_is_read_as_the_reference_spells_it() {
     let mut options = 0;
     for row in page.lines() {
         command = row.strip_prefix("### ").unwrap_or(command);
-        let Some(option) = row.strip_prefix("- ").and_then(|row| row.split("`:").next()?.split('`').find(|it| it.starts_with("--"))) else {
+        let Some(option) =
+            row.strip_prefix("- ").and_then(|row| row.split("`:").next()?.split('`').find(|it| it.starts_with("--")))
+        else {
             continue;
         };
         let long = option.split([' ', '[']).next().unwrap();
@@ -122,7 +126,10 @@ fn every_option_is_read_as_the_reference_spells_it() {
         let separator = value.chars().next().map(|separator| format!("{separator}x")).unwrap_or_default();
         let line = format!("{command} {long}{separator}");
         if let Err(error) = parse(&line) {
-            assert!(!matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand), "{line}: {error}");
+            assert!(
+                !matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand),
+                "{line}: {error}"
+            );
             let names_other_argument = error.kind() == ErrorKind::ValueValidation && !error.to_string().contains(long);
             assert!(!names_other_argument, "{line}: {error}");
         }
